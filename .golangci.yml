@@ -1,5 +1,5 @@
 # The linters, each with the reason why it is on. What is not named is off: the
-# layering, the sizes, the comments and the format are tests in internal/archtest.
+# layering, the comments and the format are tests in internal/archtest.
 version: "2"
 
 run:

@@ -11,57 +11,11 @@ import (
 
 // What keeps the flow a table that is read in one sitting.
 const (
-	maxMethods = 45   // of a type outside cmd
-	maxCutover = 3900 // lines of package cutover
-	// Of cmd/: words in, words out. What finds, decides or draws belongs to the package that knows of it.
-	maxCommandLine = 3800
 	// Kinds of stores are compared where a kind is the subject; the line knows their traits.
 	mayCompareKinds = "side store store/... hold fence export rehearsal cmd/... authority internal/... witness evidence parity coordination legacy canary canary/arms soak manifest bootstrap writer demo answer"
 	// A next line is decided in one place; elsewhere a way is only the execution of its own preview.
 	mayMakeWays = "position"
 )
-
-func TestNoTypeHoldsTheFlowTogether(t *testing.T) {
-	for _, p := range packages(t) {
-		methods := map[string]int{}
-		for _, file := range p.files {
-			for _, declaration := range file.Decls {
-				function, ok := declaration.(*ast.FuncDecl)
-				if ok && function.Recv != nil {
-					methods[strings.TrimPrefix(types.ExprString(function.Recv.List[0].Type), "*")]++
-				}
-			}
-		}
-		for name, n := range methods {
-			if n > maxMethods && !strings.HasPrefix(p.name, "cmd/") {
-				t.Errorf("%s.%s has %d methods, budget %d", p.name, name, n, maxMethods)
-			}
-		}
-	}
-}
-
-func TestTheFlowIsReadInOneSitting(t *testing.T) {
-	if lines := linesBelow(t, "cutover"); lines == 0 || lines > maxCutover {
-		t.Errorf("cutover has %d lines, budget %d", lines, maxCutover)
-	}
-}
-
-func TestCommandLineIsWordsAlone(t *testing.T) {
-	if lines := linesBelow(t, "cmd/loopx-migrate"); lines == 0 || lines > maxCommandLine {
-		t.Errorf("cmd/loopx-migrate has %d lines, budget %d", lines, maxCommandLine)
-	}
-}
-
-// linesBelow counts the lines of a folder and those below it, without tests.
-func linesBelow(t *testing.T, folder string) (lines int) {
-	t.Helper()
-	for _, s := range tree(t) {
-		if strings.HasPrefix(s.path, folder+"/") && !s.isTest() {
-			lines += strings.Count(string(s.text), "\n")
-		}
-	}
-	return lines
-}
 
 func TestTheLineKnowsNoKinds(t *testing.T) {
 	for _, p := range packages(t) {

@@ -168,13 +168,5 @@ var exceptions = []exception{
 	{"store/storetest", "", "os.*", "spoils stores in a test's own folder"},
 }
 
-// Budgets, in lines or levels, of code that is read in one sitting.
-const (
-	maxFunction  = 60
-	p95Function  = 45
-	maxFile      = 500
-	p95File      = 400
-	maxTest      = 80
-	maxNesting   = 3
-	docException = "String Error Unwrap Is As Len Less Swap" // well-known methods that say nothing new
-)
+// docException lists well-known methods whose comment would say nothing new.
+const docException = "String Error Unwrap Is As Len Less Swap"

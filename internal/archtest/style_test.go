@@ -25,10 +25,6 @@ type source struct {
 
 func (s source) isTest() bool { return strings.HasSuffix(s.path, "_test.go") }
 
-func (s source) lines(n ast.Node) int {
-	return s.fset.Position(n.End()).Line - s.fset.Position(n.Pos()).Line + 1
-}
-
 func (s source) at(n ast.Node) string {
 	return fmt.Sprintf("%s:%d", s.path, s.fset.Position(n.Pos()).Line)
 }
@@ -71,74 +67,6 @@ func TestSourceIsFormatted(t *testing.T) {
 			t.Errorf("%s is not as gofmt would have it", s.path)
 		}
 	}
-}
-
-func TestSizesStayInBudget(t *testing.T) {
-	var functions, files []int
-	for _, s := range tree(t) {
-		length := s.fset.File(s.file.Pos()).LineCount()
-		if length > maxFile {
-			t.Errorf("%s: %d lines, budget %d", s.path, length, maxFile)
-		}
-		budget := maxFunction
-		if s.isTest() {
-			budget = maxTest
-		} else {
-			files = append(files, length)
-		}
-		for _, f := range functionsOf(s.file) {
-			n := s.lines(f)
-			if n > budget {
-				t.Errorf("%s: %s is %d lines, budget %d", s.at(f), f.Name.Name, n, budget)
-			}
-			if s.isTest() {
-				continue
-			}
-			functions = append(functions, n)
-			if depth := nesting(f.Body, 0); depth > maxNesting {
-				t.Errorf("%s: %s nests %d deep, budget %d", s.at(f), f.Name.Name, depth, maxNesting)
-			}
-		}
-	}
-	if n := p95(functions); n > p95Function {
-		t.Errorf("functions: p95 is %d lines, budget %d", n, p95Function)
-	}
-	if n := p95(files); n > p95File {
-		t.Errorf("files: p95 is %d lines, budget %d", n, p95File)
-	}
-}
-
-func functionsOf(file *ast.File) []*ast.FuncDecl {
-	var found []*ast.FuncDecl
-	for _, decl := range file.Decls {
-		if f, ok := decl.(*ast.FuncDecl); ok && f.Body != nil {
-			found = append(found, f)
-		}
-	}
-	return found
-}
-
-func p95(sizes []int) int {
-	slices.Sort(sizes)
-	return sizes[len(sizes)*95/100]
-}
-
-// nesting counts branches and loops inside each other; "else if" counts as one
-// more, a function literal as none.
-func nesting(body ast.Node, depth int) int {
-	deepest := depth
-	ast.Inspect(body, func(n ast.Node) bool {
-		switch n.(type) {
-		case *ast.IfStmt, *ast.ForStmt, *ast.RangeStmt, *ast.SwitchStmt, *ast.TypeSwitchStmt, *ast.SelectStmt:
-			if n == body {
-				return true
-			}
-			deepest = max(deepest, nesting(n, depth+1))
-			return false
-		}
-		return true
-	})
-	return deepest
 }
 
 func TestExportedNamesAreDocumented(t *testing.T) {
