@@ -1,0 +1,79 @@
+// Package reason is the catalogue of reason codes: the codes of refusals, holds and
+// notes that both programs print. The explain command and docs/errors.md are
+// generated from it.
+//
+// Each file registers one topic. A test in internal/archtest fails when the source
+// uses a code, or an exit status for a code, that the catalogue lacks.
+package reason
+
+import (
+	"maps"
+	"slices"
+)
+
+// Class says how a code affects a command.
+type Class string
+
+// The classes.
+const (
+	Error      Class = "error"           // ends the command
+	Hold       Class = "hold"            // blocks a plan until its cause is removed
+	Acceptable Class = "acceptable hold" // blocks a plan until it is accepted
+	Note       Class = "note"            // is reported and blocks nothing
+)
+
+// Entry describes one code.
+type Entry struct {
+	Code    string `json:"code"`
+	Topic   string `json:"topic"`
+	Class   Class  `json:"class"`
+	Exits   []int  `json:"exit_statuses"` // the usual one first
+	Meaning string `json:"meaning"`
+	Remedy  string `json:"remedy"`
+}
+
+var catalogue = map[string]Entry{}
+
+// Lookup returns the entry of a code.
+func Lookup(code string) (Entry, bool) {
+	entry, ok := catalogue[code]
+	return entry, ok
+}
+
+// Codes returns all codes, sorted.
+func Codes() []string { return slices.Sorted(maps.Keys(catalogue)) }
+
+func register(topic string, entries ...Entry) {
+	for _, entry := range entries {
+		if _, taken := catalogue[entry.Code]; taken {
+			duplicates = append(duplicates, entry.Code)
+		}
+		entry.Topic = topic
+		catalogue[entry.Code] = entry
+	}
+}
+
+// duplicates fails a test rather than the start of the program.
+var duplicates []string
+
+func failure(code string, exit int, meaning, remedy string) Entry {
+	return Entry{Code: code, Class: Error, Exits: []int{exit}, Meaning: meaning, Remedy: remedy}
+}
+
+func hold(code, meaning, remedy string) Entry {
+	return Entry{Code: code, Class: Hold, Exits: []int{3}, Meaning: meaning, Remedy: remedy}
+}
+
+func acceptable(code, meaning, remedy string) Entry {
+	return Entry{Code: code, Class: Acceptable, Exits: []int{3}, Meaning: meaning, Remedy: remedy}
+}
+
+func note(code, meaning, remedy string) Entry {
+	return Entry{Code: code, Class: Note, Exits: []int{0}, Meaning: meaning, Remedy: remedy}
+}
+
+// or adds exit statuses that other commands give for the same code.
+func (e Entry) or(exits ...int) Entry {
+	e.Exits = append(e.Exits, exits...)
+	return e
+}
