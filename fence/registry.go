@@ -90,7 +90,7 @@ func ReadRegistry(path, goal string) (Registration, error) {
 			found = true
 			r.Project = resolve(g.Repo, filepath.Dir(path))
 			r.StateFile = resolve(g.StateFile, r.Project)
-			r.Remote = len(g.Remote) > 0 && string(g.Remote) != "null"
+			r.Remote = remoteEnabled(g.Remote)
 		}
 	}
 	if entry, ok := legacy.RegistryEntry(text, goal, r.Project); ok {
@@ -105,6 +105,17 @@ func ReadRegistry(path, goal string) (Registration, error) {
 		}
 	}
 	return r, nil
+}
+
+// remoteEnabled reads a remote_authority key. One of an unknown shape counts as enabled.
+func remoteEnabled(value json.RawMessage) bool {
+	var remote struct {
+		Enabled *bool `json:"enabled"`
+	}
+	if json.Unmarshal(value, &remote) == nil && remote.Enabled != nil {
+		return *remote.Enabled
+	}
+	return len(value) > 0 && string(value) != "null"
 }
 
 // RegisteredGoals are the ids of the Goals in a registry, in its order.
@@ -149,6 +160,8 @@ type Remark struct {
 	Code   string
 	Record string
 	Detail string
+	// Acceptable is set where an operator may accept the remark and migrate anyway.
+	Acceptable bool
 }
 
 // Around looks for what else is going on with a Goal: shadow capture that was not
@@ -167,7 +180,7 @@ func Around(place authority.Place, registered Registration) ([]Remark, error) {
 		remarks = append(remarks, Remark{Code: "state_file_shared", Record: other, Detail: "another goal names the same state file"})
 	}
 	if registered.Remote {
-		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Detail: "the registry says that another host has this goal's authority: migrate it there"})
+		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Acceptable: true, Detail: "the registry says that another host has this goal's authority: migrate it there"})
 	}
 	second, err := secondHome(place, registered)
 	return append(remarks, second...), err
@@ -199,10 +212,25 @@ func shadowManagement(place authority.Place) ([]Remark, error) {
 	case "inactive":
 		return nil, nil
 	case "active":
-		return []Remark{{Code: "shadow_capture_active", Record: "state.json", Detail: "LoopX's shadow capture of this goal is active"}}, nil
+		return activeShadow(place)
 	default:
 		return []Remark{{Code: "shadow_management_in_progress", Record: "state.json", Detail: fmt.Sprintf("LoopX's shadow management is %q", status)}}, nil
 	}
+}
+
+// activeShadow tells a running capture from a promoted one: LoopX leaves the status at "active" for good.
+// Its promotion engages the writer fence and then makes the store's first commit, so a fence without a
+// store is an interrupted promotion. A selected store without a commit is refused when it is read.
+func activeShadow(place authority.Place) ([]Remark, error) {
+	remark := Remark{Code: "shadow_capture_active", Record: "state.json", Detail: "LoopX's shadow capture of this goal is active"}
+	if ReadWriterFence(place).State != WriterFenceEngaged {
+		return []Remark{remark}, nil
+	}
+	if journal, err := present(place.Journal()); err != nil || journal || ReadSelector(place).State != SelectorAbsent {
+		return nil, err
+	}
+	remark.Detail = "LoopX's promotion of its shadow did not finish; run its coordination-shadow promote again"
+	return []Remark{remark}, nil
 }
 
 // coldImports: LoopX fences the files for an import, fills the store, and then puts a marker beside
