@@ -9,6 +9,7 @@ package reason
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Class says how a code affects a command.
@@ -43,18 +44,20 @@ func Lookup(code string) (Entry, bool) {
 // Codes returns all codes, sorted.
 func Codes() []string { return slices.Sorted(maps.Keys(catalogue)) }
 
+// registered holds the entries as they were written, for the reference page.
+var registered []Entry
+
+// register adds entries. Codes that share a meaning and a remedy may share an entry,
+// separated by spaces.
 func register(topic string, entries ...Entry) {
 	for _, entry := range entries {
-		if _, taken := catalogue[entry.Code]; taken {
-			duplicates = append(duplicates, entry.Code)
-		}
 		entry.Topic = topic
-		catalogue[entry.Code] = entry
+		registered = append(registered, entry)
+		for _, entry.Code = range strings.Fields(entry.Code) {
+			catalogue[entry.Code] = entry
+		}
 	}
 }
-
-// duplicates fails a test rather than the start of the program.
-var duplicates []string
 
 func failure(code string, exit int, meaning, remedy string) Entry {
 	return Entry{Code: code, Class: Error, Exits: []int{exit}, Meaning: meaning, Remedy: remedy}
