@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
@@ -32,7 +33,7 @@ func (l Location) Own() bool { return l.Path == "" && l.Server == "" && l.Workbe
 // password.
 func Parse(text string) (Location, error) {
 	scheme, path, found := strings.Cut(text, ":")
-	if !found {
+	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
 		return Location{}, invalid("a store is named by a URL such as sqlite: or file:DIR; this has no scheme")
 	}
 	var kind authority.Kind
@@ -56,7 +57,11 @@ func Parse(text string) (Location, error) {
 	}
 	if strings.HasPrefix(path, "//") {
 		path = "/" + strings.TrimLeft(path, "/")
+		if filepath.VolumeName(path[1:]) != "" { // sqlite:///C:/x
+			path = path[1:]
+		}
 	}
+	path = filepath.ToSlash(path)
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return Location{}, err
@@ -71,15 +76,18 @@ func Parse(text string) (Location, error) {
 // every process of the machine. PGPASSFILE, a service file and the environment may.
 func server(text string) (Location, error) {
 	u, err := url.Parse(text)
+	if err != nil && strings.Contains(text, "@") {
+		return Location{}, invalid("the PostgreSQL URL is not valid; special characters in a user name or password must be percent-encoded")
+	}
 	if err != nil || u.Opaque != "" {
 		return Location{}, invalid("a PostgreSQL server is named as postgres://HOST/DATABASE")
 	}
 	_, held := u.User.Password()
 	if held || u.Query().Has("password") {
 		return Location{}, hold.Refuse(hold.KindUsage, "password_on_command_line",
-			"the URL holds a password, and a command line is no place for one: use PGPASSFILE, a service file or PGPASSWORD; nothing was connected to")
+			"the URL holds a password, and a command line is no place for one: put the URL into LOOPX_MIGRATE_POSTGRES, or use PGPASSFILE, a service file or PGPASSWORD; nothing was connected to")
 	}
-	return Location{Kind: authority.KindPostgreSQL, Server: text}, nil
+	return Location{Kind: authority.KindPostgreSQL, Server: pgurl.Conceal(text)}, nil
 }
 
 func invalid(sentence string) error {

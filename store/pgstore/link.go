@@ -16,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
 // link is a way to the database: a pool that is made with the first use. Unnamed
@@ -35,7 +36,7 @@ type link struct {
 }
 
 func newLink(server Server) (*link, error) {
-	config, err := pgxpool.ParseConfig(server.DSN)
+	config, err := pgxpool.ParseConfig(pgurl.Reveal(server.DSN))
 	if err != nil {
 		return nil, refuse(authority.ClassFailed, ReasonDSN, kindOf(err)).Field("dsn")
 	}
