@@ -36,8 +36,8 @@ type walk struct {
 	resumed time.Time
 	// writer is who has to be refused behind the fence, nil as long as nobody stands ready.
 	writer fence.Prober
-	// held gives LoopX's locks back, nil when they are not held.
-	held func() error
+	// held are LoopX's locks, nil when they are not held.
+	held *fence.Held
 }
 
 func (f *Flow) walk(snap manifest.Snapshot, r Request) *walk {
@@ -90,7 +90,7 @@ func (w *walk) lock(ctx context.Context) error {
 	}
 	held, err := fence.Lock(ctx, w.f.Place, request)
 	if err == nil {
-		w.held = held.Release
+		w.held = held
 	}
 	return err
 }
@@ -99,9 +99,9 @@ func (w *walk) unlock() error {
 	if w.held == nil {
 		return nil
 	}
-	release := w.held
+	held := w.held
 	w.held = nil
-	return release()
+	return held.Release()
 }
 
 // intend writes the intent. What a path of the operator's is, stays on this host.
