@@ -93,6 +93,13 @@ func (h Head) contractFindings() []Finding {
 	if len(gap) == 0 {
 		return nil
 	}
+	// A released list with further fields is a newer LoopX's. Stores keep those as they are.
+	declared := canonical.Texts(model["contract_fields"])
+	added := without(declared, contractFields)
+	if len(contractGap(without(declared, added), model.Text("schema_version"))) == 0 {
+		return []Finding{{Code: "contract_unknown", Record: strings.Join(added, ","), Acceptable: true,
+			Detail: "a newer LoopX declared these Todo fields; they are copied unchanged, and only that release or a later one can read the Goal"}}
+	}
 	return []Finding{{Code: "contract_unknown", Record: strings.Join(gap, ","),
 		Detail: "contract_fields is no list that LoopX released; these are missing or unknown"}}
 }
