@@ -111,12 +111,24 @@ func (c ColdImport) text(goal string) ([]byte, error) {
 	}{ColdImportFenceSchema, "engaged", goal, c.FenceID(), c.OperationID, c.Plan}, "  ")
 }
 
+// oldestText is the same fence in the schema that LoopX has read since 1.0.0. That schema
+// allows further keys. LoopX compares its source members only during its own promotion.
+func (c ColdImport) oldestText(goal string) ([]byte, error) {
+	return indented(map[string]string{"schema_version": WriterFenceSchema, "state": "engaged", "goal_id": goal, "fence_id": c.FenceID(),
+		"import_operation_id": c.OperationID, "import_plan_sha256": c.Plan.String(),
+		"source_version": c.FenceID(), "source_projection_sha256": c.Plan.String(), "expected_shadow_provider_revision": "none"}, "  ")
+}
+
 // ErrForeignFence: a writer fence stands there that this migration did not engage.
 var ErrForeignFence = errors.New("there is another writer fence")
 
-// Standing reports whether exactly this fence stands; any other one is ErrForeignFence.
+// Standing reports whether exactly this fence stands, in either schema; any other one is ErrForeignFence.
 func (c ColdImport) Standing(place authority.Place) (bool, error) {
 	want, err := c.text(place.GoalID())
+	if err != nil {
+		return false, err
+	}
+	oldest, err := c.oldestText(place.GoalID())
 	if err != nil {
 		return false, err
 	}
@@ -126,7 +138,7 @@ func (c ColdImport) Standing(place authority.Place) (bool, error) {
 		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("read the writer fence: %w", err)
-	case !bytes.Equal(text, want):
+	case !bytes.Equal(text, want) && !bytes.Equal(text, oldest):
 		return false, ErrForeignFence
 	}
 	return true, nil
@@ -151,11 +163,16 @@ func StandingImport(place authority.Place) (ColdImport, bool) {
 }
 
 // Engage puts the fence up, durably, and reads it back. Writing the same one again changes nothing.
-func (c ColdImport) Engage(place authority.Place) error {
+func (c ColdImport) Engage(place authority.Place) error { return c.engage(place, c.text) }
+
+// EngageOldest is Engage in the schema that LoopX releases before 1.4.0 can read too.
+func (c ColdImport) EngageOldest(place authority.Place) error { return c.engage(place, c.oldestText) }
+
+func (c ColdImport) engage(place authority.Place, spell func(goal string) ([]byte, error)) error {
 	if standing, err := c.Standing(place); err != nil || standing {
 		return err
 	}
-	text, err := c.text(place.GoalID())
+	text, err := spell(place.GoalID())
 	if err != nil {
 		return err
 	}

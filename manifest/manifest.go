@@ -124,8 +124,11 @@ type Intent struct {
 	Through authority.Bookmark `json:"through,omitzero"`
 	Parity  Parity             `json:"parity,omitzero"`
 	// UpgradeJournal is a rollback that writes a journal of format v0 in format v1.
-	UpgradeJournal bool      `json:"upgrade_journal,omitempty"`
-	At             time.Time `json:"at"`
+	UpgradeJournal bool `json:"upgrade_journal,omitempty"`
+	// OldestFormats is a command that writes for an earlier LoopX: out of the legacy files the
+	// oldest writer fence and field list, and in a rollback a journal of format v1 in format v0.
+	OldestFormats bool      `json:"oldest_formats,omitempty"`
+	At            time.Time `json:"at"`
 }
 
 // Parity is what was asked of a comparison.

@@ -8,11 +8,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
@@ -71,34 +70,11 @@ func Local(ctx context.Context, names ...string) []Program {
 // Ask finds out the version. LoopX is not run for it: it would write into the user's home.
 func (p *Program) Ask(ctx context.Context) {
 	if p.Name == LoopX {
-		facts, err := filepath.Glob(filepath.Join(filepath.Dir(p.Path), "..", "lib", "python*", "site-packages", "loopx-*.dist-info"))
-		if err == nil && len(facts) > 0 {
-			p.Version = strings.TrimSuffix(strings.TrimPrefix(filepath.Base(facts[0]), "loopx-"), ".dist-info")
-		}
+		p.Version = string(loopx.Packaged(p.Path))
 		return
 	}
-	p.Version, p.SQLite = askNode(ctx, p.Path)
+	p.Version, p.SQLite = loopx.AskNode(ctx, p.Path)
 	if !sqlitestore.AdmittedByLoopX(p.SQLite) {
 		p.Reason = "node_cannot_open_sqlite"
 	}
-}
-
-// askNode returns the version of a Node.js and of the SQLite in it. Only those from 22 on have one:
-// the others need not run a script for it, which takes ten times as long as their version alone.
-func askNode(ctx context.Context, path string) (version, sqlite string) {
-	out, err := exec.CommandContext(ctx, path, "--version").Output()
-	version = strings.TrimPrefix(strings.TrimSpace(string(out)), "v")
-	major, _, _ := strings.Cut(version, ".")
-	n, notNumber := strconv.Atoi(major)
-	if err != nil || notNumber != nil {
-		return "", ""
-	}
-	if n < 22 {
-		return version, "none"
-	}
-	out, err = exec.CommandContext(ctx, path, "-p", "process.versions.sqlite || 'none'").Output()
-	if sqlite = strings.TrimSpace(string(out)); err != nil || sqlite == "" {
-		return "", ""
-	}
-	return version, sqlite
 }

@@ -59,7 +59,7 @@ func NativeContract() Contract {
 // Fields that came with later releases: heads written before them declare the list
 // without, and stay valid as they are.
 var (
-	fieldsOfReceipt    = []string{"completion_receipt_id"} // LoopX 2.1.1
+	fieldsOfReceipt    = []string{"completion_receipt_id"} // LoopX 1.3.0
 	fieldsOfResult     = []string{"completion_receipt_id", "completion_result"}
 	fieldsOfValidation = []string{"completion_receipt_id", "completion_result", "completion_validation_revision", "completion_validation_revision_history"}
 )

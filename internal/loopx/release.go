@@ -1,0 +1,193 @@
+// Package loopx knows what each LoopX release can use, finds the installed
+// release, and runs it.
+package loopx
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/fence"
+)
+
+// Release is a LoopX version as LoopX prints it, such as "1.2.4".
+type Release string
+
+// Newest is the last release that the table describes. Later ones are assumed
+// to keep its capabilities until a trial shows otherwise.
+const Newest Release = "2.1.1"
+
+// span is the releases from since up to, but not including, until.
+type span struct{ since, until Release }
+
+// The table of releases. docs/loopx-releases.md shows it by release, and the
+// matrix in package interop holds it against the released packages.
+var (
+	writesLegacy = span{until: "2.0.0"}
+	readsLegacy  = span{until: "2.2.0"}
+	obeysFence   = span{since: "1.0.0"}
+	obeysFreeze  = span{since: "1.0.4"}
+	storeLeases  = span{since: "1.1.0"}
+
+	journals = map[authority.Format]span{
+		authority.FormatFileV0: {since: "1.0.0", until: "1.2.1"},
+		authority.FormatFileV1: {since: "1.2.1"},
+	}
+	selectors = map[authority.Kind]Release{
+		authority.KindSQLite:     "1.0.4",
+		authority.KindPostgreSQL: "1.0.4",
+		authority.KindFile:       "1.2.2",
+	}
+	fences = map[string]Release{
+		fence.WriterFenceSchema:     "1.0.0",
+		fence.NewGoalFenceSchema:    "1.3.0",
+		fence.ColdImportFenceSchema: "1.4.0",
+	}
+	// The Todo fields that 1.0.0 did not have.
+	fields = map[string]Release{
+		"completion_validation_sha256":           "1.0.2",
+		"completion_validation_revision":         "1.2.0",
+		"completion_validation_revision_history": "1.2.0",
+		"completion_result":                      "1.2.0",
+		"completion_receipt_id":                  "1.3.0",
+	}
+	// The last patch release of each series.
+	series = []Release{"1.0.5", "1.1.0", "1.2.4", "1.3.1", "1.4.2", "2.0.0", Newest}
+)
+
+// numbers are major, minor and patch. A suffix such as "rc1" is ignored.
+func (r Release) numbers() []int {
+	plain := string(r)
+	if end := strings.IndexFunc(plain, func(c rune) bool { return c != '.' && (c < '0' || c > '9') }); end >= 0 {
+		plain = plain[:end]
+	}
+	numbers := make([]int, 3)
+	for i, part := range strings.Split(plain, ".") {
+		if n, err := strconv.Atoi(part); err == nil && i < len(numbers) {
+			numbers[i] = n
+		}
+	}
+	return numbers
+}
+
+func (r Release) before(other Release) bool { return slices.Compare(r.numbers(), other.numbers()) < 0 }
+
+func (r Release) in(s span) bool { return !r.before(s.since) && (s.until == "" || r.before(s.until)) }
+
+// Known reports whether the table describes the release. It does not describe
+// pre-releases, development builds or later patch releases.
+func (r Release) Known() bool {
+	n := r.numbers()
+	if string(r) != fmt.Sprintf("%d.%d.%d", n[0], n[1], n[2]) {
+		return false
+	}
+	return n[0] == 0 || slices.ContainsFunc(series, func(last Release) bool {
+		return slices.Equal(n[:2], last.numbers()[:2]) && !last.before(r)
+	})
+}
+
+// IgnoresSelector reports whether the release can write to a frozen Goal.
+func (r Release) IgnoresSelector() bool { return !r.in(obeysFreeze) }
+
+// ReadsLegacy reports whether the release lists a Goal in the legacy files.
+func (r Release) ReadsLegacy() bool { return r.in(readsLegacy) }
+
+// NeedsOldestFormats reports whether the release cannot read the writer fence
+// or the field list that LoopX's own import writes.
+func (r Release) NeedsOldestFormats() bool { return r.before(fences[fence.ColdImportFenceSchema]) }
+
+// Journal is the one journal format that the release opens, or "" for none.
+func (r Release) Journal() authority.Format {
+	for format, readers := range journals {
+		if r.in(readers) {
+			return format
+		}
+	}
+	return ""
+}
+
+// Layout is how a Goal is stored. Members that are left empty are not judged.
+type Layout struct {
+	Kind     authority.Kind
+	Format   authority.Format // of a journal
+	Selected bool             // a selector names the store
+	Fence    string           // schema of the writer fence
+	Fields   []string         // the Todo fields that the head declares
+}
+
+// Problem is why a release cannot work on a Goal, with the remedy.
+type Problem struct{ Code, Detail string }
+
+// Reason codes.
+const (
+	TooOld          = "loopx_too_old"
+	JournalOutdated = "journal_format_outdated"
+	LegacyReadOnly  = "legacy_read_only_in_loopx_2_1"
+	NodeTooOld      = "node_cannot_open_sqlite"
+	TrialFailed     = "loopx_trial_failed"
+	CheckFailed     = "loopx_check_failed"
+	NotUsable       = "loopx_not_usable"
+)
+
+// Problem says why the release cannot work on a Goal stored so, or nil if it can.
+func (r Release) Problem(l Layout) *Problem {
+	problem := func(code, detail string) *Problem { return &Problem{code, "LoopX " + string(r) + " " + detail} }
+	switch {
+	case l.Kind == authority.KindLegacy && r.in(writesLegacy):
+		return nil
+	case l.Kind == authority.KindLegacy && r.ReadsLegacy():
+		return problem(LegacyReadOnly, "only reads a Goal in the Markdown files; LoopX 1.4.2 or earlier can write to it")
+	case l.Kind == authority.KindLegacy:
+		return problem(LegacyReadOnly, "neither reads nor writes a Goal in the Markdown files; LoopX 1.4.2 or earlier can")
+	case l.Format == authority.FormatFileV0 && r.Journal() == authority.FormatFileV1:
+		return problem(JournalOutdated, "cannot open a journal in format v0; migrate the Goal to SQLite, or run loopx authority-archive upgrade --execute")
+	}
+	if unknown := unknownFields(l.Fields); len(unknown) > 0 && r.Known() {
+		return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade to the LoopX that wrote it, which is newer than "+string(Newest))
+	}
+	// The first unmet need is the reason; the remedy has to meet all of them.
+	lack, needed := "", r
+	for _, n := range l.needs() {
+		if lack == "" && r.before(n.since) {
+			lack = n.lack
+		}
+		if needed.before(n.since) {
+			needed = n.since
+		}
+	}
+	if lack == "" {
+		return nil
+	}
+	return problem(TooOld, lack+"; upgrade LoopX to "+string(needed)+" or later")
+}
+
+type need struct {
+	since Release
+	lack  string // what earlier releases do
+}
+
+func (l Layout) needs() []need {
+	all := []need{{obeysFence.since, "has no stores and keeps writing to the Markdown files"}}
+	if l.Kind != authority.KindFile {
+		all = append(all, need{selectors[l.Kind], "ignores the selector and cannot open a database"})
+	}
+	all = append(all, need{journals[l.Format].since, "cannot open a journal in format " + strings.TrimPrefix(string(l.Format), "file-")})
+	if l.Selected {
+		all = append(all, need{selectors[l.Kind], "refuses a selector that names a journal"})
+	}
+	for _, field := range l.Fields {
+		if since, added := fields[field]; added {
+			all = append(all, need{since, "does not know the Todo field " + field})
+		}
+	}
+	return append(all, need{storeLeases.since, "cannot take leases in a store"},
+		need{fences[l.Fence], "cannot read this Goal's writer fence, and so cannot take leases"})
+}
+
+func unknownFields(declared []string) []string {
+	known := head.LegacyContract().Fields
+	return slices.DeleteFunc(slices.Clone(declared), func(field string) bool { return slices.Contains(known, field) })
+}

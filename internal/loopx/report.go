@@ -1,0 +1,25 @@
+package loopx
+
+import "github.com/loopx-project/loopx-migrate/authority"
+
+// Report says whether the installed LoopX can work on a Goal.
+type Report struct {
+	Status  string           `json:"status"`
+	Version Release          `json:"version,omitempty"`
+	Reason  string           `json:"reason_code,omitempty"`
+	Cursor  authority.Cursor `json:"cursor,omitempty"` // at which the listing was compared
+	Summary string           `json:"summary"`
+	Path    string           `json:"-"` // no path leaves the host
+}
+
+// Values of Report.Status.
+const (
+	Compatible   = "compatible"   // by the table, or by a trial on a copy
+	Incompatible = "incompatible" // likewise
+	Checked      = "checked"      // LoopX listed the Goal as it is stored
+	Failed       = "failed"       // it did not
+	NotChecked   = "not_checked"
+)
+
+// Unusable reports whether the installed LoopX is known not to work on the Goal.
+func (r *Report) Unusable() bool { return r != nil && (r.Status == Incompatible || r.Status == Failed) }
