@@ -20,10 +20,18 @@ func NewPlace(root, goal string) (Place, error) {
 	if !filepath.IsAbs(root) || filepath.Clean(root) != root {
 		return Place{}, fmt.Errorf("runtime root %q is not an absolute, clean path", root)
 	}
-	if goal == "" || goal == "." || goal == ".." || strings.ContainsAny(goal, "/\\\x00") {
-		return Place{}, &GoalIDError{Goal: goal}
+	if err := CheckGoalID(goal); err != nil {
+		return Place{}, err
 	}
 	return Place{root: root, goal: goal}, nil
+}
+
+// CheckGoalID returns a *GoalIDError unless goal is one path segment.
+func CheckGoalID(goal string) error {
+	if goal == "" || goal == "." || goal == ".." || strings.ContainsAny(goal, "/\\\x00") {
+		return &GoalIDError{Goal: goal}
+	}
+	return nil
 }
 
 // GoalIDError refuses a Goal id that is not one path segment.

@@ -42,9 +42,7 @@ func (f *Folder) Here(h Host) (bool, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	now := hostID()
-	sameHost := now == h.Place.Host || now == "" || h.Place.Host == ""
-	return err == nil && inode == h.Place.Inode && born == h.Place.Born && sameHost, err
+	return err == nil && inode == h.Place.Inode && born == h.Place.Born && sameHost(h.Place.Host, hostID()), err
 }
 
 // Root is the runtime root as a server knows it, and whether this folder is in a copy of it. It is the
@@ -91,7 +89,21 @@ func hostID() string {
 	if text == "" {
 		return ""
 	}
-	return authority.DigestOf([]byte("loopx-migrate host\n" + strings.TrimSpace(text))).String()[:32]
+	id := authority.DigestOf([]byte("loopx-migrate host\n" + strings.TrimSpace(text))).String()[:32]
+	if text != system.FormerHost() {
+		return hostV2 + id
+	}
+	return id
+}
+
+// hostV2 marks a host id that was made from a Mac's hardware UUID.
+const hostV2 = "v2:"
+
+// sameHost compares host ids. Earlier releases recorded the kernel build on macOS, which says
+// nothing about the machine: for such a record, inode and birth time decide alone.
+func sameHost(recorded, now string) bool {
+	outdated := strings.HasPrefix(now, hostV2) && !strings.HasPrefix(recorded, hostV2)
+	return recorded == now || recorded == "" || now == "" || outdated
 }
 
 // Lead is how far a record knows what a database server knows of the Goal: the last change there that

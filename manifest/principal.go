@@ -1,16 +1,11 @@
 package manifest
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
-
-	"github.com/moby/sys/user"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -24,7 +19,7 @@ const (
 
 // Principal names the operating-system user of this process. Who that is says the
 // kernel; the environment ($USER) is not asked, since it says what the caller likes.
-func Principal() string { return userName(strconv.Itoa(os.Geteuid())) }
+func Principal() string { return currentUser() }
 
 // RolePrincipal names a role that a database server has authenticated.
 func RolePrincipal(role string) string { return principalRole + role }
@@ -35,45 +30,10 @@ func OwnerOf(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	file, ok := system.Of(info)
-	if !ok {
-		return "", fmt.Errorf("this platform does not tell who owns a file")
-	}
-	return userName(strconv.Itoa(file.UID)), nil
+	return fileOwner(path, info)
 }
 
-// userName is the principal of a user id. A user without a name is known by number. The
-// names are those of /etc/passwd, and not os/user's: without cgo that package takes $USER
-// for the name of a process whose user id has none there, so that anybody could be the owner.
-func userName(uid string) string {
-	number, err := strconv.Atoi(uid)
-	if err != nil {
-		return principalUser + "#" + uid
-	}
-	u, err := lookup(func(u user.User) bool { return u.Uid == number })
-	if err != nil || u.Name == "" {
-		return principalUser + "#" + uid
-	}
-	return principalUser + u.Name
-}
-
-// lookup finds the first user that fits, or user.ErrNoPasswdEntries. A system without the file has no
-// names: its users are known by number.
-func lookup(fits func(user.User) bool) (user.User, error) {
-	found, err := user.ParsePasswdFileFilter("/etc/passwd", fits)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(found) == 0 {
-		return user.User{}, user.ErrNoPasswdEntries
-	}
-	if err != nil {
-		return user.User{}, err
-	}
-	return found[0], nil
-}
-
-var (
-	roleShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$-]{0,62}$`) })
-	uidShape  = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(0|[1-9][0-9]{0,9})$`) })
-)
+var roleShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$-]{0,62}$`) })
 
 // PrincipalError is a text that names no principal, or none that this host knows.
 type PrincipalError struct {
@@ -97,18 +57,16 @@ func ParsePrincipal(text string) (string, error) {
 	if !ok || name == "" {
 		return "", &PrincipalError{Text: text, Detail: "is not a principal: give os:NAME, os:#UID or role:NAME"}
 	}
-	if uid, ok := strings.CutPrefix(name, "#"); ok {
-		if number, err := strconv.ParseUint(uid, 10, 32); err != nil || !uidShape().MatchString(uid) || number == 1<<32-1 {
-			return "", &PrincipalError{Text: text, Detail: "is no user id"}
+	return parseUser(name)
+}
+
+// DescribePrincipal adds the account name to a principal that is recorded by number, as people are
+// on macOS and Windows. The number stays the identity, because stored outcomes and grants contain it.
+func DescribePrincipal(principal string) string {
+	if id, ok := strings.CutPrefix(principal, principalUser+"#"); ok {
+		if name := system.DirectoryName(id); name != "" {
+			return name + " (" + principal + ")"
 		}
-		return userName(uid), nil
 	}
-	u, err := lookup(func(u user.User) bool { return u.Name == name })
-	switch {
-	case errors.Is(err, user.ErrNoPasswdEntries):
-		return "", &PrincipalError{Text: name, Detail: "is no user that this host knows; give its number as os:#UID", Unknown: true}
-	case err != nil:
-		return "", err
-	}
-	return userName(strconv.Itoa(u.Uid)), nil
+	return principal
 }

@@ -3,7 +3,6 @@ package side
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +25,7 @@ func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (hol
 		return nil
 	}
 	database := old.ownPlace(AccessUntouched).Path
-	last := openIn(database)
+	last := system.DatabaseUsers(database)
 	stay := slices.Clone(last)
 	for until := time.Now().Add(staysAfter); len(stay) > 0 && time.Now().Before(until); {
 		select {
@@ -34,7 +33,7 @@ func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (hol
 			return nil
 		case <-time.After(staysAfter / 20):
 		}
-		now := openIn(database) // a busy system leaves one out now and then, but not twice
+		now := system.DatabaseUsers(database) // a busy system leaves one out now and then, but not twice
 		stay = slices.DeleteFunc(stay, func(pid int) bool { return !slices.Contains(now, pid) && !slices.Contains(last, pid) })
 		last = now
 	}
@@ -45,21 +44,17 @@ func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (hol
 	return holds
 }
 
-// openIn are the other processes that have a database open, as far as the system tells.
-func openIn(database string) []int {
-	index, err := os.Stat(database + "-shm")
-	if err != nil {
-		return nil
+func process(pid int) string {
+	if pid <= 0 {
+		return "another process"
 	}
-	return slices.DeleteFunc(system.Readers(index), func(pid int) bool { return pid == os.Getpid() })
+	return fmt.Sprintf("%s[%d]", system.Name(pid), pid)
 }
-
-func process(pid int) string { return fmt.Sprintf("%s[%d]", system.Name(pid), pid) }
 
 // inTheWayOf names who has a database open that could not be closed for good.
 func inTheWayOf(database string, err error) error {
 	var names []string
-	for _, pid := range openIn(database) {
+	for _, pid := range system.DatabaseUsers(database) {
 		names = append(names, process(pid))
 	}
 	if _, reason := authority.ReasonOf(err); reason != authority.ReasonWriteUnavailable || len(names) == 0 {

@@ -39,9 +39,9 @@ func RecordSides(proof side.RecordProof) (sides []map[string]any, b screen.Table
 // Grants shows who may run the commands that change a Goal.
 func Grants(owner string, holders []manifest.GrantChange) screen.Table {
 	b := screen.Table{Title: "GRANTS", Head: []string{"principal", "holds by", "given by", "at"}}
-	b.Add(owner, "owns the runtime root", "", "")
+	b.Add(manifest.DescribePrincipal(owner), "owns the runtime root", "", "")
 	for _, h := range holders {
-		b.Add(h.Principal, "change "+strconv.Itoa(h.Seq), h.By, h.At.Format(screen.TimeLayout))
+		b.Add(manifest.DescribePrincipal(h.Principal), "change "+strconv.Itoa(h.Seq), manifest.DescribePrincipal(h.By), h.At.Format(screen.TimeLayout))
 	}
 	return b
 }

@@ -33,7 +33,7 @@ const (
 func OpenFile(path string, flag int, perm fs.FileMode) (*File, error) {
 	var file *os.File
 	open := func() (err error) {
-		file, err = os.OpenFile(path, flag, perm)
+		file, err = system.OpenFile(path, flag, perm)
 		if err == nil && flag&os.O_CREATE != 0 {
 			err = inherit(file)
 		}
@@ -59,7 +59,7 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*File, error) {
 
 // Rename is os.Rename: to is replaced when it is there.
 func Rename(from, to string) error {
-	return perform(opRename, from+" -> "+to, func() error { return os.Rename(from, to) })
+	return perform(opRename, from+" -> "+to, func() error { return system.Rename(from, to) })
 }
 
 // RenameNoReplace renames in one step and fails with fs.ErrExist when to is
@@ -70,7 +70,7 @@ func RenameNoReplace(from, to string) error {
 
 // Remove is os.Remove.
 func Remove(path string) error {
-	return perform(opRemove, path, func() error { return os.Remove(path) })
+	return perform(opRemove, path, func() error { return system.Remove(path) })
 }
 
 // RemoveAll is os.RemoveAll, as one effect. It is meant for folders this tool

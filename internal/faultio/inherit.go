@@ -19,7 +19,7 @@ import (
 // OpenFile and Mkdir do this as part of their effect. It is for files that something
 // else made, a database driver for one. What somebody else made stays as it is.
 func Inherit(path string) error {
-	file, err := os.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
+	file, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func Inherit(path string) error {
 // no effect that is counted: the driver makes the file in its next call, and a
 // kill in between leaves what a kill within the driver leaves.
 func Born(path string) error {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
+	file, err := system.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -49,7 +50,7 @@ func AcquireKernel(ctx context.Context, target string, wait time.Duration, opera
 	return waiter{
 		family: Kernel, target: target, wait: wait, interval: kernelInterval,
 		attempt: func() (*Lock, error) { return tryKernel(path, operation) },
-		holder:  func() int { return kernelHolder(path) },
+		holder:  func() (liveness, int) { return alive, kernelHolder(path) },
 	}.acquire(ctx)
 }
 
@@ -82,7 +83,10 @@ func lockKernel(file *faultio.File, operation string) (*Lock, error) {
 	if err := onlyName(file); err != nil {
 		return nil, err
 	}
-	if err := tryFlock(file.Fd()); err != nil {
+	if err := seed(file); err != nil {
+		return nil, err
+	}
+	if err := granted(system.TryLock(file.Fd())); err != nil {
 		return nil, err
 	}
 	// The holder before signed this file: to read it orders two goroutines of one process for Go too.
@@ -98,7 +102,34 @@ func lockKernel(file *faultio.File, operation string) (*Lock, error) {
 	if err := mine.write(file); err != nil {
 		return nil, errors.Join(err, unlock(file))
 	}
-	return &Lock{release: func() error { return errors.Join(mine.sign(file), unlock(file), file.Close()) }}, nil
+	return &Lock{
+		check:   func() error { return lost(inPlace(file)) },
+		release: func() error { return errors.Join(mine.sign(file), unlock(file), file.Close()) },
+	}, nil
+}
+
+// seed gives an empty lock file one byte on Windows. LoopX writes that byte if it is missing, and
+// would fail instead of waiting while we have it locked.
+func seed(file *faultio.File) error {
+	if runtime.GOOS != "windows" {
+		return nil
+	}
+	info, err := file.Stat()
+	if err == nil && info.Size() == 0 {
+		_, err = file.WriteAt([]byte("0"), 0)
+	}
+	if system.InUse(err) {
+		return errTaken
+	}
+	return err
+}
+
+// inPlace is onlyName for a lock that is held: a second name, as a backup may make, does not end it.
+func inPlace(file *faultio.File) error {
+	if err := onlyName(file); !errors.Is(err, ErrUnsafe) {
+		return err
+	}
+	return nil
 }
 
 // onlyName fails with ErrUnsafe unless the file is a regular one with one name,
@@ -142,7 +173,13 @@ func (h *Holder) sign(file *faultio.File) error {
 	return h.write(file)
 }
 
-func (h *Holder) write(file *faultio.File) error {
+func (h *Holder) write(file *faultio.File) (err error) {
+	if runtime.GOOS == "windows" {
+		if file, err = openKernel(file.Name() + system.HolderSuffix); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, file.Close()) }()
+	}
 	text, err := json.Marshal(h)
 	if err != nil {
 		return err
@@ -154,42 +191,47 @@ func (h *Holder) write(file *faultio.File) error {
 	return err
 }
 
-// Running is who holds the kernel lock of target now, by the kernel's own word, and the zero value for nobody or where
-// the system does not say it. It takes no lock and changes nothing.
+// Running returns the holder of the kernel lock of target, or the zero value. It changes nothing.
 func Running(target string) Holder {
-	file, err := os.OpenFile(target+kernelSuffix, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
+	path := target + kernelSuffix
+	h := readHolder(path)
+	if h.PID == 0 {
+		return Holder{}
+	}
+	file, err := system.Open(path)
 	if err != nil {
 		return Holder{}
 	}
 	defer file.Close()
-	var h Holder
-	text, err := io.ReadAll(io.LimitReader(file, maxOwnerBytes))
-	if err != nil || json.Unmarshal(text, &h) != nil || h.Schema != holderSchema || h.ReleasedAt != "" {
-		return Holder{}
+	if locked, err := system.Locked(file.Fd()); err != nil || !locked {
+		return Holder{} // it died
 	}
-	if info, err := file.Stat(); err != nil || system.LockHolder(info) != h.PID {
-		return Holder{} // it died, or the record is not its own
-	}
+	h.PID = kernelHolder(path)
 	return h
 }
 
-// kernelHolder asks the kernel first: a process that takes the flock and writes no
-// record is not the one whose record is left there.
+// kernelHolder prefers the kernel's list, which translates process ids between namespaces and
+// knows a holder that wrote no record.
 func kernelHolder(path string) int {
-	file, err := os.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
-	if err != nil {
-		return 0
-	}
-	defer file.Close()
-	if info, err := file.Stat(); err == nil {
+	if info, err := os.Lstat(path); err == nil {
 		if pid := system.LockHolder(info); pid > 0 {
 			return pid
 		}
 	}
+	return readHolder(path).PID
+}
+
+// readHolder returns the record of a lock that was not released, or the zero value.
+func readHolder(path string) Holder {
+	file, err := system.OpenFile(system.HolderPath(path), os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
+	if err != nil {
+		return Holder{}
+	}
+	defer file.Close()
 	text, err := io.ReadAll(io.LimitReader(file, maxOwnerBytes))
 	var h Holder
 	if err != nil || json.Unmarshal(text, &h) != nil || h.Schema != holderSchema || h.ReleasedAt != "" {
-		return 0 // the content only informs, so a strange one hinders nobody
+		return Holder{} // the content only informs, so a strange one hinders nobody
 	}
-	return h.PID
+	return h
 }

@@ -7,8 +7,13 @@
 // wants to stop all writers takes both, the marker first.
 //
 // Rules and file formats are LoopX's (effect_runtime_io.ts, file_lock.py), since
-// its processes must understand ours and the other way round. Process ids mean
-// something on one host and in one pid namespace only.
+// its processes must understand ours and the other way round.
+//
+// LoopX removes a marker whose process id it cannot see, which is wrong across PID
+// namespaces. But it must first create the marker's claim file, and it respects a file
+// without a process id for ten seconds after its last change. So we hold the claim
+// as long as the marker, put no process id in it, and keep renewing both. In turn we
+// remove a marker only when its owner is proved dead; see liveness.go.
 package lockfile
 
 import (
@@ -20,10 +25,10 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // Family is one of the two kinds of lock.
@@ -42,6 +47,8 @@ type BusyError struct {
 	Family Family
 	PID    int // the holder, 0 when it could not be learnt
 	Waited time.Duration
+	// Invisible says that no such process is visible, but it may run in another PID namespace.
+	Invisible bool
 }
 
 // Error names family, target, holder and the time waited.
@@ -67,15 +74,27 @@ var (
 // Lock is held from its acquisition until Release or the end of the process.
 type Lock struct {
 	once     sync.Once
+	check    func() error
 	release  func() error
 	released error
 }
+
+var held atomic.Int64
+
+// Holding reports whether this process holds any lock.
+func Holding() bool { return held.Load() > 0 }
+
+// Check fails with ErrLost if another process has removed or replaced the lock.
+func (l *Lock) Check() error { return l.check() }
 
 // Release gives the lock up. A second call returns what the first one did. An
 // error does not mean that the lock is still held; ErrLost means that it was not
 // held to the end.
 func (l *Lock) Release() error {
-	l.once.Do(func() { l.released = l.release() })
+	l.once.Do(func() {
+		l.released = l.release()
+		held.Add(-1)
+	})
 	return l.released
 }
 
@@ -93,13 +112,10 @@ type waiter struct {
 	wait     time.Duration
 	interval time.Duration // between two attempts, on average
 	attempt  func() (*Lock, error)
-	holder   func() int
+	holder   func() (liveness, int)
 }
 
 func (w waiter) acquire(ctx context.Context) (*Lock, error) {
-	if !system.LocksTried {
-		return nil, w.wrap(system.ErrLocksUntried)
-	}
 	if err := makeParent(w.target); err != nil {
 		return nil, w.wrap(err)
 	}
@@ -114,6 +130,7 @@ func (w waiter) acquire(ctx context.Context) (*Lock, error) {
 		lock, err := w.attempt()
 		switch {
 		case err == nil:
+			held.Add(1)
 			return lock, nil
 		case errors.Is(err, errChanged):
 			continue
@@ -133,7 +150,8 @@ func (w waiter) acquire(ctx context.Context) (*Lock, error) {
 }
 
 func (w waiter) busy(start time.Time) *BusyError {
-	return &BusyError{Target: filepath.Base(w.target), Family: w.family, PID: w.holder(), Waited: time.Since(start)}
+	state, pid := w.holder()
+	return &BusyError{Target: filepath.Base(w.target), Family: w.family, PID: pid, Invisible: state == invisible, Waited: time.Since(start)}
 }
 
 func (w waiter) wrap(err error) error {

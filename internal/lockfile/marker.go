@@ -23,7 +23,7 @@ const (
 )
 
 // AcquireMarker takes the marker lock of target, waiting at most wait (LoopX: 5 s,
-// 30 s for the maintenance lock; 0 asks once). A lock whose owner is dead, or that
+// 30 s for the maintenance lock; 0 asks once). A lock whose owner is proved dead, or that
 // names none and is ten seconds old, is cleared away at no cost of time. Errors are
 // *BusyError, the cause of ctx (joined with a *BusyError once it waited), ErrUnsafe,
 // or what the file system said. It is not re-entrant.
@@ -32,31 +32,59 @@ func AcquireMarker(ctx context.Context, target string, wait time.Duration) (*Loc
 	return waiter{
 		family: Marker, target: target, wait: wait, interval: markerInterval,
 		attempt: func() (*Lock, error) { return tryMarker(path) },
-		holder:  func() int { return markerHolder(path) },
+		holder:  func() (liveness, int) { return markerHolder(path) },
 	}.acquire(ctx)
 }
 
-func markerHolder(path string) int {
+func markerHolder(path string) (liveness, int) {
 	seen, err := sight(path)
 	if err != nil {
-		return 0
+		return alive, 0
 	}
-	pid := int(seen.owner.PID)
-	if seen.close() != nil {
-		return 0
-	}
-	return pid
+	defer func() { _ = seen.close() }() // it was only read
+	return seen.judge()
 }
 
 func tryMarker(path string) (*Lock, error) {
-	held, err := createMarker(path)
+	m, err := createMarker(path)
 	if errors.Is(err, fs.ErrExist) {
 		return nil, contest(path)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &Lock{release: held.release}, nil
+	// A container's process id, 1 above all, could look alive to LoopX for ever.
+	token := unreadableToken
+	if sharesPIDs(path) && os.Getpid() != 1 {
+		m.owner.PID, token = int64(os.Getpid()), m.owner.Token
+	}
+	// The claim comes first: while the marker is empty, its age protects it.
+	claim, err := takeClaim(claimPath(path, token))
+	if err != nil {
+		return nil, errors.Join(err, m.withdraw())
+	}
+	if err = m.sign(); err == nil && m.owner.PID == 0 {
+		err = m.renew(unreadableAge) // nothing else protects this marker
+	}
+	if err != nil {
+		return nil, errors.Join(err, m.withdraw(), claim.withdraw())
+	}
+	stop := keepRenewed(m, claim)
+	return &Lock{
+		check: func() error { return lost(errors.Join(claim.check(), m.check())) },
+		release: func() error {
+			stop()
+			return errors.Join(lost(m.release(claim, token)), m.file.Close())
+		},
+	}, nil
+}
+
+// lost turns the signs of a takeover into ErrLost.
+func lost(err error) error {
+	if errors.Is(err, errNotOurs) || errors.Is(err, errTaken) || errors.Is(err, errChanged) {
+		return ErrLost
+	}
+	return err
 }
 
 // marker is a lock file or a claim that this process created.
@@ -66,26 +94,22 @@ type marker struct {
 	file  *faultio.File
 }
 
-// createMarker makes the file and proves that it is in its place: another process
-// might have cleared it away before it was written.
+// createMarker makes an empty file and pins it.
 func createMarker(path string) (*marker, error) {
 	file, err := faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	m := &marker{path, owner{int64(os.Getpid()), uuid.NewString()}, file}
-	if err := m.sign(); err != nil {
+	m := &marker{path, owner{Token: fmt.Sprintf("%s%d:%s", tokenPrefix, os.Getpid(), uuid.NewString())}, file}
+	if err := granted(system.TryPin(file.Fd())); err != nil {
 		return nil, errors.Join(err, m.withdraw())
 	}
 	return m, nil
 }
 
+// sign writes the owner and proves that the file is in its place: another process
+// might have cleared it away before it was written.
 func (m *marker) sign() error {
-	// LoopX does not look at this flock. It is for processes of this tool in another
-	// pid namespace, to whom our process id looks dead.
-	if err := tryFlock(m.file.Fd()); err != nil {
-		return err
-	}
 	text, err := json.Marshal(m.owner)
 	if err != nil {
 		return err
@@ -109,7 +133,7 @@ func (m *marker) check() error {
 	if err != nil {
 		return err
 	}
-	ours := sighting{path: m.path, info: info, owner: m.owner, readable: true}
+	ours := sighting{path: m.path, info: info, owner: m.owner, readable: m.owner.PID != 0}
 	return ours.same()
 }
 
@@ -131,23 +155,14 @@ func (m *marker) withdraw() error {
 
 // release removes the lock by way of a claim and a second name, so that at no
 // moment a successor's lock can be hit.
-func (m *marker) release() error {
-	err := m.clear()
-	switch {
-	case errors.Is(err, errNotOurs):
-		err = ErrLost
-	case errors.Is(err, errTaken):
-		// Somebody is clearing us away although we live.
-		err = fmt.Errorf("release: %w", ErrLost)
+func (m *marker) release(claim *marker, token string) error {
+	if claim.check() == nil {
+		return errors.Join(retire(m.path, "released", m.check), claim.withdraw())
 	}
-	return errors.Join(err, m.file.Close())
-}
-
-func (m *marker) clear() error {
-	if err := m.check(); err != nil {
+	if err := errors.Join(claim.withdraw(), m.check()); err != nil {
 		return err
 	}
-	return clearAway(m.path, m.owner.Token, "released", m.check)
+	return clearAway(m.path, token, "released", m.check)
 }
 
 // contest clears the lock in our way if it is stale. It answers errTaken when it
@@ -163,8 +178,8 @@ func contest(path string) error {
 }
 
 // overStale runs clear on a lock that is stale, else it answers errTaken; gone where there is none.
-// Two processes of this tool can pass the claim when one of them breaks a dead claim; the flock on
-// the very file lets only one go on. See also marker.sign.
+// Two processes of this tool can pass the claim when one of them breaks a dead claim; the pin on
+// the very file lets only one go on.
 func overStale(path string, gone error, clear func(*sighting) error) (err error) {
 	seen, err := sight(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -174,10 +189,10 @@ func overStale(path string, gone error, clear func(*sighting) error) (err error)
 		return err
 	}
 	defer func() { err = errors.Join(err, seen.close()) }()
-	if !seen.stale() {
+	if state, _ := seen.judge(); state != dead {
 		return errTaken
 	}
-	if err := tryFlock(seen.file.Fd()); err != nil {
+	if err := granted(system.TryPin(seen.file.Fd())); err != nil {
 		return err
 	}
 	return clear(seen)
@@ -190,19 +205,23 @@ func clearAway(path, token, suffix string, still func() error) error {
 	if err != nil {
 		return err
 	}
+	return errors.Join(retire(path, suffix, still), claim.withdraw())
+}
+
+func retire(path, suffix string, still func() error) error {
 	aside := fmt.Sprintf("%s.%s.%s", path, suffix, uuid.NewString())
-	err = still()
+	err := still()
 	if err == nil {
 		err = faultio.Rename(path, aside)
 	}
 	if err == nil {
 		err = faultio.Remove(aside)
 	}
-	return errors.Join(err, claim.withdraw())
+	return err
 }
 
-// takeClaim creates a claim and syncs it, as LoopX does. A claim of a dead process is removed
-// once; a live one is errTaken.
+// takeClaim creates a claim. That of a dead process is removed once; a live one is errTaken.
+// Claims are not flushed: they order live processes, and none survives a power cut.
 func takeClaim(path string) (*marker, error) {
 	claim, err := createMarker(path)
 	if errors.Is(err, fs.ErrExist) {
@@ -217,7 +236,7 @@ func takeClaim(path string) (*marker, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := claim.file.Sync(); err != nil {
+	if err := claim.sign(); err != nil {
 		return nil, errors.Join(err, claim.withdraw())
 	}
 	return claim, nil

@@ -23,7 +23,7 @@ func TestMarkerContentIsLoopXs(t *testing.T) {
 	must(t, err)
 	content, err := os.ReadFile(target + marker)
 	must(t, err)
-	want := fmt.Sprintf(`^\{"pid":%d,"token":"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"\}$`, os.Getpid())
+	want := fmt.Sprintf(`^\{"pid":%d,"token":"loopx-migrate:%[1]d:[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"\}$`, os.Getpid())
 	if !regexp.MustCompile(want).Match(content) {
 		t.Errorf("content %q", content)
 	}
@@ -171,7 +171,7 @@ func TestMarkerReleaseByNonOwnerDoesNothing(t *testing.T) {
 			lock, err := acquire(lockfile.Marker, target, 0)
 			must(t, err)
 			usurp(t, target+marker)
-			before := snapshot(t, target)
+			before := fmt.Sprintf(`t%s {"pid":%d,"token":"successor"}`+"\n", marker, os.Getpid()) // without our claim
 			for range 2 {
 				if err := lock.Release(); !errors.Is(err, lockfile.ErrLost) {
 					t.Errorf("error = %v", err)

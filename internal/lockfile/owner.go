@@ -29,11 +29,13 @@ const (
 	unreadableAge = 10 * time.Second
 	// unreadableToken stands in for the token of a lock that has none.
 	unreadableToken = "__invalid_lock_reclaim__"
+	// tokenPrefix begins our tokens, loopx-migrate:PID:UUID. It promises that a live owner pins the file.
+	tokenPrefix = "loopx-migrate:"
 )
 
-// owner is the content of a marker: {"pid":<int>,"token":"<uuid>"}, no newline.
+// owner is the content of a marker: {"pid":<int>,"token":"<text>"}, no newline.
 type owner struct {
-	PID   int64  `json:"pid"`
+	PID   int64  `json:"pid,omitempty"`
 	Token string `json:"token"`
 }
 
@@ -45,11 +47,6 @@ func parseOwner(text []byte) (owner, bool) {
 	if json.Unmarshal(text, &object) != nil || object == nil {
 		return owner{}, false
 	}
-	// A missing key, null and a value of another type all fail to parse here.
-	pid, err := strconv.ParseFloat(string(object["pid"]), 64)
-	if err != nil || pid != math.Trunc(pid) || math.Abs(pid) > maxSafe {
-		return owner{}, false
-	}
 	var token *string
 	if json.Unmarshal(object["token"], &token) != nil || token == nil {
 		return owner{}, false
@@ -57,17 +54,23 @@ func parseOwner(text []byte) (owner, bool) {
 	if len(utf16.Encode([]rune(*token))) > maxTokenUnits || strings.TrimFunc(*token, isBlank) == "" {
 		return owner{}, false
 	}
+	// A missing key, null and a value of another type all fail to parse here.
+	pid, err := strconv.ParseFloat(string(object["pid"]), 64)
+	if err != nil || pid != math.Trunc(pid) || math.Abs(pid) > maxSafe {
+		return owner{Token: *token}, false
+	}
 	return owner{int64(pid), *token}, true
 }
 
 // isBlank is JavaScript's idea of white space: with U+FEFF and without U+0085.
 func isBlank(r rune) bool { return r == '\uFEFF' || unicode.IsSpace(r) && r != '\u0085' }
 
-func (o owner) alive() bool {
-	if o.PID <= 0 || o.PID > math.MaxInt32 {
-		return false
-	}
-	return system.Alive(int(o.PID))
+// process returns the process id in a token of this program.
+func (o owner) process() (pid int, ours bool) {
+	rest, ours := strings.CutPrefix(o.Token, tokenPrefix)
+	number, _, _ := strings.Cut(rest, ":")
+	pid, err := strconv.Atoi(number)
+	return pid, ours && err == nil
 }
 
 // sighting is a lock file as it stood at one moment. The file stays open, so that
@@ -83,7 +86,7 @@ type sighting struct {
 // sight looks at the lock file at path. fs.ErrNotExist when there is none.
 func sight(path string) (*sighting, error) {
 	// Without O_NONBLOCK a named pipe in the lock's place would hold us for ever.
-	file, err := os.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
+	file, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if errors.Is(err, syscall.ELOOP) {
 		return nil, ErrUnsafe
 	}
@@ -117,14 +120,6 @@ func (s *sighting) read() error {
 
 func (s *sighting) close() error { return s.file.Close() }
 
-// stale is LoopX's rule: a dead owner, or none that can be read for ten seconds.
-func (s *sighting) stale() bool {
-	if s.readable {
-		return !s.owner.alive()
-	}
-	return time.Since(s.info.ModTime()) >= unreadableAge
-}
-
 // same fails with errNotOurs unless path still is this very file with this owner.
 func (s *sighting) same() error {
 	now, err := sight(s.path)
@@ -152,9 +147,8 @@ func claimPath(lockPath, token string) string {
 	return fmt.Sprintf("%s.claim.%s", lockPath, hex.EncodeToString(sum[:]))
 }
 
-// tryFlock takes an flock without waiting.
-func tryFlock(file uintptr) error {
-	free, err := system.TryLock(file)
+// granted turns a refused lock into errTaken.
+func granted(free bool, err error) error {
 	if err == nil && !free {
 		return errTaken
 	}

@@ -18,6 +18,7 @@ import (
 // TestMain doubles as another process that takes a lock: it waits for a line,
 // takes the lock, says how that went, holds it until its input ends, releases.
 func TestMain(m *testing.M) {
+	_ = os.Setenv(lockfile.NamespaceVariable, "1") // the tests may run in a container
 	if target := os.Getenv("LOCKFILE_TEST_TARGET"); target != "" {
 		contend(target, lockfile.Family(os.Getenv("LOCKFILE_TEST_FAMILY")))
 		return

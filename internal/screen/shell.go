@@ -2,12 +2,16 @@ package screen
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"unicode/utf8"
 )
 
-// Shell quotes words for a POSIX shell.
+// Shell quotes words for a POSIX shell, or on Windows for PowerShell.
 func Shell(argv []string) string {
+	if runtime.GOOS == "windows" {
+		return powerShell(argv)
+	}
 	quoted := make([]string, len(argv))
 	for i, word := range argv {
 		quoted[i] = shellWord(word)

@@ -1,6 +1,6 @@
 // Package system is what operating systems do differently: renames that replace nothing,
 // durable names, locks, links that are not followed, and the life of other processes. Each
-// system has a file of its own; docs/platforms.md says what follows for an operator.
+// system has a file of its own; docs/install.md says what follows for an operator.
 //
 // Nothing here is counted or broken by tests. Changes to files go through internal/faultio,
 // which calls this package.

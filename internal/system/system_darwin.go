@@ -1,9 +1,12 @@
 package system
 
 import (
+	"context"
 	"io/fs"
 	"os"
 	"os/exec"
+	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -58,11 +61,23 @@ func NetworkType(uint64) string { return "" }
 // LockHolder is not to be found here.
 func LockHolder(fs.FileInfo) int { return 0 }
 
-// Readers are not to be found here.
-func Readers(fs.FileInfo) []int { return nil }
+func listedReaders(fs.FileInfo) []int { return nil }
 
-// Name is not asked for where no process is found.
-func Name(int) string { return "" }
+// Name is what a process calls itself, empty for one that is gone.
+func Name(pid int) string {
+	info, err := unix.SysctlKinfoProc("kern.proc.pid", pid)
+	if err != nil {
+		return ""
+	}
+	return unix.ByteSliceToString(info.Proc.P_comm[:])
+}
+
+// Stopped reports whether a signal has suspended a process.
+func Stopped(pid int) bool {
+	const stopped = 4 // SSTOP in sys/proc.h
+	info, err := unix.SysctlKinfoProc("kern.proc.pid", pid)
+	return err == nil && info.Proc.P_stat == stopped
+}
 
 // EndWithParent does nothing: this system tells no child that its parent has died.
 func EndWithParent(*exec.Cmd) {}
@@ -70,8 +85,23 @@ func EndWithParent(*exec.Cmd) {}
 // KillWithParent does nothing.
 func KillWithParent(*exec.Cmd) {}
 
-// MachineID names this machine, and is empty where it has no such name.
-func MachineID() string {
+// MachineID is the hardware UUID, which survives system updates. It is empty if it cannot be read.
+func MachineID() string { return hardwareUUID() }
+
+var hardwareUUID = sync.OnceValue(func() string {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	listing, err := exec.CommandContext(ctx, "/usr/sbin/ioreg", "-rd1", "-c", "IOPlatformExpertDevice").Output()
+	if err != nil {
+		return ""
+	}
+	_, rest, _ := strings.Cut(string(listing), `"IOPlatformUUID" = "`)
+	id, _, _ := strings.Cut(rest, `"`)
+	return id
+})
+
+// formerMachineID names the kernel build, which earlier releases took for the machine.
+func formerMachineID() string {
 	id, err := unix.Sysctl("kern.uuid")
 	if err != nil {
 		return ""

@@ -91,9 +91,9 @@ func LockHolder(info fs.FileInfo) int {
 	return 0
 }
 
-// Readers are the processes that share a POSIX lock of a file, none when they are not to be found.
+// listedReaders are the processes that share a POSIX lock of a file, none when they are not to be found.
 // Whoever has an SQLite database open in WAL mode shares one of its -shm file.
-func Readers(info fs.FileInfo) []int { return holders(info, "POSIX", "READ") }
+func listedReaders(info fs.FileInfo) []int { return holders(info, "POSIX", "READ") }
 
 func holders(info fs.FileInfo, family, mode string) (pids []int) {
 	file, ok := Of(info)
@@ -166,3 +166,5 @@ func MachineID() string {
 
 // Suspended is how long this machine was suspended since it started.
 func Suspended() time.Duration { return between(unix.CLOCK_BOOTTIME, unix.CLOCK_MONOTONIC) }
+
+func formerMachineID() string { return MachineID() }

@@ -20,8 +20,39 @@ const (
 	NonBlock = unix.O_NONBLOCK
 )
 
-// LocksTried reports whether LoopX was seen to respect the locks of this package.
-const LocksTried = true
+// OpenFile is os.OpenFile.
+func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
+	return os.OpenFile(path, flag, perm)
+}
+
+// Rename is os.Rename.
+func Rename(from, to string) error { return os.Rename(from, to) }
+
+// Remove is os.Remove.
+func Remove(path string) error { return os.Remove(path) }
+
+// LongPath returns path: only Windows spells long paths differently.
+func LongPath(path string) string { return path }
+
+// InUse is false: an open file hinders nobody here.
+func InUse(error) bool { return false }
+
+// DiskFull reports whether an operation failed for lack of space or quota.
+func DiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// BrokenPipe reports whether the reader of an output has gone.
+func BrokenPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }
+
+// Foreign reports whether a file belongs to neither this user nor root.
+func Foreign(_ string, info fs.FileInfo) bool {
+	file, _ := Of(info)
+	return file.UID != 0 && file.UID != os.Geteuid()
+}
+
+// EnableEscapes does nothing: terminals here obey escape sequences.
+func EnableEscapes(...*os.File) {}
 
 // Of reads what a stat says, and false where it is not a file of this system.
 func Of(info fs.FileInfo) (File, bool) {
@@ -40,27 +71,6 @@ func SyncDir(path string) error {
 		return err
 	}
 	return errors.Join(dir.Sync(), dir.Close())
-}
-
-// TryLock takes the whole file for this process, without waiting. It reports false where
-// another process has it.
-func TryLock(file uintptr) (bool, error) {
-	for {
-		err := unix.Flock(int(file), unix.LOCK_EX|unix.LOCK_NB)
-		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
-		case errors.Is(err, unix.EWOULDBLOCK):
-			return false, nil
-		}
-		return err == nil, os.NewSyscallError("flock", err)
-	}
-}
-
-// Unlock gives a lock up at once. Closing the file alone would not: a child that is just being
-// started holds a copy of the descriptor for a moment.
-func Unlock(file uintptr) error {
-	return os.NewSyscallError("flock", unix.Flock(int(file), unix.LOCK_UN))
 }
 
 // Alive reports whether there is a process of that number.

@@ -6,38 +6,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/windows"
+	"golang.org/x/sys/windows/registry"
 )
-
-// Flags of os.OpenFile that this system does not have.
-const (
-	NoFollow = 0
-	NonBlock = 0
-)
-
-// LocksTried reports whether LoopX was seen to respect the locks of this package. It was not:
-// LoopX locks the first byte of X.lock here, and keeps the holder in X.lock.holder.json.
-const LocksTried = false
 
 // Of says nothing: a stat here has neither inode nor owner.
 func Of(fs.FileInfo) (File, bool) { return File{}, false }
-
-// SyncDir does nothing: names are in the journal of the file system, and no directory can be synced.
-func SyncDir(string) error { return nil }
-
-// TryLock refuses, with ErrLocksUntried.
-func TryLock(uintptr) (bool, error) { return false, ErrLocksUntried }
-
-// Unlock has nothing to give up.
-func Unlock(uintptr) error { return nil }
-
-// LockHolder is not to be found here.
-func LockHolder(fs.FileInfo) int { return 0 }
-
-// Readers are not to be found here.
-func Readers(fs.FileInfo) []int { return nil }
 
 // Name is not asked for where no process is found.
 func Name(int) string { return "" }
@@ -54,26 +32,10 @@ func Alive(pid int) bool {
 	return err == nil && code == uint32(windows.STATUS_PENDING)
 }
 
-// RenameNoReplace renames in one step and fails with fs.ErrExist when to is there.
-func RenameNoReplace(from, to string) error {
-	old, err := windows.UTF16PtrFromString(from)
-	if err != nil {
-		return err
-	}
-	new, err := windows.UTF16PtrFromString(to)
-	if err != nil {
-		return err
-	}
-	if err := windows.MoveFileEx(old, new, windows.MOVEFILE_WRITE_THROUGH); err != nil {
-		return &os.LinkError{Op: "MoveFileEx", Old: from, New: to, Err: err}
-	}
-	return nil
-}
-
 // Born tells a file from every copy of it: its number, and when it was made, in nanoseconds
 // since 1970.
 func Born(path string) (inode uint64, born int64, err error) {
-	file, err := os.Open(path)
+	file, err := Open(path)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -94,11 +56,12 @@ func FileTime() int64 { return presumedFileTime() }
 
 // FreeSpace is what a drive has left for this user, in bytes.
 func FreeSpace(path string) (free uint64, err error) {
-	name, err := windows.UTF16PtrFromString(path)
+	name, err := widePath(path)
 	if err != nil {
 		return 0, err
 	}
-	return free, windows.GetDiskFreeSpaceEx(name, &free, nil, nil)
+	err = windows.GetDiskFreeSpaceEx(name, &free, nil, nil)
+	return free, err
 }
 
 // Network names the kind of drive where a path is on another host's, and is empty for a local one.
@@ -113,8 +76,30 @@ func Network(path string) (string, error) {
 // NetworkType knows no types.
 func NetworkType(uint64) string { return "" }
 
-// Group does nothing: a canceled command ends here, and what it started may live on.
-func Group(*exec.Cmd) {}
+// Group keeps Ctrl-C from a command, and ends its process tree when its context is canceled.
+func Group(command *exec.Cmd) {
+	command.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
+	command.Cancel = func() error {
+		dir, err := windows.GetSystemDirectory()
+		if err == nil && exec.Command(filepath.Join(dir, "taskkill.exe"), "/F", "/T", "/PID", strconv.Itoa(command.Process.Pid)).Run() == nil {
+			return nil
+		}
+		return command.Process.Kill()
+	}
+}
+
+// Stopped is false: Windows has no signal that suspends a process.
+func Stopped(int) bool { return false }
+
+// EnableEscapes makes consoles obey the escape sequences for colour and progress.
+func EnableEscapes(streams ...*os.File) {
+	for _, stream := range streams {
+		var mode uint32
+		if console := windows.Handle(stream.Fd()); windows.GetConsoleMode(console, &mode) == nil {
+			_ = windows.SetConsoleMode(console, mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) // only appearance depends on it
+		}
+	}
+}
 
 // As does nothing: a command runs as whoever started it.
 func As(*exec.Cmd, Account) {}
@@ -141,8 +126,20 @@ func Used() int64 {
 	return 100 * (ticks(kernel) + ticks(user))
 }
 
-// MachineID is empty: nothing names this machine to other users of it.
-func MachineID() string { return "" }
+// MachineID is the GUID of this Windows installation. It is empty if it cannot be read.
+func MachineID() string {
+	key, err := registry.OpenKey(registry.LOCAL_MACHINE, `SOFTWARE\Microsoft\Cryptography`, registry.QUERY_VALUE|registry.WOW64_64KEY)
+	if err != nil {
+		return ""
+	}
+	id, _, err := key.GetStringValue("MachineGuid")
+	if errors.Join(err, key.Close()) != nil {
+		return ""
+	}
+	return id
+}
+
+func formerMachineID() string { return MachineID() }
 
 // LimitFiles cannot limit files here.
 func LimitFiles(uint64) (func() error, error) { return nil, errors.ErrUnsupported }

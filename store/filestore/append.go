@@ -30,7 +30,10 @@ type written struct {
 // replace writes the document anew: what it holds, and rows.
 func (s *Store) replace(ctx context.Context, b *base, rows iter.Seq2[*row, error]) (written, error) {
 	a, sum := s.appender(b), sha256.New()
-	err := atomicfile.ReplaceFrom(s.path, 0o600, func(out io.Writer) error { return a.write(ctx, io.MultiWriter(out, sum), rows) })
+	err := atomicfile.ReplaceFrom(s.path, 0o600, func(out io.Writer) error {
+		defer b.close() // Windows does not replace a file that is open
+		return a.write(ctx, io.MultiWriter(out, sum), rows)
+	})
 	if err != nil {
 		return written{}, replaceRefusal(err)
 	}

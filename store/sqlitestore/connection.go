@@ -16,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // access is how a connection opens the file, as SQLite's URI spells it.
@@ -74,7 +75,8 @@ func newConnector(path string, how access, busy time.Duration, mode journal) (*c
 		_, _ = sqlite.OFDLocking(true)
 		_, _ = sqlite.Fdatasync(true)
 	})
-	dsn := url.URL{Scheme: "file", Path: path, RawQuery: string(how)}
+	// Escaped as a whole, so that neither a drive letter nor a share is taken for a host.
+	dsn := url.URL{Scheme: "file", Opaque: url.PathEscape(system.LongPath(path)), RawQuery: string(how)}
 	base, err := sqlite.NewConnector(dsn.String())
 	if err != nil {
 		return nil, err

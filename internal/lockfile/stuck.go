@@ -1,0 +1,71 @@
+package lockfile
+
+import (
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// longestWait is the longest that any LoopX writer waits for a lock.
+const longestWait = 30 * time.Second
+
+// Cause says why a lock is not being released.
+type Cause string
+
+// The causes.
+const (
+	Suspended Cause = "suspended" // a signal has stopped the holder
+	Abandoned Cause = "abandoned" // left by this program, and its process id is in use again
+	Overdue   Cause = "overdue"   // held for longer than any writer waits
+	Invisible Cause = "invisible" // the holder is dead, or runs in another PID namespace
+	// SuspendedCommand is Suspended for a lock that excludes only other commands of this program.
+	SuspendedCommand Cause = "command_suspended"
+)
+
+// Stuck is a lock that waiting will probably not free.
+type Stuck struct {
+	File   string `json:"-"`
+	Name   string `json:"file"` // without the private part of the path; set by the caller
+	Family Family `json:"family"`
+	PID    int    `json:"process"`
+	Cause  Cause  `json:"cause"`
+}
+
+// FindStuck examines both locks of target. It changes nothing.
+func FindStuck(target string) []Stuck {
+	var found []Stuck
+	if cause, pid := markerStuck(target + markerSuffix); cause != "" {
+		found = append(found, Stuck{File: target + markerSuffix, Family: Marker, PID: pid, Cause: cause})
+	}
+	if holder := Running(target); holder.PID != 0 {
+		since, err := time.Parse(time.RFC3339, holder.AcquiredAt)
+		switch {
+		case system.Stopped(holder.PID):
+			found = append(found, Stuck{File: target + kernelSuffix, Family: Kernel, PID: holder.PID, Cause: Suspended})
+		case err == nil && holder.AgentID != agentID && time.Since(since) > longestWait:
+			found = append(found, Stuck{File: target + kernelSuffix, Family: Kernel, PID: holder.PID, Cause: Overdue})
+		}
+	}
+	return found
+}
+
+func markerStuck(path string) (Cause, int) {
+	seen, err := sight(path)
+	if err != nil {
+		return "", 0
+	}
+	defer func() { _ = seen.close() }() // it was only read
+	state, pid := seen.judge()
+	switch {
+	case pid == 0 || seen.same() != nil: // released meanwhile
+	case state == dead && seen.readable && system.Alive(pid):
+		return Abandoned, pid
+	case state == alive && system.Stopped(pid):
+		return Suspended, pid
+	case state == alive && seen.age() > longestWait:
+		return Overdue, pid
+	case state == invisible && seen.age() > time.Second: // not a write in passing
+		return Invisible, pid
+	}
+	return "", 0
+}

@@ -1,0 +1,112 @@
+//go:build unix
+
+package system
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// TryLock takes the lock that LoopX's Python takes, without waiting. It reports false if another
+// open file has it.
+func TryLock(file uintptr) (bool, error) { return flock(file, unix.LOCK_EX) }
+
+// Unlock gives a lock up at once. Closing the file alone would not: a child that is just being
+// started holds a copy of the descriptor for a moment.
+func Unlock(file uintptr) error {
+	_, err := flock(file, unix.LOCK_UN)
+	return err
+}
+
+// TryPin takes a lock that hinders no reader and lasts until the file is closed.
+func TryPin(file uintptr) (bool, error) { return TryLock(file) }
+
+// Locked reports whether another open file holds TryLock.
+func Locked(file uintptr) (bool, error) {
+	free, err := flock(file, unix.LOCK_SH)
+	if !free {
+		return err == nil, err
+	}
+	return false, Unlock(file)
+}
+
+// Pinned reports whether another open file holds TryPin.
+func Pinned(file uintptr) (bool, error) { return Locked(file) }
+
+func flock(file uintptr, how int) (bool, error) {
+	for {
+		err := unix.Flock(int(file), how|unix.LOCK_NB)
+		switch {
+		case errors.Is(err, unix.EINTR):
+			continue
+		case errors.Is(err, unix.EWOULDBLOCK):
+			return false, nil
+		}
+		return err == nil, os.NewSyscallError("flock", err)
+	}
+}
+
+// Touch sets the modification time of an open file.
+func Touch(file uintptr, to time.Time) error {
+	at := unix.NsecToTimeval(to.UnixNano())
+	return os.NewSyscallError("futimes", unix.Futimes(int(file), []unix.Timeval{at, at}))
+}
+
+// DatabaseUsers lists other processes that have an SQLite database open in WAL mode. 0 stands for a
+// process whose id is unknown. Without the kernel's list of locks it finds at most one.
+func DatabaseUsers(database string) []int {
+	index, err := os.Stat(database + "-shm")
+	if err != nil {
+		return nil
+	}
+	if pids := listedReaders(index); len(pids) > 0 {
+		return slices.DeleteFunc(pids, func(pid int) bool { return pid == os.Getpid() })
+	}
+	walIndexes.Lock()
+	defer walIndexes.Unlock()
+	file, err := walIndex(database+"-shm", index)
+	if err != nil {
+		return nil
+	}
+	const connected = 128 // each connection shares a lock on this byte (UNIX_SHM_DMS)
+	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: connected, Len: 1}
+	if unix.FcntlFlock(file.Fd(), unix.F_GETLK, &lock) != nil || lock.Type == unix.F_UNLCK {
+		return nil
+	}
+	return []int{max(int(lock.Pid), 0)}
+}
+
+// walIndexes stay open until they are deleted. Closing a descriptor drops every POSIX lock that this
+// process has on the file, including those of its own SQLite connections.
+var walIndexes struct {
+	sync.Mutex
+	open []*os.File
+}
+
+func walIndex(path string, want os.FileInfo) (found *os.File, err error) {
+	walIndexes.open = slices.DeleteFunc(walIndexes.open, func(file *os.File) bool {
+		info, err := file.Stat()
+		if err != nil {
+			return false
+		}
+		if stat, _ := Of(info); stat.Links == 0 {
+			_ = file.Close() // it was only read
+			return true
+		}
+		if os.SameFile(info, want) {
+			found = file
+		}
+		return false
+	})
+	if found == nil {
+		if found, err = Open(path); err == nil {
+			walIndexes.open = append(walIndexes.open, found)
+		}
+	}
+	return found, err
+}
