@@ -27,6 +27,28 @@ func (h *Held) Release() error {
 	return errors.Join(errs...)
 }
 
+// Check fails if another process has removed or replaced one of the locks. h may be nil.
+func (h *Held) Check() error {
+	if h == nil {
+		return nil
+	}
+	for _, lock := range h.locks {
+		if err := lock.Check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LockTargets lists the paths that LoopX's writers lock for a Goal. stateFile may be empty.
+func LockTargets(place authority.Place, stateFile string) []string {
+	var targets []string
+	for _, step := range lockOrder(place, LockRequest{StateFile: stateFile, Legacy: &LegacyLocks{}}) {
+		targets = append(targets, step.target)
+	}
+	return targets
+}
+
 // LockRequest says which of LoopX's writers to keep out.
 type LockRequest struct {
 	StateFile string // resolved path of the legacy state file, empty when none is known
