@@ -1,0 +1,85 @@
+package trial
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"sync/atomic"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+)
+
+const (
+	contendWord = "__contend"
+	excluded    = "excluded"
+)
+
+// served is set in a program whose main calls Serve. Any other program must not be started again,
+// so it contends through a second open file.
+var served atomic.Bool
+
+// Serve acts as the trial's second process if args ask for that, and reports whether they did.
+func Serve(args []string, out io.Writer) bool {
+	served.Store(true)
+	if len(args) != 2 || args[0] != contendWord {
+		return false
+	}
+	_, _ = io.WriteString(out, contend(context.Background(), args[1])) // no answer fails the trial
+	return true
+}
+
+var families = []func(context.Context, string) (*lockfile.Lock, error){
+	func(ctx context.Context, target string) (*lockfile.Lock, error) {
+		return lockfile.AcquireMarker(ctx, target, 0)
+	},
+	func(ctx context.Context, target string) (*lockfile.Lock, error) {
+		return lockfile.AcquireKernel(ctx, target, 0, "loopx-migrate trial")
+	},
+}
+
+func contend(ctx context.Context, target string) string {
+	for _, acquire := range families {
+		lock, err := acquire(ctx, target)
+		if err == nil {
+			err = errors.Join(errors.New("a lock was granted twice"), lock.Release())
+		}
+		if _, busy := errors.AsType[*lockfile.BusyError](err); !busy {
+			return err.Error()
+		}
+	}
+	return excluded
+}
+
+// excludes holds both locks against a contender. Releasing the marker renames an open file.
+func excludes(ctx context.Context, target string) (err error) {
+	for _, acquire := range families {
+		lock, failed := acquire(ctx, target)
+		if failed != nil {
+			return failed
+		}
+		defer func() { err = errors.Join(err, lock.Release()) }()
+	}
+	answer, err := ask(ctx, target)
+	if err == nil && answer != excluded {
+		return fmt.Errorf("the second process answered %q", answer)
+	}
+	return err
+}
+
+func ask(ctx context.Context, target string) (string, error) {
+	if !served.Load() {
+		return contend(ctx, target), nil
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	answer, err := exec.CommandContext(ctx, self, contendWord, target).Output()
+	return string(answer), err
+}

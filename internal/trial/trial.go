@@ -1,0 +1,110 @@
+// Package trial tests, beside a Goal and before it is changed, the locks and renames that a
+// migration relies on. It runs on every system on which the test suite has not run natively.
+package trial
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// Variable, set to 1, asks for the trial on any system.
+const Variable = "LOOPX_MIGRATE_TRIAL"
+
+// Error names the check that failed.
+type Error struct {
+	Check string
+	Err   error
+}
+
+// Error returns the check and its cause.
+func (e *Error) Error() string { return e.Check + ": " + e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *Error) Unwrap() error { return e.Err }
+
+var passed sync.Map // of folders
+
+// Ensure runs the trial in dir, once per process, where it is needed. The caller holds a lock that
+// keeps other trials out of dir.
+func Ensure(ctx context.Context, dir string) error {
+	// Crash tests number effects, and need the same numbers on every system.
+	exempt := runtime.GOOS == "linux" && runtime.GOARCH == "amd64" || faultio.Enabled
+	if _, done := passed.Load(dir); done || exempt && os.Getenv(Variable) != "1" {
+		return nil
+	}
+	if err := run(ctx, filepath.Join(dir, "trial")); err != nil {
+		return err
+	}
+	passed.Store(dir, true)
+	return nil
+}
+
+func run(ctx context.Context, dir string) error {
+	if err := errors.Join(faultio.RemoveAll(dir), faultio.Mkdir(dir, 0o700)); err != nil {
+		return err
+	}
+	defer func() { _ = faultio.RemoveAll(dir) }() // the next trial removes what is left
+	a, b, c := filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "c")
+	if err := errors.Join(create(a), create(b)); err != nil {
+		return err
+	}
+	for _, check := range []struct {
+		name string
+		run  func() error
+	}{
+		{"lock exclusion", func() error { return excludes(ctx, filepath.Join(dir, "locked")) }},
+		{"exclusive creation", func() error { return refused(create(a)) }},
+		{"hard link", func() error {
+			return errors.Join(refused(faultio.Link(a, b)), faultio.Link(a, c), contains(c, "a"), faultio.Remove(c))
+		}},
+		{"rename without replacement", func() error {
+			return errors.Join(refused(faultio.RenameNoReplace(a, b)), contains(b, "b"), faultio.RenameNoReplace(a, c))
+		}},
+		{"rename with replacement", func() error { return errors.Join(faultio.Rename(c, b), contains(b, "a")) }},
+		{"directory flush", func() error { return faultio.SyncDir(dir) }},
+	} {
+		if err := check.run(); ctx.Err() != nil {
+			return ctx.Err()
+		} else if err != nil {
+			return &Error{check.name, err}
+		}
+	}
+	return nil
+}
+
+// create makes a file that contains its own name.
+func create(path string) error {
+	file, err := faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write([]byte(filepath.Base(path)))
+	return errors.Join(err, file.Close())
+}
+
+func refused(err error) error {
+	switch {
+	case err == nil:
+		return errors.New("an existing file was overwritten")
+	case errors.Is(err, fs.ErrExist):
+		return nil
+	}
+	return err
+}
+
+func contains(path, want string) error {
+	text, err := system.ReadFile(path)
+	if err == nil && string(text) != want {
+		return fmt.Errorf("read back %q instead of %q", text, want)
+	}
+	return err
+}
