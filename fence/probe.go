@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -104,6 +105,7 @@ func (p CommandProbe) start(ctx context.Context) *started {
 	ctx, kill := context.WithCancel(ctx)
 	s := &started{CommandProbe: p, kill: kill, ended: make(chan struct{}), said: printed{first: make(chan struct{})}}
 	cmd := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
+	system.Group(cmd) // Ctrl-Z must not stop a process that the stall waits for
 	cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Environment, &s.said, time.Second
 	if p.Wait != "" {
 		cmd.Args = append(cmd.Args, p.Wait)

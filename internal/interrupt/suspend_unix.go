@@ -1,0 +1,26 @@
+//go:build unix
+
+package interrupt
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+// guardSuspension handles Ctrl-Z. A suspended process could not enforce its stall limit.
+func guardSuspension(busy func() bool, warn func(string)) {
+	asked := make(chan os.Signal, 1)
+	signal.Notify(asked, syscall.SIGTSTP)
+	go func() {
+		for range asked {
+			// A process may always signal itself and its own group.
+			if !busy() {
+				_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
+				continue
+			}
+			_ = syscall.Kill(0, syscall.SIGCONT) // the terminal has stopped our children and the rest of a pipeline
+			warn("Ctrl-Z is ignored while this command holds locks; Ctrl-C stops it safely")
+		}
+	}()
+}

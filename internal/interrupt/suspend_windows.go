@@ -1,0 +1,4 @@
+package interrupt
+
+// guardSuspension does nothing: a Windows console has no job control.
+func guardSuspension(func() bool, func(string)) {}
