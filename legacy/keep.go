@@ -13,6 +13,9 @@ import (
 // KeptSchema is the schema_version of a document of kept files.
 const KeptSchema = "loopx_migrate_kept_files_v1"
 
+// keptSchemaV2 adds oldest_contract. A document without that key stays at version 1.
+const keptSchemaV2 = "loopx_migrate_kept_files_v2"
+
 // Kept are the legacy files of a Goal as they were at one moment, in one document
 // (JSON, bytes in base64), so that they appear under their name all at once or not at all.
 type Kept struct {
@@ -24,6 +27,8 @@ type Kept struct {
 	// lease files that differ; empty for files that replace none.
 	Over    authority.Digest
 	Changed []string
+	// OldestContract makes the imported head declare the shortest released field list that covers its Todos.
+	OldestContract bool
 }
 
 type keptDocument struct {
@@ -33,6 +38,7 @@ type keptDocument struct {
 	Plan            authority.Digest `json:"plan_sha256"`
 	Over            authority.Digest `json:"over"`
 	Changed         []string         `json:"changed,omitempty"`
+	OldestContract  bool             `json:"oldest_contract,omitempty"`
 	Mode            string           `json:"handoff_mode,omitempty"`
 	State           []byte           `json:"state_base64"`
 	StateMissing    bool             `json:"state_missing,omitempty"`
@@ -47,6 +53,9 @@ func (k Kept) Encode() ([]byte, error) {
 	doc := keptDocument{Schema: KeptSchema, Goal: k.Files.Goal, OperationID: k.OperationID, Plan: k.Plan, Over: k.Over, Changed: k.Changed,
 		Mode: k.Files.Mode, State: k.Files.State, StateMissing: k.Files.StateMissing, EventLogs: k.Files.EventLogs,
 		Leases: k.Files.Leases, LifecycleFences: k.Files.LifecycleFences, Validations: k.Files.Validations}
+	if k.OldestContract {
+		doc.Schema, doc.OldestContract = keptSchemaV2, true
+	}
 	text, err := json.MarshalIndent(doc, "", " ")
 	return append(text, '\n'), err
 }
@@ -60,10 +69,10 @@ func DecodeKept(text []byte) (Kept, error) {
 	if err := canonical.DecodeStrict(text, &doc); err != nil {
 		return Kept{}, errors.Join(ErrKept, err)
 	}
-	if doc.Schema != KeptSchema || doc.Goal == "" {
+	if doc.Schema != KeptSchema && doc.Schema != keptSchemaV2 || doc.Goal == "" {
 		return Kept{}, ErrKept
 	}
-	return Kept{OperationID: doc.OperationID, Plan: doc.Plan, Over: doc.Over, Changed: doc.Changed,
+	return Kept{OperationID: doc.OperationID, Plan: doc.Plan, Over: doc.Over, Changed: doc.Changed, OldestContract: doc.OldestContract,
 		Files: Files{Goal: doc.Goal, Mode: doc.Mode, State: doc.State, StateMissing: doc.StateMissing, EventLogs: doc.EventLogs,
 			Leases: doc.Leases, LifecycleFences: doc.LifecycleFences, Validations: doc.Validations}}, nil
 }

@@ -159,13 +159,13 @@ func judgeLease(l Lease, now time.Time) *Finding {
 	// An agent proves itself with its idempotency key, so that what may be shared has a digest of it.
 	key := l.text("idempotency_key")
 	f := &Finding{Code: CodeLeaseActive, Weight: Blocking, File: l.File, TodoID: l.TodoID, Value: key}
-	who := "owner " + l.Owner() + ", key sha256:" + authority.DigestOf([]byte(key)).String()[:12] + ", expires " + l.text("expires_at") +
-		", clock " + now.UTC().Format(time.RFC3339)
-	f.Detail = "still running, release or complete it first: " + who
+	who := "owner " + l.Owner() + ", key sha256:" + authority.DigestOf([]byte(key)).String()[:12] + ", expires " + l.text("expires_at")
+	clock := ", clock " + now.UTC().Format(time.RFC3339) // never in an acceptable finding: it would change the plan's digest
+	f.Detail = "still running, release or complete it first: " + who + clock
 	at, ok := l.Expires()
 	switch {
 	case !ok:
-		f.Code, f.Detail = CodeLeaseExpiry, "active, and its end cannot be read: "+who
+		f.Code, f.Detail = CodeLeaseExpiry, "active, and its end cannot be read: "+who+clock
 	case !at.After(now):
 		f.Code, f.Weight, f.Detail = CodeLeaseExpired, Acceptable, "expired and still marked active: "+who
 	}

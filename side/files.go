@@ -103,7 +103,11 @@ func (s files) Close(_ context.Context, _ string, save func() error) error {
 		if err := save(); err != nil {
 			return err
 		}
-		if err := writers.Engage(s.g.Place); err != nil {
+		engage := writers.Engage
+		if s.oldestFormats() {
+			engage = writers.EngageOldest
+		}
+		if err := engage(s.g.Place); err != nil {
 			return err
 		}
 	}
@@ -118,6 +122,8 @@ func (s files) Close(_ context.Context, _ string, save func() error) error {
 	return nil
 }
 
+func (s files) oldestFormats() bool { return s.m.Intent != nil && s.m.Intent.OldestFormats }
+
 // keep writes the document of kept files and binds it.
 func (s files) keep(writers fence.ColdImport) error {
 	live, err := FilesStill(s.g, s.m)
@@ -130,7 +136,7 @@ func (s files) keep(writers fence.ColdImport) error {
 	if err != nil {
 		return err
 	}
-	s.m.Kept, err = s.g.WriteKept(s.kept(), legacy.Kept{Files: live, OperationID: writers.OperationID, Plan: writers.Plan})
+	s.m.Kept, err = s.g.WriteKept(s.kept(), legacy.Kept{Files: live, OperationID: writers.OperationID, Plan: writers.Plan, OldestContract: s.oldestFormats()})
 	return err
 }
 
