@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -107,7 +106,7 @@ func Display(ctx context.Context, f *cutover.Flow) (*Displayed, error) {
 	if err != nil || now.Verdict.Blocked {
 		return nil, err
 	}
-	state, err := system.ReadFile(f.Registration.StateFile)
+	state, err := legacy.ReadState(f.Registration.StateFile)
 	switch {
 	case !f.InStore(now) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
 		return &Displayed{Missing: true}, nil

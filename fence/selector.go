@@ -73,7 +73,7 @@ func (v SelectorView) Original() manifest.Selector {
 // ReadSelector reads what stands at the selector's place. Only absence is absence:
 // whatever cannot be read or understood is SelectorUnreadable.
 func ReadSelector(place authority.Place) SelectorView {
-	text, err := system.ReadFile(place.Selector())
+	text, err := system.ReadAtMost(place.Selector(), system.MaxMarker)
 	if errors.Is(err, fs.ErrNotExist) {
 		return SelectorView{State: SelectorAbsent}
 	}

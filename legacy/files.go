@@ -2,7 +2,6 @@ package legacy
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -73,7 +72,7 @@ var ErrMoving = errors.New("the legacy files are being written")
 func loadOnce(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
 	f := Files{Goal: place.GoalID()}
 	var err error
-	f.State, err = system.ReadFile(stateFile)
+	f.State, err = ReadState(stateFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		f.StateMissing, err = true, nil
 	}
@@ -122,12 +121,15 @@ func eventLogs(stateFile string, logs map[string]string) ([]EventLog, error) {
 }
 
 func optional(path string) ([]byte, error) {
-	text, err := system.ReadFile(path)
+	text, err := system.ReadAtMost(path, system.MaxMarker)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return text, err
 }
+
+// litterName matches what operating systems and editors leave in any folder that they open.
+var litterName = pattern(`^(\._.*|\.#.*|#.*#|\..*\.sw[a-p]|.*~|.*:Zone\.Identifier|\.DS_Store|\.directory|(?i:thumbs\.db|desktop\.ini))$`)
 
 // folder reads a folder by name. Links are not followed, also not when one is put in
 // the place of a file between the look and the read.
@@ -140,16 +142,26 @@ func folder(dir string) ([]LeaseEntry, error) {
 		return nil, err
 	}
 	var entries []LeaseEntry
+	size := 0
 	for _, l := range listed {
+		if litterName().MatchString(l.Name()) {
+			continue
+		}
 		e := LeaseEntry{Name: l.Name(), Regular: l.Type().IsRegular(), Folder: l.IsDir()}
 		if e.Regular {
 			e.Bytes, err = readPlain(filepath.Join(dir, e.Name))
 			if errors.Is(err, fs.ErrNotExist) {
 				continue // a lock or a temporary file, also of a writer that a fence refuses; Load notices a lease
 			}
+			if errors.Is(err, system.ErrTooLong) && !strings.HasSuffix(e.Name, ".json") {
+				err = nil // a log or an archive is no record; only its name is reported
+			}
 			if err != nil {
 				return nil, err
 			}
+		}
+		if size += len(e.Bytes); size > system.MaxFolder {
+			return nil, system.TooLarge(dir, system.MiB(system.MaxFolder)+" a folder")
 		}
 		entries = append(entries, e)
 	}
@@ -161,7 +173,7 @@ func readPlain(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(f)
+	text, err := system.ReadAll(f, system.MaxMarker)
 	return text, errors.Join(err, f.Close())
 }
 

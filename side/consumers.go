@@ -47,7 +47,7 @@ func ConsumersIn(ctx context.Context, g *Goal, m *manifest.Manifest) []manifest.
 // Displayed is the last commit that the state file shows. LoopX writes it with each change of a Todo, and names the
 // revision there. A file that nobody wrote since it was imported shows that import. The record may be nil.
 func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cursor, bool) {
-	state, err := system.ReadFile(g.Registration.StateFile)
+	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err != nil {
 		return 0, false
 	}

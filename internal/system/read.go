@@ -5,17 +5,48 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strconv"
 )
 
-// MaxFile is the longest file that ReadFile takes, in bytes. LoopX reads no journal of more than
-// 512 MiB, and nothing else that is read as a whole is longer.
-const MaxFile = 1 << 30
+// The largest files that are read whole, in bytes (docs/locations.md).
+const (
+	MaxMarker   = 1 << 20  // a selector, fence, lock holder or lease
+	MaxRecord   = 4 << 20  // a record of LoopX's own migrations
+	MaxState    = 32 << 20 // a state file
+	MaxRegistry = 32 << 20
+	MaxFolder   = 32 << 20  // all files of a lease folder together
+	MaxFile     = 256 << 20 // any other file
+)
 
 // What can stand in the place of a file, beside a file.
 var (
 	ErrNotRegular = errors.New("is no regular file")
-	ErrTooLong    = errors.New("is longer than 1 GiB")
+	ErrTooLong    = errors.New("is too large")
 )
+
+// LimitError refuses a file beyond a stated limit. It matches ErrTooLong.
+type LimitError struct {
+	Name  string // without its directory, so that it may be shared
+	Limit string // such as "32 MiB"
+}
+
+// TooLarge is the error for a path beyond a limit.
+func TooLarge(path, limit string) error {
+	return &fs.PathError{Op: "read", Path: path, Err: &LimitError{Name: filepath.Base(path), Limit: limit}}
+}
+
+// MiB spells a limit in bytes.
+func MiB(limit int) string { return strconv.Itoa(limit>>20) + " MiB" }
+
+// Error names the limit.
+func (e *LimitError) Error() string { return "exceeds the limit of " + e.Limit }
+
+// Sentence names the file and the limit.
+func (e *LimitError) Sentence() string { return e.Name + " " + e.Error() }
+
+// Unwrap returns ErrTooLong.
+func (e *LimitError) Unwrap() error { return ErrTooLong }
 
 // Open opens a file to read it. A named pipe would hold whoever opens it until somebody writes,
 // and a device may never end, so both are refused at once with ErrNotRegular. A folder opens, as
@@ -36,22 +67,26 @@ func Open(path string) (*os.File, error) {
 }
 
 // ReadFile reads a whole file of at most MaxFile bytes that Open opens.
-func ReadFile(path string) ([]byte, error) {
+func ReadFile(path string) ([]byte, error) { return ReadAtMost(path, MaxFile) }
+
+// ReadAtMost is ReadFile with another limit. A larger file is refused unread, with a *LimitError.
+func ReadAtMost(path string, limit int) ([]byte, error) {
 	file, err := Open(path)
 	if err != nil {
 		return nil, err
 	}
-	text, err := readAll(file)
+	text, err := ReadAll(file, limit)
 	return text, errors.Join(err, file.Close())
 }
 
-func readAll(file *os.File) ([]byte, error) {
+// ReadAll reads an open file of at most limit bytes.
+func ReadAll(file *os.File, limit int) ([]byte, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
 	}
-	if info.Size() > MaxFile && !info.IsDir() {
-		return nil, &fs.PathError{Op: "read", Path: file.Name(), Err: ErrTooLong}
+	if info.Size() > int64(limit) && !info.IsDir() {
+		return nil, TooLarge(file.Name(), MiB(limit))
 	}
 	text := make([]byte, 0, max(info.Size(), 0)+1) // one more than is there meets the end without growing
 	for {
@@ -62,8 +97,8 @@ func readAll(file *os.File) ([]byte, error) {
 			return text, nil
 		case err != nil:
 			return nil, err
-		case len(text) > MaxFile:
-			return nil, &fs.PathError{Op: "read", Path: file.Name(), Err: ErrTooLong}
+		case len(text) > limit:
+			return nil, TooLarge(file.Name(), MiB(limit))
 		case len(text) == cap(text):
 			text = append(text, 0)[:len(text)]
 		}
