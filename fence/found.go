@@ -3,12 +3,14 @@ package fence
 import (
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -26,7 +28,7 @@ const globalRegistry = "registry.global.json"
 // the folder where the command runs, or the machine's. It is empty when there is none.
 func DefaultRegistry(s Surroundings) (string, error) {
 	if s.Registry != "" {
-		return resolve(s.Registry, s.Folder), nil
+		return pathname.Resolve(s.Registry, s.Folder), nil
 	}
 	if path := filepath.Join(s.Folder, ".loopx", "registry.json"); isFile(path) {
 		return path, nil
@@ -46,7 +48,11 @@ func DefaultRoot(s Surroundings) (string, error) {
 		return "", nil
 	}
 	current, earlier := filepath.Join(s.Home, ".loopx"), filepath.Join(s.Home, ".codex", "loopx")
-	switch inCurrent, inEarlier := rootInUse(current), rootInUse(earlier); {
+	inCurrent, inEarlier := rootInUse(current), rootInUse(earlier)
+	if !inCurrent && !inEarlier && hasOtherState(earlier) { // LoopX's settings can be older than its first Goal
+		inCurrent, inEarlier = hasOtherState(current, "registry.json", "goals"), true
+	}
+	switch {
 	case inCurrent && inEarlier:
 		return "", &RegistryError{Reason: "two_runtime_roots", Detail: "both ~/.loopx and ~/.codex/loopx hold LoopX's state: choose one with --registry or --runtime-root"}
 	case inCurrent:
@@ -61,11 +67,21 @@ func DefaultRoot(s Surroundings) (string, error) {
 // a registry and state files of its own there.
 func rootInUse(root string) bool {
 	for _, name := range []string{globalRegistry, "authority", "authority-transition", "goals/*/task-leases", "goals/*/rollout-event-log.jsonl"} {
-		if found, err := filepath.Glob(filepath.Join(root, filepath.FromSlash(name))); err == nil && len(found) > 0 {
+		if found, err := fs.Glob(os.DirFS(root), name); err == nil && len(found) > 0 {
 			return true
 		}
 	}
 	return false
+}
+
+// hasOtherState reports whether a folder holds more than LoopX's locks and logs and the names that
+// begin with one of except.
+func hasOtherState(root string, except ...string) bool {
+	except = append(except, globalRegistry+".", "lark-consumers")
+	entries, _ := os.ReadDir(root) // an unreadable folder is no candidate
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() != "runtime" && !slices.ContainsFunc(except, func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) })
+	})
 }
 
 func isFile(path string) bool {
@@ -85,21 +101,22 @@ func GoalsUnder(root string) ([]string, error) {
 		ids = registered
 	}
 	for _, pattern := range []string{"authority/provider-*.json", "authority-transition/file-v0/legacy-writer-fence-*.json"} {
-		paths, err := filepath.Glob(filepath.Join(root, filepath.FromSlash(pattern)))
+		paths, err := fs.Glob(os.DirFS(root), pattern)
 		if err != nil {
 			return nil, fmt.Errorf("the runtime root cannot be searched: %w", err)
 		}
 		for _, path := range paths {
-			ids = append(ids, goalNamedIn(path))
+			ids = append(ids, goalNamedIn(filepath.Join(root, path)))
 		}
 	}
 	folders, err := list(filepath.Join(root, "goals"))
 	if err != nil {
 		return nil, err
 	}
-	ids = append(ids, folders...)
+	ids = append(ids, slices.DeleteFunc(folders, func(name string) bool { return isFile(filepath.Join(root, "goals", name)) })...)
+	resolved := pathname.Resolve(root, "")
 	ids = slices.DeleteFunc(ids, func(id string) bool {
-		_, err := authority.NewPlace("/", id)
+		_, err := authority.NewPlace(resolved, id)
 		return err != nil || strings.HasPrefix(id, ".")
 	})
 	slices.Sort(ids)
@@ -112,7 +129,7 @@ func goalNamedIn(path string) string {
 	var named struct {
 		GoalID string `json:"goal_id"`
 	}
-	text, err := system.ReadFile(path)
+	text, err := system.ReadAtMost(path, system.MaxMarker)
 	if err != nil || json.Unmarshal(text, &named) != nil {
 		return ""
 	}

@@ -1,19 +1,14 @@
 package fence
 
 import (
-	"encoding/json"
-	"errors"
+	"cmp"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
+	"sync"
 
-	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
@@ -33,295 +28,193 @@ type Registration struct {
 	Agents    []string // those that the registry names for the Goal
 }
 
+// Outside reports whether the state file is outside the Goal's project, links followed. LoopX takes any
+// path there; this tool writes no file that belongs to somebody else's folder.
+func (r Registration) Outside() bool {
+	return r.Project != "" && r.StateFile != "" && !pathname.Within(r.StateFile, r.Project)
+}
+
 // RegistryError refuses a registry that cannot be used for a Goal.
 type RegistryError struct {
-	Reason string // registry_unreadable, registry_schema_unknown, goal_not_registered
+	Reason string // a reason code, such as registry_unreadable or goal_not_registered
 	Detail string
+	Err    error // the cause; unlike Detail it may name paths
 }
 
 // Error says what is wrong.
 func (e *RegistryError) Error() string { return e.Detail + " (" + e.Reason + ")" }
 
-type registryDocument struct {
-	CommonRuntimeRoot string `json:"common_runtime_root"`
-	Goals             []struct {
-		ID        string          `json:"id"`
-		Repo      string          `json:"repo"`
-		StateFile string          `json:"state_file"`
-		Remote    json.RawMessage `json:"remote_authority"`
-	} `json:"goals"`
+// Unwrap returns the cause.
+func (e *RegistryError) Unwrap() error { return e.Err }
+
+// Registry is a registry of LoopX, read once. It resolves paths by the rules of LoopX 2.1.1
+// (docs/locations.md) and is safe for concurrent use.
+type Registry struct {
+	path    string // resolved
+	base    string // the directory that relative paths start at
+	root    string // common_runtime_root as written
+	ids     []string
+	entries map[string][]registryEntry
+
+	byState func() map[string][]string // Goal ids by state file
+	sources sync.Map                   // *Registry by path, for the entries of a global registry
 }
 
-// readDocument reads a registry. Newer releases of LoopX can wrap it into an envelope, an array, whose
-// Goals are bound to more than this tool knows. An object is read whatever schema it names, as LoopX does.
-func readDocument(path string) (doc registryDocument, text []byte, err error) {
-	text, err = system.ReadFile(path)
-	if err != nil {
-		return doc, nil, &RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read: " + cause(err)}
+// OpenRegistry reads a project's or a machine's registry. Its error is a *RegistryError.
+func OpenRegistry(path string) (*Registry, error) {
+	r := &Registry{path: pathname.Resolve(path, ""), entries: map[string][]registryEntry{}}
+	if r.base = filepath.Dir(r.path); filepath.Base(r.base) == ".loopx" {
+		r.base = filepath.Dir(r.base)
 	}
-	var envelope []struct {
-		Schema string `json:"schema_version"`
+	if err := r.read(); err != nil {
+		return nil, err
 	}
-	if json.Unmarshal(text, &envelope) == nil && len(envelope) > 0 {
-		return doc, nil, &RegistryError{Reason: "registry_schema_unknown", Detail: fmt.Sprintf("the registry has schema %q, which this release does not know; "+
-			"use --runtime-root and --state-file instead", envelope[0].Schema)}
-	}
-	if err := json.Unmarshal(text, &doc); err != nil {
-		return doc, nil, &RegistryError{Reason: "registry_unreadable", Detail: "the registry is not the JSON that LoopX writes"}
-	}
-	return doc, text, nil
-}
-
-// ReadRegistry reads LoopX's registry (spec: .loopx/registry.json of a project, or
-// the shared copy) for one Goal. Keys it does not know are LoopX's own business.
-func ReadRegistry(path, goal string) (Registration, error) {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return Registration{}, err
-	}
-	doc, text, err := readDocument(path)
-	if err != nil {
-		return Registration{}, err
-	}
-	r := Registration{Path: resolve(path, "/"), RuntimeRoot: resolve(doc.CommonRuntimeRoot, filepath.Dir(filepath.Dir(path)))}
-	found := false
-	for _, g := range doc.Goals {
-		if g.ID == goal {
-			found = true
-			r.Project = resolve(g.Repo, filepath.Dir(path))
-			r.StateFile = resolve(g.StateFile, r.Project)
-			r.Remote = remoteEnabled(g.Remote)
+	r.byState = sync.OnceValue(func() map[string][]string {
+		ids := map[string][]string{}
+		for _, id := range r.ids {
+			if found, err := r.locate(r.entries[id][0]); err == nil && found.StateFile != "" {
+				ids[found.StateFile] = append(ids[found.StateFile], id)
+			}
 		}
-	}
-	if entry, ok := legacy.RegistryEntry(text, goal, r.Project); ok {
-		r.EventLogs, r.Agents = entry.EventLogs, entry.Agents
-	}
-	if !found {
-		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no goal %q", goal)}
-	}
-	for _, g := range doc.Goals {
-		if g.ID != goal && r.StateFile != "" && resolve(g.StateFile, resolve(g.Repo, filepath.Dir(path))) == r.StateFile {
-			r.SharedState = append(r.SharedState, g.ID)
-		}
-	}
+		return ids
+	})
 	return r, nil
 }
 
-// remoteEnabled reads a remote_authority key. One of an unknown shape counts as enabled.
-func remoteEnabled(value json.RawMessage) bool {
-	var remote struct {
-		Enabled *bool `json:"enabled"`
+// ReadRegistry reads a registry for one Goal. For several, use OpenRegistry.
+func ReadRegistry(path, goal string) (Registration, error) {
+	r, err := OpenRegistry(path)
+	if err != nil {
+		return Registration{}, err
 	}
-	if json.Unmarshal(value, &remote) == nil && remote.Enabled != nil {
-		return *remote.Enabled
-	}
-	return len(value) > 0 && string(value) != "null"
+	return r.Goal(goal)
 }
 
 // RegisteredGoals are the ids of the Goals in a registry, in its order.
 func RegisteredGoals(path string) (ids []string, err error) {
-	doc, _, err := readDocument(path)
+	r, err := OpenRegistry(path)
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range doc.Goals {
-		ids = append(ids, g.ID)
-	}
-	return ids, nil
+	return r.IDs(), nil
 }
 
-// Outside reports whether the state file is outside the Goal's project, links followed. LoopX takes any
-// path there; this tool writes no file that belongs to somebody else's folder.
-func (r Registration) Outside() bool {
-	return r.Project != "" && r.StateFile != "" && !strings.HasPrefix(r.StateFile, strings.TrimSuffix(r.Project, "/")+"/")
+// IDs lists each Goal once, in the registry's order.
+func (r *Registry) IDs() []string { return slices.Clone(r.ids) }
+
+// RuntimeRoot resolves override, or without one the registry's common_runtime_root, as LoopX does.
+// It is empty when there is neither.
+func (r *Registry) RuntimeRoot(override string) string {
+	return pathname.Resolve(cmp.Or(override, r.root), r.base)
 }
 
-// resolve makes a path absolute against a folder and follows its links as far as it exists.
-func resolve(path, base string) string {
-	if path == "" {
-		return ""
+// Goal resolves one Goal's entry. It refuses an entry that can mean two places.
+func (r *Registry) Goal(id string) (Registration, error) {
+	entries := r.entries[id]
+	if len(entries) == 0 {
+		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no goal %q", id)}
 	}
-	if rest, home := strings.CutPrefix(path, "~/"); home {
-		if dir, err := os.UserHomeDir(); err == nil {
-			path = filepath.Join(dir, rest)
+	entry := entries[0] // LoopX takes the first
+	found, err := r.locate(entry)
+	if err != nil {
+		return Registration{}, err
+	}
+	found.Path, found.RuntimeRoot, found.Remote = r.path, r.RuntimeRoot(""), entry.remote
+	for _, twin := range entries[1:] {
+		if other, err := r.locate(twin); err != nil || !pathname.Same(other.StateFile, found.StateFile) {
+			return Registration{}, cmp.Or(err, ambiguous(id, "has two entries with different state files: remove one", found.StateFile, other.StateFile))
 		}
 	}
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(base, path)
+	if err := cmp.Or(r.foreignPaths(entry, found), r.agreesWithSource(entry, found)); err != nil {
+		return Registration{}, err
 	}
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		return real
+	if more, ok := legacy.RegistryEntry(fmt.Appendf(nil, `{"goals":[%s]}`, entry.text), id, found.Project); ok {
+		found.EventLogs, found.Agents = more.EventLogs, more.Agents
 	}
-	return filepath.Clean(path)
-}
-
-// Remark is something found around a Goal that stands against a migration.
-type Remark struct {
-	Code   string
-	Record string
-	Detail string
-	// Acceptable is set where an operator may accept the remark and migrate anyway.
-	Acceptable bool
-}
-
-// Around looks for what else is going on with a Goal: shadow capture that was not
-// drained, unfinished migrations of LoopX's own, a second home of its state. The
-// registration may be empty when no registry is given.
-func Around(place authority.Place, registered Registration) ([]Remark, error) {
-	var remarks []Remark
-	for _, look := range []func(authority.Place) ([]Remark, error){shadowOutbox, shadowManagement, coldImports, localProvider} {
-		found, err := look(place)
-		if err != nil {
-			return nil, err
-		}
-		remarks = append(remarks, found...)
-	}
-	for _, other := range registered.SharedState {
-		remarks = append(remarks, Remark{Code: "state_file_shared", Record: other, Detail: "another goal names the same state file"})
-	}
-	if registered.Remote {
-		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Acceptable: true, Detail: "the registry says that another host has this goal's authority: migrate it there"})
-	}
-	second, err := secondHome(place, registered)
-	return append(remarks, second...), err
-}
-
-// shadowOutbox: captured writes that were not drained build a second lineage.
-func shadowOutbox(place authority.Place) ([]Remark, error) {
-	var remarks []Remark
-	for _, partition := range []string{"todos", "leases"} {
-		names, err := list(filepath.Join(place.ShadowOutbox(), partition))
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range names {
-			if strings.HasSuffix(name, ".prepared.json") || strings.HasSuffix(name, ".committed.json") {
-				remarks = append(remarks, Remark{Code: "shadow_outbox_pending", Record: partition + "/" + name, Detail: "LoopX's shadow capture holds an entry; drain it with LoopX"})
-			}
+	for _, other := range r.byState()[found.StateFile] {
+		if other != id {
+			found.SharedState = append(found.SharedState, other)
 		}
 	}
-	return remarks, nil
+	return found, nil
 }
 
-func shadowManagement(place authority.Place) ([]Remark, error) {
-	state, found, err := document(filepath.Join(place.ShadowManagement(), "state.json"))
-	if err != nil || !found {
-		return nil, err
+// locate finds project and state file. LoopX starts a relative repo at its working directory,
+// which for agents is the registry's project and for this command may be another.
+func (r *Registry) locate(entry registryEntry) (Registration, error) {
+	from := func(base string) (found Registration) {
+		found.Project = pathname.Resolve(entry.repo, base)
+		if found.Project != "" || !pathname.IsRelative(entry.stateFile) {
+			found.StateFile = pathname.Resolve(entry.stateFile, found.Project)
+		}
+		return found
 	}
-	switch status, _ := state["status"].(string); status {
-	case "inactive":
-		return nil, nil
-	case "active":
-		return activeShadow(place)
+	inProject := from(r.base)
+	if !pathname.IsRelative(entry.repo) {
+		return inProject, nil
+	}
+	switch here := from(""); {
+	case pathname.Same(here.StateFile, inProject.StateFile) || !pathname.Exists(here.StateFile):
+		return inProject, nil
+	case pathname.Exists(inProject.StateFile):
+		return Registration{}, ambiguous(entry.id, "has a relative repo that names one state file from here and another from its project: make repo absolute",
+			here.StateFile, inProject.StateFile)
 	default:
-		return []Remark{{Code: "shadow_management_in_progress", Record: "state.json", Detail: fmt.Sprintf("LoopX's shadow management is %q", status)}}, nil
+		return here, nil
 	}
 }
 
-// activeShadow tells a running capture from a promoted one: LoopX leaves the status at "active" for good.
-// Its promotion engages the writer fence and then makes the store's first commit, so a fence without a
-// store is an interrupted promotion. A selected store without a commit is refused when it is read.
-func activeShadow(place authority.Place) ([]Remark, error) {
-	remark := Remark{Code: "shadow_capture_active", Record: "state.json", Detail: "LoopX's shadow capture of this goal is active"}
-	if ReadWriterFence(place).State != WriterFenceEngaged {
-		return []Remark{remark}, nil
+// agreesWithSource refuses a stale entry of a global registry: agents follow the project's own.
+func (r *Registry) agreesWithSource(entry registryEntry, found Registration) error {
+	if entry.source == "" || filepath.Base(r.path) != globalRegistry {
+		return nil
 	}
-	if journal, err := present(place.Journal()); err != nil || journal || ReadSelector(place).State != SelectorAbsent {
-		return nil, err
+	source := r.source(pathname.Resolve(entry.source, r.base))
+	if source == nil || len(source.entries[entry.id]) == 0 {
+		return nil
 	}
-	remark.Detail = "LoopX's promotion of its shadow did not finish; run its coordination-shadow promote again"
-	return []Remark{remark}, nil
+	const stale = "has another %s in its project's registry than in the machine's: give --registry of the project"
+	own, err := source.locate(source.entries[entry.id][0])
+	switch root := source.RuntimeRoot(""); {
+	case err != nil:
+		return err
+	case !pathname.Same(own.StateFile, found.StateFile):
+		return ambiguous(entry.id, fmt.Sprintf(stale, "state file"), source.path, r.path)
+	case root != "" && found.RuntimeRoot != "" && !pathname.Same(root, found.RuntimeRoot):
+		return ambiguous(entry.id, fmt.Sprintf(stale, "runtime root"), source.path, r.path)
+	}
+	return nil
 }
 
-// coldImports: LoopX fences the files for an import, fills the store, and then puts a marker beside
-// the plan. A plan that was prepared and never applied has no fence, and holds nothing up.
-func coldImports(place authority.Place) ([]Remark, error) {
-	writers := ReadWriterFence(place)
-	operation, imported := strings.CutPrefix(writers.ID, "cold-import:")
-	if !imported || writers.Schema != ColdImportFenceSchema {
-		return nil, nil
+// source reads a project's registry once. It is nil where the project is gone or unreadable.
+func (r *Registry) source(path string) *Registry {
+	known, _ := r.sources.Load(path)
+	source, read := known.(*Registry)
+	if !read {
+		source, _ = OpenRegistry(path)
+		r.sources.Store(path, source)
 	}
-	plan := authority.DigestOf(canonical.AppendString(nil, operation)).String() + ".json"
-	names, err := list(filepath.Join(place.ShadowManagement(), "cold-imports"))
-	if err != nil || !slices.Contains(names, plan) || slices.Contains(names, plan+".completed.json") {
-		return nil, err
-	}
-	return []Remark{{Code: "cold_import_unfinished", Record: plan,
-		Detail: "LoopX's own import of this goal is not completed; finish it with its coordination-shadow recover-import"}}, nil
+	return source
 }
 
-func localProvider(place authority.Place) ([]Remark, error) {
-	names, err := list(place.LocalProvider())
-	if err != nil {
-		return nil, err
-	}
-	var remarks []Remark
-	for _, name := range names {
-		record, found, err := document(filepath.Join(place.LocalProvider(), name, "recovery.json"))
-		if err != nil {
-			return nil, err
-		}
-		if !found || record["phase"] == "completed" {
-			continue
-		}
-		if goal, named := record["goal_id"].(string); named && goal != place.GoalID() {
-			continue
-		}
-		remarks = append(remarks, Remark{Code: "loopx_migration_unfinished", Record: name, Detail: "LoopX's own provider migration is not completed; finish it with LoopX"})
-	}
-	return remarks, nil
+func ambiguous(id, why, first, second string) error {
+	return &RegistryError{Reason: "registry_ambiguous", Detail: fmt.Sprintf("goal %q %s", id, why), Err: fmt.Errorf("%s\n%s", first, second)}
 }
 
-// secondHome: newer LoopX keeps state under .loopx/goals, older under .codex/goals.
-// Only the registry's file counts; another copy is a trap.
-func secondHome(place authority.Place, registered Registration) ([]Remark, error) {
-	if registered.Project == "" || registered.StateFile == "" {
-		return nil, nil
-	}
-	var remarks []Remark
-	for _, home := range []string{".loopx", ".codex"} {
-		path := filepath.Join(registered.Project, home, "goals", place.GoalID(), "ACTIVE_GOAL_STATE.md")
-		if resolve(path, "/") == registered.StateFile {
-			continue
+// foreignPaths refuses a registry that was committed on another operating system.
+func (r *Registry) foreignPaths(entry registryEntry, found Registration) error {
+	var keys []string
+	var family string
+	for _, p := range []struct{ key, written, resolved string }{
+		{"common_runtime_root", r.root, found.RuntimeRoot}, {"repo", entry.repo, found.Project}, {"state_file", entry.stateFile, found.StateFile},
+	} {
+		if foreign := pathname.Foreign(p.written); foreign != "" && !pathname.Exists(p.resolved) {
+			keys, family = append(keys, p.key), foreign
 		}
-		text, err := system.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		remarks = append(remarks, Remark{Code: "second_state_file", Record: home + "/goals/" + place.GoalID() + "/ACTIVE_GOAL_STATE.md",
-			Detail: "a second state file that the registry does not name, sha256 " + authority.DigestOf(text).String()})
 	}
-	return remarks, nil
-}
-
-// document reads a JSON object. One that is there and cannot be understood is an
-// error: it may say that something is going on.
-func document(path string) (map[string]any, bool, error) {
-	text, err := system.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return nil, false, nil
+	if keys == nil {
+		return nil
 	}
-	if err != nil {
-		return nil, false, err
-	}
-	var fields map[string]any
-	if err := json.Unmarshal(text, &fields); err != nil {
-		return nil, true, fmt.Errorf("%s is not a JSON object: %w", filepath.Base(path), err)
-	}
-	return fields, true, nil
-}
-
-func list(dir string) ([]string, error) {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	names := make([]string, 0, len(entries))
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, err
+	return &RegistryError{Reason: "registry_foreign_paths", Err: fmt.Errorf("in %s", r.path),
+		Detail: fmt.Sprintf("the registry has %s paths: correct %s for this machine", family, strings.Join(keys, ", "))}
 }

@@ -3,15 +3,14 @@
 package goals
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
 // Choice is what a line says of the Goal that it means. What the line leaves open is empty.
@@ -19,6 +18,8 @@ type Choice struct {
 	RuntimeRoot, GoalID, Registry, StateFile string
 	// LoopX says that LoopX's own program works on the Goal too. It finds the Goal through the registry.
 	LoopX bool
+
+	freshRoot bool // RuntimeRoot is LoopX's default, and may not exist yet
 }
 
 // Refusals by which a command says that the line names no Goal or no place of one.
@@ -43,33 +44,17 @@ func (c Choice) Home() (Home, error) {
 	if c.LoopX && c.Registry == "" {
 		return Home{}, hold.Refuse(hold.KindUsage, RegistryOpen, "--loopx needs --registry: LoopX finds the goal through it")
 	}
-	var h Home
-	var err error
-	root := c.RuntimeRoot
-	if c.Registry != "" {
-		if h.Registration, err = fence.ReadRegistry(c.Registry, c.GoalID); err != nil {
-			return h, err
-		}
-		root = cmp.Or(root, h.Registration.RuntimeRoot)
-	}
-	if root == "" {
-		return h, hold.Refuse(hold.KindUsage, RootOpen, "where is the goal? LoopX has no registry here: go to the folder of its project, or give --registry")
-	}
-	real, err := realFolder(root)
-	if c.RuntimeRoot == "" && errors.Is(err, fs.ErrNotExist) {
-		real, err = root, nil // LoopX makes its runtime root when it first needs it
-	}
+	s, err := c.open()
 	if err != nil {
-		return h, err
+		return Home{}, err
 	}
-	if named := h.Registration.RuntimeRoot; named != "" && named != real {
-		return h, hold.Refuse(hold.KindRefused, "two_runtime_roots",
-			"--runtime-root is another folder than the registry's common_runtime_root; nothing was looked at or changed")
-	}
-	if h.Place, err = authority.NewPlace(real, c.GoalID); err != nil {
-		return h, err
-	}
-	return h, h.legacyState(c.StateFile)
+	return s.Home(c.GoalID)
+}
+
+// CheckID returns an *authority.GoalIDError for an id that is not one path segment.
+func CheckID(id string) error {
+	_, err := authority.NewPlace(pathname.Resolve("/", ""), id)
+	return err
 }
 
 // legacyState takes the state file of the line where the registry names none.
@@ -77,17 +62,12 @@ func (h *Home) legacyState(path string) error {
 	if path == "" {
 		return nil
 	}
-	abs, err := filepath.Abs(path)
-	if err != nil {
-		return err
-	}
-	real, err := filepath.EvalSymlinks(abs)
-	if err != nil {
+	real := pathname.Resolve(path, "")
+	if _, err := os.Stat(real); err != nil {
 		return hold.Unreachable("state_file_unreachable", "--state-file cannot be read", err)
 	}
-	if named := h.Registration.StateFile; named != "" && named != real {
-		return hold.Refuse(hold.KindRefused, "two_state_files",
-			"--state-file is another file than the registry names for this goal; nothing was looked at or changed")
+	if named := h.Registration.StateFile; named != "" && !pathname.Same(named, real) {
+		return twoPlaces("two_state_files", "--state-file is another file than the registry names for this goal", real, named)
 	}
 	h.Registration.StateFile = real
 	return nil
@@ -96,14 +76,7 @@ func (h *Home) legacyState(path string) error {
 // realFolder is the absolute path of a folder with every link followed, so that one
 // folder has one fence and one set of locks whatever it is called.
 func realFolder(path string) (string, error) {
-	abs, err := filepath.Abs(path)
-	if err != nil {
-		return "", err
-	}
-	real, err := filepath.EvalSymlinks(abs)
-	if err != nil {
-		return "", hold.Unreachable("runtime_root_unreachable", "the runtime root cannot be read", err)
-	}
+	real := pathname.Resolve(path, "")
 	info, err := os.Stat(real)
 	if err == nil && !info.IsDir() {
 		err = &fs.PathError{Op: "stat", Path: real, Err: errors.New("it is not a folder")}

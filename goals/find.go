@@ -3,6 +3,7 @@ package goals
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -72,6 +73,9 @@ func (c Choice) Default(refusal error, look Looking) (Choice, string, error) {
 		return c, "", refusal
 	}
 	c.RuntimeRoot, err = fence.DefaultRoot(around)
+	if c.RuntimeRoot == "" && err == nil && c.Registry != "" && around.Home != "" {
+		c.RuntimeRoot, c.freshRoot = filepath.Join(around.Home, ".loopx"), true
+	}
 	if c.RuntimeRoot == "" && err == nil {
 		err = refusal
 	}
@@ -89,14 +93,22 @@ func (c Choice) only(refusal error, look Looking) (Choice, string, error) {
 		}
 	}
 	ids, err := placed.Registered()
-	switch {
-	case err != nil:
-		return c, "", err
-	case len(ids) == 0:
-		return c, "", hold.Refuse(hold.KindUsage, GoalOpen, "there is no goal in %q: give --registry or --runtime-root of LoopX, or --goal-id", place)
-	case len(ids) > 1:
-		return c, "", &Several{placed, ids}
+	if err == nil {
+		c.GoalID, err = placed.single(ids)
 	}
-	c.GoalID = ids[0]
+	if err != nil {
+		return c, "", err
+	}
 	return c, place, nil
+}
+
+// single picks the only one among the Goals of the choice's place.
+func (c Choice) single(ids []string) (string, error) {
+	switch len(ids) {
+	case 0:
+		return "", hold.Refuse(hold.KindUsage, GoalOpen, "there is no goal in %q: give --registry or --runtime-root of LoopX, or --goal-id", cmp.Or(c.Registry, c.RuntimeRoot))
+	case 1:
+		return ids[0], nil
+	}
+	return "", &Several{c, ids}
 }

@@ -2,9 +2,11 @@ package goals
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 )
 
 // State is one Goal of a registry.
@@ -26,6 +28,10 @@ type Flows func(id string) (*cutover.Flow, error)
 func Look(ctx context.Context, ids []string, flows Flows) (found []State, err error) {
 	for _, id := range ids {
 		flow, err := flows(id)
+		if entry, is := errors.AsType[*fence.RegistryError](err); is { // one bad entry hides no other Goal
+			found = append(found, State{Goal: id, State: entry.Reason, Position: "unknown"})
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -2,10 +2,9 @@ package legacy
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
 // Registered is what LoopX's registry says of a Goal beyond where its files are.
@@ -29,7 +28,7 @@ func RegistryEntry(registry []byte, goal, project string) (entry Registered, ok 
 	}
 	for _, g := range doc.Goals {
 		var id string
-		if json.Unmarshal(g["id"], &id) == nil && id == goal {
+		if json.Unmarshal(g["id"], &id) == nil && id == goal || string(g["id"]) == goal {
 			return registered(g, project), true
 		}
 	}
@@ -54,7 +53,7 @@ func registered(g map[string]json.RawMessage, project string) Registered {
 	for _, key := range []string{"state_event_log", "state_events_file", "event_log"} {
 		var path string
 		if json.Unmarshal(g[key], &path) == nil && strip(path) != "" {
-			r.EventLogs[key] = under(project, strip(path))
+			r.EventLogs[key] = pathname.Resolve(strip(path), project)
 		}
 	}
 	return r
@@ -72,16 +71,4 @@ func agentID(item any) string {
 		}
 	}
 	return ""
-}
-
-func under(project, path string) string {
-	if rest, home := strings.CutPrefix(path, "~/"); home {
-		if dir, err := os.UserHomeDir(); err == nil {
-			return filepath.Join(dir, rest)
-		}
-	}
-	if filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(project, path)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -46,7 +47,11 @@ func (e *env) finding(ctx context.Context, g globals, run func(globals) (*answer
 
 func (e *env) surroundings() (fence.Surroundings, error) {
 	folder, err := os.Getwd()
-	return fence.Surroundings{Registry: e.getenv("LOOPX_REGISTRY"), Folder: folder, Home: cmp.Or(e.getenv("USERPROFILE"), e.getenv("HOME"))}, err
+	home := e.getenv("HOME")
+	if runtime.GOOS == "windows" { // WSL can pass USERPROFILE on to Linux, where LoopX ignores it
+		home = cmp.Or(e.getenv("USERPROFILE"), home)
+	}
+	return fence.Surroundings{Registry: e.getenv("LOOPX_REGISTRY"), Folder: folder, Home: home}, err
 }
 
 // shownGoals is how many Goals a refusal looks at: goals shows all of them.

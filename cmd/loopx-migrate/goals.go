@@ -43,9 +43,17 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 
 // flows are the migrations of the other Goals that are where that of the flags is.
 func (e *env) flows(g globals) goals.Flows {
+	set, err := goals.Open(g.Choice, e.surroundings)
 	return func(id string) (*cutover.Flow, error) {
+		if err != nil {
+			return nil, err
+		}
+		home, err := set.Home(id)
+		if err != nil {
+			return nil, err
+		}
 		g.GoalID = id
-		return e.flow(g)
+		return e.flowAt(g, home), nil
 	}
 }
 

@@ -1,0 +1,232 @@
+package fence
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// Remark is something found around a Goal that stands against a migration.
+type Remark struct {
+	Code   string
+	Record string
+	Detail string
+	// Acceptable is set where an operator may accept the remark and migrate anyway.
+	Acceptable bool
+	// Local names paths of this host. It is shown on the terminal and never stored.
+	Local string
+}
+
+// Around looks for what else is going on with a Goal: shadow capture that was not
+// drained, unfinished migrations of LoopX's own, a second home of its state. The
+// registration may be empty when no registry is given.
+func Around(place authority.Place, registered Registration) ([]Remark, error) {
+	var remarks []Remark
+	for _, look := range []func(authority.Place) ([]Remark, error){shadowOutbox, shadowManagement, coldImports, localProvider} {
+		found, err := look(place)
+		if err != nil {
+			return nil, err
+		}
+		remarks = append(remarks, found...)
+	}
+	for _, other := range registered.SharedState {
+		remarks = append(remarks, Remark{Code: "state_file_shared", Record: other, Detail: "another goal names the same state file"})
+	}
+	if registered.Remote {
+		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Acceptable: true, Detail: "the registry says that another host has this goal's authority: migrate it there"})
+	}
+	if registered.StateFile != "" && ReadWriterFence(place).State == WriterFenceAbsent {
+		remarks = slices.Concat(remarks, sharedID(place, registered), displayOnly(registered))
+	}
+	second, err := secondHome(place, registered)
+	return append(remarks, second...), err
+}
+
+// sharedID: fence and store belong to a runtime root and an id, so a migration of one project's
+// files would take over every other project that uses the same id.
+func sharedID(place authority.Place, registered Registration) []Remark {
+	machine, err := OpenRegistry(filepath.Join(place.Root(), globalRegistry))
+	if err != nil {
+		return nil // LoopX works without it
+	}
+	for _, entry := range machine.entries[place.GoalID()] {
+		other, err := machine.locate(entry)
+		if err == nil && !pathname.Same(other.StateFile, registered.StateFile) && pathname.Exists(other.StateFile) {
+			return []Remark{{Code: "goal_id_shared", Record: place.GoalID(), Acceptable: true,
+				Detail: "the machine's registry gives this id to another project, whose Todos LoopX would replace with these: " +
+					"give this Goal another id in its registry first",
+				Local: fmt.Sprintf("this project: %s; the other: %s", registered.StateFile, other.StateFile)}}
+		}
+	}
+	return nil
+}
+
+// displayOnly: a state file with watermarks was rendered from a store. Without a fence, the
+// project was cloned or the runtime root was restored from an older backup.
+func displayOnly(registered Registration) []Remark {
+	state, err := legacy.ReadState(registered.StateFile)
+	if err != nil {
+		return nil // reported when the files are loaded
+	}
+	marks, err := legacy.Watermarks(state)
+	if err != nil || len(marks) == 0 {
+		return nil
+	}
+	return []Remark{{Code: "state_file_shows_store", Record: string(marks[0].Revision), Acceptable: true,
+		Detail: "the state file was rendered from a store that this runtime root does not have: " +
+			"importing it starts a second authority without that history. Accept only if that store is gone"}}
+}
+
+// shadowOutbox: captured writes that were not drained build a second lineage.
+func shadowOutbox(place authority.Place) ([]Remark, error) {
+	var remarks []Remark
+	for _, partition := range []string{"todos", "leases"} {
+		names, err := list(filepath.Join(place.ShadowOutbox(), partition))
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if strings.HasSuffix(name, ".prepared.json") || strings.HasSuffix(name, ".committed.json") {
+				remarks = append(remarks, Remark{Code: "shadow_outbox_pending", Record: partition + "/" + name, Detail: "LoopX's shadow capture holds an entry; drain it with LoopX"})
+			}
+		}
+	}
+	return remarks, nil
+}
+
+func shadowManagement(place authority.Place) ([]Remark, error) {
+	state, found, err := document(filepath.Join(place.ShadowManagement(), "state.json"))
+	if err != nil || !found {
+		return nil, err
+	}
+	switch status, _ := state["status"].(string); status {
+	case "inactive":
+		return nil, nil
+	case "active":
+		return activeShadow(place)
+	default:
+		return []Remark{{Code: "shadow_management_in_progress", Record: "state.json", Detail: fmt.Sprintf("LoopX's shadow management is %q", status)}}, nil
+	}
+}
+
+// activeShadow tells a running capture from a promoted one: LoopX leaves the status at "active" for good.
+// Its promotion engages the writer fence and then makes the store's first commit, so a fence without a
+// store is an interrupted promotion. A selected store without a commit is refused when it is read.
+func activeShadow(place authority.Place) ([]Remark, error) {
+	remark := Remark{Code: "shadow_capture_active", Record: "state.json", Detail: "LoopX's shadow capture of this goal is active"}
+	if ReadWriterFence(place).State != WriterFenceEngaged {
+		return []Remark{remark}, nil
+	}
+	if journal, err := present(place.Journal()); err != nil || journal || ReadSelector(place).State != SelectorAbsent {
+		return nil, err
+	}
+	remark.Detail = "LoopX's promotion of its shadow did not finish; run its coordination-shadow promote again"
+	return []Remark{remark}, nil
+}
+
+// coldImports: LoopX fences the files for an import, fills the store, and then puts a marker beside
+// the plan. A plan that was prepared and never applied has no fence, and holds nothing up.
+func coldImports(place authority.Place) ([]Remark, error) {
+	writers := ReadWriterFence(place)
+	operation, imported := strings.CutPrefix(writers.ID, "cold-import:")
+	if !imported || writers.Schema != ColdImportFenceSchema {
+		return nil, nil
+	}
+	plan := authority.DigestOf(canonical.AppendString(nil, operation)).String() + ".json"
+	names, err := list(filepath.Join(place.ShadowManagement(), "cold-imports"))
+	if err != nil || !slices.Contains(names, plan) || slices.Contains(names, plan+".completed.json") {
+		return nil, err
+	}
+	return []Remark{{Code: "cold_import_unfinished", Record: plan,
+		Detail: "LoopX's own import of this goal is not completed; finish it with its coordination-shadow recover-import"}}, nil
+}
+
+func localProvider(place authority.Place) ([]Remark, error) {
+	names, err := list(place.LocalProvider())
+	if err != nil {
+		return nil, err
+	}
+	var remarks []Remark
+	for _, name := range names {
+		record, found, err := document(filepath.Join(place.LocalProvider(), name, "recovery.json"))
+		if err != nil {
+			return nil, err
+		}
+		if !found || record["phase"] == "completed" {
+			continue
+		}
+		if goal, named := record["goal_id"].(string); named && goal != place.GoalID() {
+			continue
+		}
+		remarks = append(remarks, Remark{Code: "loopx_migration_unfinished", Record: name, Detail: "LoopX's own provider migration is not completed; finish it with LoopX"})
+	}
+	return remarks, nil
+}
+
+// secondHome: newer LoopX keeps state under .loopx/goals, older under .codex/goals.
+// Only the registry's file counts; another copy is a trap.
+func secondHome(place authority.Place, registered Registration) ([]Remark, error) {
+	if registered.Project == "" || registered.StateFile == "" {
+		return nil, nil
+	}
+	var remarks []Remark
+	for _, home := range []string{".loopx", ".codex"} {
+		path := filepath.Join(registered.Project, home, "goals", place.GoalID(), "ACTIVE_GOAL_STATE.md")
+		if pathname.Same(pathname.Resolve(path, ""), registered.StateFile) {
+			continue
+		}
+		text, err := system.ReadAtMost(path, system.MaxState)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		remarks = append(remarks, Remark{Code: "second_state_file", Record: home + "/goals/" + place.GoalID() + "/ACTIVE_GOAL_STATE.md",
+			Detail: "a second state file that the registry does not name, sha256 " + authority.DigestOf(text).String()})
+	}
+	return remarks, nil
+}
+
+// document reads a JSON object. One that is there and cannot be understood is an
+// error: it may say that something is going on.
+func document(path string) (map[string]any, bool, error) {
+	text, err := system.ReadAtMost(path, system.MaxRecord)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return nil, false, nil
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	var fields map[string]any
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return nil, true, fmt.Errorf("%s is not a JSON object: %w", filepath.Base(path), err)
+	}
+	return fields, true, nil
+}
+
+func list(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	names := make([]string, 0, len(entries))
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), ".") { // left by an editor or the operating system
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}

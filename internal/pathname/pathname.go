@@ -1,0 +1,144 @@
+// Package pathname resolves paths as Python's pathlib does, so that a path in a registry names
+// the same file here as it does in LoopX.
+package pathname
+
+import (
+	"os"
+	"os/user"
+	"path/filepath"
+	"runtime"
+	"strings"
+)
+
+const (
+	windows   = runtime.GOOS == "windows"
+	separator = string(filepath.Separator)
+	maxLinks  = 255
+)
+
+// Expand replaces a leading ~ or ~USER with that home directory. An unknown user's path is unchanged.
+func Expand(path string) string {
+	first, _, _ := strings.Cut(filepath.FromSlash(path), separator)
+	if first == "~" {
+		if home, err := os.UserHomeDir(); err == nil {
+			return home + path[1:]
+		}
+		if me, err := user.Current(); err == nil {
+			return me.HomeDir + path[1:]
+		}
+	} else if name, tilde := strings.CutPrefix(first, "~"); tilde {
+		if other, err := user.Lookup(name); err == nil {
+			return other.HomeDir + path[len(first):]
+		}
+	}
+	return path
+}
+
+// IsRelative reports whether the meaning of a path depends on a base directory.
+func IsRelative(path string) bool { return !filepath.IsAbs(Expand(path)) }
+
+// Resolve makes a path absolute against base (the working directory if empty) and follows its
+// links. The path need not exist. An empty path stays empty.
+func Resolve(path, base string) string {
+	if path == "" {
+		return ""
+	}
+	if path = Expand(path); !filepath.IsAbs(path) && base == "" {
+		var err error
+		if base, err = os.Getwd(); err != nil {
+			return path // opening it reports the cause
+		}
+	}
+	path = join(base, path)
+	if windows {
+		path = filepath.Clean(path) // Windows removes ".." before it follows links
+	}
+	if real, err := filepath.EvalSymlinks(path); err == nil && !windows {
+		return real
+	}
+	return spelledOnDisk(follow(path))
+}
+
+// join does not clean: "link/.." is the parent of the link's target.
+func join(base, path string) string {
+	switch {
+	case filepath.IsAbs(path):
+		return path
+	case windows && os.IsPathSeparator(path[0]):
+		return filepath.VolumeName(base) + path
+	}
+	return base + separator + path
+}
+
+// follow walks an absolute path. Unlike filepath.EvalSymlinks it passes missing names, dangling
+// links and Windows junctions.
+func follow(path string) string {
+	done, rest := splitRoot(path)
+	for links := 0; rest != ""; {
+		var name string
+		name, rest, _ = strings.Cut(rest, separator)
+		next := filepath.Join(done, name)
+		target, err := os.Readlink(next)
+		if err != nil || target == "" || links == maxLinks {
+			done = next
+			continue
+		}
+		links++
+		done, rest = splitRoot(join(done, target) + separator + rest)
+	}
+	return done
+}
+
+func splitRoot(path string) (root, rest string) {
+	path = filepath.FromSlash(path)
+	volume := filepath.VolumeName(path)
+	return volume + separator, path[len(volume):]
+}
+
+// spelledOnDisk gives the existing part of a Windows path its long names and true case.
+func spelledOnDisk(path string) string {
+	if !windows || path == filepath.Dir(path) {
+		return path
+	}
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	return filepath.Join(spelledOnDisk(filepath.Dir(path)), filepath.Base(path))
+}
+
+// Exists reports whether a path leads to a file or directory.
+func Exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// Same reports whether two resolved paths are one place, also on a file system that ignores case.
+func Same(a, b string) bool {
+	if a == b || !strings.EqualFold(a, b) {
+		return a == b
+	}
+	first, errFirst := os.Stat(a)
+	second, errSecond := os.Stat(b)
+	return errFirst == nil && errSecond == nil && os.SameFile(first, second)
+}
+
+// Within reports whether a resolved path is below a resolved directory.
+func Within(path, dir string) bool {
+	for parent := filepath.Dir(path); parent != path; path, parent = parent, filepath.Dir(parent) {
+		if Same(parent, dir) {
+			return true
+		}
+	}
+	return false
+}
+
+// Foreign names the family of operating systems that a path was written for, if not this one.
+func Foreign(path string) string {
+	switch {
+	case windows && strings.HasPrefix(path, "/") && !filepath.IsAbs(path):
+		return "Unix"
+	case !windows && !filepath.IsAbs(path) && (strings.Contains(path, `\`) || strings.Index(path, ":/") == 1):
+		return "Windows"
+	}
+	return ""
+}
