@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -27,18 +28,19 @@ type Scratch struct {
 // where none is named; stop removes it.
 func (s *Scratch) Choose(ctx context.Context, name string, start func(context.Context) (url string, remove func() error, err error)) (version string, stop func() error, err error) {
 	stop = func() error { return nil }
-	if s.Server != "" && name != "postgres" {
+	kind, _ := storename.Parse(name)
+	if s.Server != "" && kind != authority.KindPostgreSQL {
 		return "", nil, hold.Refuse(hold.KindUsage, "flag_without_effect", "--server goes with --store postgres only; nothing was done")
 	}
 	if at, err := Parse(s.Server); s.Server != "" && (err != nil || at.Server == "") {
 		return "", nil, errors.Join(err, hold.Refuse(hold.KindUsage, "flag_value", "--server names a server: postgres://HOST/DATABASE"))
 	}
-	switch name {
-	case "file":
+	switch kind {
+	case authority.KindFile:
 		s.Kind, version = authority.KindFile, "file journal v1"
-	case "sqlite":
+	case authority.KindSQLite:
 		s.Kind, version = authority.KindSQLite, "SQLite "+sqlitestore.Version().Version
-	case "postgres":
+	case authority.KindPostgreSQL:
 		s.Kind, s.Tenant, s.Dir = authority.KindPostgreSQL, "loopx-migrate-scratch", ""
 		if s.Server == "" {
 			if s.Server, stop, err = start(ctx); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/canary/arms"
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -23,7 +24,7 @@ func (e *env) canaryCommand() *cli.Command {
 		Name:  "canary",
 		Usage: "TEST ONLY: two agents work on a disposable promoted Goal, and a judge reads what they did",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "store", Value: "all", Usage: "file, sqlite, postgres or all: on disposable copies of a Goal; without effect when --goal-id names one"},
+			&cli.StringFlag{Name: "store", Value: "all", Usage: "the store of the disposable Goal; ignored with --goal-id `file|sqlite|postgresql|all`"},
 			&cli.IntFlag{Name: "todos", Value: 3, Usage: "how many Todos they share"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folders and say where they are"},
 		},
@@ -75,13 +76,12 @@ func (e *env) canaryArms(stores string, g globals) ([]canaryBegin, error) {
 			return arms.Marked(ctx, flow)
 		}}, nil
 	}
-	kinds := map[string][]authority.Kind{"file": {authority.KindFile}, "sqlite": {authority.KindSQLite}, "postgres": {authority.KindPostgreSQL},
-		"all": {authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL}}
-	if kinds[stores] == nil {
-		return nil, usage("flag_value", "--store is %q and must be file, sqlite, postgres or all", stores)
+	kinds := []authority.Kind{authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL}
+	if kind, one := storename.Parse(stores); one {
+		kinds = []authority.Kind{kind}
 	}
 	var begins []canaryBegin
-	for _, kind := range kinds[stores] {
+	for _, kind := range kinds {
 		begins = append(begins, func(ctx context.Context) (arms.Arm, error) {
 			return arms.Disposable(ctx, kind, func(dir string) (*demo.Story, error) { return e.story(copyOf(dir, "canary", g)) })
 		})

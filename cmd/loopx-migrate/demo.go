@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -103,11 +104,11 @@ func (e *env) story(g globals) (*demo.Story, error) {
 // chooseTarget gives the story its target: SQLite, or a private PostgreSQL server that
 // is started for it and that stop removes.
 func chooseTarget(ctx context.Context, s *demo.Story, to string) (stop func() error, err error) {
-	switch to {
-	case "sqlite":
+	switch kind, _ := storename.Parse(to); kind {
+	case authority.KindSQLite:
 		s.Target, s.TargetName = cutover.Target{Kind: authority.KindSQLite}, "SQLite"
 		return func() error { return nil }, nil
-	case "postgres":
+	case authority.KindPostgreSQL:
 		cluster, err := demo.Server(ctx)
 		if err != nil {
 			return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -56,7 +57,7 @@ func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, fro
 	if err != nil {
 		return nil, err
 	}
-	if at, err := store.Parse(to); err == nil && at.Own() {
+	if kind, named := storename.Parse(to); named && kind != authority.KindPostgreSQL {
 		return nil, hold.Refuse(hold.KindRefused, "target_not_standalone",
 			"a copy without a migration does not go to LoopX's own place; give a path, or import without --from")
 	}
@@ -105,6 +106,10 @@ func (e *env) notIntoServer(ctx context.Context, g globals, from, to string) (*a
 // named is the store a URL names, for the Goal of the flags. A runtime root is only
 // needed where LoopX's own place is meant.
 func (e *env) named(g globals, url string) (side.Ref, error) {
+	url, ok := storename.URL(url, g.postgres)
+	if !ok {
+		return side.Ref{}, usage("store_url_invalid", "no PostgreSQL server is configured: name it as postgres://HOST/DATABASE, or set --postgres")
+	}
 	at, err := store.Parse(url)
 	if err != nil {
 		return side.Ref{}, err

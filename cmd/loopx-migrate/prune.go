@@ -53,24 +53,16 @@ func (e *env) prune(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		} else {
 			superfluous, total = append(superfluous, l.Name), total+l.Bytes
 		}
-		b.Add(l.Name, inUnits(l.Bytes), l.Since.Format(screen.TimeLayout), l.What, may)
+		b.Add(l.Name, screen.Size(l.Bytes), l.Since.Format(screen.TimeLayout), l.What, may)
 	}
 	a.Fact("leftovers", append([]beside.Leftover{}, all...))
 	a.Show(b)
 	a.Sentence = "Nothing can be freed. Nothing was changed."
 	if len(superfluous) > 0 {
-		a.Sentence = fmt.Sprintf("%s can be freed. Nothing was changed.", inUnits(total))
+		a.Sentence = fmt.Sprintf("%s can be freed. Nothing was changed.", screen.Size(total))
 		a.Next = append([]string{"prune"}, freeing(superfluous)...)
 	}
 	return a, nil
-}
-
-// inUnits is a size as people read it.
-func inUnits(bytes int64) string {
-	if bytes < 1e6 {
-		return fmt.Sprintf("%d kB", (bytes+999)/1000)
-	}
-	return fmt.Sprintf("%.1f MB", float64(bytes)/1e6)
 }
 
 // freeing are names as the flags that name them.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/xrash/smetrics"
+
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
 // near is from when on two words are so alike that one may be a mistyped other: statsu and
@@ -228,14 +230,17 @@ func checkTime(value string) (wrong, meant string) {
 
 // checkStore finds the URL that a name of a kind or a path was meant to be. What else can be wrong with one says who opens it.
 func checkStore(value string) (wrong, meant string) {
+	if _, named := storename.Parse(value); named {
+		return "", ""
+	}
 	wrong = "must be the URL of a store"
 	switch lower := strings.ToLower(value); {
 	case strings.Contains(value, ":"):
 		return "", ""
-	case lower == "sqlite" || lower == "sqlite3":
-		return wrong + "; sqlite: is LoopX's own place", "sqlite:"
-	case lower == "file" || lower == "journal":
-		return wrong + "; file: is LoopX's own journal", "file:"
+	case lower == "sqlite3":
+		return wrong + "; sqlite is LoopX's default database", "sqlite:"
+	case lower == "journal":
+		return wrong + "; file is LoopX's default journal", "file:"
 	case strings.HasPrefix(lower, "postgres") || lower == "pg":
 		return wrong + ", as postgres://HOST/DATABASE", ""
 	case strings.HasSuffix(lower, ".sqlite") || strings.HasSuffix(lower, ".db"):

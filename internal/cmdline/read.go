@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
 // Line is a command line that was read.
@@ -226,6 +228,9 @@ func (r *reader) belongs() *Error {
 		if attached && r.typed[r.flagsAt[i]] == "--"+name {
 			used = 1
 		}
+		if listed := f.listed(value); listed != value {
+			value, r.flags[i] = listed, Flagged(name, listed)
+		}
 		if err := r.value(*f, value, r.flagsAt[i], used); err != nil {
 			return err
 		}
@@ -274,4 +279,16 @@ func (r *reader) line() Line {
 		l.Words = append(append(l.Words, "--"), r.arguments...)
 	}
 	return l
+}
+
+// listed returns the choice of a flag that names the same kind of store as value, or else value.
+func (f Flag) listed(value string) string {
+	if kind, ok := storename.Parse(value); ok {
+		for _, choice := range Choices(f.Value) {
+			if other, _ := storename.Parse(choice); other == kind {
+				return choice
+			}
+		}
+	}
+	return value
 }

@@ -1,0 +1,34 @@
+// Package storename is the one table of the names that people type for a kind of store.
+package storename
+
+import (
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+var kinds = map[string]authority.Kind{
+	"file":       authority.KindFile,
+	"sqlite":     authority.KindSQLite,
+	"postgres":   authority.KindPostgreSQL,
+	"postgresql": authority.KindPostgreSQL,
+}
+
+// Parse returns the kind that text names, in any letter case and with or without a colon.
+func Parse(text string) (authority.Kind, bool) {
+	kind, ok := kinds[strings.ToLower(strings.TrimSuffix(text, ":"))]
+	return kind, ok
+}
+
+// URL expands the name of a kind to the URL of its default location, which for PostgreSQL is
+// server. Other text is returned unchanged. It reports false if a server is needed and is empty.
+func URL(text, server string) (string, bool) {
+	kind, ok := Parse(text)
+	switch {
+	case !ok:
+		return text, true
+	case kind == authority.KindPostgreSQL:
+		return server, server != ""
+	}
+	return string(kind) + ":", true
+}
