@@ -21,6 +21,7 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	if result.Plan != nil {
 		a.Fact("plan", result.Plan, "plan_digest", result.PlanDigest)
 		a.Show(view.Plan(*result.Plan, result.PlanDigest, details)...)
+		a.Show(notes(a, result.Plan.Notes))
 		a.Sentence = "This was a preview. Nothing was changed."
 		return a
 	}
@@ -38,10 +39,21 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	}
 	done := screen.Pairs(strings.ToUpper(result.Status)+" "+result.Command, "migration", result.MigrationID,
 		"operation", result.OperationID, "phase", string(result.Phase))
-	a.Show(view.Facts(done, result.Facts))
+	a.Show(view.Facts(done, result.Facts), notes(a, result.Notes))
 	if len(result.Observed) > 0 {
 		a.Fact("observed_now", result.Observed)
 		a.Show(view.Facts(screen.Pairs("OBSERVED now"), result.Observed))
 	}
 	return a
+}
+
+// notes adds notes to the facts and returns their rows.
+func notes(a *Answer, all []cutover.Note) (rows screen.Table) {
+	for _, note := range all {
+		rows.Add(note.Label, note.Text)
+	}
+	if len(all) > 0 {
+		a.Fact("notes", all)
+	}
+	return rows
 }

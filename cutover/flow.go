@@ -14,15 +14,15 @@ import (
 // Probes makes the negative probe for an arm: a process that tries to write.
 type Probes func(arm authority.Kind) fence.Prober
 
-// Flow is a migration of one Goal, as one principal sees it.
+// Flow is a migration of one Goal, as one principal sees it. migrate.Open builds one with safe defaults.
 type Flow struct {
 	Place     authority.Place
 	Folder    *manifest.Folder
 	Stores    side.Stores
-	Probes    Probes
-	Clock     func() time.Time
-	Principal string // operating-system user, or a database role; see manifest.Principal
-	Actor     string // label beside it
+	Probes    Probes           // nil for a simulated writer in this process
+	Clock     func() time.Time // nil for time.Now
+	Principal string           // operating-system user, or a database role; see manifest.Principal
+	Actor     string           // label beside it
 	Watch     func(side.Progress)
 	LockWait  time.Duration
 	// Registration is what the registry says of the Goal; empty without a registry.
@@ -51,15 +51,24 @@ type Result struct {
 	// and they are there for whoever wants them.
 	Next []Way
 	Idle bool
+	// Notes are shown to people beside the result. They are not stored.
+	Notes []Note
 }
 
 // Now is the time, as records hold it.
-func (f *Flow) Now() time.Time { return f.Clock().UTC().Truncate(time.Millisecond) }
+func (f *Flow) Now() time.Time { return f.clock()().UTC().Truncate(time.Millisecond) }
+
+func (f *Flow) clock() func() time.Time {
+	if f.Clock == nil {
+		return time.Now
+	}
+	return f.Clock
+}
 
 // Goal is where everything of the Goal lies.
 func (f *Flow) Goal() *side.Goal {
 	return &side.Goal{Place: f.Place, Folder: f.Folder, Stores: f.Stores, Registration: f.Registration, Server: f.Server, Tenant: f.Tenant,
-		Clock: f.Clock, Watch: f.Watch}
+		Clock: f.clock(), Watch: f.Watch}
 }
 
 // Seen is a fresh look at record and Goal.

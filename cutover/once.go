@@ -30,6 +30,9 @@ type Operation struct {
 
 // Once previews or executes a deed, by the protocol of every command that changes something.
 func (f *Flow) Once(ctx context.Context, r Request, d Deed) (Result, error) {
+	if err := f.admit(r); err != nil {
+		return Result{}, err
+	}
 	var result Result
 	var err error
 	if r.Execute {

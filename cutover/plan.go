@@ -36,6 +36,11 @@ type Plan struct {
 	Grants    authority.Digest `json:"grants,omitzero"`
 	Effects   []string         `json:"effects"`
 
+	// Notes and Summary are for people. They are outside the digest, so their wording may change.
+	Notes   []Note  `json:"-"`
+	Summary Summary `json:"-"`
+
+	files    *side.Proof       // what was read of legacy files
 	retained *manifest.Archive // what the history of legacy files begins with
 	proved   *side.Proof       // what was proved of the live store while the plan was made
 	stall    time.Duration     // the longest write stall that a cutover may cause

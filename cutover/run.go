@@ -45,6 +45,9 @@ func (c command) planned(ctx context.Context, a asked) (Plan, error) {
 	}
 	met, err := side.Bystanders(ctx, a.f.Goal(), from, manifest.Binding{Kind: a.r.To.Kind, Tenant: a.r.To.Tenant})
 	p.Effects = append(p.Effects, met...)
+	for _, text := range met {
+		p.Notes = append(p.Notes, Note{"Server", text})
+	}
 	return p, err
 }
 
@@ -69,6 +72,9 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	c, known := commands()[r.Command]
 	if !known {
 		return Result{}, hold.Refuse(hold.KindUsage, "unknown_command", "there is no step %q", r.Command)
+	}
+	if err := f.admit(r); err != nil {
+		return Result{}, err
 	}
 	if err := side.Leads(ctx, f.Goal(), leaving[r.Command]); err != nil {
 		return f.answered(ctx, r, err)
@@ -107,6 +113,7 @@ func (f *Flow) preview(ctx context.Context, c command, r Request) (Result, error
 	if err != nil {
 		return Result{}, err
 	}
+	plan.Summary = asked{f, now, r}.summary(plan)
 	result, err := f.previewed(r, plan, denied...)
 	result.Phase = now.Snapshot.Phase()
 	if len(result.Next) > 0 && plan.Manifest.IsZero() {

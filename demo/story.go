@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
@@ -84,10 +85,11 @@ func (s *Story) run(ctx context.Context, r cutover.Request) (preview, done cutov
 		return preview, done, 0, err
 	}
 	began := s.Flow.Clock()
-	if preview, err = s.Flow.Run(ctx, r); err != nil {
+	goal := migrate.Goal{Flow: s.Flow}
+	if preview, err = goal.Run(ctx, r); err != nil {
 		return preview, done, 0, err
 	}
-	done, err = s.Flow.Run(ctx, preview.Next[0].Do)
+	done, err = goal.Run(ctx, preview.Next[0].Do)
 	return preview, done, s.Flow.Clock().Sub(began), err
 }
 

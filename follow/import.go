@@ -12,7 +12,11 @@ import (
 // Import runs an import, and follows its source until ctx ends, or for as long as it says. The import itself is
 // done once: the same request again goes on from where the candidate stands.
 func Import(ctx context.Context, flow *cutover.Flow, r cutover.Request, show func(Stand)) (cutover.Result, error) {
-	result, err := flow.Run(ctx, r)
+	once := r
+	if r.Execute {
+		once.For = 0
+	}
+	result, err := flow.Run(ctx, once)
 	if err != nil || !r.Execute {
 		return result, err
 	}

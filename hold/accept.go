@@ -14,6 +14,7 @@ import (
 var byRecord = []string{
 	CommitsLost, CommitsMissing, OtherCommits, TargetRewound, RetiredWritten,
 	IdentityRotated, LedElsewhere, NotLed, Outdated, Unsealed,
+	"seen_unreadable", "store_unchecked", "step_unfinished",
 }
 
 // ByRecord reports whether holds of a kind are accepted one by one only.

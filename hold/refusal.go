@@ -80,12 +80,22 @@ func AsRefusal(err error) *Refusal {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return &Refusal{Kind: KindUnreachable, Reason: "timeout", Sentence: "the time limit set with --timeout was reached", Err: err}
 	}
-	for _, sort := range []func(error) *Refusal{ofLock, ofManifest, ofStore, ofDisk} {
+	for _, sort := range []func(error) *Refusal{ofGoal, ofLock, ofManifest, ofStore, ofDisk} {
 		if r := sort(err); r != nil {
 			return r
 		}
 	}
 	return &Refusal{Kind: KindOther, Reason: "internal_error", Sentence: "unexpected error", Err: err}
+}
+
+func ofGoal(err error) *Refusal {
+	if registry, is := errors.AsType[*fence.RegistryError](err); is {
+		return Refuse(KindRefused, registry.Reason, "%s", registry.Detail)
+	}
+	if goal, is := errors.AsType[*authority.GoalIDError](err); is {
+		return Refuse(KindUsage, "goal_id_not_one_segment", "%s", goal.Error())
+	}
+	return nil
 }
 
 func ofLock(err error) *Refusal {

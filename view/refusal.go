@@ -7,7 +7,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -16,16 +15,8 @@ import (
 // Refusal sorts any error of a command. Those this package and its readers make
 // are sorted here, all others by cutover.
 func Refusal(err error) *hold.Refusal {
-	var registry *fence.RegistryError
-	var goal *authority.GoalIDError
 	if refusal := evidenceRefusal(err); refusal != nil {
 		return refusal
-	}
-	switch {
-	case errors.As(err, &registry):
-		return hold.Refuse(hold.KindRefused, registry.Reason, "%s; nothing was changed", registry.Detail)
-	case errors.As(err, &goal):
-		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment", "%s", goal.Error())
 	}
 	return hold.AsRefusal(err)
 }

@@ -7,13 +7,16 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // Values of --principal.
@@ -93,11 +96,19 @@ func (e *env) flow(g globals) (*cutover.Flow, error) {
 // flowAt is the migration of a Goal that lives somewhere else than the flags say: a copy.
 func (e *env) flowAt(g globals, h goals.Home) *cutover.Flow {
 	e.progress.Mode(g.progress) // on a copy of a demo there is none
-	return &cutover.Flow{
-		Place: h.Place, Folder: manifest.Open(h.Place), Stores: e.stores, Probes: e.probes(g, h), Clock: e.now,
-		Principal: g.who, Actor: g.actor, Watch: e.watchGoal(h.Place), LockWait: g.lockTimeout, Registration: h.Registration,
-		Server: g.postgres, Tenant: g.tenant, Program: environment().Build(),
-	}
+	flow := migrate.At(h, g.options()).Flow
+	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.stores, e.probes(g, h), e.now, e.watchGoal(h.Place)
+	flow.Principal, flow.Program = g.who, environment().Build()
+	return flow
+}
+
+func (g globals) options() migrate.Options {
+	return migrate.Options{Postgres: g.postgres, Tenant: g.tenant, Actor: g.actor, LockTimeout: g.lockTimeout}
+}
+
+// goal connects the API to this command's progress display.
+func (e *env) goal(flow *cutover.Flow) *migrate.Goal {
+	return &migrate.Goal{Flow: flow, OnWait: e.progress.Say, OnFollow: func(s follow.Stand) { e.progress.Watch(view.Following(s)) }}
 }
 
 // alone is a flow for stores that are named by URL, which no migration stands behind.

@@ -44,7 +44,7 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 	if r.Principal, err = principalOf(r.Command, c.Args().First(), flow); err != nil {
 		return nil, err
 	}
-	result, err := beside.ChangeGrants(ctx, flow, r)
+	result, err := e.dispatch(ctx, flow, r)
 	return e.resultAnswer(r, result), err
 }
 

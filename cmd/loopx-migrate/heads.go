@@ -8,7 +8,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 )
 
@@ -40,7 +39,7 @@ func (e *env) changeHead(ctx context.Context, c *cli.Context, g globals, r cutov
 			return nil, usage("store_identity_required", "%q is no store's identity: give --store-identity KIND:32-DIGITS of the store you verified (inspect shows it)", r.Store)
 		}
 	}
-	a, err := e.perform(ctx, g, r, beside.ChangeHead)
+	a, err := e.perform(ctx, g, r, e.dispatch)
 	if a != nil && a.Status == answer.Done {
 		a.Sentence = "The transaction is committed and its receipt was read back."
 	}
@@ -65,7 +64,7 @@ func (e *env) projectCommand() *cli.Command {
 }
 
 func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	a, err := e.perform(ctx, g, r, beside.Project)
+	a, err := e.perform(ctx, g, r, e.dispatch)
 	if a == nil {
 		return nil, err
 	}

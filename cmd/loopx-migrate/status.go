@@ -57,12 +57,9 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	if err != nil {
 		return nil, err
 	}
-	s, err := flow.Status(ctx)
+	s, err := e.goal(flow).Status(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if newest := s.Position.Newest(); newest.Cursor != 0 {
-		_ = side.Remember(ctx, flow.Goal(), newest) // where it cannot be kept, a server that loses it is not told
 	}
 	a := &answer.Answer{Status: s.State}
 	a.Fact("state", s.State, "authority", view.AuthorityFacts(s.Verdict))

@@ -2,27 +2,22 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/programs"
 	"github.com/loopx-project/loopx-migrate/qualify"
-	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -82,9 +77,6 @@ func (e *env) request(c *cli.Context) (cutover.Request, error) {
 		}
 		r.Through = cursor
 	}
-	if err := shareable(c.String("actor"), c.String("owner"), c.String("reason")); err != nil {
-		return r, err
-	}
 	for _, text := range c.StringSlice("accept") {
 		accepted, err := hold.ParseAccepted(text)
 		if err != nil {
@@ -101,9 +93,6 @@ func (e *env) request(c *cli.Context) (cutover.Request, error) {
 	if !c.IsSet("max-stall") && !r.Execute {
 		r.MaxStall = 0 // the preview says what is needed
 	}
-	if c.IsSet("handoff-mode") && !hold.TakesMode(r.HandoffMode) {
-		return r, usage("flag_value", "--handoff-mode is %q and must be soft_claim or hard_lease", r.HandoffMode)
-	}
 	var err error
 	if r.Demand, err = demandOf(c); err != nil {
 		return r, err
@@ -112,20 +101,6 @@ func (e *env) request(c *cli.Context) (cutover.Request, error) {
 		r.OperationID, err = e.mintOperation()
 	}
 	return r, err
-}
-
-// shareable refuses what --actor, --owner and --reason would put on record if no evidence
-// may hold it: every report of that migration would be refused ever after.
-func shareable(actor, owner, reason string) error {
-	text, err := json.Marshal([]string{actor, owner, reason})
-	if err != nil {
-		return err
-	}
-	var private *evidence.PrivateError
-	if err := (evidence.Private{}).Scan("acceptance.json", text); !errors.As(err, &private) {
-		return err
-	}
-	return usage("label_private", "--actor, --owner and --reason go on record and into evidence, and one of them holds %s; nothing was done", private.What)
 }
 
 // pairedFlags refuses a flag that would have no effect beside the others.
@@ -154,29 +129,7 @@ func pairedFlags(c *cli.Context, r cutover.Request) error {
 
 // target reads --to. LoopX's own place is an empty path however it was spelled.
 func target(url string, g globals, h goals.Home) (cutover.Target, error) {
-	if url == "" {
-		return cutover.Target{}, nil
-	}
-	at, err := store.Parse(url)
-	if err != nil {
-		return cutover.Target{}, err
-	}
-	if !fence.Selects(at.Kind) {
-		return cutover.Target{}, hold.Refuse(hold.KindRefused, string(at.Kind)+"_not_selectable",
-			"LoopX's selector takes no %s store: a Goal there could be opened by nobody, and nothing was done. export --to %s copies it there beside its authority; verify and compare read it",
-			at.Kind, url)
-	}
-	if at.Server != "" {
-		return cutover.Target{Kind: at.Kind, Server: at.Server, Tenant: g.tenant}, nil
-	}
-	ref, err := at.Ref(g.GoalID, &h.Place)
-	if err != nil {
-		return cutover.Target{}, err
-	}
-	if at.Own() || ref.Path == h.Place.Database() || ref.Path == h.Place.Journal() {
-		return cutover.Target{Kind: at.Kind}, nil
-	}
-	return cutover.Target{Kind: at.Kind, Path: ref.Path}, nil
+	return migrate.At(h, g.options()).ParseTarget(url)
 }
 
 // step previews or executes one command of the flow. The preview of a way to SQLite names each Node.js on
@@ -196,21 +149,7 @@ func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	if r.To.Kind == authority.KindSQLite && !r.Execute {
 		local = programs.Search(ctx, programs.Node)
 	}
-	a, err := e.perform(ctx, g, r, func(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-		if r.To.Server != "" {
-			flow.Server = r.To.Server
-		}
-		if r.Command == cutover.CommandResume {
-			return flow.Resume(ctx, r)
-		}
-		if err := beside.AwaitQuiet(ctx, flow, r, e.progress.Say); err != nil {
-			return cutover.Result{}, err
-		}
-		if r.Follow {
-			return follow.Import(ctx, flow, r, func(s follow.Stand) { e.progress.Watch(view.Following(s)) })
-		}
-		return flow.Run(ctx, r)
-	})
+	a, err := e.perform(ctx, g, r, e.dispatch)
 	if err == nil && local != nil {
 		unable := slices.DeleteFunc(local(), func(p programs.Program) bool { return p.Reason == "" })
 		if len(unable) > 0 {
@@ -219,6 +158,11 @@ func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 		}
 	}
 	return a, err
+}
+
+// dispatch runs a request through the API.
+func (e *env) dispatch(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	return e.goal(flow).Run(ctx, r)
 }
 
 // perform runs a command on the flow of the Goal and words its result.

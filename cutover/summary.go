@@ -1,0 +1,44 @@
+package cutover
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority/head"
+)
+
+// Note is one labelled row of a preview or a result.
+type Note struct {
+	Label string `json:"label"`
+	Text  string `json:"text"`
+}
+
+// Summary describes what a previewed command moves. Counts are zero if it did not read the Goal.
+type Summary struct {
+	Todos   int    `json:"todos"`
+	Leases  int    `json:"leases"`
+	Commits uint64 `json:"commits"`
+	// Bytes is the size of the history, and HeadBytes that of its newest state.
+	Bytes     int64 `json:"bytes"`
+	HeadBytes int64 `json:"head_bytes"`
+	// MaxStall is the downtime after which the move is undone, zero for no limit.
+	MaxStall time.Duration `json:"-"`
+	// Supersedes names an earlier migration that cannot be rolled back after this one.
+	Supersedes string `json:"supersedes,omitempty"`
+}
+
+func (a asked) summary(p Plan) Summary {
+	s := Summary{MaxStall: cmp.Or(p.stall, a.r.MaxStall)}
+	if read := cmp.Or(p.proved, p.files); read != nil && len(read.Head) > 0 {
+		state := head.Of(read.Head)
+		s.Todos, s.Leases, s.Commits = len(state.Todos), len(state.Leases), uint64(read.End.Cursor)
+		s.Bytes, s.HeadBytes = read.Bytes, int64(len(read.Head))
+	}
+	switch p.Command {
+	case CommandCutover:
+		s.Supersedes = previousPromotion(a.now.Snapshot)
+	case CommandPromote:
+		s.Supersedes = a.now.Snapshot.Manifest.Previous
+	}
+	return s
+}

@@ -1,0 +1,89 @@
+package cutover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/writer"
+)
+
+// Validate refuses a request that no state of the Goal could make valid. It reads no file.
+// [Flow.Run], [Flow.Resume] and [Flow.Once] call it before their first effect.
+func (f *Flow) Validate(r Request) error {
+	switch {
+	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0:
+		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
+	case r.HandoffMode != "" && !hold.TakesMode(r.HandoffMode):
+		return hold.Refuse(hold.KindUsage, "flag_value", "--handoff-mode is %q and must be soft_claim or hard_lease", r.HandoffMode)
+	case r.Follow && r.Command != CommandImport, r.For != 0 && !r.Follow:
+		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--for needs --follow, which applies to import only")
+	}
+	if err := hold.Selectable(r.To.Kind); err != nil {
+		return err
+	}
+	return f.shareable(r.Accept)
+}
+
+// shareable refuses labels that evidence must not contain. Once in the manifest, they would
+// make every later report of the migration fail.
+func (f *Flow) shareable(accepted []manifest.Accepted) error {
+	if f.Actor == "" && len(accepted) == 0 {
+		return nil
+	}
+	labels := []string{f.Actor}
+	for _, a := range accepted {
+		labels = append(labels, a.Owner, a.Reason)
+	}
+	text, err := json.Marshal(labels)
+	if err != nil {
+		return err
+	}
+	err = evidence.Private{}.Scan("acceptance.json", text)
+	if private, is := errors.AsType[*evidence.PrivateError](err); is {
+		return hold.Refuse(hold.KindUsage, "label_private", "--actor, --owner and --reason are stored in the manifest and in evidence, and one of them holds %s", private.What)
+	}
+	return err
+}
+
+// admit checks the Flow and the request, and fills in the Flow's optional fields.
+func (f *Flow) admit(r Request) error {
+	if f.Folder == nil || f.Stores == nil {
+		return hold.Refuse(hold.KindUsage, "usage", "a Flow needs Place, Folder and Stores; migrate.Open sets them")
+	}
+	if r.Execute && r.For != 0 {
+		return hold.Refuse(hold.KindUsage, "flag_without_effect", "a Flow imports once and cannot follow for a time; use migrate.Goal or follow.Import")
+	}
+	if f.Probes == nil {
+		f.Probes = func(arm authority.Kind) fence.Prober { return simulatedWriter{f, arm} }
+	}
+	return f.Validate(r)
+}
+
+// simulatedWriter tests a fence from inside this process.
+type simulatedWriter struct {
+	f   *Flow
+	arm authority.Kind
+}
+
+// Probe attempts a write as LoopX would.
+func (s simulatedWriter) Probe(ctx context.Context) (manifest.Probe, error) {
+	probe := manifest.Probe{By: "model", Arm: string(s.arm), At: s.f.Now()}
+	w := writer.Writer{Place: s.f.Place, Stores: s.f.Stores, LockWait: s.f.LockWait}
+	_, err := w.Write(ctx, "probe-"+strconv.FormatInt(probe.At.UnixMilli(), 10))
+	if err == nil {
+		return probe, nil
+	}
+	refusal := hold.AsRefusal(err)
+	if refusal.Kind != hold.KindRefused {
+		return probe, &fence.ProbeError{By: probe.By, Detail: refusal.Reason, Err: err}
+	}
+	probe.Refused, probe.Answer = true, refusal.Reason
+	return probe, nil
+}

@@ -1,0 +1,18 @@
+package hold
+
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+)
+
+// Selectable refuses a kind of target that LoopX cannot use as the authority. An empty kind passes.
+func Selectable(kind authority.Kind) error {
+	switch {
+	case kind == "" || fence.Selects(kind):
+		return nil
+	case kind == authority.KindNoKV:
+		return Refuse(KindRefused, "nokv_not_selectable",
+			"LoopX cannot select a NoKV store as the authority; export --to nokv:WORKBENCH makes a copy there, which verify and compare can read")
+	}
+	return Refuse(KindUsage, "store_url_invalid", "the kind of the target must be file, sqlite or postgresql")
+}

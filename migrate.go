@@ -1,0 +1,127 @@
+// Package migrate moves a LoopX Goal between Markdown files, a JSON journal, SQLite and
+// PostgreSQL. It is the API that the loopx-migrate command uses.
+//
+// [Open] finds a Goal and [Goal.Status] reports its state. Every change takes two calls:
+// [Goal.Preview] returns a plan and changes nothing, and [Goal.Execute] carries out exactly that
+// plan. Errors can be examined as [*Error].
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/follow"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+// Options say which Goal to open and how. The zero value opens the only Goal of the registry
+// that LoopX would use in the working directory.
+type Options struct {
+	// GoalID may be empty if there is only one Goal.
+	GoalID string
+	// Registry is the path of LoopX's registry. RuntimeRoot and StateFile locate a Goal without one.
+	Registry, RuntimeRoot, StateFile string
+	// Postgres is the URL of the server, and Tenant the Goal's tenant there. A migrated Goal remembers both.
+	Postgres, Tenant string
+	// Actor is a label that the manifest records beside the system user.
+	Actor string
+	// LockTimeout limits the wait for each lock. The default is 30 seconds.
+	LockTimeout time.Duration
+}
+
+// Goal is an opened Goal. It holds no lock or connection between calls and need not be closed.
+// Commands on one Goal exclude each other, also across processes.
+type Goal struct {
+	// Flow is the engine. Set its fields before the first command to receive progress (Watch) or
+	// to replace the clock, the stores or the fence probe.
+	Flow *cutover.Flow
+	// OnWait, if set, is told which leases a request with Wait is waiting for.
+	OnWait func(message string)
+	// OnFollow, if set, receives the progress of an import with Follow.
+	OnFollow func(follow.Stand)
+}
+
+// Error describes a failure. Reason is a stable code from docs/errors.md, Kind is the exit status
+// of the command line, and Holds lists what blocks the request.
+type Error = hold.Refusal
+
+// Status is the state of a Goal. Position.Live reports whether agents can write, Verdict.Kind
+// names the authority, and Next lists the possible next requests.
+type Status = cutover.Status
+
+// Open finds a Goal by LoopX's rules. It changes nothing.
+func Open(o Options) (*Goal, error) {
+	if o.LockTimeout < 0 {
+		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
+	}
+	if err := checkServer(o.Postgres); err != nil {
+		return nil, typed(err)
+	}
+	home, err := locate(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile})
+	if err != nil {
+		return nil, typed(err)
+	}
+	return At(home, o), nil
+}
+
+// At is [Open] for a Goal that has been located already. It ignores the options that name a Goal.
+func At(home goals.Home, o Options) *Goal {
+	return &Goal{Flow: &cutover.Flow{
+		Place: home.Place, Folder: manifest.Open(home.Place), Registration: home.Registration,
+		Stores: store.Remembering(), Clock: time.Now, LockWait: cmp.Or(o.LockTimeout, 30*time.Second),
+		Principal: manifest.Principal(), Actor: o.Actor, Server: o.Postgres, Tenant: o.Tenant,
+	}}
+}
+
+// locate fills in what the choice leaves open until it names one Goal.
+func locate(c goals.Choice) (goals.Home, error) {
+	for {
+		home, err := c.Home()
+		if err == nil {
+			return home, nil
+		}
+		taken, failed := c.Complete(hold.AsRefusal(err).Reason, err, surroundings)
+		if several, is := errors.AsType[*goals.Several](failed); is {
+			return home, &Error{Kind: hold.KindUsage, Reason: goals.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
+		}
+		if failed != nil || taken.Choice == c {
+			return home, cmp.Or(failed, err)
+		}
+		c = taken.Choice
+	}
+}
+
+func surroundings() (fence.Surroundings, error) {
+	folder, err := os.Getwd()
+	return fence.Surroundings{Registry: os.Getenv("LOOPX_REGISTRY"), Folder: folder, Home: cmp.Or(os.Getenv("USERPROFILE"), os.Getenv("HOME"))}, err
+}
+
+// Status reads the Goal's current state. A frozen or blocked Goal is not an error.
+// It records the newest commit that it sees, so that a later loss of commits is noticed.
+func (g *Goal) Status(ctx context.Context) (Status, error) {
+	s, err := g.Flow.Status(ctx)
+	if err != nil {
+		return s, typed(err)
+	}
+	if newest := s.Position.Newest(); newest.Cursor != 0 {
+		_ = side.Remember(ctx, g.Flow.Goal(), newest) // status must work on a read-only disk
+	}
+	return s, nil
+}
+
+// typed makes an error match *Error and keeps its cause.
+func typed(err error) error {
+	if _, is := errors.AsType[*Error](err); is || err == nil {
+		return err
+	}
+	return hold.AsRefusal(err)
+}

@@ -1,0 +1,106 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+type (
+	// Request is a command with its arguments. Command is required, and To for a new migration.
+	Request = cutover.Request
+	// Target is the store that a migration goes to. Kind alone means LoopX's default location,
+	// or for PostgreSQL the server and tenant of the [Options].
+	Target = cutover.Target
+	// Acceptance accepts a hold. Reason is required; Owner defaults to the system user.
+	Acceptance = manifest.Accepted
+)
+
+// The usual values of Request.Command. Package cutover names the others.
+const (
+	Cutover  = cutover.CommandCutover
+	Rollback = cutover.CommandRollback
+	Resume   = cutover.CommandResume
+	Abort    = cutover.CommandAbort
+)
+
+// The values of Target.Kind.
+const (
+	File       = authority.KindFile
+	SQLite     = authority.KindSQLite
+	PostgreSQL = authority.KindPostgreSQL
+)
+
+// ParseTarget reads a target as --to takes it: the name of a kind, or the URL of a store.
+func (g *Goal) ParseTarget(text string) (Target, error) {
+	if _, named := storename.Parse(text); named || text == "" {
+		return g.completeTarget(Target{Kind: authority.Kind(text)})
+	}
+	at, err := store.Parse(text)
+	if err = cmp.Or(err, hold.Selectable(at.Kind)); err != nil {
+		return Target{}, typed(err)
+	}
+	if at.Server != "" {
+		return Target{Kind: at.Kind, Server: at.Server, Tenant: g.Flow.Tenant}, nil
+	}
+	place := g.Flow.Place
+	ref, err := at.Ref(place.GoalID(), &place)
+	if ref.Path == place.Database() || ref.Path == place.Journal() {
+		ref.Path = "" // the default location, however it was spelled
+	}
+	return Target{Kind: at.Kind, Path: ref.Path}, typed(err)
+}
+
+func (g *Goal) completeTarget(t Target) (Target, error) {
+	if kind, named := storename.Parse(string(t.Kind)); named {
+		t.Kind = kind
+	}
+	if t.Kind != PostgreSQL {
+		if t.Server != "" || t.Tenant != "" {
+			return t, hold.Refuse(hold.KindUsage, "flag_without_effect", "only a PostgreSQL target has a server and a tenant")
+		}
+		return t, nil
+	}
+	t.Server, t.Tenant = cmp.Or(t.Server, g.Flow.Server), cmp.Or(t.Tenant, g.Flow.Tenant)
+	if t.Server == "" {
+		return t, hold.Refuse(hold.KindUsage, "store_url_invalid", "no PostgreSQL server is configured: give --to postgres://HOST/DATABASE, or set --postgres")
+	}
+	return t, checkServer(t.Server)
+}
+
+func checkServer(url string) error {
+	if url == "" {
+		return nil
+	}
+	at, err := store.Parse(url)
+	if err == nil && at.Server == "" {
+		return hold.Refuse(hold.KindUsage, "store_url_invalid", "a PostgreSQL server is named as postgres://HOST/DATABASE")
+	}
+	return err
+}
+
+// complete fills in the defaults of a request and validates it.
+func (g *Goal) complete(r Request) (_ Request, err error) {
+	if r.To, err = g.completeTarget(r.To); err != nil {
+		return r, err
+	}
+	r.Accept = slices.Clone(r.Accept)
+	for i, a := range r.Accept {
+		if a.Reason == "" {
+			return r, hold.Refuse(hold.KindUsage, "acceptance_unowned", "accepting the hold %s needs a reason", a.Hold)
+		}
+		r.Accept[i].Owner = cmp.Or(a.Owner, g.Flow.Principal)
+	}
+	if r.OperationID == "" && !r.Execute {
+		r.OperationID = fmt.Sprintf("op-%016x", rand.Uint64())
+	}
+	return r, g.Flow.Validate(r)
+}

@@ -1,0 +1,89 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/follow"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// Plan is the preview of a request.
+type Plan struct {
+	cutover.Plan
+
+	execute Request // bound to the plan's digest; zero if the preview was refused
+}
+
+// Result is the outcome of a command. Status is "done", or "replayed" for a plan that had been
+// executed before. After a failure, Next lists the requests that recover from it.
+type Result = cutover.Result
+
+// Preview verifies the Goal and returns what the request would do. It changes nothing.
+// If holds block the request, it returns the plan together with an [*Error] that lists them.
+func (g *Goal) Preview(ctx context.Context, r Request) (Plan, error) {
+	r.Execute, r.PlanDigest, r.Through = false, "", 0
+	result, err := g.Run(ctx, r)
+	if result.Plan == nil {
+		return Plan{}, err
+	}
+	plan := Plan{Plan: *result.Plan}
+	if err == nil && len(result.Next) > 0 {
+		plan.execute = result.Next[0].Do
+	}
+	return plan, err
+}
+
+// Execute carries out a plan. Commits made since the preview are included; if anything else has
+// changed, it fails with plan_changed before any effect. Executing a plan again finishes an
+// interrupted run or returns the stored outcome. Cancelling ctx stops it at a safe point.
+func (g *Goal) Execute(ctx context.Context, plan Plan) (Result, error) {
+	if !plan.execute.Execute {
+		return Result{}, hold.Refuse(hold.KindUsage, "plan_required", "Execute needs a plan that Preview returned without an error")
+	}
+	return g.Run(ctx, plan.execute)
+}
+
+// Run previews a request, or executes it if it has Execute set. It is for callers that preview
+// and execute in different processes: the request to execute is Next[0].Do of the preview.
+func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
+	r, err := g.complete(r)
+	if err != nil {
+		return Result{}, typed(err)
+	}
+	flow := *g.Flow // the server of one request must not outlast it
+	flow.Server = cmp.Or(r.To.Server, flow.Server)
+	result, err := g.dispatch(ctx, &flow, r)
+	return result, typed(err)
+}
+
+func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
+	switch r.Command {
+	case Resume:
+		return flow.Resume(ctx, r)
+	case cutover.CommandAdopt:
+		return beside.Adopt(ctx, flow, r)
+	case cutover.CommandGrant, cutover.CommandRevoke:
+		return beside.ChangeGrants(ctx, flow, r)
+	case cutover.CommandUpgradeHead, cutover.CommandRebind:
+		return beside.ChangeHead(ctx, flow, r)
+	case "project":
+		return beside.Project(ctx, flow, r)
+	}
+	if err := beside.AwaitQuiet(ctx, flow, r, optional(g.OnWait)); err != nil {
+		return Result{}, err
+	}
+	if r.Follow {
+		return follow.Import(ctx, flow, r, optional(g.OnFollow))
+	}
+	return flow.Run(ctx, r)
+}
+
+func optional[T any](callback func(T)) func(T) {
+	if callback == nil {
+		return func(T) {}
+	}
+	return callback
+}
