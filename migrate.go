@@ -10,11 +10,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -66,7 +64,14 @@ func Open(o Options) (*Goal, error) {
 	if err := checkServer(o.Postgres); err != nil {
 		return nil, typed(err)
 	}
-	home, err := locate(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile})
+	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, goals.Environment)
+	if err != nil {
+		return nil, typed(err)
+	}
+	home, err := set.Home(o.GoalID)
+	if several, is := errors.AsType[*goals.Several](err); is {
+		return nil, &Error{Kind: hold.KindUsage, Reason: goals.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
+	}
 	if err != nil {
 		return nil, typed(err)
 	}
@@ -80,29 +85,6 @@ func At(home goals.Home, o Options) *Goal {
 		Stores: store.Remembering(), Clock: time.Now, LockWait: cmp.Or(o.LockTimeout, 30*time.Second),
 		Principal: manifest.Principal(), Actor: o.Actor, Server: o.Postgres, Tenant: o.Tenant,
 	}}
-}
-
-// locate fills in what the choice leaves open until it names one Goal.
-func locate(c goals.Choice) (goals.Home, error) {
-	for {
-		home, err := c.Home()
-		if err == nil {
-			return home, nil
-		}
-		taken, failed := c.Complete(hold.AsRefusal(err).Reason, err, surroundings)
-		if several, is := errors.AsType[*goals.Several](failed); is {
-			return home, &Error{Kind: hold.KindUsage, Reason: goals.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
-		}
-		if failed != nil || taken.Choice == c {
-			return home, cmp.Or(failed, err)
-		}
-		c = taken.Choice
-	}
-}
-
-func surroundings() (fence.Surroundings, error) {
-	folder, err := os.Getwd()
-	return fence.Surroundings{Registry: os.Getenv("LOOPX_REGISTRY"), Folder: folder, Home: cmp.Or(os.Getenv("USERPROFILE"), os.Getenv("HOME"))}, err
 }
 
 // Status reads the Goal's current state. A frozen or blocked Goal is not an error.

@@ -2,15 +2,14 @@ package answer
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -44,7 +43,7 @@ func (p Printer) Text(a *Answer) error {
 }
 
 // IsBrokenPipe reports whether the reader went away, which is no trouble.
-func IsBrokenPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }
+func IsBrokenPipe(err error) bool { return system.BrokenPipe(err) }
 
 // Night is the screen of a status, with the commands that lead on as they can be pasted here.
 func (p Printer) Night(a *Answer, now time.Time) []string {

@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -32,6 +33,8 @@ type Flow struct {
 	Tenant string // in that server, as it was given now
 	// Program is this program and its version, which a rehearsal must have been made by.
 	Program string
+	// LoopX is the installation that has to work on the Goal; nil ignores any.
+	LoopX *loopx.Installation
 }
 
 // Result is what a command answers.
@@ -53,6 +56,8 @@ type Result struct {
 	Idle bool
 	// Notes are shown to people beside the result. They are not stored.
 	Notes []Note
+	// LoopX says whether the installed LoopX can use the Goal; nil if that was not asked.
+	LoopX *loopx.Report
 }
 
 // Now is the time, as records hold it.

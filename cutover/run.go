@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -159,6 +160,9 @@ func (f *Flow) operatorLock(ctx context.Context, operation string) (func() error
 	lock, err := lockfile.AcquireKernel(ctx, f.Folder.OperatorLock(), f.LockWait, "loopx-migrate "+operation)
 	if err != nil {
 		return nil, err
+	}
+	if err := trial.Ensure(ctx, f.Folder.Dir()); err != nil {
+		return nil, errors.Join(err, lock.Release())
 	}
 	return lock.Release, nil
 }

@@ -14,7 +14,7 @@ import (
 var byRecord = []string{
 	CommitsLost, CommitsMissing, OtherCommits, TargetRewound, RetiredWritten,
 	IdentityRotated, LedElsewhere, NotLed, Outdated, Unsealed,
-	"seen_unreadable", "store_unchecked", "step_unfinished",
+	"seen_unreadable", "store_unchecked", "step_unfinished", "goal_id_shared", "state_file_shows_store",
 }
 
 // ByRecord reports whether holds of a kind are accepted one by one only.

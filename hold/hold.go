@@ -81,7 +81,7 @@ func Around(place authority.Place, registration fence.Registration) ([]Hold, err
 	}
 	var holds []Hold
 	for _, r := range remarks {
-		holds = append(holds, Hold{Code: r.Code, Record: r.Record, Detail: r.Detail})
+		holds = append(holds, Hold{Code: r.Code, Record: r.Record, Detail: r.Detail, Acceptable: r.Acceptable, Local: r.Local})
 	}
 	return holds, nil
 }

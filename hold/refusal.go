@@ -68,6 +68,9 @@ func Unreachable(reason, sentence string, err error) *Refusal {
 // AsRefusal sorts any error of the flow into its kind, with a reason code. It is
 // the one place where errors of the layers below become exit statuses.
 func AsRefusal(err error) *Refusal {
+	if limit, is := errors.AsType[*system.LimitError](err); is {
+		return &Refusal{Kind: KindRefused, Reason: "file_too_large", Sentence: limit.Sentence(), Err: limit}
+	}
 	if refusal, is := errors.AsType[*Refusal](err); is {
 		return refusal
 	}
@@ -80,7 +83,7 @@ func AsRefusal(err error) *Refusal {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return &Refusal{Kind: KindUnreachable, Reason: "timeout", Sentence: "the time limit set with --timeout was reached", Err: err}
 	}
-	for _, sort := range []func(error) *Refusal{ofGoal, ofLock, ofManifest, ofStore, ofDisk} {
+	for _, sort := range []func(error) *Refusal{ofPlatform, ofGoal, ofLock, ofManifest, ofStore, ofDisk} {
 		if r := sort(err); r != nil {
 			return r
 		}
@@ -90,7 +93,7 @@ func AsRefusal(err error) *Refusal {
 
 func ofGoal(err error) *Refusal {
 	if registry, is := errors.AsType[*fence.RegistryError](err); is {
-		return Refuse(KindRefused, registry.Reason, "%s", registry.Detail)
+		return &Refusal{Kind: KindRefused, Reason: registry.Reason, Sentence: registry.Detail, Err: registry.Err}
 	}
 	if goal, is := errors.AsType[*authority.GoalIDError](err); is {
 		return Refuse(KindUsage, "goal_id_not_one_segment", "%s", goal.Error())
@@ -155,8 +158,6 @@ func ofStore(err error) *Refusal {
 
 func ofDisk(err error) *Refusal {
 	switch {
-	case errors.Is(err, system.ErrLocksUntried):
-		return &Refusal{Kind: KindRefused, Reason: "platform_unsupported", Sentence: "on this operating system this program can only read; nothing was changed", Err: err}
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return &Refusal{Kind: KindUnreachable, Reason: "no_space", Sentence: "the disk is full", Err: err}
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):

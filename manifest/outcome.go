@@ -75,6 +75,8 @@ type Hold struct {
 	Detail     string           `json:"detail"`
 	Acceptable bool             `json:"acceptable,omitempty"` // by --accept CODE:RECORD
 	Accepted   bool             `json:"accepted,omitempty"`
+	// Local holds paths for the terminal. It is never stored or shared.
+	Local string `json:"-"`
 }
 
 // check refuses an outcome that contradicts itself: only success and decided refusals

@@ -67,7 +67,7 @@ var goRun = []string{"go", "run", "./cmd/loopx-migrate"}
 
 // invoked is the beginning of a line that can be pasted.
 func invoked(arg0 string) []string {
-	if strings.Contains(filepath.ToSlash(arg0), "/go-build") && strings.Contains(arg0, "/exe/") {
+	if path := filepath.ToSlash(arg0); strings.Contains(path, "/go-build") && strings.Contains(path, "/exe/") {
 		return goRun
 	}
 	return []string{arg0}

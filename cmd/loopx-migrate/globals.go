@@ -54,7 +54,7 @@ func readGlobals(c *cli.Context) (globals, error) {
 		timeout: c.Duration("timeout"), lockTimeout: c.Duration("lock-timeout"),
 	}
 	if g.GoalID != "" {
-		if _, err := authority.NewPlace("/", g.GoalID); err != nil {
+		if err := authority.CheckGoalID(g.GoalID); err != nil {
 			return g, usage("goal_id_not_one_segment", "the goal id %q is not one path segment; nothing was looked at or changed", g.GoalID)
 		}
 	}

@@ -79,6 +79,11 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 		seen.Running, seen.Process = strings.TrimPrefix(running.Operation, "loopx-migrate "), running.PID
 	}
 	night := seen.Tonight(g.GoalID)
+	stuck := flow.StuckLocks()
+	locked := night.ShowLocks(stuck)
+	if len(stuck) > 0 {
+		a.Fact("stuck_locks", stuck)
+	}
 	a.Night, a.Color = &night, g.color
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
 	if e.details {
@@ -87,6 +92,9 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	if s.Position.Live() && len(s.Tripped) > 0 {
 		return a, hold.Refuse(hold.KindRefused, hold.RetiredWritten,
 			"a store that was retired was written to: %s", s.Tripped[0].Detail)
+	}
+	if locked != nil {
+		return a, locked
 	}
 	return a, view.Unsound(s.Position)
 }

@@ -27,7 +27,7 @@ var tasks = []cmdline.Task{
 	{Title: "Move a Goal", Example: "cutover --to sqlite:", Commands: []string{"cutover", "rollback"}},
 	{Title: "in single steps", Commands: []string{"freeze", "import", "compare", "promote"}, Brief: true},
 	{Title: "Look", Example: "status", Commands: []string{"status", "goals", "inspect"}},
-	{Title: "Something is wrong", Example: "status", Commands: []string{"resume", "abort", "adopt"}},
+	{Title: "Something is wrong", Example: "status", Commands: []string{"resume", "abort", "adopt", "explain"}},
 	{Title: "Check, evidence", Commands: []string{"verify", "rehearse", "read", "qualify", "manifest", "export", "report", "evidence"}, Brief: true},
 	{Title: "Stores, servers", Commands: []string{"pg", "prune", "project", "upgrade-head", "rebind"}, Brief: true},
 	{Title: "Rights", Commands: []string{"grants", "grant", "revoke"}, Brief: true},
@@ -82,6 +82,7 @@ var examples = map[string]string{
 	"soak resume":        "soak resume --dir soak",
 	"soak status":        "soak status --dir soak",
 	"soak report":        "soak report --dir soak",
+	"explain":            "explain lease_active",
 	"version":            "version",
 	"completion":         "completion bash",
 }
