@@ -197,7 +197,7 @@ func (f *Folder) LoadHost() (Host, error) {
 	var h Host
 	_, err := openSealed(filepath.Join(f.dir, "host.json"), &h)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Host{SchemaVersion: "loopx_migrate_host_v1"}, nil
+		return Host{SchemaVersion: hostSchema}, nil
 	}
 	return h, err
 }
@@ -225,7 +225,7 @@ func (f *Folder) WriteTranslation(migration string, list []byte) error {
 func (f *Folder) Verify() (documents int, err error) {
 	readers := map[string]func(path string) error{
 		"host.json":   func(path string) error { _, err := openSealed(path, new(Host)); return err },
-		"seen.json":   func(path string) error { _, err := openSealed(path, new(Seen)); return err },
+		"seen.json":   func(string) error { _, err := f.Seen(); return err },
 		"grants.json": func(string) error { _, _, err := f.LoadGrants(); return err },
 		"closed":      func(path string) error { _, err := openSealed(path, new(Manifest)); return err },
 		"outcomes":    func(path string) error { _, err := f.outcomeAt(path); return err },

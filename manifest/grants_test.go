@@ -64,7 +64,7 @@ func TestSaveGrantsIsCompareAndSet(t *testing.T) {
 // grant by it. The file keeps every byte.
 func TestGrantsThatCannotBeAreRefused(t *testing.T) {
 	cases := map[string]func(g *Grants){
-		"unknown schema":       func(g *Grants) { g.SchemaVersion = "loopx_migrate_grants_v2" },
+		"unknown schema":       func(g *Grants) { g.SchemaVersion = "another_grants_v1" },
 		"another goal":         func(g *Grants) { g.GoalID = "other" },
 		"given twice":          func(g *Grants) { *g = g.With(change(Given, "os:a")) },
 		"withdrawn from none":  func(g *Grants) { *g = g.With(change(Withdrawn, "os:z")) },
@@ -111,7 +111,7 @@ func TestOutcomesThatCannotBeAreRefused(t *testing.T) {
 	good := Outcome{SchemaVersion: OutcomeSchema, Command: "freeze", OperationID: "op-1", Principal: "os:a", GoalID: "goal",
 		Fingerprint: authority.DigestOf([]byte("x")), ReasonCode: Done}
 	for name, spoil := range map[string]func(o *Outcome){
-		"unknown schema":      func(o *Outcome) { o.SchemaVersion = "loopx_migrate_outcome_v2" },
+		"unknown schema":      func(o *Outcome) { o.SchemaVersion = "another_outcome_v1" },
 		"another operation":   func(o *Outcome) { o.OperationID = "op-2" },
 		"another principal":   func(o *Outcome) { o.Principal = "os:b" },
 		"another goal":        func(o *Outcome) { o.GoalID = "other" },

@@ -74,6 +74,9 @@ func openSealed(path string, v any) (authority.Digest, error) {
 	if authority.DigestOf(env.Body) != env.SHA256 {
 		return tampered("its digest differs")
 	}
+	if err := checkVersion(filepath.Base(path), env.Body, v); err != nil {
+		return authority.Digest{}, err
+	}
 	if err := canonical.DecodeStrict(env.Body, v); err != nil {
 		return tampered("its body has another shape; if a newer release of this program wrote it, use that one")
 	}

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -50,15 +51,29 @@ func (f *Folder) Known() (k Known, err error) {
 	return k, err
 }
 
-func (f *Folder) seen() string { return filepath.Join(f.dir, "seen.json") }
+const seenFile = "seen.json"
+
+func (f *Folder) seen() string { return filepath.Join(f.dir, seenFile) }
+
+// seenDocument is seen.json. Earlier releases wrote it without a version.
+type seenDocument struct {
+	SchemaVersion string `json:"schema_version,omitempty"`
+	Seen
+}
 
 // Seen reads what was remembered last, the zero value for nothing.
-func (f *Folder) Seen() (s Seen, err error) {
-	_, err = openSealed(f.seen(), &s)
-	if errors.Is(err, fs.ErrNotExist) {
+func (f *Folder) Seen() (Seen, error) {
+	var d seenDocument
+	_, err := openSealed(f.seen(), &d)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return Seen{}, nil
+	case err != nil:
+		return Seen{}, err
+	case d.SchemaVersion != "" && d.SchemaVersion != seenSchema:
+		return Seen{}, &TamperedError{File: seenFile, Detail: fmt.Sprintf("its schema %q is unknown", d.SchemaVersion)}
 	}
-	return s, err
+	return d.Seen, nil
 }
 
 // Remember keeps a commit that is newer than the last one. Without a folder there is nothing to keep it in.
@@ -67,6 +82,9 @@ func (f *Folder) Remember(s Seen) error {
 	if err == nil && before.Covers(s) {
 		return nil
 	}
+	if _, newer := errors.AsType[*NewerError](err); newer {
+		return err
+	}
 	if _, err := os.Stat(f.dir); err != nil {
 		return err
 	}
@@ -74,4 +92,4 @@ func (f *Folder) Remember(s Seen) error {
 }
 
 // Forget keeps a commit whatever was seen before.
-func (f *Folder) Forget(s Seen) error { return write(f.seen(), s) }
+func (f *Folder) Forget(s Seen) error { return write(f.seen(), seenDocument{seenSchema, s}) }
