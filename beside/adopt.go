@@ -104,7 +104,7 @@ func findAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if err := look(ctx); err != nil {
 		return a, err
 	}
-	if len(a.plan.Holds) == 0 {
+	if len(a.plan.Holds) == 0 && a.heads != joins {
 		return a, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "the server and the record agree on the goal; nothing was changed")
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
