@@ -58,10 +58,10 @@ func (m *model) meet(w world, need string) world {
 			s.store.harm = whole
 		}
 	}
-	if strings.HasPrefix(need, "go to the host that leads the Goal") {
+	if strings.HasPrefix(need, "go to the host that owns the Goal") {
 		w.lead = ""
 	}
-	if strings.Contains(need, "record's folder") {
+	if strings.Contains(need, "migration folder") {
 		w.bookHarm = whole
 	}
 	if strings.HasPrefix(need, "repair what LoopX needs") { // by a Goal that was never migrated

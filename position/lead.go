@@ -53,16 +53,16 @@ func (p Position) Newest() manifest.Seen {
 // leadRows: a Goal in a server that this runtime root cannot move.
 func leadRows() []Row {
 	return []Row{
-		{Name: "this runtime root is a copy",
-			Means: "this runtime root was copied, moved or restored, and another one leads the Goal in its server",
-			Ways:  "`status` on the host that leads the Goal; or `adopt` with --detach, which makes this copy a root of its own",
+		{ID: "root_copied", Name: "this runtime root is a copy",
+			Means: "this runtime root was copied, moved or restored, so it does not own the Goal in PostgreSQL",
+			Ways:  "`status` on the owning host; `adopt` with --detach for a test copy; take ownership if the original is gone",
 			when:  func(p Position) bool { return p.Lead == LeadCopy },
 			ways: func(p Position) []Way {
 				live := authority.Kind("")
 				if p.takes() {
 					live = p.leading().Kind
 				}
-				ways := []Way{way(commandStatus, live).once("go to the host that leads the Goal: " + p.root.Name)}
+				ways := []Way{way(commandStatus, live).once("go to the host that owns the Goal: " + p.root.Name)}
 				if p.open() && (p.A.served || p.Leg == LegBack || p.Reached >= ReachedOpened) {
 					return ways // what is begun can be ended there alone
 				}
@@ -70,33 +70,32 @@ func leadRows() []Row {
 				alone.Do.Detach = true
 				return append(ways, alone)
 			}},
-		{Name: "restored from before the last step in the server",
-			Means: "the server has steps of this root that its record lacks: the record or the root was restored from a backup",
-			Ways: "`adopt` continues with the store that has all commits; or with --detach, if this is a clone " +
-				"that should be a root of its own",
-			when: Position.restored,
+		{ID: "restore_detected", Name: "restored from before the last step in the server",
+			Means: "this runtime root and PostgreSQL disagree about the migration: one of them was restored, or a standby took over",
+			Ways:  "`adopt` continues with the store that has every commit; add --detach in a clone",
+			when:  Position.restored,
 			ways: func(p Position) []Way {
 				alone := way(CommandAdopt, "").accepting(hold.LedElsewhere, p.root.ID)
 				alone.Do.Detach = true
 				return []Way{way(CommandAdopt, ""), alone.once("make sure that this is a clone, and that the original still exists")}
 			}},
-		{Name: "taken out of the server from another root",
-			Means: "the root that leads the Goal moved it elsewhere, or is moving it: this host's agents are refused, but lose nothing",
-			Ways:  "`status` on the host that leads the Goal; or `adopt`, which takes away this host's selector",
+		{ID: "moved_by_owner", Name: "taken out of the server from another root",
+			Means: "the owning host moved the Goal out of PostgreSQL, or is moving it, so this host's agents are refused",
+			Ways:  "`status` on the owning host; `adopt` removes this host's selector",
 			when:  Position.closedElsewhere,
 			ways: func(p Position) []Way {
-				return []Way{way(commandStatus, "").once("go to the host that leads the Goal: " + p.root.Name), way(CommandAdopt, "")}
+				return []Way{way(commandStatus, "").once("go to the host that owns the Goal: " + p.root.Name), way(CommandAdopt, "")}
 			}},
-		{Name: "this host left a Goal that was taken out of its server",
-			Means: "agents of several hosts worked on the Goal in a server; no store of this host is its authority, and its agents are refused",
-			Ways:  "`status` on the host that leads the Goal; or `adopt` with --to, once it is in the server again",
+		{ID: "host_left", Name: "this host left a Goal that was taken out of its server",
+			Means: "this host left a shared Goal that moved out of PostgreSQL, so its agents are refused",
+			Ways:  "`status` on the owning host; `adopt` with --to once the Goal is back",
 			when: func(p Position) bool {
 				return p.left.Tenant != "" && p.Record == RecordNone && p.Selector == SelectorGone
 			},
 			ways: func(p Position) []Way {
 				again := way(CommandAdopt, authority.KindPostgreSQL)
 				again.Do.To = Target{Kind: again.Ends, Server: p.left.Server, Tenant: p.left.Tenant}
-				return []Way{way(commandStatus, "").once("go to the host that leads the Goal: " + p.left.Name), again.once("have the Goal moved back into the server")}
+				return []Way{way(commandStatus, "").once("go to the host that owns the Goal: " + p.left.Name), again.once("have the Goal moved back into the server")}
 			}},
 	}
 }
@@ -105,23 +104,23 @@ func leadRows() []Row {
 func servedRows() []Row {
 	settled := func(p Position) bool { return p.takes() && !p.open() }
 	return []Row{
-		{Name: "the server lacks commits that were seen",
-			Means: "a standby took over, or a backup was restored: agents may hold receipts of commits that are gone",
-			Ways:  "bring back the server that has them, then `status`; or `adopt`, which continues without them",
+		{ID: "server_commits_missing", Name: "the server lacks commits that were seen",
+			Means: "a standby took over or a backup was restored, and agents may hold receipts for missing commits",
+			Ways:  "bring back the server that has them, then `status`; or `adopt`",
 			when:  func(p Position) bool { return p.lacks != 0 && !p.open() },
 			ways: func(p Position) []Way {
 				kind := p.leading().Kind
 				return []Way{way(CommandAdopt, kind), way(commandStatus, kind).once("bring back the server that has them")}
 			}},
-		{Name: "live in a server, led from another root",
-			Means: "agents on this host can work on the Goal, but only another runtime root can move it",
-			Ways:  "nothing needs to be done; `status` on the host that leads the Goal lists the commands",
+		{ID: "owned_elsewhere", Name: "live in a server, led from another root",
+			Means: "agents on this host can work, but only the owning runtime root can move the Goal",
+			Ways:  "`status` on the owning host lists the commands",
 			Idle:  true,
 			when:  func(p Position) bool { return p.Lead == LeadAnother && settled(p) },
 			ways:  func(p Position) []Way { return []Way{way(commandStatus, p.leading().Kind)} }},
-		{Name: "live in a server, led by nobody",
-			Means: "LoopX or an earlier release of this program put the Goal there: nobody can move it yet",
-			Ways:  "nothing needs to be done; `adopt` makes this root lead it, before a `rollback` or a `freeze`",
+		{ID: "unowned", Name: "live in a server, led by nobody",
+			Means: "LoopX or an earlier release put the Goal in PostgreSQL, and no runtime root owns it yet",
+			Ways:  "`adopt` before a `rollback` or `freeze`",
 			Idle:  true,
 			when:  func(p Position) bool { return p.Lead == LeadNobody && settled(p) },
 			ways:  func(p Position) []Way { return []Way{way(CommandAdopt, p.leading().Kind)} }},

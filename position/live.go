@@ -6,26 +6,25 @@ import "github.com/loopx-project/loopx-migrate/hold"
 // is out of reach.
 func recordRows() []Row {
 	return []Row{
-		{Name: "frozen, record missing or unreadable",
-			Means: "the selector is frozen, and the record of its migration is gone or cannot be trusted",
-			Ways: "put the record's folder back, then `status`; `abort` without the record, " +
-				"while the store from before the freeze stands in place",
-			when: func(p Position) bool { return p.Selector == SelectorForeign },
-			ways: withoutRecord},
-		{Name: "record unreadable",
-			Means: "the record of the last migration cannot be trusted; the Goal is where the selector says",
-			Ways:  "put the record's folder back from a backup, then `status`",
+		{ID: "frozen_without_manifest", Name: "frozen, record missing or unreadable",
+			Means: "the Goal is frozen, and its manifest is missing or damaged",
+			Ways:  "restore the migration folder, then `status`; or `abort` with --without-record",
+			when:  func(p Position) bool { return p.Selector == SelectorForeign },
+			ways:  withoutRecord},
+		{ID: "manifest_unreadable", Name: "record unreadable",
+			Means: "the manifest of the last migration is damaged; the selector still names the authority",
+			Ways:  "restore the migration folder, then `status`",
 			when:  func(p Position) bool { return p.Record == RecordUnreadable },
 			ways: func(p Position) []Way {
 				back := way(commandStatus, "")
 				if p.takes() {
 					back.Ends = p.leading().Kind
 				}
-				return []Way{back.once("put the record's folder back from a backup")}
+				return []Way{back.once("restore the migration folder from a backup")}
 			}},
-		{Name: "the authority is away",
-			Means: "the store that the selector names does not answer",
-			Ways:  "make it reachable, then `status`, or `resume` if a step died",
+		{ID: "authority_unreachable", Name: "the authority is away",
+			Means: "the selected store is unreachable",
+			Ways:  "make it reachable, then `status` or `resume`",
 			when:  func(p Position) bool { return p.away },
 			ways: func(p Position) []Way {
 				next := way(commandStatus, p.selected().Kind)
@@ -34,21 +33,20 @@ func recordRows() []Row {
 				}
 				return []Way{next.once(Spot{Kind: p.selected().Kind, How: HowAway}.mended())}
 			}},
-		{Name: "the selector names a third store, a step is open",
-			Means: "somebody made another store the authority while a migration was open",
-			Ways:  "`abort` closes the record and touches no store",
+		{ID: "third_store_selected", Name: "the selector names a third store, a step is open",
+			Means: "a third store was made the authority during the migration",
+			Ways:  "`abort` closes the manifest and changes no store",
 			when:  func(p Position) bool { return p.Leads == EndOther && p.open() },
 			ways:  func(p Position) []Way { return []Way{way(CommandAbort, p.A.Kind)} }},
-		{Name: "record from before a rollback, A live again",
-			Means: "the record says that B has the Goal, but A has it: the record was restored from an older copy",
-			Ways:  "`resume` closes the record",
+		{ID: "manifest_before_rollback", Name: "record from before a rollback, A live again",
+			Means: "an older manifest was restored: it names {target}, but the Goal is back in {source}",
+			Ways:  "`resume` closes the manifest",
 			when:  func(p Position) bool { return p.Record == RecordBehind && p.Leads == EndA },
 			ways:  func(p Position) []Way { return []Way{way(CommandResume, p.A.Kind)} }},
-		{Name: "record older than selector or fence",
-			Means: "the record was restored from an older copy, and the migration has gone further than it says",
-			Ways: "`resume` reads both stores and updates the record to what is there; " +
-				"`abort`, while nobody may write",
-			when: func(p Position) bool { return p.Record == RecordBehind },
+		{ID: "manifest_outdated", Name: "record older than selector or fence",
+			Means: "an older manifest was restored, and the migration has gone further than it records",
+			Ways:  "`resume` updates it from the stores; `abort` while frozen",
+			when:  func(p Position) bool { return p.Record == RecordBehind },
 			ways: func(p Position) []Way {
 				if p.Leads == EndB {
 					return []Way{way(CommandResume, p.B.Kind)}
@@ -62,16 +60,16 @@ func recordRows() []Row {
 // fenceRows: the authority refuses writes although no leg is open.
 func fenceRows() []Row {
 	return []Row{
-		{Name: "our fence in a store, no record",
-			Means: "the authority refuses writes: a fence of this tool was left in it, and no migration needs it",
+		{ID: "fence_left_over", Name: "our fence in a store, no record",
+			Means: "a fence left over from an earlier migration makes the authority refuse writes",
 			Ways:  "`abort` lifts it",
 			when: func(p Position) bool {
 				return p.Fence == FenceOurs && (p.Record == RecordNone || p.Leads == EndOther)
 			},
 			ways: func(p Position) []Way { return []Way{way(CommandAbort, p.leading().Kind)} }},
-		{Name: "somebody else's fence in the authority",
-			Means: "the authority refuses writes: it has a fence that this tool did not make",
-			Ways:  "whoever made it lifts it, then `status`",
+		{ID: "foreign_fence", Name: "somebody else's fence in the authority",
+			Means: "another program's fence makes the authority refuse writes",
+			Ways:  "have its owner lift it, then `status`",
 			when:  func(p Position) bool { return p.Fence == FenceForeign },
 			ways: func(p Position) []Way {
 				lifted := way(commandStatus, p.leading().Kind)
@@ -83,7 +81,7 @@ func fenceRows() []Row {
 // withoutRecord: a frozen selector holds what stood there before. That is a way out without the
 // record as long as the store that it names stands in place. A server waits for the lead.
 func withoutRecord(p Position) []Way {
-	ways := []Way{way(commandStatus, "").once("put the record's folder back, with everything that was in it")}
+	ways := []Way{way(commandStatus, "").once("restore the whole migration folder")}
 	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.stands() && !p.A.served {
 		out := way(CommandAbort, p.A.Kind)
 		out.Do.WithoutRecord = true
@@ -105,35 +103,35 @@ func liveRows() []Row {
 		return w
 	}
 	return []Row{
-		{Name: "live, never migrated",
-			Means: "no migration to or from this store is on record",
-			Ways:  "`cutover` or `freeze`; their holds must be cleared, or accepted by name",
+		{ID: "not_migrated", Name: "live, never migrated",
+			Means: "no migration to or from this store is recorded",
+			Ways:  "`cutover` or `freeze`",
 			when: func(p Position) bool {
 				return p.takes() && !p.open() && (p.Record == RecordNone || p.Leads == EndOther)
 			},
 			ways: func(p Position) []Way { return p.begins(p.begin.To) }},
-		{Name: "B live, A also at LoopX's place",
-			Means: "there is a store where the retired one was; it has no effect, but it blocks a rollback",
-			Ways:  "move it away, then `rollback`; or `rollback` with that store accepted by name",
+		{ID: "source_location_taken", Name: "B live, A also at LoopX's place",
+			Means: "a store appeared at the retired source's location; LoopX ignores it, but it blocks a rollback",
+			Ways:  "move it away or accept the hold, then `rollback`",
 			when:  func(p Position) bool { return liveOnB(p) && p.A.Where == WhereTwo },
 			ways: func(p Position) []Way {
 				return []Way{p.free(back(p), p.A), back(p).accepting(hold.RetiredWritten, p.A.name)}
 			}},
-		{Name: "B live, retired A damaged",
-			Means: "the retired store was written to, damaged or removed; a rollback has to build A again",
-			Ways:  "`rollback` with that accepted by name, which reads B from its first row on",
+		{ID: "retired_source_damaged", Name: "B live, retired A damaged",
+			Means: "the retired source was changed or removed, so a rollback must rebuild {source}",
+			Ways:  "`rollback`, accepting the hold",
 			Idle:  true,
 			when:  func(p Position) bool { return liveOnB(p) && (!p.A.unharmed() || p.A.Where == WhereNowhere) },
 			ways:  func(p Position) []Way { return []Way{back(p).accepting(hold.RetiredWritten, p.A.name)} }},
-		{Name: "live and settled on B",
-			Means: "the migration is over, and B takes writes",
-			Ways:  "nothing needs to be done; `rollback` goes back",
+		{ID: "migrated", Name: "live and settled on B",
+			Means: "the migration is complete, and {target} accepts writes",
+			Ways:  "`rollback` reverses it",
 			Idle:  true,
 			when:  liveOnB,
 			ways:  func(p Position) []Way { return []Way{back(p)} }},
-		{Name: "live and settled on A",
-			Means: "the migration was given up or rolled back, and the Goal is in A",
-			Ways:  "nothing needs to be done; `freeze` or `cutover` begins another one",
+		{ID: "on_source", Name: "live and settled on A",
+			Means: "the migration was aborted or rolled back, and the Goal is in {source}",
+			Ways:  "`cutover` or `freeze` starts another",
 			Idle:  true,
 			when:  func(p Position) bool { return !p.open() && p.Leads == EndA && p.takes() },
 			ways:  func(p Position) []Way { return p.begins(p.begin.To) }},
@@ -143,27 +141,26 @@ func liveRows() []Row {
 // lostRows: no leg is open, and the store that the record knows to be the authority is not.
 func lostRows() []Row {
 	rows := []Row{
-		{Name: "A live by record, something at B's place",
-			Means: "LoopX finds a store where B would be, and no selector that says whether it counts",
+		{ID: "stray_target", Name: "A live by record, something at B's place",
+			Means: "LoopX finds a store at the target's location, and no selector says whether to use it",
 			Ways:  "move it away, then `status`",
 			when:  func(p Position) bool { return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo },
 			ways: func(p Position) []Way {
 				return []Way{way(commandStatus, p.A.Kind).once("move away what is at " + p.B.name)}
 			}},
-		{Name: "the selected store's rows are gone or short",
-			Means: "the store that the selector names is gone, or lacks commits that it had",
-			Ways: "`resume` brings back what was set aside; a backup, then `status`; " +
-				"`rollback` with the loss accepted by name",
-			when: func(p Position) bool { return p.settled().gone() || p.settled().How == HowShorter },
-			ways: rowsGone},
-		{Name: "the selected store's identity changed",
-			Means: "the store is not the one that the selector names: it was restored, copied, or its identity was rotated",
-			Ways:  "`adopt`, if the identity of a database was rotated, or you want to continue with this store; or put back the store that the selector names, then `status`",
+		{ID: "store_truncated", Name: "the selected store's rows are gone or short",
+			Means: "the selected store is missing, or lacks commits that it had",
+			Ways:  "`resume` or `adopt` recovers a quarantined copy; restore it, then `status`; or `rollback`, accepting the loss",
+			when:  func(p Position) bool { return p.settled().gone() || p.settled().How == HowShorter },
+			ways:  rowsGone},
+		{ID: "store_replaced", Name: "the selected store's identity changed",
+			Means: "the selected store was restored, replaced by a copy, or given a new identity",
+			Ways:  "`adopt`; or restore the right store, then `status`",
 			when:  func(p Position) bool { return p.settled().How == HowAnother },
 			ways:  func(p Position) []Way { return p.settled().anothers() }},
-		{Name: "live by record, selector gone or unreadable",
-			Means: "the migration is over, and the selector no longer says where the Goal is",
-			Ways:  "`resume` publishes it again, if the store holds what was bound",
+		{ID: "selector_lost", Name: "live by record, selector gone or unreadable",
+			Means: "the migration has ended, but the selector is missing or unreadable",
+			Ways:  "`resume` verifies the store and rewrites the selector",
 			when: func(p Position) bool {
 				return p.Selector != SelectsThird && p.kept && p.settled().stands()
 			},
@@ -207,8 +204,8 @@ func rowsGone(p Position) []Way {
 
 // blockedRows is what is left: LoopX itself has no authority, and no migration is the reason.
 func blockedRows() []Row {
-	return []Row{{Name: "blocked, and not by a migration",
-		Means: "LoopX finds no authority: its selector, its writer fence or its store is missing or broken",
+	return []Row{{ID: "loopx_blocked", Name: "blocked, and not by a migration",
+		Means: "LoopX finds no authority: its selector, writer fence or store is missing or damaged",
 		Ways:  "repair what is named, then `status`",
 		when:  func(Position) bool { return true },
 		ways: func(p Position) []Way {

@@ -9,25 +9,24 @@ func forwardRows() []Row {
 		return p.Leg == LegForward && p.Reached < ReachedOpened && (p.kept || p.Leads != EndNone)
 	}
 	rows := []Row{
-		{Name: "A cannot be given back",
-			Means: "A no longer holds what it held when it was frozen, or does not answer",
-			Ways: "put the source back as it was, then `abort`, or `resume` if that died; " +
-				"`status` if nothing was frozen",
-			when: func(p Position) bool { return p.A.lost() },
+		{ID: "source_unavailable", Name: "A cannot be given back",
+			Means: "{source} is unreachable or has lost data since the migration began",
+			Ways:  "restore the source, then `abort`, `resume` or `status`, as printed",
+			when:  func(p Position) bool { return p.A.lost() },
 			ways: func(p Position) []Way {
 				if p.Leads == EndA && !p.nobody() {
 					return []Way{way(commandStatus, p.A.Kind).once(p.A.mended())}
 				}
 				return []Way{p.out().once(p.A.mended())}
 			}},
-		{Name: "a step died while being undone",
-			Means: "the migration was being given up, and that did not finish",
+		{ID: "abort_interrupted", Name: "a step died while being undone",
+			Means: "an abort of the migration was interrupted",
 			Ways:  "`resume`",
 			when:  func(p Position) bool { return p.Walk == WalkTurning },
 			ways:  func(p Position) []Way { return []Way{p.resume()} }},
-		{Name: "frozen selector gone or unreadable, forward",
-			Means: "the Goal should be frozen and is not, or LoopX cannot read that it is",
-			Ways:  "`abort`; if B is already at its place, `resume` first: B may have been published",
+		{ID: "freeze_lost", Name: "frozen selector gone or unreadable, forward",
+			Means: "the Goal should be frozen, but the frozen selector is missing or unreadable",
+			Ways:  "`abort`; `resume` if the target may have been published",
 			when: func(p Position) bool {
 				lost := p.Selector == SelectorUnreadable || p.Selector == SelectorGone
 				return lost || p.closed() && p.Selector != SelectorFrozen
@@ -38,9 +37,9 @@ func forwardRows() []Row {
 				}
 				return []Way{p.abort()}
 			}},
-		{Name: "A written behind the fence",
-			Means: "somebody wrote to A after it was frozen",
-			Ways:  "`abort`, which keeps the commit",
+		{ID: "source_written", Name: "A written behind the fence",
+			Means: "something wrote to {source} after the freeze",
+			Ways:  "`abort`, which keeps that write",
 			when:  func(p Position) bool { return p.closed() && p.A.How == HowLonger },
 			ways:  func(p Position) []Way { return []Way{p.abort()} }},
 	}
@@ -54,29 +53,28 @@ func forwardRows() []Row {
 // targetRows: A is well, and something is in the way of B.
 func targetRows() []Row {
 	return []Row{
-		{Name: "the server refuses a right",
-			Means: "the database role lacks a right that the next step needs",
-			Ways:  "grant it, then the next command (`import`, `compare` or `promote`), or `resume`; `abort`",
+		{ID: "privilege_missing", Name: "the server refuses a right",
+			Means: "the database role lacks a privilege that the next step needs",
+			Ways:  "grant it, then `import`, `compare`, `promote` or `resume`; or `abort`",
 			when:  func(p Position) bool { return p.B.lacks != "" },
 			ways:  func(p Position) []Way { return []Way{p.on().once("grant it: " + p.B.lacks), p.abort()} }},
-		{Name: "server away, B never selected",
-			Means: "B does not answer, and A is unharmed",
-			Ways: "`abort` opens A and lists the candidate as left behind; or make the target reachable, " +
-				"then the next command (`import`, `compare` or `promote`), or `resume`",
-			when: func(p Position) bool { return p.B.How == HowAway },
-			ways: func(p Position) []Way { return []Way{p.abort(), p.on().once(p.B.mended())} }},
-		{Name: "the Goal at B's place is open and another's",
-			Means: "what is at the place of B is not the copy that this migration made",
-			Ways:  "`abort` leaves it alone",
+		{ID: "target_unreachable", Name: "server away, B never selected",
+			Means: "{target} is unreachable; the source is intact",
+			Ways:  "`abort` leaves the copy behind; or reconnect, then `import`, `compare`, `promote` or `resume`",
+			when:  func(p Position) bool { return p.B.How == HowAway },
+			ways:  func(p Position) []Way { return []Way{p.abort(), p.on().once(p.B.mended())} }},
+		{ID: "target_foreign", Name: "the Goal at B's place is open and another's",
+			Means: "the Goal in {target} is not the copy that this migration made",
+			Ways:  "`abort` leaves it untouched",
 			// A candidate in a server is closed until the selector names it, and A has left by then.
 			when: func(p Position) bool {
 				open := p.B.served && p.B.open && p.A.Where == WhereHome
 				return p.B.Where == WhereHome && (open || !p.B.stands())
 			},
 			ways: func(p Position) []Way { return []Way{p.abort()} }},
-		{Name: "something foreign at the candidate's place",
-			Means: "something else is at the place of B, and nothing is ever overwritten",
-			Ways:  "`abort`; or the next command (`import`, `compare` or `promote`), or `resume`; move it away first",
+		{ID: "target_location_taken", Name: "something foreign at the candidate's place",
+			Means: "another file is at the target's location, and it will not be overwritten",
+			Ways:  "`abort`; or move it away, then `import`, `compare`, `promote` or `resume`",
 			when:  func(p Position) bool { return p.B.Where == WhereTwo && (p.closed() || p.died != "") },
 			ways: func(p Position) []Way {
 				return []Way{p.abort(), p.on()}
@@ -87,9 +85,9 @@ func targetRows() []Row {
 // stopRows: nothing is wrong with the stores but, maybe, the candidate.
 func stopRows() []Row {
 	return []Row{
-		{Name: "candidate gone",
-			Means: "the copy in B is gone, or is no longer what was copied",
-			Ways:  "`import` copies it again, even after a comparison; `abort`",
+		{ID: "candidate_lost", Name: "candidate gone",
+			Means: "the copy in {target} is missing or has changed",
+			Ways:  "`import` copies it again; or `abort`",
 			when:  func(p Position) bool { return p.Reached >= ReachedLoaded && p.B.lost() },
 			ways: func(p Position) []Way {
 				if p.died != "" {
@@ -97,31 +95,31 @@ func stopRows() []Row {
 				}
 				return []Way{way(CommandImport, ""), p.abort()}
 			}},
-		{Name: "a step died before the selector moved",
-			Means: "a command did not finish: what it did is kept, and the Goal did not move",
-			Ways:  "`resume`; `abort`",
+		{ID: "migration_interrupted", Name: "a step died before the selector moved",
+			Means: "{command} was interrupted before the Goal moved",
+			Ways:  "`resume` or `abort`",
 			when:  func(p Position) bool { return p.died != "" },
 			ways:  func(p Position) []Way { return p.either() }},
-		{Name: "live, copy begun elsewhere",
-			Means: "agents work on A; a copy follows it at a place from which it can never be promoted",
-			Ways:  "`import` again; `compare`; `abort`",
+		{ID: "copying_elsewhere", Name: "live, copy begun elsewhere",
+			Means: "agents work on {source}; the copy is at a custom location and cannot be promoted",
+			Ways:  "`import`, `compare` or `abort`",
 			when:  func(p Position) bool { return p.B.Where == WhereOther },
 			ways: func(p Position) []Way {
 				return []Way{way(CommandImport, p.A.Kind).cleared(p.holds), way(CommandCompare, p.A.Kind), p.abort()}
 			}},
-		{Name: "live, copy begun",
-			Means: "agents work on A, and a copy in B was begun",
-			Ways:  "`cutover` or `freeze`; `abort`",
+		{ID: "copying", Name: "live, copy begun",
+			Means: "agents work on {source}, and a copy to {target} has started",
+			Ways:  "`cutover`, `freeze` or `abort`",
 			when:  func(p Position) bool { return p.Reached <= ReachedAhead && p.Leads == EndA },
 			ways:  func(p Position) []Way { return append(p.begins(Target{}), p.abort()) }},
-		{Name: "proved, not rehearsed",
-			Means: "B is ready, but a hold blocks its promotion; the hold can be accepted",
-			Ways:  "`promote` with that accepted by name; `abort`",
+		{ID: "promotion_held", Name: "proved, not rehearsed",
+			Means: "{target} is verified, but a hold blocks its promotion",
+			Ways:  "`promote`, accepting the hold; or `abort`",
 			when:  func(p Position) bool { return p.Reached >= ReachedProved && p.Holds == HeldAcceptable },
 			ways:  func(p Position) []Way { return []Way{p.on(), p.abort()} }},
-		{Name: "frozen, at a stop",
-			Means: "nobody may write, and the migration waits for its next command",
-			Ways:  "the next command: `import`, `compare` or `promote`; `abort`",
+		{ID: "frozen", Name: "frozen, at a stop",
+			Means: "the migration is waiting for its next command",
+			Ways:  "`import`, `compare` or `promote`; or `abort`",
 			when:  func(p Position) bool { return p.closed() },
 			ways:  func(p Position) []Way { return []Way{p.on(), p.abort()} }},
 	}
@@ -130,32 +128,32 @@ func stopRows() []Row {
 // openedRows: B was published, and the record is not closed yet.
 func openedRows() []Row {
 	rows := []Row{
-		{Name: "B published, a step died while being undone",
-			Means: "B was published and is being given up, and that did not finish",
+		{ID: "revert_interrupted", Name: "B published, a step died while being undone",
+			Means: "{target} was published, and reverting that was interrupted",
 			Ways:  "`resume`",
 			when:  func(p Position) bool { return p.Walk == WalkTurning },
 			ways:  func(p Position) []Way { return []Way{p.resume()} }},
-		{Name: "B found wrong, frozen again, with commits",
-			Means: "B was published, took commits, and was then found not to hold what was verified",
-			Ways:  "`export` what B holds; then `abort` with the loss of its commits accepted by name",
+		{ID: "target_failed_with_commits", Name: "B found wrong, frozen again, with commits",
+			Means: "{target} was published, accepted commits, and then failed verification",
+			Ways:  "`export` it, then `abort`, accepting the loss",
 			when:  func(p Position) bool { return p.Incident && p.B.How == HowLonger },
 			ways: func(p Position) []Way {
 				return p.parting(p.B)
 			}},
-		{Name: "B found wrong, frozen again",
-			Means: "B was published, took no commit, and was then found not to hold what was verified",
-			Ways:  "`abort` gives the Goal back to A",
+		{ID: "target_failed", Name: "B found wrong, frozen again",
+			Means: "{target} was published and failed verification before any new commit",
+			Ways:  "`abort` returns to the source",
 			when:  func(p Position) bool { return p.Incident },
 			ways:  func(p Position) []Way { return []Way{p.abort()} }},
-		{Name: "B selected and gone before it was settled",
-			Means: "the selector names B, and B is gone, or lacks commits that it had",
-			Ways:  "put it back from a backup, then `resume`",
+		{ID: "published_target_lost", Name: "B selected and gone before it was settled",
+			Means: "{target} was published and is now missing or lacks commits",
+			Ways:  "restore it, then `resume`",
 			when:  func(p Position) bool { return p.Leads != EndA && p.B.lost() },
 			// Abort cannot take back yet what the selector names.
 			ways: func(p Position) []Way { return []Way{way(CommandResume, p.B.Kind).once(p.B.mended())} }},
-		{Name: "B selected, died before settled",
-			Means: "B is published, and the command died before it had read both stores again",
-			Ways:  "`resume`; the Goal is live meanwhile",
+		{ID: "verification_interrupted", Name: "B selected, died before settled",
+			Means: "{target} is published, but the final verification was interrupted",
+			Ways:  "`resume`",
 			when:  func(Position) bool { return true },
 			ways:  func(p Position) []Way { return []Way{p.resume()} }},
 	}
@@ -170,34 +168,34 @@ func openedRows() []Row {
 // backRows: a leg back that is not settled. B is live, or will be again, until A is published.
 func backRows() []Row {
 	rows := []Row{
-		{Name: "way back: A selected, second reading differs, with commits",
-			Means: "A was published, took commits, and was then found not to hold what B held",
-			Ways:  "`export` what A holds; then `abort` with the loss of its commits accepted by name",
+		{ID: "rollback_failed_with_commits", Name: "way back: A selected, second reading differs, with commits",
+			Means: "the rollback published {source}, which accepted commits and then failed verification",
+			Ways:  "`export` it, then `abort`, accepting the loss",
 			when:  func(p Position) bool { return p.Incident && p.Walk != WalkTurning && p.A.How == HowLonger },
 			ways: func(p Position) []Way {
 				return p.parting(p.A)
 			}},
-		{Name: "way back: A selected, second reading differs",
-			Means: "A was published, took no commit, and was then found not to hold what B held",
-			Ways:  "`abort` brings B back, or `resume` if that died",
+		{ID: "rollback_failed", Name: "way back: A selected, second reading differs",
+			Means: "the rollback published {source}, which failed verification before any new commit",
+			Ways:  "`abort` returns to the target; `resume` if interrupted",
 			when:  func(p Position) bool { return p.Incident },
 			ways:  func(p Position) []Way { return []Way{p.out()} }},
-		{Name: "way back: A selected and gone before it was settled",
-			Means: "the selector names A, and A is gone, or lacks commits that it had",
-			Ways:  "put it back from a backup, then `resume`; `abort` with the loss of its commits accepted by name",
+		{ID: "rollback_source_lost", Name: "way back: A selected and gone before it was settled",
+			Means: "the rollback published {source}, and that store is now missing or lacks commits",
+			Ways:  "restore it, then `resume`; or `abort`, accepting the loss",
 			when:  func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning && p.A.lost() },
 			ways: func(p Position) []Way {
 				back := way(CommandResume, p.A.Kind).once(p.A.mended())
 				return []Way{back, p.abort().accepting(hold.CommitsLost, p.A.endsAt())}
 			}},
-		{Name: "way back: A selected, died before settled",
-			Means: "A is published, and the rollback died before it had read A again",
-			Ways:  "`resume`; the Goal is live meanwhile",
+		{ID: "rollback_verification_interrupted", Name: "way back: A selected, died before settled",
+			Means: "the rollback published {source}, but the final verification was interrupted",
+			Ways:  "`resume`",
 			when:  func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning },
 			ways:  func(p Position) []Way { return []Way{p.free(way(CommandResume, p.A.Kind), p.A)} }},
-		{Name: "way back: B cannot be read",
-			Means: "B is gone, damaged or out of reach",
-			Ways:  "put B back as it was, then `abort`, or `resume` if that died",
+		{ID: "rollback_target_unavailable", Name: "way back: B cannot be read",
+			Means: "the rollback cannot read {target}: it is missing, damaged or unreachable",
+			Ways:  "restore it, then `abort` or `resume`",
 			when: func(p Position) bool {
 				return p.B.lost() && (p.Reached < ReachedExchanged || p.B.How == HowAway)
 			},
@@ -213,26 +211,26 @@ func backRows() []Row {
 // leaveRows: A was not published, and B is whole.
 func leaveRows() []Row {
 	return []Row{
-		{Name: "way back: a step died while being undone",
-			Means: "the rollback was being given up, and that did not finish",
+		{ID: "rollback_abort_interrupted", Name: "way back: a step died while being undone",
+			Means: "an abort of the rollback was interrupted",
 			Ways:  "`resume`",
 			when:  func(p Position) bool { return p.Walk == WalkTurning },
 			ways:  func(p Position) []Way { return []Way{p.resume()} }},
-		{Name: "way back: something foreign at A's place",
-			Means: "something else is at the place of A, and nothing is ever overwritten",
+		{ID: "rollback_location_taken", Name: "way back: something foreign at A's place",
+			Means: "another file is at the source's location, and it will not be overwritten",
 			Ways:  "`abort`; or move it away, then `resume`",
 			when:  func(p Position) bool { return p.A.Where == WhereTwo },
 			ways: func(p Position) []Way {
 				return []Way{p.abort(), p.resume()}
 			}},
-		{Name: "way back: retired A was written to",
-			Means: "A has changed since it was retired, so nothing is added to it",
-			Ways:  "`abort` opens B; the next `rollback` says what to accept",
+		{ID: "rollback_source_changed", Name: "way back: retired A was written to",
+			Means: "the retired source has changed, so the rollback cannot append to it",
+			Ways:  "`abort`; the next `rollback` names the hold to accept",
 			when:  func(p Position) bool { return p.A.lost() || p.A.How == HowLonger && p.Reached < ReachedProved },
 			ways:  func(p Position) []Way { return []Way{p.abort()} }},
-		{Name: "way back: frozen selector gone",
-			Means: "the Goal should be frozen and LoopX no longer finds that it is",
-			Ways:  "`resume` or `abort`, if both stores are as recorded; only `abort` if B may have been written to",
+		{ID: "rollback_freeze_lost", Name: "way back: frozen selector gone",
+			Means: "the Goal should be frozen for the rollback, but the frozen selector is missing",
+			Ways:  "`abort`; `resume` if nothing could write",
 			when: func(p Position) bool {
 				return p.Selector != SelectorFrozen && (p.closed() || p.Selector != SelectsB)
 			},
@@ -242,9 +240,9 @@ func leaveRows() []Row {
 				}
 				return p.either()
 			}},
-		{Name: "way back: a step died before the selector moved",
-			Means: "the rollback did not finish: B has every commit",
-			Ways:  "`resume`; `abort`",
+		{ID: "rollback_interrupted", Name: "way back: a step died before the selector moved",
+			Means: "the rollback was interrupted before the Goal left {target}",
+			Ways:  "`resume` or `abort`",
 			when:  func(Position) bool { return true },
 			ways:  func(p Position) []Way { return p.either() }},
 	}

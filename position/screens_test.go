@@ -206,7 +206,7 @@ func TestScreens(t *testing.T) {
 				t.Errorf("%s: too wide: %s", p.Row().Name, line)
 			}
 		}
-		fmt.Fprintf(&out, "# %s\n%s\n\n", p.Row().Name, strings.Join(text, "\n"))
+		fmt.Fprintf(&out, "# %s: %s\n%s\n\n", p.Row().ID, p.Row().Name, strings.Join(text, "\n"))
 	}
 	for _, row := range position.PositionsTable() {
 		if !slices.Contains(shown, row.Name) {

@@ -34,13 +34,15 @@ const (
 
 // Row is one row of the table of positions.
 type Row struct {
-	Name  string // what stands where
+	ID    string // stable identifier in snake case, for programs
+	Name  string // stable too: it is a value in JSON
 	Means string // what that is, for somebody who has met it
 	Ways  string // the ways on, with the commands in backquotes
 	Idle  bool   // nothing has to be done: the ways are there for whoever wants them
 
-	when func(Position) bool
-	ways func(Position) []Way
+	template string // Means, with {source}, {target} and {command} left open
+	when     func(Position) bool
+	ways     func(Position) []Way
 }
 
 // PositionsTable is every position that a Goal can be in. The first row that applies counts, so
@@ -48,23 +50,32 @@ type Row struct {
 func PositionsTable() []Row { return slices.Clone(positions()) }
 
 var positions = sync.OnceValue(func() []Row {
-	return slices.Concat(leadRows(), servedRows(), recordRows(), fenceRows(), liveRows(), lostRows(),
+	rows := slices.Concat(leadRows(), servedRows(), recordRows(), fenceRows(), liveRows(), lostRows(),
 		forwardRows(), openedRows(), backRows(), blockedRows())
+	for i, row := range rows {
+		rows[i].template, rows[i].Means = row.Means, Position{}.fill(row.Means)
+	}
+	return rows
 })
 
-// Means is what the row of a position says, with the stores and the command that died by their names.
-func (p Position) Means() string {
-	words := strings.Fields(p.Row().Means)
-	for i, word := range words {
-		bare := strings.TrimRight(word, ",;:")
-		if kind := map[string]authority.Kind{"A": p.A.Kind, "B": p.B.Kind}[bare]; kind != "" {
-			words[i] = kind.Called() + word[len(bare):]
-		}
+// fill names the stores and the interrupted command in a template, as far as they are known.
+func (p Position) fill(template string) string {
+	source, target, command := "the source", "the target", "a command"
+	if p.A.Kind != "" {
+		source = p.A.Kind.Called()
 	}
-	means := strings.Join(words, " ")
+	if p.B.Kind != "" {
+		target = p.B.Kind.Called()
+	}
 	if p.died != "" {
-		means = strings.Replace(means, "a command ", "the "+Noun(p.died)+" ", 1)
+		command = "the " + Noun(p.died)
 	}
+	return strings.NewReplacer("{source}", source, "{target}", target, "{command}", command).Replace(template)
+}
+
+// Means describes the state, with the names of the stores and of the interrupted command.
+func (p Position) Means() string {
+	means := p.fill(p.Row().template)
 	if gone := hold.Gone(p.went); gone != "" {
 		means += "; " + gone + ", " + p.root.Name
 	}

@@ -122,9 +122,9 @@ func TestWaysOfASettledGoal(t *testing.T) {
 		{"another's fence", scene{selector: "A", a: fencedBy(a5, "dba")},
 			"[have whoever made it lift the fence in the journal] status -> file"},
 		{"record gone", scene{selector: "foreign", a: a5},
-			"[put the record's folder back, with everything that was in it] status; abort without record -> file"},
+			"[restore the whole migration folder] status; abort without record -> file"},
 		{"record torn", scene{record: errors.New("torn"), phase: "x", selector: "foreign", a: nowhere},
-			"[put the record's folder back, with everything that was in it] status"},
+			"[restore the whole migration folder] status"},
 		{"LoopX's selector torn", scene{selector: "unreadable", a: a5},
 			"[repair what LoopX needs: the selector: it is torn] status"},
 	} {
@@ -288,6 +288,9 @@ func TestPositionsTable(t *testing.T) {
 		if row.Means == "" || !command.MatchString(row.Ways) || slices.Contains(names, row.Name) {
 			t.Errorf("the row %q is there twice, has no meaning or names no command", row.Name)
 		}
-		names = append(names, row.Name)
+		if !regexp.MustCompile(`^[a-z_]+$`).MatchString(row.ID) || slices.Contains(names, row.ID) {
+			t.Errorf("the id %q of %q is malformed or used twice", row.ID, row.Name)
+		}
+		names = append(names, row.Name, row.ID)
 	}
 }

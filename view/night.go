@@ -174,7 +174,7 @@ func (n Night) lines(commands []string) []string {
 		found = Sentence(n.p.Means())
 	}
 	if n.p.Complete() {
-		found += " Nothing is lost."
+		found += " The frozen store is intact." // a restored root cannot know what came after its backup
 	}
 	if n.idle {
 		found += " Nothing has to be done."
@@ -238,7 +238,7 @@ func (n Night) label(w position.Way) string {
 func (n Night) does(r position.Request) string {
 	switch r.Command {
 	case "status":
-		return "look again"
+		return "check again"
 	case "export":
 		return "save its commits"
 	case position.CommandFreeze:
@@ -247,17 +247,19 @@ func (n Night) does(r position.Request) string {
 		return "migrate"
 	case position.CommandAdopt:
 		return n.adopts(r)
-	case position.CommandAbort, position.CommandRollback:
+	case position.CommandRollback:
+		return "roll back"
+	case position.CommandAbort:
 		return n.turns()
 	case position.CommandResume:
 		if n.p.Walk == position.WalkTurning {
 			return "finish"
 		}
 		if n.p.Walk == position.WalkStanding {
-			return "mend it"
+			return "repair"
 		}
 	}
-	return "go on"
+	return "continue"
 }
 
 func (n Night) turns() string {
@@ -267,19 +269,21 @@ func (n Night) turns() string {
 	case n.p.Record == position.RecordNone:
 		return "lift the fence"
 	case n.word == wordLive && n.p.Reached <= position.ReachedAhead && n.p.Leads == position.EndA:
-		return "give up"
+		return "abort"
 	}
-	return "go back"
+	return "revert"
 }
 
 func (n Night) adopts(r position.Request) string {
 	switch {
+	case r.To.Tenant != "":
+		return "join the shared Goal"
 	case r.Detach:
-		return "let this copy live alone"
+		return "detach this copy"
 	case n.p.Lead == position.LeadNobody:
-		return "lead it from here"
+		return "take ownership"
 	case n.p.Lead == position.LeadAnother:
-		return "take this host's selector away"
+		return "remove this host's selector"
 	}
-	return "go on with what is there"
+	return "reconcile the stores"
 }
