@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+)
+
+func (e *env) execCommand() *cli.Command {
+	return &cli.Command{
+		Name: "exec", Usage: "run LoopX, an agent or a shell with access to Goals in PostgreSQL", ArgsUsage: "COMMAND...",
+		Description: "Put -- before the command. Its streams, signals and exit status pass through.\n" +
+			"Database credentials are removed from its environment, but a process of the\n" +
+			"same user can still find them. exec loads a hook that LoopX does not support.",
+		Flags:  []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "use the gateway service at this `PATH` instead of starting one"}},
+		Action: e.action(e.exec),
+	}
+}
+
+func (e *env) exec(_ context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	if err := gateway.Supported(); err != nil {
+		return nil, err
+	}
+	if e.typedGlobal("timeout") {
+		return nil, usage("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
+	}
+	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Server: g.postgres, Explicit: e.typedGlobal("postgres"),
+		Gateway: slices.Concat([]string{e.self}, e.given, []string{"--timeout=0s", "exec-gateway"})}
+	var err error
+	if launch.Path, err = exec.LookPath(launch.Argv[0]); err != nil {
+		return nil, usage("command_not_executable", "cannot run %q: %s", launch.Argv[0], errors.Unwrap(err))
+	}
+	if socket := c.String("socket"); socket != "" {
+		if launch.Explicit {
+			return nil, usage("flags_exclude", "--socket and --postgres exclude each other: the service chooses the server")
+		}
+		if launch.Socket, err = filepath.Abs(socket); err != nil {
+			return nil, err
+		}
+	}
+	loopx := g.loopx
+	if filepath.Base(launch.Path) == "loopx" {
+		loopx = launch.Path
+	}
+	if err := e.checkHook(loopx); err != nil {
+		return nil, err
+	}
+	return nil, launch.Exec()
+}
+
+func (e *env) typedGlobal(flag string) bool {
+	return slices.ContainsFunc(e.given, func(word string) bool { return strings.HasPrefix(word, "--"+flag+"=") })
+}
+
+// checkHook refuses a named LoopX that the hook does not fit. It only warns of the one on PATH,
+// since agents may use another.
+func (e *env) checkHook(loopx string) error {
+	if loopx != "" {
+		return gateway.CheckLoopX(loopx)
+	}
+	if err := gateway.CheckLoopX("loopx"); err != nil {
+		e.progress.Warn(hold.AsRefusal(err).Sentence)
+	}
+	return nil
+}
+
+func (e *env) execGatewayCommand() *cli.Command {
+	return &cli.Command{
+		Name: "exec-gateway", Hidden: true, Usage: "internal: the gateway that exec starts", ArgsUsage: "PID",
+		Action: e.action(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+			parent, err := strconv.Atoi(c.Args().First())
+			if err != nil {
+				return nil, usage("argument_invalid", "%q is not a process id", c.Args().First())
+			}
+			return &answer.Answer{Status: answer.Done}, gateway.ServeParent(ctx, parent, gateway.Config{Stores: e.stores, Server: g.postgres})
+		}),
+	}
+}

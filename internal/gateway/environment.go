@@ -1,0 +1,122 @@
+package gateway
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+//go:embed hook.cjs
+var hook []byte
+
+const (
+	hookName = "hook.cjs"
+	// addressVariable names a socket, or a directory of interchangeable sockets.
+	addressVariable = "LOOPX_MIGRATE_GATEWAY"
+)
+
+func installHook(dir string) error {
+	path := filepath.Join(dir, hookName)
+	if installed, err := system.ReadFile(path); err == nil && bytes.Equal(installed, hook) {
+		return nil
+	}
+	if err := atomicfile.Replace(path, 0o644, hook); err != nil {
+		return err
+	}
+	return os.Chmod(path, 0o644) // whatever the umask: Start may serve another user
+}
+
+// hookVariables preload the hook. Unlike --import, --require does not change how Node.js loads
+// the main script of other programs.
+func hookVariables(env []string, dir, address string) []string {
+	preload := `--require="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(filepath.Join(dir, hookName)) + `"`
+	options := lookup(env, "NODE_OPTIONS")
+	if !strings.Contains(options, preload) {
+		options = strings.TrimSpace(preload + " " + options)
+	}
+	return []string{"NODE_OPTIONS=" + options, addressVariable + "=" + address}
+}
+
+// agentVariables add a TMPDIR. LoopX keeps one background process for each temporary directory,
+// and the one in the usual directory may have been started without the hook.
+func agentVariables(env []string, dir, address string) []string {
+	return append(hookVariables(env, dir, address), "TMPDIR="+filepath.Join(dir, "tmp"))
+}
+
+func lookup(env []string, name string) string {
+	for _, entry := range slices.Backward(env) {
+		if value, found := strings.CutPrefix(entry, name+"="); found {
+			return value
+		}
+	}
+	return ""
+}
+
+// isCredential reports whether an environment entry can hold a database secret or point to one.
+func isCredential(entry string) bool {
+	name, _, _ := strings.Cut(entry, "=")
+	return strings.HasPrefix(name, "LOOPX_MIGRATE_POSTGRES") ||
+		slices.Contains([]string{"PGPASSWORD", "PGPASSFILE", "PGSERVICE", "PGSERVICEFILE", "PGSSLKEY", "PGSSLPASSWORD"}, name)
+}
+
+// agentEnvironment is env without credentials and with the given variables.
+func agentEnvironment(env, variables []string) []string {
+	return append(slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return isCredential(entry) || lookup(variables, name) != ""
+	}), variables...)
+}
+
+// prepare creates the directory with the hook and TMPDIR for agents with the same settings.
+// Its name is a keyed hash, because the settings can include a password.
+func prepare(base string, settings []string) (string, error) {
+	if err := privateDir(base); err != nil {
+		return "", err
+	}
+	keyFile := filepath.Join(base, "key")
+	key, err := system.ReadFile(keyFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = atomicfile.Create(keyFile, 0o600, []byte(rand.Text())); err == nil || errors.Is(err, fs.ErrExist) {
+			key, err = system.ReadFile(keyFile)
+		}
+	}
+	if err != nil {
+		return "", err
+	}
+	sum := hmac.New(sha256.New, key)
+	sum.Write(hook)
+	sum.Write([]byte(strings.Join(settings, "\x00")))
+	dir := filepath.Join(base, hex.EncodeToString(sum.Sum(nil)[:5]))
+	if err := os.MkdirAll(filepath.Join(dir, "tmp"), 0o700); err != nil {
+		return "", err
+	}
+	return dir, installHook(dir)
+}
+
+// privateDir creates a directory that only this user can change: Node.js runs code from it.
+func privateDir(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return hold.Refuse(hold.KindRefused, "gateway_directory_unusable", "cannot create a directory for the hook: %s", err)
+	}
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return err
+	}
+	if file, known := system.Of(info); !known || !info.IsDir() || file.UID != os.Geteuid() || info.Mode().Perm()&0o022 != 0 {
+		return hold.Refuse(hold.KindRefused, "gateway_directory_unusable", "%q must be a directory that you own and nobody else can write to", dir)
+	}
+	return nil
+}

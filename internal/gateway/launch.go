@@ -1,0 +1,139 @@
+package gateway
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// Launch is a command to be run with access to Goals in PostgreSQL.
+type Launch struct {
+	Path      string
+	Argv, Env []string
+	// Socket is that of a gateway service. If empty, the command gets a gateway of its own.
+	Socket string
+	// Gateway is the command that calls ServeParent. The parent's process id is appended.
+	Gateway []string
+	// Server is the URL that Gateway will use, if it has one; Explicit says that it was typed.
+	Server   string
+	Explicit bool
+}
+
+// Exec replaces this process with the command and returns only on failure. As with ssh-agent, the
+// gateway is a child that watches its parent, so streams, signals, job control and the exit
+// status need no forwarding.
+func (l Launch) Exec() error {
+	variables, err := l.connect()
+	if err != nil {
+		return err
+	}
+	err = replaceProcess(l.Path, l.Argv, agentEnvironment(l.Env, variables))
+	return hold.Refuse(hold.KindUsage, "command_not_executable", "cannot run %q: %s", l.Argv[0], err)
+}
+
+func (l Launch) connect() (variables []string, err error) {
+	if l.Socket != "" {
+		if err := ping(l.Socket); err != nil {
+			return nil, hold.Refuse(hold.KindUnreachable, "gateway_unreachable", "no gateway answers: %s", err)
+		}
+		return serviceVariables(l.Env, l.Socket)
+	}
+	if l.inherits() {
+		return nil, nil
+	}
+	// Commands with the same settings share LoopX's background process, which takes long to
+	// start. It can use any of their gateways, so they may end in any order.
+	settings := slices.DeleteFunc(slices.Clone(l.Env), func(entry string) bool {
+		return !isCredential(entry) && !strings.HasPrefix(entry, "PG") && !strings.HasPrefix(entry, "HOME=")
+	})
+	slices.Sort(settings)
+	dir, err := prepare(filepath.Join(shortTempDir(), "loopx-migrate-"+strconv.Itoa(os.Geteuid())), append(settings, l.Server))
+	if err != nil {
+		return nil, err
+	}
+	return agentVariables(l.Env, dir, dir), l.startGateway(dir)
+}
+
+// inherits reports whether an outer exec or a service, which has the credential, serves this process already.
+func (l Launch) inherits() bool {
+	address := lookup(l.Env, addressVariable)
+	return address != "" && !l.Explicit && !slices.ContainsFunc(l.Env, isCredential) &&
+		strings.Contains(lookup(l.Env, "NODE_OPTIONS"), hookName) &&
+		slices.ContainsFunc(sockets(address), func(path string) bool { return ping(path) == nil })
+}
+
+// startGateway hands a listening socket to the gateway, so the command need not wait for it.
+func (l Launch) startGateway(dir string) (err error) {
+	for _, path := range sockets(dir) {
+		// A new socket also refuses connections, between its bind and its listen.
+		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
+			removeStale(path)
+		}
+	}
+	// Names sort by age. The hook prefers the oldest gateway, so that only one needs connections.
+	listener, err := Listen(filepath.Join(dir, strconv.FormatInt(time.Now().Unix(), 36)+rand.Text()[:5]+".sock"))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, listener.Close()) }()
+	file, err := listener.File()
+	if err != nil {
+		return err
+	}
+	child := exec.Command(l.Gateway[0], append(l.Gateway[1:], strconv.Itoa(os.Getpid()))...)
+	child.Env, child.ExtraFiles = l.Env, []*os.File{file}
+	detach(child)
+	err = errors.Join(child.Start(), file.Close())
+	listener.SetUnlinkOnClose(err != nil)
+	return err
+}
+
+// ServeParent serves on the socket inherited from Launch.Exec until the parent process ends.
+func ServeParent(ctx context.Context, parent int, c Config) error {
+	file := os.NewFile(3, "gateway socket")
+	inherited, err := net.FileListener(file)
+	if err != nil {
+		return fmt.Errorf("not started by exec: %w", err)
+	}
+	listener, is := inherited.(*net.UnixListener)
+	if !is {
+		return errors.New("not started by exec: the inherited socket is not a Unix socket")
+	}
+	if err := file.Close(); err != nil {
+		return err
+	}
+	listener.SetUnlinkOnClose(true)
+	// A service manager signals all processes at once, and the command may still want to commit.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	go func() {
+		defer cancel()
+		var touched time.Time
+		for ; os.Getppid() == parent && ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			if time.Since(touched) > time.Hour {
+				touched = time.Now()
+				keep(listener.Addr().String(), touched)
+			}
+		}
+	}()
+	return Serve(ctx, listener, c)
+}
+
+// keep protects a running gateway's files from cleaners of the temporary directory, which go by age.
+func keep(socket string, now time.Time) {
+	dir := filepath.Dir(socket)
+	for _, path := range []string{socket, filepath.Join(dir, hookName), filepath.Join(dir, "tmp")} {
+		_ = os.Chtimes(path, now, now) // the next exec creates what is gone
+	}
+}

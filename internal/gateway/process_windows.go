@@ -1,0 +1,12 @@
+package gateway
+
+import (
+	"net"
+	"os/exec"
+)
+
+func detach(*exec.Cmd) {}
+
+func replaceProcess(string, []string, []string) error { return Supported() }
+
+func peerUser(*net.UnixConn) (int, error) { return 0, Supported() }

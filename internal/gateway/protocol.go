@@ -1,0 +1,106 @@
+package gateway
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// request is one call. Package canonical reads it, because encoding/json would replace the
+// lone surrogates that JavaScript strings can hold.
+type request struct {
+	method, root, goal, tenant string
+	identity                   authority.Identity
+	arguments                  canonical.Map
+}
+
+func parseRequest(line []byte) (request, error) {
+	const invalid = "gateway_request_invalid"
+	value, err := canonical.Append(nil, line)
+	if err != nil || canonical.Kind(value) != canonical.Object {
+		return request{}, refuse(invalid, "the request is not a JSON object")
+	}
+	m := canonical.MapOf(value)
+	if string(m["protocol"]) != "1" || !slices.Contains([]string{"identity", "load", "receipt", "scan", "commit"}, m.Text("method")) {
+		return request{}, refuse(invalid, "unknown protocol or method; use the same release of loopx-migrate for agents and gateway")
+	}
+	for _, name := range []string{"expected_provider_revision", "after_cursor"} {
+		if m[name] != nil && string(m[name]) != "null" && m.Text(name) == "" {
+			return request{}, refuse(invalid, "%s must be null or a non-empty string", name)
+		}
+	}
+	return request{method: m.Text("method"), root: m.Text("runtime_root"), goal: m.Text("goal_id"), tenant: m.Text("tenant_id"),
+		identity: authority.Identity(m.Text("store_identity")), arguments: m}, nil
+}
+
+// object is a JSON object under construction: its closing brace is missing.
+type object []byte
+
+func reply(status string) object { return object("{").text("status", status) }
+
+func (o object) raw(name string, value []byte) object {
+	if len(o) > 1 {
+		o = append(o, ',')
+	}
+	return append(append(canonical.AppendString(o, name), ':'), value...)
+}
+
+// text adds a string, or null for the empty one.
+func (o object) text(name, value string) object {
+	if value == "" {
+		return o.raw(name, []byte("null"))
+	}
+	return o.raw(name, canonical.AppendString(nil, value))
+}
+
+func (o object) cursor(name string, c authority.Cursor) object {
+	if c == 0 {
+		return o.text(name, "")
+	}
+	return o.text(name, c.String())
+}
+
+func (o object) at(c authority.Cursor, r authority.Revision) object {
+	return o.cursor("cursor", c).text("provider_revision", string(r))
+}
+
+func send(out io.Writer, o object) error {
+	_, err := out.Write(append(o, "}\n"...))
+	return err
+}
+
+// refuse is a failure that wrote nothing.
+func refuse(reason authority.Reason, format string, args ...any) *authority.Error {
+	return &authority.Error{Class: authority.ClassFailed, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+}
+
+// fail answers with an error, in the shapes of LoopX's store interface.
+func (s *server) fail(out io.Writer, r request, err error) error {
+	e, is := errors.AsType[*authority.Error](err)
+	if !is {
+		refusal := hold.AsRefusal(err)
+		e = refuse(authority.Reason(refusal.Reason), "%s", refusal.Sentence)
+	}
+	class := e.Class
+	switch {
+	case class == authority.ClassConflict:
+		return send(out, reply("conflict").text("conflict_kind", string(e.Reason)).
+			text("current_provider_revision", string(e.Current.Revision)).cursor("current_cursor", e.Current.Cursor))
+	case r.method == "commit" && class != authority.ClassAmbiguous:
+		class = authority.ClassFailed
+	case class == authority.ClassMissing:
+		return send(out, reply("missing"))
+	}
+	reason := cmp.Or(e.Detail, string(e.Reason))
+	if e.Err != nil {
+		reason += ": " + hold.FirstLine(e.Err) // the store has removed secrets and content
+	}
+	s.Log.Warn("call failed", "method", r.method, "goal", fmt.Sprintf("%.200s", r.goal), "code", e.Reason, "reason", reason)
+	return send(out, reply(string(class)).text("reason_code", string(e.Reason)).text("reason", reason))
+}

@@ -1,0 +1,44 @@
+package gateway
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// CheckLoopX refuses an installation of LoopX that lacks the names the hook relies on. It reads
+// the installed source, because running LoopX would double the cost of a command. A program
+// whose package is not found beside it (a wrapper script, an editable installation) passes.
+func CheckLoopX(program string) error {
+	installation, packages := packagesOf(program)
+	if len(packages) == 0 {
+		return nil
+	}
+	for _, dir := range packages {
+		source, err := fs.ReadFile(installation, path.Join(dir, "control_plane/coordination/local_authority_provider.ts"))
+		if err == nil && bytes.Contains(source, []byte("function openLocalAuthorityStoreHandle(")) && bytes.Contains(source, []byte("openPostgresqlStore")) {
+			return nil
+		}
+	}
+	return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch",
+		"the LoopX release of %q cannot work on Goals in PostgreSQL: it lacks the interface that loopx-migrate's hook uses", program)
+}
+
+// packagesOf finds LoopX's Python package where pip, pipx and uv put it.
+func packagesOf(program string) (fs.FS, []string) {
+	found, err := exec.LookPath(program)
+	if err == nil {
+		found, err = filepath.EvalSymlinks(found)
+	}
+	if err != nil {
+		return nil, nil
+	}
+	installation := os.DirFS(filepath.Dir(filepath.Dir(found)))
+	packages, _ := fs.Glob(installation, "lib/python*/*-packages/loopx") // fails only for a bad pattern
+	return installation, packages
+}

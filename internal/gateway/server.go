@@ -1,0 +1,143 @@
+package gateway
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+const (
+	maxRequest     = 17 << 20 // LoopX's largest commit, 16 MiB, and its envelope
+	maxCalls       = 8        // served at once; each holds a request and a head in memory
+	maxConnections = 256      // served or waiting
+	callTimeout    = 10 * time.Second
+)
+
+// Config says whom and what a gateway serves.
+type Config struct {
+	Stores side.Stores
+	// Server is the URL of the database. If empty, each Goal's migration names it.
+	Server string
+	// Root is the runtime root whose selectors name the Goals to serve. If empty, each request
+	// names its own root, which suits only a gateway that admits no other user.
+	Root string
+	// Users are the user ids admitted in addition to the gateway's own.
+	Users []int
+	// Timeout limits each of waiting, receiving, querying and answering. Zero is 10 seconds.
+	Timeout time.Duration
+	// Log receives refusals and failures, never a Goal's content. It may be nil.
+	Log *slog.Logger
+}
+
+type server struct {
+	Config
+	calls chan struct{}
+}
+
+// Serve answers calls until ctx ends. It then closes the listener and finishes the calls in progress.
+func Serve(ctx context.Context, listener *net.UnixListener, c Config) error {
+	c.Timeout, c.Log = cmp.Or(c.Timeout, callTimeout), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	s := &server{Config: c, calls: make(chan struct{}, maxCalls)}
+	defer context.AfterFunc(ctx, func() { _ = listener.Close() })()
+	var running sync.WaitGroup
+	defer running.Wait()
+	connections := make(chan struct{}, maxConnections)
+	for {
+		connections <- struct{}{}
+		conn, err := listener.AcceptUnix()
+		if err != nil {
+			if ctx.Err() != nil {
+				return nil
+			}
+			return errors.Join(err, listener.Close())
+		}
+		running.Go(func() {
+			defer func() { <-connections }()
+			if err := errors.Join(s.handle(ctx, conn), conn.Close()); err != nil {
+				s.Log.Debug("connection lost", "error", err)
+			}
+		})
+	}
+}
+
+// handle serves one connection. Its error means that the peer got no answer.
+func (s *server) handle(ctx context.Context, conn *net.UnixConn) error {
+	out := timedWriter{conn, s.Timeout}
+	uid, err := peerUser(conn)
+	if err != nil {
+		return err
+	}
+	if uid != os.Geteuid() && !slices.Contains(s.Users, uid) {
+		return s.fail(out, request{}, refuse("gateway_user_not_admitted", "the gateway does not admit user id %d; see its --allow-user", uid))
+	}
+	select {
+	case s.calls <- struct{}{}:
+		defer func() { <-s.calls }()
+	case <-time.After(s.Timeout):
+		return s.fail(out, request{}, refuse("gateway_busy", "the gateway is busy; try again"))
+	case <-ctx.Done():
+		return nil // not greeted, so the hook tries the next gateway
+	}
+	if err := errors.Join(send(out, reply("ready")), conn.SetReadDeadline(time.Now().Add(s.Timeout))); err != nil {
+		return err
+	}
+	line, err := readRequest(conn)
+	if errors.Is(err, errTooLarge) {
+		return s.fail(out, request{}, err)
+	} else if err != nil {
+		return err
+	}
+	r, err := parseRequest(line)
+	if err != nil {
+		return s.fail(out, r, err)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
+	defer cancel()
+	return s.call(ctx, out, r)
+}
+
+var errTooLarge = refuse("gateway_request_too_large", "the request is larger than %d MiB", maxRequest>>20)
+
+// readRequest reads a line. The rest of one that is too long is discarded: if the sender's write
+// failed, it would have to report the outcome of its commit as unknown.
+func readRequest(conn io.Reader) ([]byte, error) {
+	in := bufio.NewReaderSize(conn, 32<<10)
+	var line []byte
+	for size := 0; ; {
+		part, err := in.ReadSlice('\n')
+		if size += len(part); size <= maxRequest {
+			line = append(line, part...)
+		}
+		switch {
+		case errors.Is(err, bufio.ErrBufferFull):
+		case size > maxRequest:
+			return nil, errTooLarge
+		default:
+			return line, err
+		}
+	}
+}
+
+// timedWriter keeps a peer that does not read from occupying the gateway.
+type timedWriter struct {
+	conn    net.Conn
+	timeout time.Duration
+}
+
+// Write fails after the timeout.
+func (w timedWriter) Write(p []byte) (int, error) {
+	if err := w.conn.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
+		return 0, err
+	}
+	return w.conn.Write(p)
+}

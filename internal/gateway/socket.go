@@ -1,0 +1,121 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// maxSocketPath is the limit of macOS; that of Linux is 107 bytes.
+const maxSocketPath = 103
+
+// Supported refuses Windows, where Node.js cannot connect to a Unix socket.
+func Supported() error {
+	if runtime.GOOS == "windows" {
+		return hold.Refuse(hold.KindRefused, "gateway_unsupported", "exec and gateway do not run on Windows; use SQLite, or run LoopX under WSL")
+	}
+	return nil
+}
+
+// CheckSocketPath refuses a path that no socket can have.
+func CheckSocketPath(path string) error {
+	if len(path) > maxSocketPath {
+		return hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "the socket path %q is longer than %d bytes; choose another with --socket", path, maxSocketPath)
+	}
+	return nil
+}
+
+// Listen creates the socket, replacing one that a killed gateway left. Every user can connect to
+// it; Serve asks the kernel who did.
+func Listen(path string) (*net.UnixListener, error) {
+	if err := CheckSocketPath(path); err != nil {
+		return nil, err
+	}
+	removeStale(path)
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: path})
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "%q is in use by a running gateway or another file", path)
+	}
+	if err != nil {
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot create the socket: %s", err)
+	}
+	if err := os.Chmod(path, 0o666); err != nil {
+		return nil, errors.Join(err, listener.Close())
+	}
+	return listener, nil
+}
+
+func removeStale(path string) {
+	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket && errors.Is(ping(path), syscall.ECONNREFUSED) {
+		_ = os.Remove(path) // one that stays is skipped by the hook and reported by Listen
+	}
+}
+
+func ping(path string) error {
+	conn, err := net.DialTimeout("unix", path, time.Second)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// sockets lists the sockets at an address, which is a socket or a directory of them.
+func sockets(address string) (paths []string) {
+	entries, err := os.ReadDir(address)
+	if err != nil {
+		return []string{address}
+	}
+	for _, entry := range entries {
+		if entry.Type() == fs.ModeSocket {
+			paths = append(paths, filepath.Join(address, entry.Name()))
+		}
+	}
+	return paths
+}
+
+// shortTempDir is the temporary directory, unless its name leaves no room for our sockets.
+func shortTempDir() string {
+	if dir := os.TempDir(); filepath.IsAbs(dir) && len(dir) <= maxSocketPath-53 {
+		return dir
+	}
+	return "/tmp"
+}
+
+// Start serves in this process until stop is called. It returns env with the hook added and
+// database credentials removed. The caller gives LoopX a TMPDIR with no background process in it.
+func Start(c Config, env []string) (_ []string, stop func() error, err error) {
+	if err := Supported(); err != nil {
+		return nil, nil, err
+	}
+	parent := shortTempDir()
+	if len(c.Users) > 0 {
+		parent = "/tmp" // our own may be closed to them
+	}
+	dir, err := os.MkdirTemp(parent, "loopx-gateway-")
+	if err != nil {
+		return nil, nil, err
+	}
+	socket := filepath.Join(dir, "gateway.sock")
+	if err := errors.Join(os.Chmod(dir, 0o755), installHook(dir)); err != nil {
+		return nil, nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	listener, err := Listen(socket)
+	if err != nil {
+		return nil, nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	served := make(chan error, 1)
+	go func() { served <- Serve(ctx, listener, c) }()
+	return agentEnvironment(env, hookVariables(env, dir, socket)), func() error {
+		cancel()
+		return errors.Join(<-served, os.RemoveAll(dir))
+	}, nil
+}

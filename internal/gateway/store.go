@@ -1,0 +1,187 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// scanBatch is how many transactions of a page are in memory at once. Each holds a whole state.
+const scanBatch = 16
+
+func (s *server) call(ctx context.Context, out io.Writer, r request) error {
+	ref, err := s.authorize(r)
+	if err != nil {
+		return s.fail(out, r, err)
+	}
+	store, err := s.Stores.Open(ctx, ref)
+	if err != nil {
+		return s.fail(out, r, err)
+	}
+	defer func() { _ = store.Close() }() // must not turn an applied commit into a failure
+	var answer object
+	switch r.method {
+	case "identity":
+		answer, err = s.identity(ctx, ref)
+	case "load":
+		answer, err = load(ctx, store)
+	case "receipt":
+		answer, err = receipt(ctx, store, r.arguments)
+	case "commit":
+		answer, err = commit(ctx, store, r.arguments)
+	case "scan":
+		return s.scan(ctx, out, store, r)
+	}
+	if err != nil {
+		return s.fail(out, r, s.explain(ctx, ref, r, err))
+	}
+	return send(out, answer)
+}
+
+// authorize returns the store of a request if the selector names exactly that one. The selector
+// is read for each call, so that a migration takes effect at once.
+func (s *server) authorize(r request) (side.Ref, error) {
+	const notServed = "gateway_goal_not_served"
+	root := s.Root
+	if root == "" {
+		root = filepath.Clean(r.root)
+	}
+	place, err := authority.NewPlace(root, r.goal)
+	if err != nil {
+		return side.Ref{}, refuse("gateway_request_invalid", "the request needs an absolute runtime root and a valid Goal id")
+	}
+	switch selector := fence.ReadSelector(place); {
+	case selector.State == fence.SelectorFrozen:
+		return side.Ref{}, refuse("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
+	case selector.State == fence.SelectorUnreadable:
+		return side.Ref{}, refuse(notServed, "the gateway cannot use its selector of this Goal: %s", selector.Problem)
+	case selector.Selection == nil:
+		return side.Ref{}, refuse(notServed, "the gateway's runtime root has no selector for this Goal")
+	case selector.Selection.Provider != authority.KindPostgreSQL:
+		return side.Ref{}, refuse("goal_moved", "the Goal has moved to %s", selector.Selection.Provider.Called())
+	case selector.Selection.TenantID != r.tenant || selector.Selection.StoreIdentity != r.identity:
+		return side.Ref{}, refuse(notServed, "the gateway's selector of this Goal names another tenant or store identity")
+	}
+	ref := side.Ref{Kind: authority.KindPostgreSQL, Goal: r.goal, Tenant: r.tenant, Identity: r.identity, Server: s.Server, Access: side.AccessWrite}
+	if ref.Server != "" {
+		return ref, nil
+	}
+	host, err := manifest.Open(place).LoadHost()
+	ref.Server = host.Postgres
+	return ref, err
+}
+
+// identity is called whenever LoopX opens the store, and its reason reaches the user.
+func (s *server) identity(ctx context.Context, ref side.Ref) (object, error) {
+	seen, err := s.Stores.Glance(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	return reply("available").text("store_identity", string(seen.Identity)), unreadable(seen)
+}
+
+// unreadable refuses rows that are not the Goal's current state.
+func unreadable(seen authority.Glance) error {
+	switch {
+	case seen.Candidate != "":
+		return frozen(seen)
+	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
+		return refuse("goal_moved", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", by(seen))
+	}
+	return nil
+}
+
+func frozen(seen authority.Glance) error {
+	return refuse("goal_frozen", "the Goal was frozen in PostgreSQL%s for a migration; see loopx-migrate status", by(seen))
+}
+
+func by(seen authority.Glance) string {
+	if seen.LeadName == "" {
+		return ""
+	}
+	return " by " + seen.LeadName
+}
+
+// explain replaces an error whose cause is a migration. In particular, a receipt that moved
+// with its Goal must not be reported as missing.
+func (s *server) explain(ctx context.Context, ref side.Ref, r request, err error) error {
+	class, reason := authority.ReasonOf(err)
+	if class != authority.ClassMissing && class != authority.ClassConflict && reason != authority.ReasonTransactionFailed {
+		return err
+	}
+	seen, unknown := s.Stores.Glance(ctx, ref)
+	switch {
+	case unknown != nil && errors.Is(err, authority.ErrMissing):
+		return unknown
+	case unknown != nil:
+		return err
+	case unreadable(seen) != nil:
+		return unreadable(seen)
+	case r.method == "commit" && seen.Fence != "" && class == authority.ClassFailed:
+		return frozen(seen)
+	}
+	return err
+}
+
+func load(ctx context.Context, store authority.Store) (object, error) {
+	head, err := store.Load(ctx)
+	return reply("loaded").at(head.Cursor, head.Revision).raw("head", head.Projection), err
+}
+
+func receipt(ctx context.Context, store authority.Store, arguments canonical.Map) (object, error) {
+	found, err := store.Receipt(ctx, arguments.Text("operation_id"))
+	return reply("found").at(found.Cursor, found.Revision).raw("receipts", found.Receipts), err
+}
+
+func commit(ctx context.Context, store authority.Store, arguments canonical.Map) (object, error) {
+	applied, err := store.Commit(ctx, authority.CommitRequest{
+		Expected: authority.Revision(arguments.Text("expected_provider_revision")), OperationID: arguments.Text("operation_id"),
+		Events: arguments["events"], Projection: arguments["next_projection"], Receipts: arguments["receipts"]})
+	return reply("applied").at(applied.Cursor, applied.Revision), err
+}
+
+// scan streams a page in batches, which fit together because a history only grows. A failure
+// after the first batch cuts the answer off, and the hook reports the store as unavailable.
+func (s *server) scan(ctx context.Context, out io.Writer, store authority.Store, r request) (err error) {
+	var after authority.Cursor
+	if text := r.arguments.Text("after_cursor"); text != "" {
+		if after, err = authority.ParseCursor(text); err != nil {
+			return s.fail(out, r, refuse(authority.ReasonInvalidScan, "provider cursor is invalid"))
+		}
+	}
+	left, err := strconv.Atoi(string(r.arguments["limit"]))
+	if err != nil {
+		return s.fail(out, r, refuse(authority.ReasonInvalidScan, "scan limit must be a positive integer"))
+	}
+	page, err := store.Scan(ctx, after, min(left, scanBatch))
+	if err != nil {
+		return s.fail(out, r, err)
+	}
+	answer, separator := reply("page").raw("transactions", []byte("[")), ""
+	for {
+		for _, t := range page.Transactions {
+			row := object("{").at(t.Cursor, t.Revision).text("operation_id", t.OperationID).
+				raw("events", t.Events).raw("receipts", t.Receipts).raw("projection", t.Projection)
+			answer, separator = append(append(append(answer, separator...), row...), '}'), ","
+		}
+		if left -= len(page.Transactions); left == 0 || !page.HasMore {
+			return send(out, append(answer, ']').cursor("next_cursor", page.Next).raw("has_more", strconv.AppendBool(nil, page.HasMore)))
+		}
+		if _, err := out.Write(answer); err != nil {
+			return err
+		}
+		answer = answer[:0]
+		if page, err = store.Scan(ctx, page.Next, min(left, scanBatch)); err != nil {
+			s.Log.Warn("scan cut off", "goal", r.goal, "error", err)
+			return err
+		}
+	}
+}

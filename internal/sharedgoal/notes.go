@@ -1,0 +1,17 @@
+// Package sharedgoal tells users what a Goal in PostgreSQL requires of each host that works on it.
+package sharedgoal
+
+// NeedsGateway explains the hold needs_service_runtime.
+const NeedsGateway = "plain LoopX cannot open PostgreSQL; agents stop until they run under loopx-migrate exec or gateway"
+
+// Note is a labelled row of a preview, a result or a status.
+type Note = struct{ Label, Text string }
+
+// Consequences are true of every Goal in PostgreSQL.
+func Consequences() []Note {
+	return []Note{
+		{"Agents", "need loopx-migrate exec -- COMMAND or loopx-migrate gateway; both load a hook that LoopX does not support"},
+		{"Server", "stores all Todo text, receipts and history"},
+		{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"},
+	}
+}
