@@ -97,7 +97,7 @@ func (r *run) lay(ctx context.Context) error {
 }
 
 func (r *run) layOne(ctx context.Context, a *arm) (err error) {
-	if a.at, err = copyGoal(ctx, r.base.place, r.base.registration, filepath.Join(r.dir, a.name)); err != nil {
+	if a.at, err = r.clone(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
 		return err
 	}
 	if err := r.Guard.Copy(a.at.dir); err != nil {
@@ -106,6 +106,7 @@ func (r *run) layOne(ctx context.Context, a *arm) (err error) {
 	if a.flow, err = r.Flow(a.at.place, a.at.registration); err != nil {
 		return err
 	}
+	a.flow.Tenant = cmp.Or(a.at.tenant, a.flow.Tenant)
 	if err := closeBegun(a.flow.Folder); err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ type copied struct {
 	dir          string
 	place        authority.Place
 	registration fence.Registration
+	tenant       string // in the disposable server, if the copy has one of its own
 }
 
 // copyGoal copies a Goal's files into a folder that does not exist yet. Only bytes and

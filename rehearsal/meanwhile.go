@@ -23,6 +23,9 @@ func (r *run) meanwhile(ctx context.Context) (commits uint64, same bool, err err
 		return 0, false, nil
 	}
 	source := r.ownPlace(copied{place: r.Place}, r.kind, side.AccessUntouched)
+	if r.remote != nil {
+		source = r.remote.ref
+	}
 	commits, err = side.Patiently(ctx, source, func(ref side.Ref) (uint64, error) { return r.extended(ctx, ref) })
 	if err == nil {
 		err = othersAsCopied(r, path.Join(runtimeRel, r.Place.Rel(source.Path)), commits > 0)
@@ -73,7 +76,7 @@ func othersAsCopied(r *run, store string, committed bool) error {
 	goal, leases := path.Join(runtimeRel, "goals", r.Place.GoalID())+"/", path.Join(runtimeRel, r.Place.Rel(r.Place.LeaseDir()))+"/"
 	record := path.Join(runtimeRel, r.Place.Rel(r.Place.Migration()), "manifest.json")
 	var trees, records [2]authority.Digest
-	for i, c := range []copied{r.base, {place: r.Place, registration: r.Registration}} {
+	for i, c := range []copied{r.files, {place: r.Place, registration: r.Registration}} {
 		all, err := parts(c.place, c.registration)
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -27,6 +28,8 @@ type Config struct {
 	Place        authority.Place
 	Registration fence.Registration
 	Stores       side.Stores
+	// SourceServer is the URL of a source in PostgreSQL. If empty, its migration names it.
+	SourceServer string
 	// Flow makes a migration over a copy, for the principal who rehearses.
 	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
 	Clock func() time.Time
@@ -97,7 +100,10 @@ type run struct {
 	// copiedTo is where the source ended when it was copied.
 	copiedTo authority.Bookmark
 	kind     authority.Kind
-	base     copied
+	files    copied        // the source's files, unchanged
+	base     copied        // what the arms are copied from
+	remote   *remoteSource // nil unless the source is in PostgreSQL
+	gateways []func() error
 	arms     []*arm
 	load     Workload
 	holds    map[string]bool // accepted on copies, as CODE:RECORD
@@ -131,6 +137,7 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 		return nil, kept, err
 	}
 	defer r.unsee()
+	defer func() { err = errors.Join(err, r.stopGateways()) }()
 	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.work, r.compare, r.testify, r.tryLoopX, r.back} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
@@ -204,6 +211,10 @@ func (r *run) copySource(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	r.files = r.base
+	if err := r.copyRemoteSource(ctx); err != nil {
+		return err
+	}
 	r.passed("source", "copy", start)
 	return r.Guard.Copy(r.base.dir)
 }
@@ -255,6 +266,9 @@ func (r *run) bind(ctx context.Context) error {
 
 // lineage is what the inspection proved of the source; legacy files it only reads.
 func (r *run) lineage(ctx context.Context, store side.History, seen cutover.Inspection) (authority.Lineage, error) {
+	if r.remote != nil {
+		return r.remote.lineage, nil // identity and revision are not those of the copy
+	}
 	for _, s := range seen.Stores {
 		if s.Kind == r.kind {
 			return s.Lineage, s.Defect
@@ -275,8 +289,6 @@ func (r *run) rehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
 	switch phase := snap.Phase(); {
 	case seen.Verdict.Blocked:
 		return refuse(seen.Verdict.Reason, "no store is the authority of this goal: "+seen.Verdict.Detail)
-	case seen.Verdict.Kind == authority.KindPostgreSQL:
-		return refuse("source_not_copied", "a goal in a database server cannot be copied by its files: rehearse from an export of it")
 	case snap.Manifest != nil && snap.Manifest.Intent != nil || !slices.Contains([]manifest.Phase{manifest.PhaseNone, manifest.PhasePlanned, manifest.PhasePromoted, manifest.PhaseAborted, manifest.PhaseRolledBack}, phase):
 		return refuse("migration_open", "a migration of this goal is in phase "+string(phase)+": rehearse before the freeze")
 	}
@@ -293,7 +305,7 @@ func (r *run) ownPlace(c copied, kind authority.Kind, access side.Access) side.R
 	case authority.KindLegacy:
 		ref.Live = side.LegacyFiles{Root: c.place.Root(), StateFile: c.registration.StateFile, EventLogs: c.registration.EventLogs}
 	case authority.KindPostgreSQL:
-		ref.Server, ref.Tenant = r.Server.URL, r.Server.Tenant
+		ref.Server, ref.Tenant = r.Server.URL, cmp.Or(c.tenant, r.Server.Tenant)
 	}
 	return ref
 }
@@ -316,6 +328,9 @@ func (r *run) finish(ctx context.Context) error {
 		if a.role == migrated {
 			r.report.Plan.Targets = append(r.report.Plan.Targets, a.kind)
 		}
+	}
+	if r.LoopX == nil && r.Server != nil {
+		r.leave("LoopX on arm postgresql", "no usable LoopX was found; name one with --loopx")
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.holds)) {
 		r.leave("hold "+h, "it was accepted on the copies; you must accept it by name in the migration itself")

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
@@ -27,19 +30,20 @@ import (
 func (e *env) rehearseCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "rehearse",
-		Usage: "the whole migration and its way back on disposable copies, several arms side by side",
+		Usage: "try a migration and its rollback on disposable copies",
 		Description: "The source is only read. Copies that would be production under another name are\n" +
 			"refused. The result is what cutover and promote take as --rehearsal.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH (legacy is the source or nothing)"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for the postgresql arm; without it a private server is started"},
-			&cli.StringSliceFlag{Name: "production", Usage: "a `PATH|URL` that no copy may be (may stand more than once)"},
+			&cli.StringSliceFlag{Name: "production", Usage: "a `PATH|URL` that no copy may be (can be repeated)"},
 			&cli.StringFlag{Name: "workload", Usage: "`FILE` of operations, or recorded: the end of the source's own history"},
 			&cli.IntFlag{Name: "operations", Value: rehearsal.DefaultOperations, Usage: "length `N` of the built-in or the recorded workload"},
 			&cli.DurationFlag{Name: "max-stall", Value: time.Minute, Usage: "the longest write stall `TIME` that the promotion may cause"},
 			&cli.StringFlag{Name: "work-dir", Usage: "make the copies in this `DIR` instead of the system's folder for temporary files"},
 			&cli.StringFlag{Name: "out", Usage: "write the result to `FILE`, which must not be there yet"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the copies and say where they are"},
+			&cli.BoolFlag{Name: "release-leases", Usage: "deprecated: active leases no longer block a rehearsal"},
 		},
 		Action: e.action(e.rehearse),
 	}
@@ -63,7 +67,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 
 // rehearsed writes the result and words it.
 func (e *env) rehearsed(report *evidence.Rehearsal, out, kept string) (*answer.Answer, error) {
-	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the way back is proved. The source was left alone."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
 	a.Show(view.Rehearsal(report)...)
 	if out != "" {
@@ -94,11 +98,17 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	}
 	config = rehearsal.Config{Place: h.Place, Registration: h.Registration, Stores: e.stores, Clock: e.now, Guard: &rehearsal.Guard{},
 		MaxStall: c.Duration("max-stall"), Keep: c.Bool("keep"), Output: c.String("out"), Witness: e.readers(), Environment: environment()}
-	if g.loopx != "" {
-		config.LoopX = &rehearsal.Program{Path: g.loopx, Registry: g.Registry, Search: os.Getenv("PATH")}
-	}
 	if config.Arms, config.NoKV, err = armsOf(c.String("arms"), g.nokvConfig); err != nil {
 		return config, stop, err
+	}
+	if s := fence.ReadSelector(h.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
+		if slices.Equal(config.Arms, []authority.Kind{s.Provider}) {
+			config.Arms = append(config.Arms, authority.KindSQLite) // one arm has to be migrated
+		}
+		config.SourceServer, config.Arms = g.postgres, append(config.Arms, s.Provider)
+	}
+	if loopx := rehearsalLoopX(g, config.Arms); loopx != "" {
+		config.LoopX = &rehearsal.Program{Path: loopx, Registry: g.Registry, Search: os.Getenv("PATH")}
 	}
 	if config.Workload, err = workloadOf(c, e.now); err != nil {
 		return config, stop, err
@@ -130,6 +140,19 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 		return e.flowAt(own, goals.Home{Place: place, Registration: registration}), nil
 	}
 	return config, stop, err
+}
+
+// rehearsalLoopX is the LoopX that works on the copies. A PostgreSQL arm takes the one on PATH by
+// default, because nothing else shows that the hook works with it.
+func rehearsalLoopX(g globals, arms []authority.Kind) string {
+	if g.loopx != "" || g.Registry == "" || !slices.Contains(arms, authority.KindPostgreSQL) {
+		return g.loopx
+	}
+	path, err := exec.LookPath("loopx")
+	if err != nil || gateway.Supported() != nil || gateway.CheckLoopX(path) != nil {
+		return ""
+	}
+	return path
 }
 
 // workParent is the folder to make the copies in, as an absolute path: the copies name

@@ -1,0 +1,131 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// remoteSource is a source in PostgreSQL as it was copied.
+type remoteSource struct {
+	ref     side.Ref
+	lineage authority.Lineage
+}
+
+// copyRemoteSource copies a source in PostgreSQL into the disposable server. Only this function
+// and the final check of the source connect to the source's server, and both only read.
+func (r *run) copyRemoteSource(ctx context.Context) error {
+	s := fence.ReadSelector(r.base.place).Selection
+	if s == nil || s.Provider != authority.KindPostgreSQL {
+		return nil
+	}
+	if r.Server == nil {
+		return hold.Refuse(hold.KindRefused, "source_not_copied", "a Goal in PostgreSQL needs a disposable server for its copies")
+	}
+	source := side.Goal{Place: r.Place, Folder: manifest.Open(r.Place), Stores: r.Stores, Server: r.SourceServer}
+	r.remote = &remoteSource{ref: source.Live(manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}, side.AccessUntouched)}
+	seen, err := r.Stores.Glance(ctx, r.remote.ref)
+	if err != nil {
+		return err
+	}
+	if !seen.Open || seen.End.Cursor == 0 {
+		return hold.Refuse(hold.KindRefused, "source_not_copied", "the Goal is frozen in PostgreSQL, or is no longer there")
+	}
+	if r.base, err = copyGoal(ctx, r.base.place, r.base.registration, filepath.Join(r.dir, "source")); err != nil {
+		return err
+	}
+	r.remote.lineage, err = r.copyRows(ctx, r.remote.ref, &r.base)
+	return err
+}
+
+// clone copies a copy whose authority is of the given kind.
+func (r *run) clone(ctx context.Context, from copied, kind authority.Kind, dir string) (copied, error) {
+	to, err := copyGoal(ctx, from.place, from.registration, dir)
+	if err == nil && kind == authority.KindPostgreSQL {
+		_, err = r.copyRows(ctx, r.ownPlace(from, kind, side.AccessUntouched), &to)
+	}
+	return to, err
+}
+
+// copyRows gives a copy of a Goal's files a tenant of its own in the disposable server, with the
+// history of another store. The copy owns the Goal there and can migrate it.
+func (r *run) copyRows(ctx context.Context, from side.Ref, to *copied) (lineage authority.Lineage, err error) {
+	to.tenant = r.Server.Tenant + "-" + filepath.Base(to.dir)
+	if err := os.RemoveAll(to.place.Migration()); err != nil { // it describes another tenant
+		return lineage, err
+	}
+	g := side.Goal{Place: to.place, Folder: manifest.Open(to.place), Stores: r.Stores, Watch: r.Watch}
+	host, err := g.Folder.LoadHost()
+	if err != nil {
+		return lineage, err
+	}
+	host.RuntimeRoot, host.Postgres = to.place.Root(), r.Server.URL
+	if err := g.Folder.Bind(&host, r.now()); err != nil {
+		return lineage, err
+	}
+	ref := r.ownPlace(*to, authority.KindPostgreSQL, side.AccessWrite)
+	server, err := r.Stores.Glance(ctx, ref)
+	if err != nil {
+		return lineage, err
+	}
+	ref.Identity, ref.CandidateID = server.Identity, r.ID
+	if lineage, err = g.CopyInto(ctx, side.Rows{From: from}, ref); err != nil {
+		return lineage, err
+	}
+	if err := openCandidate(ctx, &g, ref, authority.Lead{Root: host.Place.ID, Name: host.Place.Name}); err != nil {
+		return lineage, err
+	}
+	return lineage, errors.Join(g.Folder.SaveHost(host),
+		fence.Select(to.place, fence.Selection{Provider: ref.Kind, GoalID: ref.Goal, StoreIdentity: ref.Identity, TenantID: ref.Tenant}))
+}
+
+// openCandidate opens a candidate for writes and gives it an owner.
+func openCandidate(ctx context.Context, g *side.Goal, ref side.Ref, owner authority.Lead) error {
+	candidate, err := g.Stores.Glance(ctx, ref)
+	if err != nil {
+		return err
+	}
+	err = g.With(ctx, ref, func(store side.History) error {
+		if standing, able := store.(side.Standing); able {
+			return standing.ReleaseCandidate(ctx, ref.CandidateID, candidate.End)
+		}
+		return errors.ErrUnsupported
+	})
+	if err != nil {
+		return err
+	}
+	ref.Lead = owner
+	return g.With(ctx, ref, func(store side.History) error {
+		if led, able := store.(side.Led); able {
+			return led.Claim(ctx, false)
+		}
+		return errors.ErrUnsupported
+	})
+}
+
+// serve runs a gateway for a copy until the rehearsal ends, and returns the variables that LoopX needs.
+func (r *run) serve(at copied) ([]string, error) {
+	if err := gateway.CheckLoopX(r.LoopX.Path); err != nil {
+		return nil, err
+	}
+	env, stop, err := gateway.Start(gateway.Config{Stores: r.Stores, Server: r.Server.URL, Root: at.place.Root()}, nil)
+	if err == nil {
+		r.gateways = append(r.gateways, stop)
+	}
+	return env, err
+}
+
+func (r *run) stopGateways() (err error) {
+	for _, stop := range r.gateways {
+		err = errors.Join(err, stop())
+	}
+	return err
+}
