@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"runtime"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -30,6 +31,10 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	if target.Kind == authority.KindPostgreSQL {
 		holds = append(holds, hold.Hold{Code: "needs_service_runtime", Record: target.Tenant, Acceptable: true,
 			Detail: "LoopX's plain command line cannot open PostgreSQL; the goal then needs LoopX's service runtime"})
+		if runtime.GOOS == "windows" {
+			holds = append(holds, hold.Hold{Code: "gateway_unsupported", Record: runtime.GOOS, Acceptable: true,
+				Detail: "exec and gateway do not run on Windows, so agents on this host cannot use a Goal in PostgreSQL"})
+		}
 	}
 	return holds, nil
 }
