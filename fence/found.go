@@ -114,10 +114,8 @@ func GoalsUnder(root string) ([]string, error) {
 		return nil, err
 	}
 	ids = append(ids, slices.DeleteFunc(folders, func(name string) bool { return isFile(filepath.Join(root, "goals", name)) })...)
-	resolved := pathname.Resolve(root, "")
 	ids = slices.DeleteFunc(ids, func(id string) bool {
-		_, err := authority.NewPlace(resolved, id)
-		return err != nil || strings.HasPrefix(id, ".")
+		return authority.CheckGoalID(id) != nil || strings.HasPrefix(id, ".")
 	})
 	slices.Sort(ids)
 	return slices.Compact(ids), nil

@@ -51,12 +51,6 @@ func (c Choice) Home() (Home, error) {
 	return s.Home(c.GoalID)
 }
 
-// CheckID returns an *authority.GoalIDError for an id that is not one path segment.
-func CheckID(id string) error {
-	_, err := authority.NewPlace(pathname.Resolve("/", ""), id)
-	return err
-}
-
 // legacyState takes the state file of the line where the registry names none.
 func (h *Home) legacyState(path string) error {
 	if path == "" {

@@ -79,7 +79,7 @@ func loadOnce(place authority.Place, stateFile string, logs map[string]string) (
 	if err != nil {
 		return f, err
 	}
-	if f.LockHolder, err = optional(stateFile + ".lock"); err != nil {
+	if f.LockHolder, err = optional(system.HolderPath(stateFile + ".lock")); err != nil {
 		return f, err
 	}
 	if f.Leases, err = folder(place.LeaseDir()); err != nil {
@@ -149,7 +149,7 @@ func folder(dir string) ([]LeaseEntry, error) {
 		}
 		e := LeaseEntry{Name: l.Name(), Regular: l.Type().IsRegular(), Folder: l.IsDir()}
 		if e.Regular {
-			e.Bytes, err = readPlain(filepath.Join(dir, e.Name))
+			e.Bytes, err = readPlain(system.HolderPath(filepath.Join(dir, e.Name)))
 			if errors.Is(err, fs.ErrNotExist) {
 				continue // a lock or a temporary file, also of a writer that a fence refuses; Load notices a lease
 			}
@@ -169,7 +169,7 @@ func folder(dir string) ([]LeaseEntry, error) {
 }
 
 func readPlain(path string) ([]byte, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
+	f, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -56,7 +56,7 @@ func (l Lease) Scopes() []string {
 var (
 	leaseName    = pattern(`^[A-Za-z0-9_-][A-Za-z0-9_.-]*\.json$`)
 	residueName  = pattern(`^\..+\.[0-9]+\.tmp$`)
-	lockName     = pattern(`\.lock(\.incidents\.jsonl)?$|\.ts-effect\.lock`)
+	lockName     = pattern(`\.lock(\.incidents\.jsonl|\.holder(\.json)?)?$|\.ts-effect\.lock`)
 	companyNames = []string{".lifecycle-operations", ".lifecycle-fences"}
 )
 

@@ -104,11 +104,11 @@ func trusted(path string, info fs.FileInfo) error {
 		name string
 		info fs.FileInfo
 	}{{path, info}, {filepath.Dir(path), folder}} {
-		file, known := system.Of(one.info)
+		_, known := system.Of(one.info)
 		switch {
-		case !known: // the system says nothing of owners and modes
-		case file.UID != 0 && file.UID != os.Geteuid():
+		case system.Foreign(one.name, one.info):
 			return &Error{path, fmt.Sprintf("%s belongs to another user, who could send your commands to another store", one.name)}
+		case !known: // the system says nothing of modes
 		case one.info.Mode().Perm()&0o022 != 0:
 			return &Error{path, fmt.Sprintf("others can write %s and could send your commands to another store: chmod go-w %s", one.name, one.name)}
 		}

@@ -52,7 +52,7 @@ func (e *LimitError) Unwrap() error { return ErrTooLong }
 // and a device may never end, so both are refused at once with ErrNotRegular. A folder opens, as
 // with os.Open, and refuses to be read.
 func Open(path string) (*os.File, error) {
-	file, err := os.OpenFile(path, os.O_RDONLY|NonBlock, 0)
+	file, err := OpenFile(path, os.O_RDONLY|NonBlock, 0)
 	if err != nil {
 		return nil, err
 	}
