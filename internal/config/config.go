@@ -19,8 +19,11 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
+	"syscall"
 
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -57,12 +60,16 @@ func Files(program string) []string {
 func Read(files []string, known func(name string) bool) (map[string]Setting, error) {
 	settings := map[string]Setting{}
 	for _, path := range files {
+		// A home that cannot be entered, or is no directory, holds no configuration for this user.
+		if _, err := os.Lstat(path); errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) {
+			continue
+		}
 		text, err := contents(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w (%s=%s ignores the file)", err, Variable("config"), Off)
 		}
 		own := map[string]Setting{}
 		if err := parse(path, text, known, own); err != nil {
@@ -117,7 +124,10 @@ func trusted(path string, info fs.FileInfo) error {
 }
 
 func parse(path, text string, known func(string) bool, settings map[string]Setting) error {
-	lines := bufio.NewScanner(strings.NewReader(text))
+	if strings.Contains(text, "\x00") {
+		return &Error{path, "it is not UTF-8 text: save it as UTF-8"}
+	}
+	lines := bufio.NewScanner(strings.NewReader(strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)))
 	for n := 1; lines.Scan(); n++ {
 		line := strings.TrimSpace(lines.Text())
 		if line == "" || line[0] == '#' {
@@ -128,9 +138,32 @@ func parse(path, text string, known func(string) bool, settings map[string]Setti
 		if !found || !known(name) {
 			return &Error{path, fmt.Sprintf("line %d: %q is not a setting: write a flag that every command has, as in goal-id = ID", n, name)}
 		}
+		value, closed := unquote(value)
+		if !closed {
+			return &Error{path, fmt.Sprintf("line %d: the value of %s has no closing quote, or text after it", n, name)}
+		}
+		if slices.Contains(pathFlags, name) {
+			value = pathname.Expand(value) // no shell does it here
+		}
 		if value != "" {
 			settings[name] = Setting{value, path}
 		}
 	}
 	return lines.Err()
+}
+
+var pathFlags = []string{"registry", "runtime-root", "state-file", "loopx", "nokv-config"}
+
+// unquote removes quotes around a value and a comment after it. A backslash is literal, for
+// Windows paths. A comment's # stands between blanks, so that "ops #2" stays a value.
+func unquote(value string) (text string, ok bool) {
+	if value != "" && (value[0] == '"' || value[0] == '\'') {
+		text, rest, closed := strings.Cut(value[1:], value[:1])
+		rest = strings.TrimSpace(rest)
+		return text, closed && (rest == "" || rest[0] == '#')
+	}
+	if at := strings.Index(strings.ReplaceAll(" "+value+" ", "\t", " "), " # "); at >= 0 {
+		value = value[:at]
+	}
+	return strings.TrimSpace(value), true
 }
