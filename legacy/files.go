@@ -32,6 +32,8 @@ type Files struct {
 	EventLogs []EventLog
 	// LockHolder is what the state file's kernel lock file holds, nil when there is none.
 	LockHolder []byte
+	// FirstRules reads the files as the first release of this tool did, for a migration that it began.
+	FirstRules bool
 }
 
 // LeaseEntry is one thing in a folder. Bytes are those of a plain file.

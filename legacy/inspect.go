@@ -28,7 +28,7 @@ func (g *Goal) inspectState() {
 	if holderOpen(g.Files.LockHolder) {
 		g.note(Finding{Code: CodeWriterDied, Weight: Acceptable, Detail: "the last writer did not record that it finished: it is still running, or it died and may have truncated the file"})
 	}
-	g.Listing, g.Findings = said.Listing, append(g.Findings, said.Findings...)
+	g.Listing, g.Findings = g.Files.listed(said.Listing), append(g.Findings, said.Findings...)
 }
 
 // inspected is what the text of a state file said last. A migration judges the same text seven times, and nothing but

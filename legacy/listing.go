@@ -39,6 +39,8 @@ type Row struct {
 	section int  // index into Listing.sections
 	minted  Role // of an archived row, what its id was made of
 	joined  []int
+
+	firstRules bool // see Files.FirstRules
 }
 
 // part is one line that belongs to a row.

@@ -102,6 +102,7 @@ func newEditor(kept Files, head authority.Canonical, known []Validation) (*edito
 	if e.listing, err = e.doc.Read(Later); err != nil {
 		return nil, err
 	}
+	e.listing = kept.listed(e.listing)
 	for _, row := range e.listing.entering() {
 		if e.rows[row.TodoID] != nil { // prose was written between Todos before they were displayed
 			return nil, &RenderError{Reason: CodeTodoIDTwice, TodoID: row.TodoID, Field: "todo_id"}

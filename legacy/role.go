@@ -13,10 +13,12 @@ func (r *Row) RoleKnown() (Role, bool) {
 	if r.Role != RoleUnknown {
 		return r.Role, true
 	}
-	switch r.Fields.Text("task_class") {
-	case "advancement_task", "continuous_monitor", "blocker":
+	switch class := r.Fields.Text("task_class"); {
+	case class == "advancement_task", class == "continuous_monitor", class == "blocker":
 		return RoleAgent, true
-	case "user_gate", "user_action":
+	case r.firstRules:
+		return RoleUnknown, false
+	case class == "user_gate", class == "user_action":
 		return RoleUser, true
 	}
 	return r.minted, r.minted != RoleUnknown

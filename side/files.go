@@ -40,6 +40,7 @@ func (s files) before() string {
 // alone is compared: its history stays in an archive.
 func (s files) Ref(place Place, _ Access) (Ref, error) {
 	ref := Ref{Kind: s.b.Kind, Goal: s.g.Place.GoalID(), Identity: s.b.Identity}
+	ref.Live.FirstRules = s.firstRules()
 	if place == Staged {
 		ref.Path = s.staged()
 		return ref, nil
@@ -137,6 +138,9 @@ func (s files) keep(writers fence.ColdImport) error {
 		return err
 	}
 	s.m.Kept, err = s.g.WriteKept(s.kept(), legacy.Kept{Files: live, OperationID: writers.OperationID, Plan: writers.Plan, OldestContract: s.oldestFormats()})
+	if err == nil { // kept by this release: no need to find that out while writers wait
+		lastRuling.Store(&ruling{kept: s.m.Kept.SHA256})
+	}
 	return err
 }
 

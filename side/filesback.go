@@ -39,6 +39,7 @@ func (s files) wayBack(head authority.Canonical) (w wayBack, err error) {
 	if w.live, err = s.g.LoadFiles(); err != nil {
 		return w, err
 	}
+	w.live.FirstRules = s.firstRules()
 	known := append(w.live.Declarations(), kept.Files.Declarations()...)
 	base := w.live
 	base.Mode = kept.Files.Mode

@@ -56,10 +56,11 @@ type Ref struct {
 
 // LegacyFiles are the places of the files before any store.
 type LegacyFiles struct {
-	Root      string // the runtime root
-	StateFile string
-	EventLogs map[string]string // by registry key
-	Mode      string            // as in legacy.Files
+	Root       string // the runtime root
+	StateFile  string
+	EventLogs  map[string]string // by registry key
+	Mode       string            // as in legacy.Files
+	FirstRules bool              // as in legacy.Files; it applies to kept files too
 }
 
 // History is a store that can be audited and viewed.

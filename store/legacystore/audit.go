@@ -39,6 +39,9 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(
 	if err := ctx.Err(); err != nil {
 		return authority.Lineage{}, err
 	}
+	if kept, err := s.kept(); err == nil && kept.Files.FirstRules {
+		a.before = nil // nothing of a retained head was carried over then
+	}
 	row, err := s.transaction(a.lineage.End.Cursor, a.before)
 	if err != nil {
 		return authority.Lineage{}, s.unread("audit", err)
