@@ -10,10 +10,15 @@ import (
 
 // plan decides what happens to each Todo of the head.
 func (e *editor) plan() error {
+	// A derived id depends on the row's place, so it is written down once any row leaves its section.
+	shifts := slices.ContainsFunc(e.records, func(m canonical.Map) bool {
+		row := e.rows[m.Text("todo_id")]
+		return row != nil && e.listing.sections[row.section].role != sectionRole(m)
+	})
 	for _, m := range e.records {
 		id := m.Text("todo_id")
 		row := e.rows[id]
-		if row != nil && differingField(carried(row.record()), carried(m)) == "" {
+		if row != nil && (!row.Derived || !shifts) && differingField(carried(row.record()), carried(m)) == "" {
 			continue
 		}
 		private, err := declaration(m, e.known)

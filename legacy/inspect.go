@@ -98,7 +98,9 @@ func (g *Goal) inspectFile() {
 func (g *Goal) inspectIdentities() {
 	places := map[string][]string{}
 	for _, row := range g.Listing.Rows {
-		places[row.TodoID] = append(places[row.TodoID], decimal(row.Line))
+		if len(places[row.TodoID]) < 10 { // each of the rows names them all
+			places[row.TodoID] = append(places[row.TodoID], decimal(row.Line))
+		}
 	}
 	for _, row := range g.Listing.Rows {
 		if awaited, is := strings.CutPrefix(row.Fields.Text("resume_when"), "todo_done:"); is && len(places[awaited]) == 0 {
@@ -110,7 +112,7 @@ func (g *Goal) inspectIdentities() {
 		case row.TodoID != "" && len(places[row.TodoID]) > 1:
 			f.Code, f.Weight, f.Detail = CodeTodoIDTwice, Blocking, "one id stands in lines "+strings.Join(places[row.TodoID], " and ")+": remove all but one of these Todos, or give them other ids"
 		case row.Derived:
-			f.Code, f.Weight, f.Detail = CodeTodoIDMissing, Blocking, "the id is derived from the Todo's place and text, and changes with them; let LoopX write one"
+			f.Code, f.Weight, f.Detail = CodeTodoIDMissing, Acceptable, "this Todo has no written id; accepted, it keeps the one that LoopX derives from its place and text"
 		case row.TodoID == "":
 			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id stays in the file and is not copied"
 		case !known && row.Fields["decision_outcome"] != nil:

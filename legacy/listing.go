@@ -3,6 +3,7 @@ package legacy
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
@@ -40,7 +41,8 @@ type Row struct {
 	minted  Role // of an archived row, what its id was made of
 	joined  []int
 
-	firstRules bool // see Files.FirstRules
+	continued  []string // lines of text that are not yet in Text
+	firstRules bool     // see Files.FirstRules
 }
 
 // part is one line that belongs to a row.
@@ -93,7 +95,7 @@ func linesOf(rows []*Row) map[int]bool {
 // rows appends the Todos of one section. A Todo ends at the next one, at the end of
 // the section and at an invisible line; blank and unindented lines do not end it.
 func (d *Document) rows(l *Listing, index int) {
-	s, open := l.sections[index], false
+	s, open, from := l.sections[index], false, len(l.Rows)
 	for i := s.start + 1; i < s.bodyEnd; i++ {
 		text := d.text(i)
 		if !d.visible(l.Reading, i) {
@@ -108,6 +110,11 @@ func (d *Document) rows(l *Listing, index int) {
 		}
 		if open && indented(text) {
 			l.Rows[len(l.Rows)-1].take(l.Reading, i, text)
+		}
+	}
+	for _, row := range l.Rows[from:] {
+		if row.continued != nil { // joined once: line by line it would take quadratic time
+			row.Text, row.continued = compact(row.Text+" "+strings.Join(row.continued, " ")), nil
 		}
 	}
 }
@@ -128,7 +135,7 @@ func (r *Row) take(reading Reading, i int, text string) {
 		return
 	}
 	r.parts = append(r.parts, part{i, kindContinuation})
-	r.Text = compact(r.Text + " " + text)
+	r.continued = append(r.continued, text)
 	if seen != nil {
 		r.joined = append(r.joined, i+1)
 	}
