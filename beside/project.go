@@ -82,6 +82,9 @@ func shown(ctx context.Context, f *cutover.Flow) (d display, err error) {
 	if d.head, err = side.Ask(ctx, f.Stores, d.from, side.History.Load); err != nil {
 		return d, err
 	}
+	if err := side.OtherProject(f.Goal(), now.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), now.Authority(), d.head)) > 0 {
+		return d, err
+	}
 	d.shown, err = legacy.Display(d.before.State, d.head.Projection, d.head.Revision, d.before.Declarations())
 	return d, undisplayed(err)
 }
@@ -94,6 +97,8 @@ type Displayed struct {
 	Missing          bool             // there is no file, and the Goal is in no store: LoopX cannot read it
 	// Elsewhere is what a file shows that is itself the authority: the revision of a store that this runtime root lacks.
 	Elsewhere authority.Revision
+	// Remarks are work outside the authority and what blocks a rollback, each with its remedy.
+	Remarks []hold.Hold
 }
 
 // Pending reports whether the file lacks something.
@@ -111,7 +116,7 @@ func Display(ctx context.Context, f *cutover.Flow) (*Displayed, error) {
 	case !f.InStore(now) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
 		return &Displayed{Missing: true}, nil
 	case err != nil:
-		return nil, err
+		return unshown(f.Goal(), now, err)
 	case !f.InStore(now):
 		if marks, err := legacy.Watermarks(state); err == nil && len(marks) > 0 {
 			return &Displayed{Elsewhere: marks[0].Revision}, nil
@@ -124,6 +129,7 @@ func Display(ctx context.Context, f *cutover.Flow) (*Displayed, error) {
 		return nil, err
 	}
 	d := &Displayed{Served: at.Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
+	d.Remarks = remarks(ctx, f.Goal(), now, head)
 	if shown, found := side.Displayed(f.Goal(), now.Snapshot.Manifest, head); found {
 		d.Committed, d.Shown = head.Cursor, shown
 	}

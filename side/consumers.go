@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -74,6 +75,16 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 // imported is where a state file was last imported as it is. The Goal may have moved on since: then the record of the
 // import is closed.
 func imported(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) (at authority.Cursor, found bool) {
+	for _, r := range imports(f, m) {
+		if r.Kept.State == state && r.Source.Cursor > at {
+			at, found = r.Source.Cursor, true
+		}
+	}
+	return at, found
+}
+
+// imports are the manifests of the migrations that kept legacy files.
+func imports(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
 	records := []*manifest.Manifest{m}
 	if now, err := f.Load(); err == nil { // a migration that is planned has no record yet
 		records = append(records, now.Manifest)
@@ -84,12 +95,7 @@ func imported(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) 
 			records = append(records, earlier.Manifest)
 		}
 	}
-	for _, r := range records {
-		if r != nil && r.Kept != nil && r.Kept.State == state && r.Source.Cursor > at {
-			at, found = r.Source.Cursor, true
-		}
-	}
-	return at, found
+	return slices.DeleteFunc(records, func(r *manifest.Manifest) bool { return r == nil || r.Kept == nil })
 }
 
 // rowOf is the cursor in a revision: that of a journal has a digest behind it.
@@ -148,9 +154,12 @@ func lastBytes(path string, n int64) (_ []byte, err error) {
 // the state file does not show. LoopX shows them with its next write of a Todo, whichever file or database the Goal
 // is in then. Only for one in PostgreSQL its command line shows nothing any more, and there alone that is a hold.
 func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head authority.Head) []hold.Hold {
-	holds, to := KeptOpen(ctx, g, m, live), m.Target.Kind
+	holds, to := append(KeptOpen(ctx, g, m, live), OtherMount(g, m)...), m.Target.Kind
 	if live == Target {
 		to = m.Source.Kind
+	}
+	if live == Source && !g.Store(m, live).Traits().Files {
+		holds = append(holds, StrayWork(ctx, g, m.Source, head)...)
 	}
 	if to != authority.KindPostgreSQL || g.Store(m, live).Traits().Files {
 		return holds

@@ -26,6 +26,8 @@ type wayBack struct {
 	files legacy.Files // as they will be
 	back  legacy.Returned
 	holds []hold.Hold
+	// restored are lease files that were written behind the fence, and are replaced.
+	restored []string
 }
 
 // wayBack makes the legacy files of a head. What cannot be expressed, and what the operator
@@ -39,14 +41,20 @@ func (s files) wayBack(head authority.Canonical) (w wayBack, err error) {
 	if w.live, err = s.g.LoadFiles(); err != nil {
 		return w, err
 	}
+	if FilesAreNewer(s.g, s.m, authority.DigestOf(head)) {
+		w.files = kept.Files // what the store is compared with; nothing is written
+		w.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
+			Detail: "the legacy files hold newer work, and the store is as it was imported; accepted, the files stay as they are"}}
+		return w, nil
+	}
 	w.live.FirstRules = s.firstRules()
 	known := append(w.live.Declarations(), kept.Files.Declarations()...)
 	base := w.live
 	base.Mode = kept.Files.Mode
 	base.State, base.StateMissing, w.holds = s.base(kept.Files, w.live, head, known)
 	if !sameLeases(kept.Files, w.live) {
-		w.holds = append(w.holds, hold.Hold{Code: "lease_files_written", Record: "task-leases",
-			Detail: "lease files were written since the freeze; put them back as they were kept"})
+		names, written := restoreLeases(&base, kept.Files)
+		w.restored, w.holds = names, append(w.holds, written)
 	}
 	w.back, err = legacy.Return(base, head, known, s.g.now())
 	if err != nil {
@@ -68,12 +76,13 @@ func (s files) wayBack(head authority.Canonical) (w wayBack, err error) {
 
 const stateFileEdited = "state_file_edited"
 
-func edited(h hold.Hold) bool { return h.Code == stateFileEdited }
+func edited(h hold.Hold) bool { return h.Code == stateFileEdited || h.Code == NewerFilesKept }
 
 // base chooses the state file that a head is written into. The live one without its display, since
 // prose is written there after a promotion too; but not if rows that no head has are gone from
 // it: then the kept one, when no prose differs.
 func (s files) base(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
+	kept.State = legacy.WithLineEndsOf(live.State, kept.State)
 	if string(live.State) == string(kept.State) {
 		return live.State, live.StateMissing, nil
 	}
@@ -111,6 +120,11 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	if err != nil {
 		return nil, err
 	}
+	if changed := g.strayWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(way.holds, edited) {
+		open = append(open, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
+			Detail: "a writer of the state file " + describeStray(legacy.Stray{Changed: changed}) +
+				"; accepted, the store's version wins, and the file as it is stays in the migration's folder"})
+	}
 	open = append(open, hold.OpenWork(head.Projection, g.now())...)
 	holds := append(append(open, way.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
@@ -136,7 +150,7 @@ func (s files) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 		return authority.Lineage{}, hold.Refuse(hold.KindUnproved, left[0].Code,
 			"there is a new hold since the preview, %s: %s; abort undoes the rollback", left[0].Record, left[0].Detail)
 	}
-	changed := []string{}
+	changed := way.restored
 	for _, lease := range way.back.Leases {
 		changed = append(changed, lease.Name)
 	}
@@ -198,7 +212,7 @@ func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
 // replace is kept before the first of them is written.
 func (s files) Enter(context.Context) error {
 	staged, err := readKept(s.staged(), authority.Digest{})
-	if err != nil {
+	if err != nil || s.keepsNewer(staged) {
 		return err
 	}
 	if begun, err := Exists(s.before()); err != nil {
@@ -242,20 +256,19 @@ func (s files) put(as legacy.Files, leases []string) error {
 	return PutFile(s.g.Registration.StateFile, as.State)
 }
 
-// PutFile writes a file with the mode it has, or for its owner alone.
+// PutFile writes a file with the owner and mode it has, or a new one for its owner alone.
 func PutFile(path string, text []byte) error {
 	now, err := system.ReadFile(path)
 	if err == nil && string(now) == string(text) {
 		return nil
 	}
-	perm := fs.FileMode(0o600)
 	if info, err := os.Stat(path); err == nil {
-		perm = info.Mode().Perm()
+		return atomicfile.ReplaceLike(path, info, text)
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return atomicfile.Replace(path, perm, text)
+	return atomicfile.Replace(path, 0o600, text)
 }
 
 func dropFile(path string) error {

@@ -3,6 +3,8 @@ package side
 import (
 	"errors"
 	"io/fs"
+	"runtime"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -14,7 +16,8 @@ import (
 func Authorize(g *Goal, principal string) error {
 	owner, err := manifest.OwnerOf(g.Place.Root())
 	if errors.Is(err, fs.ErrNotExist) {
-		return hold.Refuse(hold.KindRefused, "runtime_root_missing", "the runtime root that the registry names does not exist; nothing was changed")
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: "runtime_root_missing", Sentence: "the runtime root does not exist yet",
+			Err: errors.New("create it as the user who runs LoopX: " + mkdirCommand(g.Place.Root()))}
 	}
 	if err != nil {
 		return err
@@ -50,4 +53,11 @@ func Denied(g *Goal, principal string) ([]hold.Hold, error) {
 		return nil, err
 	}
 	return []hold.Hold{{Code: refusal.Reason, Record: principal, Detail: refusal.Sentence}}, nil
+}
+
+func mkdirCommand(path string) string {
+	if runtime.GOOS == "windows" {
+		return "mkdir '" + strings.ReplaceAll(path, "'", "''") + "'" // PowerShell
+	}
+	return "mkdir -p '" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }

@@ -1,10 +1,13 @@
 package view
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -26,6 +29,8 @@ type Seen struct {
 	Missing          bool     // the state file is the authority, and is not there
 	// Elsewhere is a revision that the state file shows although it is the authority.
 	Elsewhere authority.Revision
+	// Remarks are work outside the authority and what blocks a rollback.
+	Remarks []hold.Hold
 	// Running is a command that works on the Goal now, in another process, and empty for none.
 	Running string
 	Process int
@@ -60,11 +65,23 @@ func (s Seen) Tonight(goal string) Night {
 		n.Notes = append(n.Notes, "The state file shows a store that this runtime root does not have ("+screen.Clean(string(s.Elsewhere))+
 			"): an older backup was restored, or another runtime root has the Goal. Find that out before you migrate.")
 	}
-	if len(s.Unknown) > 0 {
-		n.Notes = append(n.Notes, fmt.Sprintf("%d Todo(s) in the state file are not in the Goal (first %s): LoopX 0.5 or an editor wrote there, "+
-			"or a backup was restored. The next update of the file may drop them. To keep them, add them with LoopX.", len(s.Unknown), screen.Clean(s.Unknown[0])))
+	for _, remark := range s.Remarks {
+		n.Notes = append(n.Notes, screen.Clean(strings.ToUpper(remark.Detail[:1])+remark.Detail[1:])+".")
+	}
+	if s.Outside() != nil {
+		n.idle = false
 	}
 	return n
+}
+
+// Outside is the error with which status ends while work lies outside the authority, else nil.
+func (s Seen) Outside() error {
+	for _, remark := range s.Remarks {
+		if remark.Code == side.WorkOutside {
+			return &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
+		}
+	}
+	return nil
 }
 
 func (s Seen) pending() bool { return s.Committed > s.Shown }
@@ -95,6 +112,9 @@ func (s Seen) Facts() []any {
 	}
 	if s.Committed != 0 {
 		facts = append(facts, "display", map[string]any{"committed": s.Committed, "shown": s.Shown, "pending": s.pending()})
+	}
+	if len(s.Remarks) > 0 {
+		facts = append(facts, "remarks", s.Remarks)
 	}
 	if len(s.Tripped) > 0 {
 		facts = append(facts, "tripped", TripFacts(s.Tripped))

@@ -1,0 +1,59 @@
+package beside
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// remarks are what status says of a Goal in a store beyond its state.
+func remarks(ctx context.Context, g *side.Goal, now cutover.Seen, head authority.Head) []hold.Hold {
+	m := now.Snapshot.Manifest
+	if m != nil && m.Intent != nil {
+		return nil // a command may be replacing the files
+	}
+	found := side.StrayWork(ctx, g, now.Authority(), head)
+	for i := range found {
+		other, foreign := errors.AsType[*hold.Refusal](side.OtherProject(g, m))
+		switch stray := &found[i]; {
+		case foreign:
+			stray.Local = other.Err.Error()
+			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
+				"To keep them, give this Goal another id in its registry"
+		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
+			stray.Detail += ". To keep it, run rollback: the store is as it was imported, so the newer files stay"
+		default:
+			stray.Detail += ". To keep it, copy the state file now and repeat the work with a current LoopX; project discards it"
+		}
+	}
+	return append(found, rollbackBlocked(g, m)...)
+}
+
+// unshown is the display of a Goal whose state file is unknown or unreadable.
+func unshown(g *side.Goal, now cutover.Seen, err error) (*Displayed, error) {
+	found := rollbackBlocked(g, now.Snapshot.Manifest)
+	if limit, is := errors.AsType[*system.LimitError](err); is {
+		found = append(found, hold.Hold{Code: "file_too_large", Record: "state_file", Detail: "the state file was not checked: it " + limit.Error()})
+	}
+	if found == nil {
+		return nil, err
+	}
+	return &Displayed{Remarks: found}, nil
+}
+
+func rollbackBlocked(g *side.Goal, m *manifest.Manifest) []hold.Hold {
+	if m == nil || m.Phase != manifest.PhasePromoted {
+		return nil
+	}
+	holds := side.OtherMount(g, m)
+	for i := range holds {
+		holds[i].Detail = "rollback is blocked: " + holds[i].Detail
+	}
+	return holds
+}

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package system
+
+import (
+	"path/filepath"
+	"strings"
+)
+
+// mountOf is the drive of a resolved Windows path, and empty elsewhere.
+func mountOf(path string) string { return strings.ToUpper(filepath.VolumeName(path)) }

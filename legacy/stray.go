@@ -1,0 +1,108 @@
+package legacy
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+)
+
+// Stray is work in the legacy files that a store does not have, by Todo id.
+type Stray struct {
+	Added, Changed []string
+	Leased         []string // running leases, and those of added or changed Todos
+}
+
+// None reports whether there is no such work.
+func (s Stray) None() bool { return len(s.Added)+len(s.Changed)+len(s.Leased) == 0 }
+
+// workFields are what a writer changes when it works on a Todo, and every release stores as written.
+var workFields = []string{"status", "text", "claimed_by", "evidence", "note", "reason"}
+
+// StrayWork finds what the files say and none of the heads does. Given the newest head and those that
+// the files were imported as or rendered from, a display that merely lags is no stray work.
+func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stray) {
+	todos, texts, leases := map[string][]canonical.Map{}, map[string]bool{}, map[[3]string]bool{}
+	for _, projection := range heads {
+		h := head.Of(projection)
+		for _, todo := range h.Todos {
+			m := canonical.MapOf(todo.Text)
+			todos[todo.TodoID], texts[compact(m.Text("text"))] = append(todos[todo.TodoID], m), true
+		}
+		for _, lease := range h.Leases {
+			leases[Lease{TodoID: lease.TodoID, Record: lease.Text}.term()] = true
+		}
+	}
+	stray := map[string]bool{}
+	for _, row := range Parse(files.State).writtenRows() {
+		switch stored := todos[row.TodoID]; {
+		case stored == nil && !row.Archived && (!row.Derived || !texts[row.Text]):
+			s.Added, stray[row.TodoID] = append(s.Added, row.TodoID), true
+		case stored != nil && row.differsFrom(stored):
+			s.Changed, stray[row.TodoID] = append(s.Changed, row.TodoID), true
+		}
+	}
+	written, _ := parseLeases(files.Goal, files.Leases)
+	for _, lease := range written {
+		ends, _ := lease.Expires()
+		if !leases[lease.term()] && (stray[lease.TodoID] || lease.Status() == "active" && ends.After(now)) {
+			s.Leased = append(s.Leased, lease.TodoID)
+		}
+	}
+	return s
+}
+
+// term tells one acquisition or renewal of a lease from another.
+func (l Lease) term() [3]string {
+	return [3]string{l.TodoID, l.text("idempotency_key"), l.text("expires_at")}
+}
+
+// writtenRows are the Todos that any release wrote: LoopX 0.5 appends behind a display's end marker,
+// where later releases do not look. Examples in fences and comments are left out.
+func (d *Document) writtenRows() (rows []*Row) {
+	if later, err := d.Read(Later); err == nil {
+		rows = later.Rows
+	}
+	old, err := d.Read(Release051)
+	if err != nil {
+		return rows
+	}
+	seen := linesOf(rows)
+	for _, row := range old.Rows {
+		if !seen[row.Line-1] && d.visible(Later, row.Line-1) {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// differsFrom reports whether the row has a value that no stored version of its Todo has.
+func (r *Row) differsFrom(stored []canonical.Map) bool {
+	record := r.record()
+	return slices.ContainsFunc(workFields, func(key string) bool {
+		value := record.Text(key)
+		return value != "" && !slices.ContainsFunc(stored, func(m canonical.Map) bool {
+			known := compact(m.Text(key))
+			return known == value || abridges(known, value) || abridges(value, known)
+		})
+	})
+}
+
+// abridges reports whether short is long as LoopX cuts it.
+func abridges(short, long string) bool {
+	start := strings.TrimSuffix(strings.TrimSuffix(short, "…"), "...")
+	return start != short && strings.HasPrefix(long, start)
+}
+
+// Related reports whether a state file can be a later version of another: it has one of its Todos,
+// if there were any.
+func Related(earlier, state []byte) bool {
+	ids := map[string]bool{}
+	for _, row := range Parse(earlier).writtenRows() {
+		ids[row.TodoID] = row.TodoID != ""
+	}
+	return len(ids) == 0 || slices.ContainsFunc(Parse(state).writtenRows(), func(row *Row) bool { return ids[row.TodoID] })
+}

@@ -1,0 +1,71 @@
+package side
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// NewerFilesKept is the hold of a rollback that leaves the legacy files as they are.
+const NewerFilesKept = "newer_files_kept"
+
+// FilesAreNewer reports whether a rollback would keep the legacy files as they are: the store's head
+// is still the imported one, and the files have all of its Todos and more work.
+func FilesAreNewer(g *Goal, m *manifest.Manifest, stored authority.Digest) bool {
+	if m == nil || m.Kept == nil || stored != m.Source.HeadDigest {
+		return false
+	}
+	s, legacyFiles := g.Store(m, Source).(files)
+	if !legacyFiles {
+		return false
+	}
+	kept, errKept := readKept(s.kept(), m.Kept.SHA256)
+	live, errLive := g.LoadFiles()
+	if errKept != nil || errLive != nil || live.Digest() == m.Kept.Files || rendered(live.State) != 0 {
+		return false
+	}
+	live.Mode = kept.Files.Mode
+	before, errKept := legacy.Inspect(kept.Files, g.now()).Projection()
+	now, errLive := legacy.Inspect(live, g.now()).Projection()
+	if errKept != nil || errLive != nil || bytes.Equal(before, now) {
+		return false
+	}
+	was, is := head.Of(before), head.Of(now)
+	gone := func(todo head.Record) bool {
+		_, leaseFile := live.Lease(todo.TodoID + ".json")
+		return is.Todos.Text(todo.TodoID) == nil || !leaseFile && was.Leases.Text(todo.TodoID) != nil
+	}
+	return !slices.ContainsFunc(was.Todos, gone)
+}
+
+// keepsNewer reports whether this rollback was accepted to write no legacy file.
+func (s files) keepsNewer(staged legacy.Kept) bool {
+	return staged.Files.Digest() == s.m.Kept.Files && FilesAreNewer(s.g, s.m, s.m.Rollback.RolledBackFrom.HeadDigest) &&
+		slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == NewerFilesKept })
+}
+
+// restoreLeases puts the lease files of base back to the kept ones. It returns the names that differ,
+// and their hold. Only plain files can be saved and replaced.
+func restoreLeases(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) {
+	h := hold.Hold{Code: "lease_files_written", Record: "task-leases", Acceptable: true,
+		Detail: "lease files were written since the freeze; accepted, the store's leases replace them, and a copy stays in the migration's folder"}
+	var names []string
+	for _, e := range slices.Concat(base.Leases, kept.Leases) {
+		now, isThere := base.Lease(e.Name)
+		then, wasThere := kept.Lease(e.Name)
+		if !strings.HasSuffix(e.Name, ".json") || strings.Contains(e.Name, ".lock") || isThere == wasThere && bytes.Equal(now.Bytes, then.Bytes) {
+			continue
+		}
+		if names = append(names, e.Name); !e.Regular {
+			h.Acceptable, h.Detail = false, "a link or folder has the name of a lease file; move it away"
+		}
+	}
+	base.Leases = kept.Leases
+	return names, h
+}

@@ -1,0 +1,103 @@
+package side
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// WorkOutside is the code for work that is in the legacy files and not in the authority.
+const WorkOutside = "work_outside_authority"
+
+// StrayWork is the hold for work that LoopX 0.5 or an editor wrote to the legacy files of a Goal in
+// a store, or that a restored store has lost. There is none where the files cannot be read.
+func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authority.Head) []hold.Hold {
+	stray := g.strayWork(ctx, live, head)
+	if stray.None() {
+		return nil
+	}
+	return []hold.Hold{{Code: WorkOutside, Record: "state_file", Acceptable: true, Local: g.Registration.StateFile,
+		Detail: "the legacy files hold work that the store lacks, and LoopX's next write discards it: " + describeStray(stray)}}
+}
+
+func (g *Goal) strayWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
+	files, err := g.LoadFiles()
+	if err != nil || len(head.Projection) == 0 {
+		return legacy.Stray{}
+	}
+	if _, untouched := imported(g.Folder, nil, authority.DigestOf(files.State)); untouched {
+		files.State = nil // only its leases can be new
+	}
+	if legacy.StrayWork(files, g.now(), head.Projection).None() {
+		return legacy.Stray{}
+	}
+	// LoopX commits before it renders. If the store has moved on, the files may be ahead of head.
+	ref := Beside(g, live)
+	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && rendered(files.State) > head.Cursor {
+		return legacy.Stray{}
+	}
+	heads := []authority.Canonical{head.Projection}
+	err = g.With(ctx, ref, func(store History) error {
+		for _, cursor := range g.origins(files.State) {
+			if cursor == 0 || cursor >= head.Cursor {
+				continue
+			}
+			page, err := store.Scan(ctx, cursor-1, 1)
+			if err != nil {
+				return err
+			}
+			for _, commit := range page.Transactions {
+				heads = append(heads, commit.Projection)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return legacy.Stray{} // a display that lags cannot be told from an edit
+	}
+	return legacy.StrayWork(files, g.now(), heads...)
+}
+
+// rendered is the commit that a state file was last rendered from, 0 for none.
+func rendered(state []byte) (cursor authority.Cursor) {
+	marks, _ := legacy.Watermarks(state) // an unreadable file shows none
+	for _, mark := range marks {
+		cursor = max(cursor, rowOf(mark.Revision))
+	}
+	return cursor
+}
+
+// origins are the commits that the legacy files may rightly still show: the last import, which is
+// the first commit where LoopX made it, and the last display.
+func (g *Goal) origins(state []byte) []authority.Cursor {
+	last := authority.Cursor(1)
+	for _, m := range imports(g.Folder, nil) {
+		last = max(last, m.Source.Cursor)
+	}
+	return slices.Compact([]authority.Cursor{last, rendered(state)})
+}
+
+func describeStray(s legacy.Stray) string {
+	const named = 3
+	var parts []string
+	for _, kind := range []struct {
+		verb string
+		ids  []string
+	}{{"added", s.Added}, {"changed", s.Changed}, {"leased", s.Leased}} {
+		if len(kind.ids) == 0 {
+			continue
+		}
+		part := kind.verb + " " + strings.Join(kind.ids[:min(named, len(kind.ids))], ", ")
+		if more := len(kind.ids) - named; more > 0 {
+			part += fmt.Sprintf(" and %d more", more)
+		}
+		parts = append(parts, part)
+	}
+	return strings.Join(parts, "; ")
+}
