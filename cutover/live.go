@@ -195,6 +195,7 @@ func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 			return p, err
 		}
 		p.Source.Identity, p.Source.Cursor = found.Identity, found.At.Cursor
+		p.files = &found.Proof
 	}
 	others, err := a.holdsAgainst(ctx, p, found)
 	if err != nil {

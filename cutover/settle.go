@@ -90,10 +90,15 @@ func (l leg) retiredWhole(ctx context.Context) ([]byte, error) {
 	var b bytes.Buffer
 	err = l.w.g.With(ctx, ref, func(store side.History) error {
 		lineage, err := l.w.g.Audit(ctx, store, nil, func(row authority.Row) error {
+			schema := ""
+			if row.Cursor == 1 {
+				schema = manifest.TranslationSchema
+			}
 			return json.NewEncoder(&b).Encode(struct {
 				Cursor   string             `json:"cursor"`
 				Revision authority.Revision `json:"revision"`
-			}{row.Cursor.String(), row.Revision})
+				Schema   string             `json:"schema_version,omitempty"`
+			}{row.Cursor.String(), row.Revision, schema})
 		})
 		if err != nil {
 			return err

@@ -325,6 +325,9 @@ func (l leg) leave(ctx context.Context) error {
 
 // publish lets LoopX go to the new store: this is the moment.
 func (l leg) publish(ctx context.Context) error {
+	if err := l.exclusive(ctx); err != nil {
+		return err
+	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}

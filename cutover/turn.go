@@ -63,7 +63,8 @@ func (l leg) drop(ctx context.Context, to side.Place) error {
 	refusal := hold.AsRefusal(err)
 	others := refusal.Kind == hold.KindConflict && (l.back || l.w.m.Promotion == nil)
 	next := l.to.Traits().Bare && !l.w.m.Target.Elsewhere && !l.w.m.Selector.Present // without a selector LoopX goes to a journal
-	if err == nil || !others && (refusal.Kind != hold.KindUnreachable || next || l.w.m.Promotion != nil) {
+	unusable := refusal.Kind == hold.KindUnreachable || refusal.Reason == "loopx_migrate_not_installed"
+	if err == nil || !others && (!unusable || next || l.w.m.Promotion != nil) {
 		return err
 	}
 	code, left := "candidate_left_behind", l.w.m.Target
