@@ -41,7 +41,7 @@ type WriterFence struct {
 // ReadWriterFence reads the Goal's writer fence. Anything LoopX would not accept is
 // WriterFenceUnreadable, and so is a schema that is unknown here.
 func ReadWriterFence(place authority.Place) WriterFence {
-	text, err := system.ReadFile(place.WriterFence())
+	text, err := system.ReadAtMost(place.WriterFence(), system.MaxMarker)
 	if errors.Is(err, fs.ErrNotExist) {
 		return WriterFence{State: WriterFenceAbsent}
 	}
@@ -132,7 +132,7 @@ func (c ColdImport) Standing(place authority.Place) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	text, err := system.ReadFile(place.WriterFence())
+	text, err := system.ReadAtMost(place.WriterFence(), system.MaxMarker)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
@@ -146,7 +146,7 @@ func (c ColdImport) Standing(place authority.Place) (bool, error) {
 
 // StandingImport is the writer fence that stands there, if it is one of an import.
 func StandingImport(place authority.Place) (ColdImport, bool) {
-	text, err := system.ReadFile(place.WriterFence())
+	text, err := system.ReadAtMost(place.WriterFence(), system.MaxMarker)
 	if err != nil {
 		return ColdImport{}, false
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// OldRelease names a Goal whose files LoopX 0.5 may write, which heeds no fence.
+// OldRelease names a Goal whose files may be written by a LoopX that a fence does not stop.
 const OldRelease = "loopx_0_5_1_seen"
 
 // StateOutside is a state file outside the Goal's project, which is never written.
@@ -46,7 +46,7 @@ func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
 	}
 	if oldRelease(goal.Files) {
 		holds = append(holds, Hold{Code: OldRelease, Record: id, Acceptable: true,
-			Detail: "the lock's last holder was LoopX 0.5, which ignores fences: stop or upgrade every installation of it"})
+			Detail: "the lock's last holder was LoopX 1.1.0 or earlier, and releases before 1.0.4 can write behind a fence: stop or upgrade every installation of those"})
 	}
 	if head, err := goal.Projection(); err == nil {
 		holds = append(holds, PlanningLimit(head, id)...)
@@ -54,8 +54,7 @@ func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
 	return OncePerRecord(holds)
 }
 
-// OfFinding words a finding as it may be shared: without values of the file, and for one that
-// can be accepted without the clock, which would make each preview another plan.
+// OfFinding words a finding as it may be shared: without values of the file.
 func OfFinding(finding legacy.Finding, id string) Hold {
 	record := finding.TodoID
 	switch {
@@ -70,14 +69,10 @@ func OfFinding(finding legacy.Finding, id string) Hold {
 	if finding.Key != "" {
 		record += "." + finding.Key
 	}
-	h := Hold{Code: finding.Code, Record: record, Detail: finding.Detail, Acceptable: finding.Weight == legacy.Acceptable}
-	if h.Acceptable {
-		h.Detail, _, _ = strings.Cut(h.Detail, ", clock ")
-	}
-	return h
+	return Hold{Code: finding.Code, Record: record, Detail: finding.Detail, Acceptable: finding.Weight == legacy.Acceptable}
 }
 
-// oldRelease reports whether LoopX 0.5 wrote last: its lock record names no host.
+// oldRelease reports whether LoopX 1.1.0 or earlier wrote last: only later lock records name a host.
 func oldRelease(files legacy.Files) bool {
 	records := [][]byte{files.LockHolder}
 	if lock, there := files.Lease(".task-leases.lock"); there {
