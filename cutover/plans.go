@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -19,7 +20,8 @@ func (a asked) freeze(ctx context.Context) (Plan, error) {
 	if err := a.sameTarget(); err != nil {
 		return Plan{}, err
 	}
-	p, err := a.live(ctx)
+	p, err := a.liveForLoopX(ctx)
+	formats := p.Effects
 	p.Effects = []string{
 		"take LoopX's locks of this goal, both families",
 		"publish a frozen selector at " + a.f.Place.Rel(a.f.Place.Selector()) + " (it was: " + string(a.now.Observation.Selector.State) + ")",
@@ -30,7 +32,7 @@ func (a asked) freeze(ctx context.Context) (Plan, error) {
 	if a.f.Goal().Store(&manifest.Manifest{Source: a.now.Authority()}, side.Source).Traits().Files {
 		p.Effects = slices.Insert(p.Effects, 2, "keep a copy of the legacy files, engage LoopX's writer fence and compare the files again")
 	}
-	p.Effects = append(p.Effects, hold.ModeMeans(p.Mode)...)
+	p.Effects = slices.Concat(p.Effects, formats, hold.ModeMeans(p.Mode))
 	return p, err
 }
 
@@ -104,7 +106,8 @@ func (a asked) promote(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	p.Holds, p.Limits = append(p.Holds, rehearsal...), a.r.Demand.Limits(p.Limits)
-	return p, nil
+	err = a.promotionForLoopX(ctx, &p, kept)
+	return p, err
 }
 
 // planCutover plans freeze, tail, compare and promote as one command.
@@ -113,7 +116,7 @@ func (a asked) cutover(ctx context.Context) (Plan, error) {
 		return Plan{}, err
 	}
 	begun := time.Now()
-	p, err := a.live(ctx)
+	p, err := a.liveForLoopX(ctx)
 	if p.stall = a.r.MaxStall; p.stall == 0 {
 		p.stall = time.Second
 		if p.proved == nil { // legacy files have no tail: behind the fence they are read as a whole, and more than once
@@ -121,6 +124,7 @@ func (a asked) cutover(ctx context.Context) (Plan, error) {
 		}
 	}
 	p.Limits = a.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stall.Milliseconds(), 10)})
+	formats := p.Effects
 	p.Effects = []string{
 		"copy the history into a candidate while the source stays live, and compare all of it",
 		"hold LoopX's locks and publish a frozen selector: the write stall begins",
@@ -128,7 +132,7 @@ func (a asked) cutover(ctx context.Context) (Plan, error) {
 		"move candidate and journal, publish the selector: the write stall ends",
 		"read both whole histories again",
 	}
-	p.Effects = append(p.Effects, hold.ModeMeans(p.Mode)...)
+	p.Effects = slices.Concat(p.Effects, formats, hold.ModeMeans(p.Mode))
 	if previous := previousPromotion(a.now.Snapshot); previous != "" {
 		p.Effects = append(p.Effects, lastWayBack(previous, a.now.Verdict.Kind))
 	}
@@ -189,14 +193,20 @@ func (a asked) rollback(ctx context.Context) (Plan, error) {
 	if !selects(a.now.Observation.Selector, m) {
 		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s", a.now.Verdict.Row)
 	}
+	installed, err := a.f.checker(ctx)
+	if err != nil {
+		return p, err
+	}
 	if stand := g.Stands(ctx, m, side.Target); stand.Err == nil && stand.End.Cursor < m.Target.Cursor || errors.Is(stand.Err, authority.ErrMissing) {
-		return a.rewound(p, stand.End.Cursor)
+		p = a.rewound(p, stand.End.Cursor)
+		err = a.rollbackForLoopX(ctx, installed, &p, m.Source, nil)
+		return p, err
 	}
 	if a.now.Verdict.Identity != m.Target.Identity {
 		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s",
 			cmp.Or(a.now.Verdict.Detail, a.now.Verdict.Row))
 	}
-	onto, err := side.Returning(m, a.r.UpgradeJournal)
+	onto, err := returning(m, a.r, installed.Release)
 	if err != nil {
 		return p, err
 	}
@@ -209,9 +219,14 @@ func (a asked) rollback(ctx context.Context) (Plan, error) {
 	if p.Holds, err = a.rollbackHolds(ctx, m, found, onto); err != nil {
 		return p, err
 	}
+	if err := a.rollbackForLoopX(ctx, installed, &p, onto, found.Head); err != nil {
+		return p, err
+	}
 	p.Effects, err = a.rollbackEffects(m)
-	if a.r.UpgradeJournal {
-		p.Effects = append(p.Effects, "the journal comes back in format v1, written anew from its first row on")
+	if onto.Format != m.Source.Format {
+		format := strings.TrimPrefix(string(onto.Format), "file-")
+		p.Effects = append(p.Effects, "the journal comes back in format "+format+", written anew from its first row on")
+		p.Notes = append(p.Notes, Note{Label: "Journal", Text: "rewritten in format " + format + ", with the same commits and revisions"})
 	}
 	if a.r.MaxStall != 0 {
 		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(a.r.MaxStall.Milliseconds(), 10)}
@@ -224,14 +239,14 @@ func (a asked) rollback(ctx context.Context) (Plan, error) {
 
 // planRewound goes back from a target that is gone, or ends before the place where it was
 // promoted: the source comes back as it was retired, and what only the target had is lost.
-func (a asked) rewound(p Plan, ends authority.Cursor) (Plan, error) {
+func (a asked) rewound(p Plan, ends authority.Cursor) Plan {
 	m := a.now.Snapshot.Manifest
 	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
 		Detail: "the target ends there and was promoted at cursor " + m.Target.Cursor.String() + ": it was restored, or its rows are gone"}}
 	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
 		"set aside what is left of the target (it is kept)", "restore the selector: " + originalState(m.Selector),
 		"commits that only the target had are lost; leases continue above the epochs that were seen there"}
-	return p, nil
+	return p
 }
 
 // rollbackEffects says what a rollback does, side by side.

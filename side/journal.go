@@ -150,8 +150,8 @@ func (s journal) loadExport(ctx context.Context, rows Rows) error {
 		return err
 	}
 	export.Identity = ""
-	if upgrades(s.m) {
-		export.Format = authority.FormatFileV1
+	if rewrites(s.m) {
+		export.Format = rewrittenAs(s.m)
 	}
 	return s.g.With(ctx, export, func(journal History) error {
 		if extender, able := journal.(Extender); able && rows.Onto != nil {
@@ -179,7 +179,7 @@ func (s journal) append(ctx context.Context, journal History, rows Rows) error {
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonProtocolViolation {
 		return errors.Join(errTorn, err)
 	}
-	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || upgrades(s.m)) && class == authority.ClassMissing) {
+	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || rewrites(s.m)) && class == authority.ClassMissing) {
 		return err
 	}
 	if head.Cursor == rows.Through {

@@ -50,7 +50,7 @@ func (s file) export() (Ref, error) {
 	if err != nil {
 		return ref, err
 	}
-	if Rebuilds(s.m) || upgrades(s.m) {
+	if Rebuilds(s.m) || rewrites(s.m) {
 		ref.Access = AccessCreate
 		return ref, atomicfile.MkdirAll(filepath.Dir(ref.Path), 0o700)
 	}

@@ -9,9 +9,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// upgrades reports whether the rollback that was begun writes the journal in LoopX's newer format. It
+// rewrittenAs is the other format in which the rollback that was begun writes the journal, or "". It
 // is built anew then, from the target's first row on, and has the same revisions.
-func upgrades(m *manifest.Manifest) bool { return m.Intent != nil && m.Intent.UpgradeJournal }
+func rewrittenAs(m *manifest.Manifest) authority.Format {
+	switch {
+	case m.Intent == nil:
+	case m.Intent.UpgradeJournal:
+		return authority.FormatFileV1
+	case m.Intent.OldestFormats && m.Source.Format == authority.FormatFileV1:
+		return authority.FormatFileV0
+	}
+	return ""
+}
+
+func rewrites(m *manifest.Manifest) bool { return rewrittenAs(m) != "" }
 
 // Returning is the source as the plan of a way back has to measure it: one that is upgraded takes
 // every row, and not only those that came since.

@@ -72,6 +72,19 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	return p, nil
 }
 
+// Found is the release that an earlier Find learnt, or "".
+func (i *Installation) Found() Release {
+	if i == nil {
+		return ""
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.found == nil {
+		return ""
+	}
+	return i.found.Release
+}
+
 func (i *Installation) find(ctx context.Context) (p Program, err error) {
 	if p.Path, err = exec.LookPath(cmp.Or(i.Program, "loopx")); err != nil {
 		return p, &RunError{Why: "it cannot be started", Err: err}

@@ -127,10 +127,16 @@ const (
 	JournalOutdated = "journal_format_outdated"
 	LegacyReadOnly  = "legacy_read_only_in_loopx_2_1"
 	NodeTooOld      = "node_cannot_open_sqlite"
+	ShadowMoved     = "shadow_state_moved"
 	TrialFailed     = "loopx_trial_failed"
 	CheckFailed     = "loopx_check_failed"
 	NotUsable       = "loopx_not_usable"
 )
+
+// IsProblem reports whether a hold is about the installed LoopX.
+func IsProblem(code string) bool {
+	return slices.Contains([]string{TooOld, JournalOutdated, LegacyReadOnly, NodeTooOld, ShadowMoved, TrialFailed}, code)
+}
 
 // Problem says why the release cannot work on a Goal stored so, or nil if it can.
 func (r Release) Problem(l Layout) *Problem {

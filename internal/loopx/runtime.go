@@ -71,12 +71,12 @@ func (l locator) shutdown() (err error) {
 	return err
 }
 
-// processesOf are the processes that inherited a session's temporary folder.
+// processesOf are the processes whose arguments name a locator in that folder.
 // Without /proc it finds none, and LoopX's idle limit ends them.
 func processesOf(tmp string) (pids []int) {
 	for _, dir := range glob("/proc", "[0-9]*") {
-		env, err := system.ReadFile(filepath.Join(dir, "environ"))
-		if err != nil || !bytes.Contains(append([]byte{0}, env...), []byte("\x00TMPDIR="+tmp+"\x00")) {
+		args, err := system.ReadFile(filepath.Join(dir, "cmdline"))
+		if err != nil || !bytes.Contains(args, []byte("--info\x00"+filepath.Join(tmp, "loopx-effect-runtime-"))) {
 			continue
 		}
 		if pid, err := strconv.Atoi(filepath.Base(dir)); err == nil {

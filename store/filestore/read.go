@@ -77,13 +77,23 @@ func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	return g, s.refuse("glance", err)
 }
 
-func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
+// Peek is the journal's format and head as its frame states them. Like Glance it verifies no row.
+func (s *Store) Peek(ctx context.Context) (authority.Format, authority.Canonical, error) {
+	d, err := s.framed(ctx)
+	if err != nil {
+		return "", nil, s.refuse("glance", err)
+	}
+	return d.header.format, d.header.head, nil
+}
+
+// framed reads the frame of the document, and closes it.
+func (s *Store) framed(ctx context.Context) (*document, error) {
 	if err := ctx.Err(); err != nil {
-		return g, err
+		return nil, err
 	}
 	d, err := s.open()
 	if err != nil {
-		return g, err
+		return nil, err
 	}
 	defer d.close()
 	found, ok := d.canonicalFrame(ctx)
@@ -93,10 +103,18 @@ func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 			found, err = d.frameOf(o)
 		}
 		if err != nil {
-			return g, diagnosed(err)
+			return nil, diagnosed(err)
 		}
 	}
 	d.frame = found
+	return d, nil
+}
+
+func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
+	d, err := s.framed(ctx)
+	if err != nil {
+		return g, err
+	}
 	cursor, err := authority.ParseCursor(d.header.cursor)
 	if err != nil {
 		return g, violation(err.Error()).Field("cursor")

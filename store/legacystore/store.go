@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	heads "github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
@@ -116,6 +117,9 @@ func (s *Store) transaction(after authority.Cursor, before authority.Canonical) 
 	head, source, err := s.options.Heads.of(kept.Files)
 	if err != nil {
 		return authority.Row{}, err
+	}
+	if kept.OldestContract {
+		head = heads.WithOldestContract(head)
 	}
 	if before != nil {
 		head = legacy.CountOn(head, before)

@@ -1,0 +1,163 @@
+package cutover
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// checker finds the installed LoopX. Its Release is empty if there is none.
+func (f *Flow) checker(ctx context.Context) (check.Checker, error) {
+	program, err := f.LoopX.Find(ctx)
+	if err != nil && ctx.Err() == nil {
+		err = &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
+			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err)}
+	}
+	return check.Checker{Program: program, Installation: f.LoopX, Goal: f.Goal()}, err
+}
+
+// liveForLoopX plans over a live source, with the holds of the installed LoopX.
+func (a asked) liveForLoopX(ctx context.Context) (Plan, error) {
+	c, err := a.f.checker(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	if c.Release == "" {
+		return a.live(ctx)
+	}
+	plain, files := a, a.f.traits(a.now).Files
+	if c.Release.IgnoresSelector() && !files {
+		plain.r.WritersStopped = false // live refuses it for a store; addProblem takes it
+	}
+	p, err := plain.live(ctx)
+	if err != nil {
+		return p, err
+	}
+	projection, err := a.liveHead(ctx, p)
+	if err != nil && Held(p) == nil { // else a hold says why the files have no head
+		return p, err
+	}
+	l := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: a.now.Observation.WriterFence.Schema}
+	if files && c.Release.NeedsOldestFormats() && projection != nil {
+		l.Fence, projection = fence.WriterFenceSchema, head.WithOldestContract(projection)
+		p.Effects = []string{"write the writer fence and the list of Todo fields as LoopX reads them before 1.4"}
+	}
+	problem, err := c.Planned(ctx, l, projection)
+	a.addProblem(&p, c.Release, problem)
+	return p, err
+}
+
+func (a asked) liveHead(ctx context.Context, p Plan) (authority.Canonical, error) {
+	if p.proved != nil && len(p.proved.Head) > 0 {
+		return p.proved.Head, nil
+	}
+	ref, err := a.f.Goal().Store(&manifest.Manifest{Source: a.now.Authority(), Mode: p.Mode}, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+	if err != nil {
+		return nil, err
+	}
+	return a.f.headAt(ctx, ref)
+}
+
+func (f *Flow) headAt(ctx context.Context, ref side.Ref) (authority.Canonical, error) {
+	h, err := side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) { return side.Ask(ctx, f.Stores, ref, side.History.Load) })
+	return h.Projection, err
+}
+
+// promotionForLoopX judges again, since LoopX may have been replaced after the freeze.
+func (a asked) promotionForLoopX(ctx context.Context, p *Plan, source side.Ref) error {
+	c, err := a.f.checker(ctx)
+	if err != nil || c.Release == "" {
+		return err
+	}
+	projection, err := a.f.headAt(ctx, source)
+	if err != nil && Held(*p) == nil {
+		return err
+	}
+	problem, err := c.Planned(ctx, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: a.now.Observation.WriterFence.Schema}, projection)
+	if problem != nil && !waived(a.now.Snapshot.Manifest, c.Release, problem.Code) {
+		a.addProblem(p, c.Release, problem)
+	}
+	return err
+}
+
+// rollbackForLoopX adds the holds of the installed LoopX against the returning source.
+func (a asked) rollbackForLoopX(ctx context.Context, c check.Checker, p *Plan, onto manifest.Binding, projection authority.Canonical) error {
+	if c.Release == "" {
+		return nil
+	}
+	// This hold is raised for any LoopX as long as none is known.
+	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
+	problem, err := c.Planned(ctx, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: a.now.Snapshot.Manifest.Selector.Present,
+		Fence: a.now.Observation.WriterFence.Schema}, projection)
+	a.addProblem(p, c.Release, problem)
+	return err
+}
+
+// addProblem adds a hold that can be accepted, since agents may use another installation.
+func (a asked) addProblem(p *Plan, release loopx.Release, problem *loopx.Problem) {
+	if problem == nil {
+		return
+	}
+	p.Holds = append(p.Holds, hold.Hold{Code: problem.Code, Record: holdRecord(problem.Code, release, p.GoalID), Detail: problem.Detail, Acceptable: true})
+	if release.IgnoresSelector() && !slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.WritersRunning }) {
+		h := hold.Hold{Code: hold.WritersRunning, Record: "operator",
+			Detail: "LoopX " + string(release) + " can write to a frozen Goal: stop every agent that uses it, then confirm it with --writers-stopped"}
+		if a.r.WritersStopped {
+			h.Accepted, h.Detail = true, "attested with --writers-stopped"
+			p.Accepted = append(p.Accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.f.Principal, Reason: h.Detail})
+		}
+		p.Holds = append(p.Holds, h)
+	}
+	hold.Sort(p.Holds)
+}
+
+// holdRecord is the release, so that accepting one release accepts no other.
+// Scripts already name the hold of the legacy files by the Goal.
+func holdRecord(code string, release loopx.Release, goal string) string {
+	if code == loopx.LegacyReadOnly {
+		return goal
+	}
+	return string(release)
+}
+
+// waived reports whether a hold about a release was accepted for the migration's latest move.
+func waived(m *manifest.Manifest, release loopx.Release, code string) bool {
+	return m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
+		return a.Hold == code && a.Record == holdRecord(code, release, m.GoalID) && (m.Rollback == nil || a.OperationID == m.Rollback.OperationID)
+	})
+}
+
+// returning is the source as a rollback brings it back. A journal takes the
+// format that the installed release opens, and is then written from its first row.
+func returning(m *manifest.Manifest, r Request, release loopx.Release) (manifest.Binding, error) {
+	b, err := side.Returning(m, r.UpgradeJournal)
+	journal := b.Format == authority.FormatFileV0 || b.Format == authority.FormatFileV1
+	if format := cmp.Or(release.Journal(), b.Format); journal && !r.UpgradeJournal && format != b.Format {
+		b.Format, b.Cursor, b.Revision, b.Bytes = format, 0, "", 0
+	}
+	return b, err
+}
+
+// chooseFormats records in the intent what the plan chose, so that a resumed
+// command writes the same whichever LoopX it finds.
+func (w *walk) chooseFormats() {
+	release, intent := w.f.LoopX.Found(), w.m.Intent
+	switch {
+	case release == "" || accepted(w.m, hold.TargetRewound):
+	case intent.Command == CommandRollback:
+		if onto, err := returning(w.m, w.request, release); err == nil && onto.Format != w.m.Source.Format {
+			intent.UpgradeJournal, intent.OldestFormats = onto.Format == authority.FormatFileV1, onto.Format == authority.FormatFileV0
+		}
+	case leaving[intent.Command] == side.Leaves:
+		intent.OldestFormats = w.g.Store(w.m, side.Source).Traits().Files && release.NeedsOldestFormats()
+	}
+}

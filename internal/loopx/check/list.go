@@ -1,0 +1,109 @@
+package check
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// listings is how often legacy files are listed while they keep changing.
+const listings = 3
+
+// List has LoopX list the Goal, and compares the answer with the head at the
+// revision that LoopX read. It commits nothing.
+func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report {
+	if c.Goal.Registration.Path == "" {
+		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
+	}
+	report, err := c.list(ctx, live)
+	if err == nil {
+		return report
+	}
+	why := hold.FirstLine(err)
+	if run, is := errors.AsType[*loopx.RunError](err); is && run.Err != nil {
+		why += " (" + hold.FirstLine(run.Err) + ")"
+	}
+	return c.Report(loopx.Failed, loopx.CheckFailed, "the check with "+c.Name()+" failed: "+why)
+}
+
+func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
+	owner := loopx.Owner(c.Goal.Place.Root())
+	s, err := loopx.NewSession(c.Path, c.Installation.Timeout, owner)
+	if err != nil {
+		return nil, err
+	}
+	defer side.Closing(s, &err)
+	if owner != nil {
+		if _, err := s.Version(ctx); err != nil { // then it is not the agents' LoopX
+			return c.NotChecked(fmt.Sprintf("the Goal's owner (uid %d) cannot run this LoopX", owner.UID)), ctx.Err()
+		}
+	}
+	if live.Kind == authority.KindPostgreSQL {
+		return c.NotChecked("LoopX needs the gateway to open PostgreSQL"), nil
+	}
+	for range listings {
+		reply, at, err := c.listing(ctx, s, live)
+		if errors.Is(err, errChanged) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if difference := reply.Difference(live.Kind, at); difference != "" {
+			return nil, errors.New(difference)
+		}
+		report = c.Report(loopx.Checked, "", "checked with "+c.Name())
+		if live.Kind != authority.KindLegacy {
+			report.Cursor = at.Cursor
+		}
+		return report, nil
+	}
+	return c.NotChecked("LoopX lists the Goal, but the Markdown files changed during each comparison"), nil
+}
+
+// errChanged: legacy files have no revisions, so they must be equal before and after a listing.
+var errChanged = errors.New("the files changed")
+
+// listing returns LoopX's answer and the head that it has to agree with.
+func (c Checker) listing(ctx context.Context, s *loopx.Session, live manifest.Binding) (loopx.Reply, authority.Head, error) {
+	at, err := read(ctx, c.Goal, live, side.History.Load)
+	if err != nil {
+		return loopx.Reply{}, at, err
+	}
+	reply, err := s.Run(ctx, loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}, "todo", "list")
+	if err != nil {
+		return reply, at, err
+	}
+	if code := reply.Code(); code != "" {
+		if message, is := reply.Message.(string); is && message != "" {
+			code += ": " + message
+		}
+		return reply, at, errors.New("todo list answered " + code)
+	}
+	if live.Kind == authority.KindLegacy {
+		after, err := read(ctx, c.Goal, live, side.History.Load)
+		if err == nil && !bytes.Equal(after.Projection, at.Projection) {
+			err = errChanged
+		}
+		return reply, at, err
+	}
+	if cursor, err := authority.ParseCursor(reply.Read.Cursor); err == nil && cursor > at.Cursor { // agents committed meanwhile
+		page, err := read(ctx, c.Goal, live, func(store side.History, ctx context.Context) (authority.Page, error) {
+			return store.Scan(ctx, cursor-1, 1)
+		})
+		if err != nil {
+			return reply, at, err
+		}
+		for _, row := range page.Transactions {
+			at = authority.Head{Cursor: row.Cursor, Revision: row.Revision, Projection: row.Projection}
+		}
+	}
+	return reply, at, nil
+}

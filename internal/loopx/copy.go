@@ -1,0 +1,92 @@
+package loopx
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+const stateFile = "ACTIVE_GOAL_STATE.md"
+
+// Copy is a disposable copy of a Goal that LoopX may write to.
+type Copy struct {
+	Project   string
+	Place     authority.Place
+	EventLogs map[string]string // by registry key
+	Agents    []string          // registered in addition to the Goal's own
+}
+
+// StateFile is where the copy's registry expects the Markdown file.
+func (c Copy) StateFile() string { return filepath.Join(c.Project, stateFile) }
+
+// Register writes the copy's registry: the Goal's entry in the source registry,
+// with the copy's paths.
+func (c Copy) Register(source []byte) (Goal, error) {
+	g := Goal{Registry: filepath.Join(c.Project, ".loopx", "registry.json"), Place: c.Place}
+	text, err := c.registry(source)
+	if err != nil {
+		return g, err
+	}
+	if err := atomicfile.MkdirAll(filepath.Dir(g.Registry), 0o700); err != nil {
+		return g, err
+	}
+	return g, atomicfile.Replace(g.Registry, 0o600, text)
+}
+
+// kept are the members of a Goal's registry entry that travel to a copy. All others may
+// hold paths, and none of those may lead back to the source.
+var kept = []string{"id", "domain", "status", "activation", "role", "parent_goal_id", "registered_agents", "spawn_policy", "execution_profile"}
+
+func (c Copy) registry(source []byte) ([]byte, error) {
+	var doc struct {
+		Schema json.RawMessage              `json:"schema_version"`
+		Goals  []map[string]json.RawMessage `json:"goals"`
+	}
+	goal := c.Place.GoalID()
+	if err := json.Unmarshal(source, &doc); err != nil {
+		return nil, &fence.RegistryError{Reason: "registry_unreadable", Detail: "the registry is not the JSON that LoopX writes"}
+	}
+	i := slices.IndexFunc(doc.Goals, func(g map[string]json.RawMessage) bool {
+		var id string
+		return json.Unmarshal(g["id"], &id) == nil && id == goal
+	})
+	if i < 0 {
+		return nil, &fence.RegistryError{Reason: "goal_not_registered", Detail: "the registry has no goal " + goal}
+	}
+	entry := map[string]any{"repo": c.Project, "state_file": stateFile}
+	for _, key := range kept {
+		if doc.Goals[i][key] != nil {
+			entry[key] = doc.Goals[i][key]
+		}
+	}
+	for key, path := range c.EventLogs {
+		entry[key] = path
+	}
+	registered, _ := legacy.RegistryEntry(source, goal, "/") // it was found just now
+	for _, agent := range c.Agents {
+		if !slices.Contains(registered.Agents, agent) {
+			registered.Agents = append(registered.Agents, agent)
+		}
+	}
+	coordination := map[string]any{}
+	var was map[string]json.RawMessage
+	if json.Unmarshal(doc.Goals[i]["coordination"], &was) == nil {
+		for _, key := range []string{"write_scope", "requires_parent_approval", "agent_model", "todo_lifecycle_authority"} {
+			if was[key] != nil {
+				coordination[key] = was[key]
+			}
+		}
+	}
+	coordination["registered_agents"] = registered.Agents
+	entry["coordination"] = coordination
+	schema := doc.Schema
+	if schema == nil {
+		schema = json.RawMessage(`"0.1"`)
+	}
+	return json.MarshalIndent(map[string]any{"schema_version": schema, "common_runtime_root": c.Place.Root(), "goals": []any{entry}}, "", "  ")
+}
