@@ -12,7 +12,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	loopxcheck "github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -28,11 +31,10 @@ const (
 
 // greet has LoopX read the source's copy, before anything is made of it. A program that cannot
 // is refused.
-func (r *run) greet(ctx context.Context) error {
+func (r *run) greet(ctx context.Context) (err error) {
 	if r.LoopX == nil {
 		return nil
 	}
-	var err error
 	if r.loopxRegistry, err = system.ReadFile(r.LoopX.Registry); err != nil {
 		return &fence.RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read"}
 	}
@@ -40,14 +42,18 @@ func (r *run) greet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer side.Closing(t, &err)
 	if r.report.Environment.LoopX, err = t.version(ctx); err != nil {
+		return err
+	}
+	if outdated, err := t.outdated(ctx); outdated || err != nil {
 		return err
 	}
 	list, err := t.goal(ctx, "todo", "list")
 	if err != nil {
 		return err
 	}
-	if code := list.code(); code != "" {
+	if code := list.Code(); code != "" {
 		return notUsable("LoopX "+r.report.Environment.LoopX+" cannot read the goal ("+code+")", nil)
 	}
 	return t.compare(ctx, list)
@@ -63,9 +69,13 @@ func (r *run) tryLoopX(ctx context.Context) error {
 			r.leave("LoopX on arm "+a.name, "its plain command line cannot open PostgreSQL (needs_service_runtime)")
 			continue
 		}
-		err := r.phase(ctx, a, "loopx", func() error {
+		err := r.phase(ctx, a, "loopx", func() (err error) {
 			t, err := r.trial(ctx, a.at, a.kind, a.name, a.name)
 			if err != nil {
+				return err
+			}
+			defer side.Closing(t, &err)
+			if outdated, err := t.outdated(ctx); outdated || err != nil {
 				return err
 			}
 			return errors.Join(t.reads(ctx), t.works(ctx))
@@ -78,7 +88,7 @@ func (r *run) tryLoopX(ctx context.Context) error {
 }
 
 // readsAgain has LoopX read what came back.
-func (r *run) readsAgain(ctx context.Context, a *arm) error {
+func (r *run) readsAgain(ctx context.Context, a *arm) (err error) {
 	if r.LoopX == nil {
 		return nil
 	}
@@ -86,12 +96,16 @@ func (r *run) readsAgain(ctx context.Context, a *arm) error {
 	if err != nil {
 		return err
 	}
+	defer side.Closing(t, &err)
+	if outdated, err := t.outdated(ctx); outdated || err != nil {
+		return err
+	}
 	return t.reads(ctx)
 }
 
 // trial is LoopX on a copy of an arm.
 type trial struct {
-	*loopx
+	*session
 	run  *run
 	kind authority.Kind
 	arm  string
@@ -110,6 +124,23 @@ func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, 
 	return &trial{l, r, kind, arm}, err
 }
 
+// outdated reports whether the copy is in a format that this release no longer reads. That is
+// a reason to migrate, so it is noted and fails nothing.
+func (t *trial) outdated(ctx context.Context) (bool, error) {
+	if t.kind != t.run.kind {
+		return false, nil
+	}
+	release := loopx.Release(t.run.report.Environment.LoopX)
+	c := loopxcheck.Checker{Program: loopx.Program{Release: release},
+		Goal: &side.Goal{Place: t.at.place, Folder: manifest.Open(t.at.place), Stores: t.run.Stores}}
+	problem, err := c.Current(ctx, manifest.Binding{Kind: t.kind}, fence.Observation{})
+	if problem == nil || problem.Code != loopx.JournalOutdated && (problem.Code != loopx.LegacyReadOnly || release.ReadsLegacy()) {
+		return false, err
+	}
+	t.run.leave("LoopX on the "+string(t.kind)+" copy of arm "+t.arm, problem.Detail)
+	return true, nil
+}
+
 func (t *trial) head(ctx context.Context) (authority.Head, error) {
 	return side.Ask(ctx, t.run.Stores, t.run.ownPlace(t.at, t.kind, side.AccessUntouched), side.History.Load)
 }
@@ -124,27 +155,22 @@ func (t *trial) reads(ctx context.Context) error {
 
 // compare holds what LoopX lists against the head: cursor, digest of the records, and each Todo that
 // is not archived.
-func (t *trial) compare(ctx context.Context, list reply) error {
+func (t *trial) compare(ctx context.Context, list loopx.Reply) error {
 	now, err := t.head(ctx)
 	if err != nil {
 		return err
 	}
 	h := head.Of(now.Projection)
 	c := newCheck(checkReads, t.arm)
-	c.same("error_code", "", list.code())
+	c.same("error_code", "", list.Code())
 	if t.kind != authority.KindLegacy {
 		c.same("cursor", now.Cursor.String(), list.Read.Cursor)
 		c.same("records_sha256", authority.DigestOf(h.Members["todos"]).String(), list.Read.Model.Digest)
 	}
-	said := map[string]canonical.Map{}
-	for _, todo := range list.Todos {
-		if text, err := canonical.Append(nil, todo); err == nil {
-			said[canonical.Text(canonical.Member(text, "todo_id"))] = canonical.MapOf(text)
-		}
-	}
+	said := list.Listed()
 	for _, todo := range h.Todos {
 		if record := canonical.MapOf(todo.Text); record.Text("archive_state") != "archive" {
-			c.alike(todo.TodoID, record, said[todo.TodoID], "role", "status", "done", "claimed_by")
+			c.alike(todo.TodoID, record, said[todo.TodoID], loopx.ListedFields...)
 		}
 	}
 	t.run.report.Verdicts = append(t.run.report.Verdicts, c.CheckVerdict)
@@ -161,7 +187,7 @@ const (
 // one store, and compares what they wrote.
 func (t *trial) works(ctx context.Context) error {
 	if t.kind == authority.KindLegacy {
-		t.run.leave("work of LoopX on arm "+t.arm, "LoopX "+t.run.report.Environment.LoopX+" only reads legacy files")
+		t.run.leave("work of LoopX on arm "+t.arm, "its writes are compared in stores only")
 		return nil
 	}
 	if err := t.model(ctx); err != nil {
@@ -204,10 +230,10 @@ func (t *trial) model(ctx context.Context) error {
 // work does the same by LoopX's commands, and returns the Todo that it made. Each command that LoopX
 // refuses is a difference.
 func (t *trial) work(ctx context.Context, c *check) (todo string, err error) {
-	do := func(words ...string) (reply, error) {
+	do := func(words ...string) (loopx.Reply, error) {
 		said, err := t.goal(ctx, words...)
 		if err == nil {
-			c.same(words[0]+" "+words[1], "", said.code())
+			c.same(words[0]+" "+words[1], "", said.Code())
 		}
 		return said, err
 	}
@@ -250,7 +276,7 @@ func (c *check) same(field, want, got string) {
 func (c *check) alike(todo string, want, got canonical.Map, fields ...string) {
 	c.Compared++
 	for _, field := range fields {
-		if !head.Absent(want[field]) && string(want[field]) != string(got[field]) || head.Absent(want[field]) != head.Absent(got[field]) {
+		if !loopx.SameField(want, got, field) {
 			c.differs(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: field})
 		}
 	}

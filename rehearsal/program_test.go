@@ -13,13 +13,14 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // posing is a shell script that is to be LoopX, set up for a copy that holds nothing. Its folder is $here.
-func posing(t *testing.T, script string) *loopx {
+func posing(t *testing.T, script string, patience time.Duration) (l *session, path string) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "loopx")
+	path = filepath.Join(t.TempDir(), "loopx")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\nhere=$(dirname \"$0\")\n"+script+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -28,11 +29,16 @@ func posing(t *testing.T, script string) *loopx {
 	if at.place, err = authority.NewPlace(at.dir, "demo"); err != nil {
 		t.Fatal(err)
 	}
-	l, err := Program{Path: path, Search: os.Getenv("PATH")}.install(at, []byte(`{"goals":[{"id":"demo"}]}`), nil)
+	l, err = Program{Path: path, Patience: patience, Search: os.Getenv("PATH")}.install(at, []byte(`{"goals":[{"id":"demo"}]}`), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return l
+	t.Cleanup(func() {
+		if err := l.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return l, path
 }
 
 // Each program that gives no answer is refused.
@@ -51,8 +57,7 @@ func TestProgramsThatGiveNoAnswer(t *testing.T) {
 		"ok is not a boolean": {saysVersion + `echo '{"ok":"yes"}'`, time.Minute, "no answer that can be read"},
 		"ok, and it failed":   {saysVersion + `echo '{"ok":true}'; exit 1`, time.Minute, "no answer that can be read"},
 	} {
-		l := posing(t, c.script)
-		l.Patience = c.patience
+		l, _ := posing(t, c.script, c.patience)
 		_, err := l.version(t.Context())
 		if err == nil {
 			_, err = l.goal(t.Context(), "todo", "list")
@@ -61,8 +66,8 @@ func TestProgramsThatGiveNoAnswer(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	l := posing(t, "")
-	if err := os.Remove(l.Path); err != nil {
+	l, path := posing(t, "", 0)
+	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.version(t.Context()); !strings.Contains(hold.AsRefusal(err).Sentence, "cannot be started") {
@@ -74,12 +79,11 @@ func TestProgramsThatGiveNoAnswer(t *testing.T) {
 // environment reaches it but the path for programs.
 func TestProgramIsAlone(t *testing.T) {
 	t.Setenv("LOOPX_REGISTRY", "/srv/registry.json")
-	l := posing(t, `env > "$here/env"; sleep 1000 & echo $! > "$here/child"; wait`)
-	l.Patience = 500 * time.Millisecond
+	l, path := posing(t, `env > "$here/env"; sleep 1000 & echo $! > "$here/child"; wait`, 500*time.Millisecond)
 	if _, err := l.version(t.Context()); hold.AsRefusal(err).Reason != "loopx_not_usable" {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(filepath.Dir(l.Path), "child"))
+	text, err := os.ReadFile(filepath.Join(filepath.Dir(path), "child"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,8 +101,8 @@ func TestProgramIsAlone(t *testing.T) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) || err == nil && syscall.Kill(child, 0) != nil {
 		t.Errorf("what it started lives on: %v", err)
 	}
-	env, err := os.ReadFile(filepath.Join(filepath.Dir(l.Path), "env"))
-	if err != nil || strings.Contains(string(env), "/srv") || !strings.Contains(string(env), "HOME="+l.at.dir) {
+	env, err := os.ReadFile(filepath.Join(filepath.Dir(path), "env"))
+	if err != nil || strings.Contains(string(env), "/srv") || !strings.Contains(string(env), "HOME="+l.Dir) {
 		t.Errorf("%v, it was given %s", err, env)
 	}
 }
@@ -110,12 +114,17 @@ func TestRegistryOfACopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := copied{dir: "/copy"}
+	at := copied{dir: t.TempDir()}
 	if at.place, err = authority.NewPlace("/copy/runtime", "demo-small"); err != nil {
 		t.Fatal(err)
 	}
 	at.registration.EventLogs = map[string]string{"event_log": "/copy/project/event-logs/event_log"}
-	text, err := registryOf(source, at, []string{"agent-south", "alice"})
+	c := loopx.Copy{Project: at.dir + "/project", Place: at.place, EventLogs: at.registration.EventLogs, Agents: []string{"agent-south", "alice"}}
+	registered, err := c.Register(source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(registered.Registry)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,11 +142,11 @@ func TestRegistryOfACopy(t *testing.T) {
 			State string `json:"state_file"`
 		} `json:"goals"`
 	}
-	if err := json.Unmarshal(text, &doc); err != nil || doc.Root != "/copy/runtime" || len(doc.Goals) != 1 || filepath.Join(doc.Goals[0].Repo, doc.Goals[0].State) != "/copy/"+stateRel {
+	if err := json.Unmarshal(text, &doc); err != nil || doc.Root != "/copy/runtime" || len(doc.Goals) != 1 || filepath.Join(doc.Goals[0].Repo, doc.Goals[0].State) != at.dir+"/"+stateRel {
 		t.Errorf("%v %+v", err, doc)
 	}
 	for name, spoilt := range map[string]string{"no JSON": "{", "another goal": strings.ReplaceAll(string(source), "demo-small", "demo-other")} {
-		if _, err := registryOf([]byte(spoilt), at, nil); err == nil {
+		if _, err := c.Register([]byte(spoilt)); err == nil {
 			t.Errorf("%s: it makes a registry", name)
 		}
 	}
