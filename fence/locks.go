@@ -92,7 +92,8 @@ func lockOrder(place authority.Place, request LockRequest) []lockStep {
 		{target: place.MaintenanceLock()},
 		{target: place.TodoWriterLock(), kernel: true},
 	}
-	if request.StateFile != "" {
+	// A move between stores must not recreate the folder of a project that was renamed.
+	if _, err := os.Stat(filepath.Dir(request.StateFile)); request.StateFile != "" && (!os.IsNotExist(err) || request.Legacy != nil) {
 		steps = append(steps, lockStep{target: request.StateFile, kernel: true})
 	}
 	steps = append(steps, lockStep{target: place.LeaseWriterLock(), kernel: true})
