@@ -16,6 +16,8 @@ type State struct {
 	State     string `json:"state"`
 	Live      bool   `json:"live"`
 	Position  string `json:"position,omitempty"`
+	// PositionID is the stable identifier of Position.
+	PositionID string `json:"position_id,omitempty"`
 }
 
 // Closed reports whether a Goal is there and takes no writes.
@@ -29,7 +31,7 @@ func Look(ctx context.Context, ids []string, flows Flows) (found []State, err er
 	for _, id := range ids {
 		flow, err := flows(id)
 		if entry, is := errors.AsType[*fence.RegistryError](err); is { // one bad entry hides no other Goal
-			found = append(found, State{Goal: id, State: entry.Reason, Position: "unknown"})
+			found = append(found, State{Goal: id, State: entry.Reason, Position: "unknown", PositionID: "unknown"})
 			continue
 		}
 		if err != nil {
@@ -41,7 +43,7 @@ func Look(ctx context.Context, ids []string, flows Flows) (found []State, err er
 		}
 		one := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Position.Live()}
 		if !s.Nothing {
-			one.Position = s.Position.Row().Name
+			one.Position, one.PositionID = s.Position.Row().Name, s.Position.Row().ID
 		}
 		found = append(found, one)
 	}

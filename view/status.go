@@ -97,7 +97,7 @@ func (s Seen) behind() string {
 
 // Facts are what machines are told of it beside the state and the authority, names before values.
 func (s Seen) Facts() []any {
-	facts := []any{"position", s.Position.Row().Name}
+	facts := []any{"position", s.Position.Row().Name, "position_id", s.Position.Row().ID}
 	if s.recorded() {
 		facts = append(facts, "migration", MigrationFacts(s.Manifest))
 	}
@@ -128,7 +128,7 @@ func (s Seen) recorded() bool {
 
 // Details are stores, fences, and what each step has proved.
 func (s Seen) Details() []screen.Table {
-	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("POSITION", "name", s.Position.Row().Name, "means", s.Position.Means())}
+	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("POSITION", "id", s.Position.Row().ID, "name", s.Position.Row().Name, "means", s.Position.Means())}
 	switch {
 	case s.Position.Record == position.RecordMissing:
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "record missing: the fence of "+s.Verdict.Migration+" is there without it", "belongs in", s.Folder))
