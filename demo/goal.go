@@ -1,13 +1,14 @@
 package demo
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
@@ -22,8 +23,8 @@ const (
 	Tenant = "harbour"
 )
 
-// Unpack copies the Goal to a folder of its own below the system's folder for temporary
-// files: its runtime root is runtime, its project is project. The caller removes the
+// Unpack copies a Goal that LoopX 1.2.0 made and promoted to a new temporary
+// folder: its runtime root is runtime, its project is project. The caller removes the
 // folder, also when there is an error.
 func Unpack() (dir string, err error) {
 	if dir, err = os.MkdirTemp("", "loopx-migrate-demo-"); err != nil {
@@ -32,12 +33,15 @@ func Unpack() (dir string, err error) {
 	if dir, err = filepath.EvalSymlinks(dir); err != nil {
 		return "", err
 	}
-	return dir, UnpackTo(dir)
+	return dir, unpack(fixtures.Promoted, dir)
 }
 
-// UnpackTo is Unpack into a folder that is there.
-func UnpackTo(dir string) error {
-	goal, err := fixtures.GoalFileV0()
+// UnpackTo copies a Goal with the same id and a history of 231 commits into a folder that exists.
+func UnpackTo(dir string) error { return unpack(fixtures.GoalFileV0, dir) }
+
+func unpack(open func() (fs.FS, error), dir string) error {
+	places := strings.NewReplacer("@GOAL@", filepath.ToSlash(dir), "@RUNTIME_SHA256@", authority.DigestOf([]byte(filepath.Join(dir, "runtime"))).String())
+	goal, err := open()
 	if err != nil {
 		return err
 	}
@@ -53,7 +57,7 @@ func UnpackTo(dir string) error {
 		if err != nil {
 			return err
 		}
-		return atomicfile.Create(to, 0o600, bytes.ReplaceAll(text, []byte("@GOAL@"), []byte(dir)))
+		return atomicfile.Create(to, 0o600, []byte(places.Replace(string(text))))
 	})
 }
 

@@ -18,7 +18,7 @@ import (
 
 var update = flag.Bool("update", false, "pack the Goal anew")
 
-// TestPackedGoal: the Goal that demo unpacks is fixture goal-file-v0, byte for byte.
+// TestPackedGoal: the Goal that UnpackTo unpacks is fixture goal-file-v0, byte for byte.
 // With -update it is packed anew.
 func TestPackedGoal(t *testing.T) {
 	folder := os.DirFS(fixture.Path(t, "goal-file-v0"))
