@@ -14,14 +14,14 @@ import (
 // LoopXStatus says by the table of releases whether the installed LoopX can
 // work on the Goal. It returns nil while the Goal has no readable authority.
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
-	return f.askLoopX(ctx, func(c check.Checker, _ Seen, problem *loopx.Problem) *loopx.Report {
+	return f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem) *loopx.Report {
 		switch {
 		case problem != nil:
 			return c.Report(loopx.Incompatible, problem.Code, problem.Detail)
 		case !c.Release.Known():
 			return c.NotChecked(c.Name() + " is not a known release; status --check-loopx asks it")
 		}
-		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal")
+		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind))
 	})
 }
 
@@ -144,7 +144,7 @@ func (f *Flow) plannedLoopX(ctx context.Context, p Plan) *loopx.Report {
 	}
 	switch {
 	case c.Release.Known():
-		return c.Report(loopx.Compatible, "", c.Name()+" can use the Goal afterwards")
+		return c.Report(loopx.Compatible, "", c.Name()+" can use the Goal afterwards"+check.Through(to))
 	case c.Tries(to) && Held(p) == nil:
 		return c.Report(loopx.Compatible, "", c.Name()+" is not a known release, but worked on a disposable copy")
 	}

@@ -65,10 +65,6 @@ func (r *run) tryLoopX(ctx context.Context) error {
 		if r.LoopX == nil || a.role == aside {
 			continue
 		}
-		if a.kind == authority.KindPostgreSQL {
-			r.leave("LoopX on arm "+a.name, "its plain command line cannot open PostgreSQL (needs_service_runtime)")
-			continue
-		}
 		err := r.phase(ctx, a, "loopx", func() (err error) {
 			t, err := r.trial(ctx, a.at, a.kind, a.name, a.name)
 			if err != nil {
@@ -100,6 +96,9 @@ func (r *run) readsAgain(ctx context.Context, a *arm) (err error) {
 	if outdated, err := t.outdated(ctx); outdated || err != nil {
 		return err
 	}
+	if a.kind == authority.KindPostgreSQL { // it reads the store that came back, not the server
+		t.listing = checkReads + "_after_rollback"
+	}
 	return t.reads(ctx)
 }
 
@@ -109,25 +108,37 @@ type trial struct {
 	run  *run
 	kind authority.Kind
 	arm  string
+	// listing names the check of what LoopX lists.
+	listing string
 }
 
 // trial copies a copy, so that nothing that LoopX does there is in an arm.
 func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, folder string) (*trial, error) {
-	at, err := copyGoal(ctx, from.place, from.registration, filepath.Join(r.dir, "loopx-"+folder))
+	at, err := r.clone(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder))
 	if err != nil {
 		return nil, err
 	}
 	if err := r.Guard.Copy(at.dir); err != nil {
 		return nil, err
 	}
+	var gateway []string
+	if kind == authority.KindPostgreSQL {
+		if gateway, err = r.serve(at); err != nil {
+			return nil, err
+		}
+	}
 	l, err := r.LoopX.install(at, r.loopxRegistry, []string{south, north, owner})
-	return &trial{l, r, kind, arm}, err
+	if err != nil {
+		return nil, err
+	}
+	l.Env = append(l.Env, gateway...)
+	return &trial{l, r, kind, arm, checkReads}, nil
 }
 
 // outdated reports whether the copy is in a format that this release no longer reads. That is
 // a reason to migrate, so it is noted and fails nothing.
 func (t *trial) outdated(ctx context.Context) (bool, error) {
-	if t.kind != t.run.kind {
+	if t.kind != authority.KindFile && t.kind != authority.KindLegacy {
 		return false, nil
 	}
 	release := loopx.Release(t.run.report.Environment.LoopX)
@@ -161,7 +172,7 @@ func (t *trial) compare(ctx context.Context, list loopx.Reply) error {
 		return err
 	}
 	h := head.Of(now.Projection)
-	c := newCheck(checkReads, t.arm)
+	c := newCheck(t.listing, t.arm)
 	c.same("error_code", "", list.Code())
 	if t.kind != authority.KindLegacy {
 		c.same("cursor", now.Cursor.String(), list.Read.Cursor)

@@ -33,6 +33,14 @@ func (c Checker) NotChecked(why string) *loopx.Report {
 // Name is "LoopX" with the release.
 func (c Checker) Name() string { return "LoopX " + string(c.Release) }
 
+// Through ends a sentence that says LoopX can use a kind of store.
+func Through(kind authority.Kind) string {
+	if kind == authority.KindPostgreSQL {
+		return " (through loopx-migrate exec)"
+	}
+	return ""
+}
+
 // Planned says why LoopX could not work on the Goal once its head is stored in
 // that layout, or nil if it could. The head is nil where it cannot be read yet.
 func (c Checker) Planned(ctx context.Context, l loopx.Layout, projection authority.Canonical) (*loopx.Problem, error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -46,7 +47,18 @@ func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx
 		}
 	}
 	if live.Kind == authority.KindPostgreSQL {
-		return c.NotChecked("LoopX needs the gateway to open PostgreSQL"), nil
+		if gateway.Supported() != nil {
+			return c.NotChecked("LoopX opens PostgreSQL through the gateway, which does not run on this system"), nil //nolint:nilerr // that is the report
+		}
+		config := gateway.Config{Stores: c.Goal.Stores, Server: c.Goal.Server, Root: c.Goal.Place.Root()}
+		if owner != nil {
+			config.Users = []int{owner.UID}
+		}
+		var stop func() error
+		if s.Env, stop, err = gateway.Start(config, s.Env); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, stop()) }()
 	}
 	for range listings {
 		reply, at, err := c.listing(ctx, s, live)
@@ -59,7 +71,7 @@ func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx
 		if difference := reply.Difference(live.Kind, at); difference != "" {
 			return nil, errors.New(difference)
 		}
-		report = c.Report(loopx.Checked, "", "checked with "+c.Name())
+		report = c.Report(loopx.Checked, "", "checked with "+c.Name()+Through(live.Kind))
 		if live.Kind != authority.KindLegacy {
 			report.Cursor = at.Cursor
 		}
