@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs the LoopX releases and the Node.js runtime that the interop tests run
-# against, into a private folder. Nothing outside that folder is written. Two earlier
-# releases stand beside the current one, in FOLDER/loopx-VERSION: they write legacy files.
+# against, into a private folder. Nothing outside that folder is written. Earlier
+# releases stand beside the current one, in FOLDER/loopx-VERSION: three for the short form
+# of the tests, and those of the whole matrix with LOOPX_MIGRATE_LONG=1.
 #
 #   scripts/interop-install.sh [FOLDER]      (default: .interop in the repository)
 #
@@ -12,7 +13,8 @@
 set -u
 
 LOOPX_VERSION=2.1.1
-LOOPX_EARLIER='0.5.1 0.5.2'
+LOOPX_EARLIER='0.5.1 0.5.2 1.2.0'
+[ "${LOOPX_MIGRATE_LONG:-}" != 1 ] || LOOPX_EARLIER="$LOOPX_EARLIER 0.5.4 1.0.0 1.0.5 1.1.0 1.2.4 1.3.0 1.4.2 2.0.0"
 NODE_VERSION=24.21.0
 
 say()  { printf 'interop-install: %s\n' "$*" >&2; }
@@ -65,8 +67,11 @@ install_loopx() { # folder, version
         fail 4 "python3 lacks the venv or ensurepip module (Debian: python3-venv)"
     log=$1-install.log
     rm -rf -- "$1"
-    python3 -m venv "$1" >"$log" 2>&1 || { tail -n 15 "$log" >&2; fail 1 "python3 -m venv failed"; }
-    "$1/bin/python" -m pip install --disable-pip-version-check --no-input --retries 2 --timeout 30 \
+    # Installing pip takes longer than installing LoopX, so the first environment's serves all.
+    bare=--without-pip
+    [ "$1" != "$venv" ] || bare=
+    python3 -m venv $bare "$1" >"$log" 2>&1 || { tail -n 15 "$log" >&2; fail 1 "python3 -m venv failed"; }
+    "$venv/bin/python" -m pip --python "$1/bin/python" install --disable-pip-version-check --no-input --retries 2 --timeout 30 --only-binary :all: \
         "loopx==$2" >>"$log" 2>&1 || { rm -rf -- "$1"; install_failed "loopx $2 (PyPI)" "$log"; }
     have_loopx "$1" "$2" || fail 1 "loopx was installed, but does not report version $2"
 }
