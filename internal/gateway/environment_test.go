@@ -1,0 +1,75 @@
+//go:build unix
+
+package gateway
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+func socketPath(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp(shortTempDir(), "gw")
+	must(t, err)
+	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	return filepath.Join(dir, "s")
+}
+
+func refusedAs(t *testing.T, reason string, err error) {
+	t.Helper()
+	if err == nil || hold.AsRefusal(err).Reason != reason {
+		t.Errorf("got %v, want %s", err, reason)
+	}
+}
+
+func TestListenReplacesOnlyADeadSocket(t *testing.T) {
+	path := socketPath(t)
+	first, err := Listen(path)
+	must(t, err)
+	must(t, os.WriteFile(path+".txt", nil, 0o600))
+	for _, taken := range []string{path, path + ".txt", filepath.Join(path+"-missing", "s"), path + strings.Repeat("s", 100)} {
+		_, err := Listen(taken)
+		refusedAs(t, "gateway_socket_unusable", err)
+	}
+	first.SetUnlinkOnClose(false)
+	must(t, first.Close())
+	second, err := Listen(path)
+	must(t, err)
+	must(t, second.Close())
+}
+
+func TestTheHookNeedsAPrivateDirectory(t *testing.T) {
+	open, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	must(t, os.Chmod(open, 0o777))
+	must(t, os.Symlink(t.TempDir(), link))
+	for _, base := range []string{open, link} {
+		_, err := prepare(base, nil)
+		refusedAs(t, "gateway_directory_unusable", err)
+	}
+}
+
+func TestAShellReadsTheEnvironmentFile(t *testing.T) {
+	home := filepath.Join(t.TempDir(), "it's $my home")
+	t.Setenv("HOME", home)
+	text, err := EnvironmentFile([]string{"NODE_OPTIONS=--no-warnings"}, "/run/a b.sock")
+	must(t, err)
+	out, err := exec.Command("sh", "-c", text+`test -d "$TMPDIR" && echo "$NODE_OPTIONS|$LOOPX_MIGRATE_GATEWAY"`).Output()
+	must(t, err)
+	if got := string(out); !strings.HasPrefix(got, `--require="`+home) || !strings.HasSuffix(got, "hook.cjs\" --no-warnings|/run/a b.sock\n") {
+		t.Errorf("the shell has %s", got)
+	}
+}
+
+func TestUnitQuotesItsCommand(t *testing.T) {
+	got := Unit([]string{"/opt/my bin/lm", `--postgres=postgres://a%40b@db/$x"`}, "gateway")
+	for _, want := range []string{`ExecStart="/opt/my bin/lm" "--postgres=postgres://a%%40b@db/$$x\""`, "User=gateway"} {
+		if !strings.Contains(got, "\n"+want+"\n") {
+			t.Errorf("%s is missing from\n%s", want, got)
+		}
+	}
+}
