@@ -3,28 +3,36 @@ package beside
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// join has the agents of this host work on a Goal that another one brought to a server. Nothing here may
-// be the Goal's store: two hosts would have one each.
+// join has the agents of this host work on a Goal that another one brought to a server. No store here may
+// hold work on the Goal: two hosts would have one each.
 func (a *adoption) join(ctx context.Context) error {
 	to, o, m := a.r.To, a.now.Observation, a.snap.Manifest
 	a.ref = a.f.Goal().Live(manifest.Binding{Kind: to.Kind, Tenant: to.Tenant}, side.AccessUntouched)
 	a.plan.Source, a.plan.Target = cutover.PlanSide{}, cutover.PlanSide{Kind: to.Kind, Tenant: to.Tenant}
-	s := o.Selector.Selection
-	died := s != nil && s.Provider == to.Kind && s.TenantID == to.Tenant && o.WriterFence.State == fence.WriterFenceAbsent // halfway, before
-	if o.Selector.State != fence.SelectorAbsent && !died || o.Journal || o.Database || m != nil {
-		return hold.Refuse(hold.KindRefused, "goal_is_here", "this host has the goal in a store of its own, or had it; "+
-			"adopt --to is for a host that never did, and nothing was changed")
+	if m != nil {
+		return goalIsHere("this host has migrated the Goal itself")
+	}
+	unused, err := a.unusedStores(ctx, o)
+	if err != nil {
+		return err
 	}
 	seen, err := a.f.Stores.Glance(ctx, a.ref)
 	if err != nil {
@@ -40,8 +48,108 @@ func (a *adoption) join(ctx context.Context) error {
 	}
 	a.standing, a.heads, a.host.Left = seen, joins, nil
 	a.plan.Target.Identity = seen.Identity
-	a.found(hold.LedElsewhere, to.Tenant, "the goal is led by "+seen.LeadName+"; this host uses it, and can never move it",
-		"this host's selector names the server; what its legacy files say of the goal counts no more")
+	for _, ref := range unused {
+		a.effect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.f.Place.Rel(a.f.Folder.Quarantine(joinQuarantine)))
+	}
+	const effect = "this host's selector names the server; what its legacy files say of the goal counts no more"
+	// Earlier releases always raised the hold, and the commands that they printed keep their digest.
+	if a.hasLegacyWork() || slices.ContainsFunc(a.r.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
+		a.found(hold.LedElsewhere, to.Tenant, "the goal is led by "+seen.LeadName+"; this host uses it, and can never move it", effect)
+	} else {
+		a.effect(effect)
+	}
+	return nil
+}
+
+const joinQuarantine = "before-join"
+
+func goalIsHere(why string) error {
+	return hold.Refuse(hold.KindRefused, "goal_is_here", "%s; adopt --to is for a host that has not worked on it", why)
+}
+
+// unusedStores returns the local stores if none has a Todo or a lease, as after loopx bootstrap.
+// It also admits what an interrupted join leaves: the new selector, with a store or without a fence.
+func (a *adoption) unusedStores(ctx context.Context, o fence.Observation) (unused []side.Ref, err error) {
+	switch s := o.Selector.Selection; {
+	case o.Selector.State == fence.SelectorAbsent:
+	case s == nil:
+		return nil, goalIsHere("this host's selector of the Goal is " + string(o.Selector.State))
+	case s.TenantID == "":
+		if !slices.Contains(o.Stores(), s.Provider) {
+			return nil, goalIsHere("this host's selector names a local store that is missing")
+		}
+	case s.TenantID != a.ref.Tenant, o.WriterFence.State != fence.WriterFenceAbsent && len(o.Stores()) == 0:
+		return nil, goalIsHere("this host already uses the Goal in PostgreSQL, under tenant " + s.TenantID)
+	}
+	for _, kind := range o.Stores() {
+		ref := a.f.Goal().Ref(kind, side.AccessUntouched)
+		now, err := side.Ask(ctx, a.f.Stores, ref, side.History.Load)
+		if err != nil && !errors.Is(err, authority.ErrMissing) {
+			return nil, err
+		}
+		if err == nil && !isEmpty(now.Projection) {
+			return nil, goalIsHere("this host has its own work on the Goal in " + kind.Called())
+		}
+		unused = append(unused, ref)
+	}
+	return unused, nil
+}
+
+// isEmpty is false for a state of any other shape than LoopX's lists of Todos and leases.
+func isEmpty(state authority.Canonical) bool {
+	return string(canonical.Member(state, "todos")) == "[]" && string(canonical.Member(state, "leases")) == "[]"
+}
+
+// hasLegacyWork reports whether the state file is the authority here and has Todos, or may have.
+func (a *adoption) hasLegacyWork() bool {
+	if a.now.Verdict.Kind != authority.KindLegacy {
+		return false
+	}
+	if a.f.Registration.StateFile == "" {
+		return true
+	}
+	state, err := system.ReadFile(a.f.Registration.StateFile)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	listing, err := legacy.Parse(state).Read(legacy.Release051)
+	return err != nil || len(listing.Rows) > 0
+}
+
+// replaceUnused selects the server and quarantines the unused stores. It examines them again
+// under the writers' lock, so that a Todo added since the plan is not lost.
+func (a *adoption) replaceUnused(ctx context.Context) (err error) {
+	held, err := fence.Lock(ctx, a.f.Place, fence.LockRequest{StateFile: a.f.Registration.StateFile, Wait: a.f.LockWait, Operation: "loopx-migrate adopt"})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, held.Release()) }()
+	o, err := a.f.Goal().Observe(ctx)
+	if err != nil {
+		return err
+	}
+	unused, err := a.unusedStores(ctx, o)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(a.f.Folder.Quarantine(joinQuarantine), a.f.Now().Format("20060102T150405.000Z"))
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if o.Database {
+		if err := a.f.Stores.Settle(ctx, a.f.Goal().Ref(authority.KindSQLite, side.AccessWrite)); err != nil {
+			return err
+		}
+	}
+	err = fence.Select(a.f.Place, fence.Selection{Provider: a.ref.Kind, GoalID: a.f.Place.GoalID(), StoreIdentity: a.standing.Identity, TenantID: a.ref.Tenant})
+	if err != nil {
+		return err
+	}
+	for _, ref := range unused {
+		if err := atomicfile.Move(ref.Path, filepath.Join(dir, filepath.Base(ref.Path))); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -51,6 +159,11 @@ func (a *adoption) joined(ctx context.Context, op cutover.Operation) error {
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
 	if err := a.led(ctx, ref, func(led side.Led) error { return led.Use(ctx, true) }); err != nil {
 		return err
+	}
+	if len(a.now.Observation.Stores()) > 0 {
+		if err := a.replaceUnused(ctx); err != nil {
+			return err
+		}
 	}
 	return a.publish(ctx, op)
 }

@@ -9,20 +9,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 func (e *env) adoptCommand() *cli.Command {
 	return &cli.Command{
-		Name: "adopt", Usage: "go on after a server was replaced or restored, or from another host",
-		Description: "One runtime root leads a Goal in a server: only its commands can fence the Goal there, move it\n" +
-			"or give it back. adopt makes this root lead a Goal that nobody leads yet, and seals rows that\n" +
-			"have no seal. Each difference is a hold, to be accepted by its name.",
+		Name: "adopt", Usage: "join a Goal in PostgreSQL, or continue after a restore or failover",
+		Description: "One runtime root owns a Goal in PostgreSQL, and only that root can migrate it.\n" +
+			"With --to, another host joins the Goal. Otherwise adopt takes over a Goal that\n" +
+			"has no owner or differs from the manifest; each difference is a hold to accept.",
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the server where another host has the Goal, a `STORE`: this one joins it"},
 			&cli.BoolFlag{Name: "detach", Usage: "this runtime root is a copy that is to live alone"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal that has something to adopt"},
-			&cli.BoolFlag{Name: "take-the-lead", Usage: "the root that leads is gone; only the owner of the tables may"},
+			&cli.BoolFlag{Name: "take-the-lead", Usage: "take over from an owning root that is gone; needs the owner of the tables"},
 		}, ownedFlags()...), executeFlags()...),
 		Action: e.changing(e.adopt),
 	}
@@ -54,14 +56,28 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		}
 		return e.adoptAll(ctx, g, r)
 	}
+	var host sharedgoal.Report
 	a, err := e.perform(ctx, g, r, func(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 		flow.Server = cmp.Or(r.To.Server, flow.Server)
-		return beside.Adopt(ctx, flow, r)
+		result, err := beside.Adopt(ctx, flow, r)
+		if r.To.Tenant != "" && (err == nil || len(hold.AsRefusal(err).Holds) > 0) {
+			host = sharedgoal.CheckTenant(ctx, flow.Goal(), r.To.Tenant)
+			for _, note := range sharedgoal.Consequences() {
+				result.Notes = append(result.Notes, cutover.Note(note))
+			}
+			for _, warning := range host.Warnings() {
+				result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: warning})
+			}
+		}
+		return result, err
 	})
+	if a != nil {
+		a.Fact(host.Facts()...)
+	}
 	if a != nil && a.Status == answer.Done {
-		a.Sentence = "The server knows this runtime root; its record goes on from what stands there."
+		a.Sentence = "The server knows this runtime root; its manifest continues from the current state."
 		if r.To.Kind != "" {
-			a.Sentence = "The agents of this host work on the goal in the server from now on; the host that leads it can see that."
+			a.Sentence = "This host has joined the Goal. Run its agents with loopx-migrate exec or gateway."
 		}
 		if r.Detach {
 			a.Sentence = "This runtime root is one of its own now; the one it was copied from is not affected."

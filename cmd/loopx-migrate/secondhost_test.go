@@ -94,7 +94,7 @@ func (c *serverCase) leaves(t *testing.T, first, second []string, leads string) 
 		t.Errorf("the server still names %s host(s)", named)
 	}
 	c.promoted(t, first, "t1")
-	execute(t, 0, ask(t, 3, left.Ways[1].Argv[2:]...).Next.Argv[2:]...)
+	execute(t, 0, left.Ways[1].Argv[2:]...)
 	if again, exit := c.answered(t, with(second, "status")); exit != 0 {
 		t.Errorf("having joined again, status exits with %d at %q", exit, again.Facts.Position)
 	}

@@ -20,6 +20,11 @@ import (
 // maxSkew is far more than a synchronized clock drifts, and far less than a lease lasts.
 const maxSkew = 5 * time.Second
 
+// clock is a store that knows its server's time minus this host's.
+type clock interface {
+	ClockSkew(context.Context) (time.Duration, error)
+}
+
 // Report is what this host lacks to work on a shared Goal.
 type Report struct {
 	missing   []string      // Todos whose validation command is not on this host
@@ -46,9 +51,7 @@ func CheckTenant(ctx context.Context, g *side.Goal, tenant string) (r Report) {
 		}
 		dir := filepath.Join(g.Place.Root(), "goals", g.Place.GoalID(), "todo-validation-declarations")
 		r.missing, r.directory = missingValidations(dir, now.Projection), g.Place.Rel(dir)
-		server, has := store.(interface {
-			ClockSkew(context.Context) (time.Duration, error)
-		})
+		server, has := store.(clock)
 		if !has {
 			return nil
 		}
