@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
@@ -105,6 +106,9 @@ func (r *run) layOne(ctx context.Context, a *arm) (err error) {
 	}
 	if a.flow, err = r.Flow(a.at.place, a.at.registration); err != nil {
 		return err
+	}
+	if a.flow.LoopX == nil && r.LoopX != nil {
+		a.flow.LoopX = &loopx.Installation{Program: r.LoopX.Path, SkipCheck: true}
 	}
 	a.flow.Tenant = cmp.Or(a.at.tenant, a.flow.Tenant)
 	if err := closeBegun(a.flow.Folder); err != nil {
@@ -216,7 +220,7 @@ func (r *run) execute(ctx context.Context, a *arm, request cutover.Request) (cut
 	request.OperationID = r.ID + "-" + request.Command // the same in every arm, since an import writes it into its row
 	preview, err := a.flow.Run(ctx, request)
 	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 &&
-		!slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return !h.Acceptable }) {
+		!slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return !h.Acceptable || h.Code == loopx.TooOld }) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptedOnCopy(h.Code, h.Record))
 			if !strings.HasPrefix(h.Record, madeUp) && !slices.Contains(r.lasting, h.Record) {

@@ -131,7 +131,7 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	if c.Keep {
 		kept = r.dir
 	} else {
-		defer func() { err = errors.Join(err, awaitEnd(r.dir), os.RemoveAll(r.dir)) }()
+		defer func() { err = errors.Join(err, os.RemoveAll(r.dir)) }()
 	}
 	if r.dir, err = filepath.EvalSymlinks(r.dir); err != nil {
 		return nil, kept, err

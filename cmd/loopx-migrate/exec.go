@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
 func (e *env) execCommand() *cli.Command {
@@ -49,11 +50,11 @@ func (e *env) exec(_ context.Context, c *cli.Context, g globals) (*answer.Answer
 			return nil, err
 		}
 	}
-	loopx := g.loopx
-	if filepath.Base(launch.Path) == "loopx" {
-		loopx = launch.Path
+	program := g.loopx
+	if filepath.Base(launch.Path) == "loopx" && program != loopx.None {
+		program = launch.Path
 	}
-	if err := e.checkHook(loopx); err != nil {
+	if err := e.checkHook(program); err != nil {
 		return nil, err
 	}
 	return nil, launch.Exec()
@@ -65,9 +66,9 @@ func (e *env) typedGlobal(flag string) bool {
 
 // checkHook refuses a named LoopX that the hook does not fit. It only warns of the one on PATH,
 // since agents may use another.
-func (e *env) checkHook(loopx string) error {
-	if loopx != "" {
-		return gateway.CheckLoopX(loopx)
+func (e *env) checkHook(program string) error {
+	if program != "" {
+		return gateway.CheckLoopX(program)
 	}
 	if err := gateway.CheckLoopX("loopx"); err != nil {
 		e.progress.Warn(hold.AsRefusal(err).Sentence)

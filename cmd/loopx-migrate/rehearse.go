@@ -20,7 +20,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -107,8 +109,8 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 		}
 		config.SourceServer, config.Arms = g.postgres, append(config.Arms, s.Provider)
 	}
-	if loopx := rehearsalLoopX(g, config.Arms); loopx != "" {
-		config.LoopX = &rehearsal.Program{Path: loopx, Registry: g.Registry, Search: os.Getenv("PATH")}
+	if path := rehearsalLoopX(g, config.Arms); path != "" && path != loopx.None {
+		config.LoopX = &rehearsal.Program{Path: path, Registry: g.Registry, Search: os.Getenv("PATH")}
 	}
 	if config.Workload, err = workloadOf(c, e.now); err != nil {
 		return config, stop, err
@@ -136,8 +138,11 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	if config.Server != nil {
 		own.postgres, own.tenant = config.Server.URL, config.Server.Tenant
 	}
+	installed := &loopx.Installation{Program: g.loopx, SkipCheck: true} // the rehearsal has its own checks
 	config.Flow = func(place authority.Place, registration fence.Registration) (*cutover.Flow, error) {
-		return e.flowAt(own, goals.Home{Place: place, Registration: registration}), nil
+		flow := e.flowAt(own, goals.Home{Place: place, Registration: registration})
+		flow.LoopX = installed
+		return flow, nil
 	}
 	return config, stop, err
 }
@@ -164,9 +169,6 @@ func workParent(c *cli.Context) (string, error) {
 	return filepath.Abs(os.TempDir())
 }
 
-var armKinds = map[string]authority.Kind{"legacy": authority.KindLegacy, "file": authority.KindFile, "sqlite": authority.KindSQLite,
-	"postgresql": authority.KindPostgreSQL, "postgres": authority.KindPostgreSQL}
-
 // armsOf reads --arms. NoKV is named with its workbench, as a store is.
 func armsOf(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Workbench, err error) {
 	for name := range strings.SplitSeq(text, ",") {
@@ -177,7 +179,10 @@ func armsOf(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Wor
 			arms, nokv = append(arms, at.Kind), &rehearsal.Workbench{Name: at.Workbench, Config: nokvConfig}
 			continue
 		}
-		kind, known := armKinds[strings.TrimSpace(name)]
+		kind, known := storename.Parse(strings.TrimSpace(name))
+		if strings.TrimSpace(name) == string(authority.KindLegacy) {
+			kind, known = authority.KindLegacy, true
+		}
 		if !known {
 			return nil, nil, usage("flag_value", "--arms names %q and may name legacy, file, sqlite, postgresql and nokv:WORKBENCH", name)
 		}
