@@ -22,7 +22,7 @@ function sockets() {
   if (!address) return [];
   try {
     return require("node:fs").readdirSync(address).filter((name) => name.endsWith(".sock"))
-      .sort().map((name) => `${address}/${name}`);
+      .toSorted().map((name) => `${address}/${name}`);
   } catch {
     return [address];
   }
