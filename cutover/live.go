@@ -232,7 +232,7 @@ func (a asked) fileHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	for _, m := range earlier {
 		if m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.OldRelease }) {
 			holds = append(holds, hold.Hold{Code: hold.OldRelease, Record: id, Acceptable: true,
-				Detail: "LoopX 0.5, which ignores fences, held the lock before an earlier migration: stop or upgrade every installation of it"})
+				Detail: "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write behind a fence: stop or upgrade every installation of those"})
 		}
 	}
 	return hold.OncePerRecord(holds), nil
@@ -263,19 +263,11 @@ func (f *Flow) filesKnown(now Seen, r Request) error {
 	if m == nil || opens(r.Command, m.Phase) || !f.Goal().Store(m, side.Source).Traits().Files {
 		return nil
 	}
-	host, err := f.Folder.LoadHost()
-	switch {
-	case err != nil:
-		return err
-	case host.StateFile == "" || f.Registration.StateFile == host.StateFile:
-		return nil
-	case host.RuntimeRoot != f.Place.Root():
-		return nil // the runtime root was moved, and the state file may have been
-	case f.Registration.StateFile != "":
-		return hold.Refuse(hold.KindRefused, "two_state_files", "the migration began with another state file than is named now; nothing was changed")
+	path, err := side.StateFileOf(f.Goal(), m)
+	if err == nil && path != f.Registration.StateFile {
+		f.Registration.StateFile = path
 	}
-	f.Registration.StateFile = host.StateFile
-	return nil
+	return err
 }
 
 // besideFiles are stores that LoopX left beside legacy files which are the authority, and a state

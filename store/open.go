@@ -186,6 +186,9 @@ func (o Opener) legacy(ref side.Ref) (side.History, error) {
 		}
 		options.Retained = archive
 	}
+	if ref.Live.FirstRules {
+		return legacystore.OpenFirstRules(options), nil
+	}
 	return legacystore.Open(options), nil
 }
 
