@@ -6,21 +6,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
-
-// after are the lines to run next after refusals that name none themselves, by reason.
-// The empty line is the help of the command: it was given something it cannot work with.
-var after = map[string][]string{
-	"permission_denied": {"grants"}, "owner_grant": {"grants"}, "already_granted": {"grants"}, "no_such_grant": {"grants"}, "principal_unknown": {"grants"},
-	"anchor_differs": {"inspect"}, "manifest_missing": {"status"}, "privacy_scan_incomplete": {"inspect"}, "no_store_is_authority": {"status"},
-	"manifest_not_proved": {"inspect"},
-	"rehearsal_missing":   {"rehearse"}, "rehearsal_outdated": {"rehearse"}, "rehearsal_invalid": {"rehearse"}, "qualification_invalid": {"qualify"},
-	"head_schema_migration_required": {"inspect"}, "store_lineage_mismatch": {"inspect"}, "store_binding": {"rebind"},
-	"folder_missing": {}, "folder_not_empty": {}, "report_in_runtime_root": {}, "place_taken": {}, "target_not_standalone": {}, "target_not_promotable": {},
-	"nokv_not_selectable": {"inspect"}, "server_programs_missing": {}, "goal_not_disposable": {}, "already_authority": {}, "registry_unreadable": {},
-	"soak_missing": {}, "soak_differs": {},
-}
 
 // Final are refusals that may have no line to run next: goal_not_found where no other Goal has a name
 // like the one that was given, and record_tampered, since every command
@@ -36,7 +24,7 @@ func (l Lines) After(a *Answer) {
 	}
 	a.Alone = false
 	r := a.Refusal
-	line, known := after[r.Reason]
+	advice := reason.Advise(r.Reason)
 	_, tenant := l.Served()
 	switch {
 	case r.Reason == string(pgstore.ReasonTenant) && l.Tenant == "" && tenant != "":
@@ -44,31 +32,41 @@ func (l Lines) After(a *Answer) {
 	case slices.Contains(Final, r.Reason):
 	case r.Reason == Unowned:
 		a.Next = ToFill(l.Words)
+	case r.Reason == "claims_unverified" || r.Reason == "claims_pending":
+		a.Next = append(slices.Clone(l.Words), "--allow-"+strings.TrimPrefix(r.Reason, "claims_"))
 	case r.Reason == "soak_running":
 		folder := slices.DeleteFunc(slices.Clone(l.Words), func(word string) bool { return !strings.HasPrefix(word, "--dir=") })
 		a.Next, a.Alone = append([]string{"soak", "status"}, folder...), true
-	case r.Kind == hold.KindUsage || known && len(line) == 0:
+	case r.Kind == hold.KindUsage || advice.Step == reason.Help:
 		a.Next, a.Alone = append(strings.Fields(a.Command), "--help"), true
-	case known && l.Placed:
-		a.Next = line
+	case advice.Step == reason.Run && l.Placed:
+		a.Next = []string{advice.Command}
+	case advice.Need != "":
+		a.Follow(Way{Argv: Previewed(l.Words), Need: advice.Need})
 	case r.Kind == hold.KindConflict:
 		a.Next = Previewed(l.Words)
-	case r.Kind == hold.KindUnreachable || r.Kind == hold.KindInterrupted || !l.Placed:
+	case r.Kind == hold.KindUnreachable || r.Kind == hold.KindInterrupted:
 		a.Next = l.Words
 	default:
-		a.Next = l.look(a.Command, len(r.Holds) > 0)
+		a.Next, a.Alone = l.look(a)
 	}
 }
 
-// look is the command that shows what stands in the way: the holds, or else the state.
-func (l Lines) look(command string, holds bool) []string {
+// look is the command that says more about a failure that would only recur: the holds, the state,
+// or else the catalogue.
+func (l Lines) look(a *Answer) (next []string, alone bool) {
+	command, _, _ := strings.Cut(a.Command, " ")
+	byURL := slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--left") })
 	switch {
-	case holds || command == "status" || strings.HasPrefix(command, "verify"):
-		return []string{"inspect"}
-	case command == "inspect" || strings.HasPrefix(command, "evidence") || command == "compare" && slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--left") }):
-		return l.Words // it names what it found; the same line looks again
+	case !l.Placed || byURL || command == "inspect" || command == "evidence":
+		if _, listed := reason.Lookup(a.Refusal.Reason); listed {
+			return []string{"explain", a.Refusal.Reason}, true
+		}
+		return append(strings.Fields(a.Command), "--help"), true
+	case len(a.Refusal.Holds) > 0 || command == "status" || command == "verify":
+		return []string{"inspect"}, false
 	}
-	return []string{"status"}
+	return []string{"status"}, false
 }
 
 // keepToCommand drops the ways on from a usage error but those with the command that was typed: whoever forgot a

@@ -18,19 +18,20 @@ const lookAgain = time.Second
 // over: the command itself says what stands then. Nobody is locked out meanwhile.
 // say hears who has which lease, whenever that changes.
 func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, say func(string)) error {
-	look, shown := r, ""
+	look, shown := r, []hold.Hold(nil)
 	look.Execute, look.PlanDigest, look.Through = false, "", 0
 	for until := flow.Clock().Add(r.Wait); flow.Clock().Before(until); {
 		began := flow.Clock()
 		_, err := flow.Run(ctx, look)
-		holders := holdersAlone(hold.AsRefusal(err).Holds)
+		holds := hold.AsRefusal(err).Holds
+		holders := holdersAlone(holds)
 		if holders == "" {
 			return nil
 		}
 		now := flow.Clock()
-		if holders != shown {
+		if !slices.EqualFunc(holds, shown, func(a, b hold.Hold) bool { return a.Record == b.Record }) {
 			say(fmt.Sprintf("waiting for leases to end, until %s:\n%s", until.UTC().Format(time.RFC3339), holders))
-			shown = holders
+			shown = holds
 		}
 		select {
 		case <-ctx.Done():
@@ -49,8 +50,7 @@ func holdersAlone(holds []hold.Hold) string {
 	}
 	var lines []string
 	for _, h := range holds {
-		detail, _, _ := strings.Cut(h.Detail, ", clock ")
-		lines = append(lines, "  "+h.Record+": "+strings.Join(strings.Fields(detail), " ")) // a line feed in a name makes no line
+		lines = append(lines, "  "+h.Record+": "+strings.Join(strings.Fields(h.Detail), " ")) // a line feed in a name makes no line
 	}
 	return strings.Join(lines, "\n")
 }

@@ -3,6 +3,7 @@ package cutover
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -87,6 +88,11 @@ func (f *Flow) previewed(r Request, plan Plan, more ...hold.Hold) (Result, error
 	digest, err := plan.Digest()
 	if err != nil {
 		return Result{}, err
+	}
+	for _, a := range r.Accept {
+		if !slices.ContainsFunc(plan.Holds, func(h hold.Hold) bool { return h.Code == a.Hold }) {
+			plan.Notes = append(plan.Notes, Note{"Warning", "--accept " + a.Hold + " is not needed here"})
+		}
 	}
 	plan.Holds = append(more, plan.Holds...)
 	result := Result{Command: r.Command, Status: "preview", OperationID: r.OperationID, MigrationID: plan.MigrationID,

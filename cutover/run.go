@@ -5,12 +5,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -212,7 +212,7 @@ func (op Operation) ended(ctx context.Context, err error, w *walk) error {
 	}
 	left := &hold.Refusal{Kind: hold.KindUnproved, Reason: refusal.Reason, Sentence: refusal.Sentence, Holds: refusal.Holds, Err: err}
 	if refusal.Kind != hold.KindUnproved {
-		left.Sentence = w.request.Command + " did not finish (" + strings.TrimSuffix(refusal.Sentence, "; nothing was changed") + "); its outcome is not proved"
+		left.Sentence = w.request.Command + " did not finish (" + reason.Cause(refusal.Sentence) + "); its outcome is unknown"
 	}
 	return left
 }
@@ -359,6 +359,12 @@ func (op Operation) record(w *walk) error {
 	if w.m.Intent != nil {
 		started = w.m.Intent.At
 		w.evidence["plan"] = w.m.Intent.PlanDigest.String()
+	}
+	if w.request.Command == CommandCutover && w.m.Fence != nil {
+		w.facts["fence_id"] = w.m.Fence.ID
+	}
+	if n := len(w.m.Quarantine); n > 0 && (w.request.Command == CommandRollback || w.request.Command == CommandAbort) {
+		w.facts["quarantine"] = w.m.Quarantine[n-1].Where
 	}
 	finisher := ""
 	if op.Principal != op.f.Principal {

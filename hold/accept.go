@@ -17,6 +17,10 @@ var byRecord = []string{
 	"seen_unreadable", "store_unchecked", "step_unfinished", "goal_id_shared", "state_file_shows_store",
 }
 
+// conditional are holds that depend on the host or on the release of this program. A script may
+// accept them where they are not raised.
+var conditional = []string{"legacy_read_only_in_loopx_2_1", "loopx_too_old", "loopx_trial_failed", "node_cannot_open_sqlite"}
+
 // ByRecord reports whether holds of a kind are accepted one by one only.
 func ByRecord(code string) bool { return slices.Contains(byRecord, code) }
 
@@ -58,6 +62,9 @@ func Accept(holds []Hold, asked []manifest.Accepted) ([]manifest.Accepted, error
 				holds[i].Accepted = true
 				accepted = append(accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.Owner, Reason: a.Reason, Detail: cmp.Or(meanings[h.Code], h.Detail)})
 			}
+		}
+		if !met && slices.Contains(conditional, a.Hold) {
+			continue
 		}
 		if !met {
 			return nil, Refuse(KindUsage, "acceptance_without_hold", "--accept names %s, and there is no such hold", Spelled(a))

@@ -1,6 +1,7 @@
 package position
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -34,32 +35,9 @@ const (
 	stallExceeded = "stall_exceeded"
 )
 
-// Reasons by what follows from them, whatever the position is.
-var (
-	// The plan, or what it was made of, is another one now: see the new one.
-	reasonsAgain = []string{"plan_changed", "authority_changed", "manifest_changed", "grants_changed",
-		"operation_identity_mismatch", "cutover_undone", stallTooLong, stallExceeded, "lock_timeout", "timeout", "interrupted",
-		"source_busy", ReasonReplayed}
-	// What was begun can lead nowhere.
-	reasonsAbort = []string{"target_differs", "target_identity_changed", "candidate_diverged", "parity_differs",
-		"history_rewritten", "retired_store_written", "source_moved_while_frozen", "target_moved_while_frozen"}
-)
-
-// needs are reasons that a person has to do something about, and what.
-var needs = map[string]string{
-	"no_space":                    "free some disk space",
-	"no_permission":               "give this user access to the files of the Goal",
-	"place_taken":                 "move away what stands in place of a file or folder of the Goal",
-	"both_places_taken":           "find out which of the two stores is right, and move the other away",
-	"provider_write_unavailable":  "close every other program that has the store open",
-	"loopx_migrate_not_installed": "run pg install again, with the role of this tool as --operator-role",
-	"database_copy":               "have the owner of the tables run pg rotate-identity; or pg install --same-database after pg_upgrade",
-	"store_not_as_bound":          "put the store back as it was, from a backup",
-	"runtime_root_missing":        "create the runtime root that the registry names, or correct the registry",
-}
-
 // answered are the ways that follow from an answer, nil where the position says all.
 func (p Position) answered(a answer) []Way {
+	advice := reason.Advise(a.reason)
 	again := Way{Do: a.request, Ends: p.ends(a.request)}
 	if a.reason == hold.ModeUnsaid || slices.ContainsFunc(a.holds, func(h manifest.Hold) bool { return h.Code == hold.ModeUnsaid }) {
 		again.Do.HandoffMode = p.begin.HandoffMode
@@ -70,6 +48,8 @@ func (p Position) answered(a answer) []Way {
 	switch {
 	case p.died != "" && (p.died == CommandAbort || a.request.Command != CommandAbort):
 		again = p.resume() // the step stands in the record, and no new one can begin
+	case p.atRest() && p.achieved(a):
+		again = way(commandStatus, p.leading().Kind)
 	case p.died == "" && a.request.Command == CommandResume: // it was taken back
 		again = p.Row().ways(p)[0]
 	}
@@ -78,7 +58,7 @@ func (p Position) answered(a answer) []Way {
 	}
 	heads := []string{CommandUpgradeHead, CommandRebind} // they change the head, and no leg
 	switch {
-	case a.reason == "permission_denied", a.reason == manifest.Done && a.request.Principal != "":
+	case advice.Command == commandGrants, a.reason == manifest.Done && a.request.Principal != "":
 		return []Way{way(commandGrants, p.leading().Kind)}
 	case a.reason == manifest.Done && slices.Contains(heads, a.request.Command), a.reason == "already_authority":
 		return []Way{way(commandStatus, p.leading().Kind)}
@@ -95,7 +75,7 @@ func (p Position) answered(a answer) []Way {
 	case a.reason == "acceptance_without_hold":
 		again.Do.Accept = nil
 		return []Way{again}
-	case slices.Contains(reasonsAbort, a.reason) && p.open():
+	case advice.Step == reason.Abort && p.open():
 		return []Way{p.out()}
 	case len(a.holds) > 0 && p.died != "":
 		return []Way{p.out()} // they came up since the plan was made, and resume would meet them again
@@ -105,10 +85,39 @@ func (p Position) answered(a answer) []Way {
 		return []Way{again.cleared(a.holds), way(commandProject, p.leading().Kind)}
 	case len(a.holds) > 0:
 		return []Way{again.cleared(a.holds)}
-	case needs[a.reason] != "":
-		return []Way{again.once(needs[a.reason])}
-	case slices.Contains(reasonsAgain, a.reason):
+	case advice.Need != "":
+		return []Way{again.once(advice.Need)}
+	case advice.Step == reason.Retry, a.reason == ReasonReplayed:
 		return []Way{again}
+	case a.reason != manifest.Done && p.atRest():
+		return p.withoutMoves(a, advice)
 	}
 	return nil
+}
+
+// atRest reports whether agents can write and no move is under way.
+func (p Position) atRest() bool { return p.takes() && !p.open() && p.died == "" }
+
+// achieved reports whether a request has nothing left to do on a Goal at rest.
+func (p Position) achieved(a answer) bool {
+	switch a.request.Command {
+	case CommandResume: // unless it undid the move, which the operator did ask for
+		return !slices.Contains([]string{"cutover_undone", stallTooLong, stallExceeded}, a.reason)
+	case CommandCutover, CommandPromote, CommandRollback:
+		return a.reason == ReasonReplayed && p.ends(a.request) == p.leading().Kind
+	}
+	return false
+}
+
+// withoutMoves is the advice after a failure on a Goal at rest. Its state offers a migration or a
+// rollback to whoever wants one; a failure is no reason for either.
+func (p Position) withoutMoves(a answer, advice reason.Advice) []Way {
+	ways := slices.DeleteFunc(p.Row().ways(p), func(w Way) bool {
+		completes := a.reason == "target_required" && w.Do.Command == a.request.Command
+		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
+	})
+	if len(ways) > 0 {
+		return ways
+	}
+	return []Way{way(cmp.Or(advice.Command, commandStatus), p.leading().Kind)}
 }

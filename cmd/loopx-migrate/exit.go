@@ -19,7 +19,6 @@ func (e *env) refused(a *answer.Answer, args []string, err error) *answer.Answer
 	a.Refuse(err)
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.goalLike(e.globals.GoalID)
-		return a
 	}
 	e.lines().After(a)
 	return a

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"os/exec"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -69,11 +68,7 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return nil, err
 	}
-	a, err := laddered(all, with, private, c.Bool("allow-unverified"), c.Bool("allow-pending"))
-	if refusal, is := errors.AsType[*hold.Refusal](err); is && refusal.Kind == hold.KindRefused {
-		a.Next = append(slices.Clone(e.words), "--allow-"+strings.TrimPrefix(refusal.Reason, "claims_"))
-	}
-	return a, err
+	return laddered(all, with, private, c.Bool("allow-unverified"), c.Bool("allow-pending"))
 }
 
 // newLadder is a ladder for this program.
