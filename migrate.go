@@ -16,9 +16,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 // Options say which Goal to open and how. The zero value opens the only Goal of the registry
@@ -32,6 +35,10 @@ type Options struct {
 	Postgres, Tenant string
 	// Actor is a label that the manifest records beside the system user.
 	Actor string
+	// LoopX is the path of the LoopX that must be able to use the Goal. Empty means loopx on PATH,
+	// and "none" ignores any. SkipLoopXCheck consults its version but never runs it on the Goal.
+	LoopX          string
+	SkipLoopXCheck bool
 	// LockTimeout limits the wait for each lock. The default is 30 seconds.
 	LockTimeout time.Duration
 }
@@ -61,7 +68,7 @@ func Open(o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
 	}
-	if err := checkServer(o.Postgres); err != nil {
+	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, typed(err)
 	}
 	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, goals.Environment)
@@ -83,7 +90,8 @@ func At(home goals.Home, o Options) *Goal {
 	return &Goal{Flow: &cutover.Flow{
 		Place: home.Place, Folder: manifest.Open(home.Place), Registration: home.Registration,
 		Stores: store.Remembering(), Clock: time.Now, LockWait: cmp.Or(o.LockTimeout, 30*time.Second),
-		Principal: manifest.Principal(), Actor: o.Actor, Server: o.Postgres, Tenant: o.Tenant,
+		Principal: manifest.Principal(), Actor: o.Actor, Server: pgurl.Conceal(o.Postgres), Tenant: o.Tenant,
+		LoopX: &loopx.Installation{Program: o.LoopX, SkipCheck: o.SkipLoopXCheck, AdmitsSQLite: sqlitestore.AdmittedByLoopX},
 	}}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -69,7 +70,7 @@ func (g *Goal) completeTarget(t Target) (Target, error) {
 		}
 		return t, nil
 	}
-	t.Server, t.Tenant = cmp.Or(t.Server, g.Flow.Server), cmp.Or(t.Tenant, g.Flow.Tenant)
+	t.Server, t.Tenant = cmp.Or(pgurl.Conceal(t.Server), g.Flow.Server), cmp.Or(t.Tenant, g.Flow.Tenant)
 	if t.Server == "" {
 		return t, hold.Refuse(hold.KindUsage, "store_url_invalid", "no PostgreSQL server is configured: give --to postgres://HOST/DATABASE, or set --postgres")
 	}

@@ -3,11 +3,14 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 )
 
 // Plan is the preview of a request.
@@ -30,6 +33,7 @@ func (g *Goal) Preview(ctx context.Context, r Request) (Plan, error) {
 		return Plan{}, err
 	}
 	plan := Plan{Plan: *result.Plan}
+	plan.Notes = slices.Concat(plan.Notes, result.Notes)
 	if err == nil && len(result.Next) > 0 {
 		plan.execute = result.Next[0].Do
 	}
@@ -55,8 +59,33 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	}
 	flow := *g.Flow // the server of one request must not outlast it
 	flow.Server = cmp.Or(r.To.Server, flow.Server)
+	var warnings []string
+	if r.Command == Cutover || r.Command == Rollback {
+		warnings = sharedgoal.Check(ctx, flow.Goal()).Warnings() // while the Goal is still in PostgreSQL
+	}
 	result, err := g.dispatch(ctx, &flow, r)
+	for _, text := range warnings {
+		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
+	}
+	if destination(result) == PostgreSQL {
+		for _, note := range sharedgoal.Consequences() {
+			result.Notes = append(result.Notes, cutover.Note(note))
+		}
+	}
 	return result, typed(err)
+}
+
+// destination is the store that a previewed or finished move ends in.
+func destination(result Result) authority.Kind {
+	switch {
+	case result.Plan == nil:
+		return authority.Kind(result.Facts["authority"])
+	case result.Command == Rollback:
+		return result.Plan.Source.Kind
+	case slices.Contains([]string{Cutover, cutover.CommandFreeze, cutover.CommandPromote}, result.Command):
+		return result.Plan.Target.Kind
+	}
+	return ""
 }
 
 func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {

@@ -4,11 +4,13 @@ package answer
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -36,8 +38,14 @@ type Answer struct {
 	Night    *view.Night    // of a status: it says all that people need, and the rest is for machines
 	Shown    bool           // people have seen it already
 	Refusal  *hold.Refusal
-	Goal     string
-	Color    string
+	// Effect says what a failed command changed, where the kind of its refusal does not tell.
+	Effect string
+	Goal   string
+	Color  string
+
+	agents   position.Agents // what they can do now, if that is known
+	headline bool            // the sentence comes before the tables
+	moved    bool            // another store has become the authority
 }
 
 // Way is a line that leads on: what a person has to do before it, and which store takes
@@ -94,14 +102,14 @@ func (a *Answer) Exit() int {
 // not changed.
 var kinds = map[hold.Kind]struct{ status, unchanged string }{
 	hold.KindDone:        {Done, ""},
-	hold.KindOther:       {"failed", "unknown; see status"},
-	hold.KindUsage:       {"usage", "nothing was changed"},
-	hold.KindRefused:     {"refused", "nothing was changed"},
-	hold.KindDiffers:     {"differs", "no Goal was changed, and no store of one"},
-	hold.KindConflict:    {"conflict", "nothing was changed"},
-	hold.KindUnproved:    {"unproved", "the record names the step; no second store takes writes"},
-	hold.KindUnreachable: {"unreachable", "nothing was changed"},
-	hold.KindInterrupted: {"interrupted", "what was done so far stands and is on record"},
+	hold.KindOther:       {"failed", "Run status to see the state of the Goal."},
+	hold.KindUsage:       {"usage", "Nothing was changed."},
+	hold.KindRefused:     {"refused", "Nothing was changed."},
+	hold.KindDiffers:     {"differs", "No Goal and no store was changed."},
+	hold.KindConflict:    {"conflict", "Nothing was changed."},
+	hold.KindUnproved:    {"unproved", ""},
+	hold.KindUnreachable: {"unreachable", "Nothing was changed."},
+	hold.KindInterrupted: {"interrupted", ""},
 }
 
 // Refuse makes the answer one of a command that failed, and keeps what it had to say.
@@ -109,9 +117,23 @@ func (a *Answer) Refuse(err error) {
 	a.Refusal = view.Refusal(err)
 	a.Status = kinds[a.Refusal.Kind].status
 	a.Fact("where", view.Where(err))
+	a.Fact("cause", serverMessage(err))
 	if len(a.Refusal.Holds) > 0 && a.Facts["holds"] == nil {
 		a.Fact("holds", a.Refusal.Holds)
 	}
+}
+
+// serverMessage is PostgreSQL's own error message, if there is one. Unlike a connection error, it
+// names no host or path.
+func serverMessage(err error) string {
+	type serverError interface {
+		error
+		SQLState() string
+	}
+	if cause, is := errors.AsType[serverError](err); is {
+		return cause.Error()
+	}
+	return ""
 }
 
 // encode writes the answer as one object.

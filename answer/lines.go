@@ -13,6 +13,7 @@ type Lines struct {
 	Program []string // how it was called
 	Globals []string // the global flags as they were typed
 	Words   []string // the command, its flags and arguments as they were read
+	Goal    string   // the id of the Goal, if it is known
 	Tenant  string   // the one that the flags name
 	Placed  bool     // the flags name a Goal and its place
 	// Served is the server of the Goal and its tenant there, empty where nothing names them.

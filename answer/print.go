@@ -2,14 +2,20 @@ package answer
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -70,76 +76,94 @@ func (p Printer) tables(out *bytes.Buffer, a *Answer) error {
 			out.WriteByte('\n')
 		}
 	}
-	for i, t := range a.Tables {
-		if i > 0 {
-			out.WriteByte('\n')
-		}
-		if t.Title != "" {
-			fmt.Fprintln(out, screen.Paint(screen.Bold, screen.Clean(t.Title), screen.WantColor(a.Color, fancy)))
-		}
-		if err := t.Render(out, fancy); err != nil {
-			return err
-		}
+	speaks := a.Refusal == nil && a.Night == nil
+	if speaks && a.headline {
+		fmt.Fprintln(out, screen.CleanLines(a.Sentence, "  "))
 	}
-	if a.Refusal != nil || a.Night != nil {
-		return nil
+	if err := screen.Tables(out, a.Tables, fancy, screen.WantColor(a.Color, fancy)); err != nil || !speaks {
+		return err
 	}
-	if a.Sentence != "" {
+	if a.Sentence != "" && !a.headline {
 		fmt.Fprintf(out, "\n%s\n", screen.CleanLines(a.Sentence, "  "))
 	}
-	if len(a.Next) > 0 {
-		title, lines := "next:", p.Lines.all(a)
-		switch {
-		case len(lines) == 0:
-			title = "nothing has to be done"
-		case a.Idle:
-			title = "nothing has to be done; if you want to:"
-		}
-		fmt.Fprintf(out, "\n%s\n", title)
-		for _, line := range lines {
-			fmt.Fprintf(out, "  %s\n", line)
-		}
+	if a.Status == Preview && slices.Contains(a.Next, "--execute") {
+		out.WriteString("To execute it, add --confirm, or run the command below.\n")
 	}
+	p.nextSteps(out, a)
 	return nil
 }
 
-// complain says on stderr what was found, where, what was not changed and what to
-// do next. The cause may name a path: this is the operator's own terminal.
+// nextSteps ends a successful answer. A Goal at rest needs none; a migration says how to revert it.
+func (p Printer) nextSteps(out *bytes.Buffer, a *Answer) {
+	switch {
+	case len(a.Next) == 0:
+	case !a.Idle:
+		fmt.Fprintf(out, "\nnext:\n  %s\n", strings.Join(p.Lines.all(a), "\n  "))
+	case a.moved && a.Next[0] == cutover.CommandRollback:
+		fmt.Fprintf(out, "\nTo roll back:\n  %s --confirm\n", screen.Shell(p.Lines.Line(a.Next)))
+	}
+}
+
+// complain says on stderr what failed and why, whether agents can work, and what to do next.
+// The cause may name a path: this is the operator's own terminal.
 func (p Printer) complain(a *Answer) error {
 	r := a.Refusal
 	if r == nil || a.Night != nil {
 		return nil
 	}
-	var b strings.Builder
-	color := screen.WantColor(a.Color, screen.Terminal(p.Stderr))
 	if r.Kind == hold.KindInterrupted {
-		_, err := io.WriteString(p.Stderr, screen.Wrap(view.Sentence(r.Sentence), screen.Width)+"\n"+p.goOn(a))
+		_, err := io.WriteString(p.Stderr, screen.Wrap(view.Sentence(r.Sentence)+" "+a.Effect, screen.Width)+"\n"+p.goOn(a))
 		return err
 	}
-	fmt.Fprintf(&b, "%s %s (exit %d)\n", screen.Paint(screen.Red, strings.ToUpper(a.Status), color), r.Reason, int(r.Kind))
-	const indent = "               "
-	unchanged := kinds[r.Kind].unchanged
-	found := strings.TrimSuffix(r.Sentence, "; "+unchanged) // it has a line of its own below
-	fmt.Fprintf(&b, "  found        %s\n", screen.CleanLines(found, indent))
+	problem := screen.Problem{Action: wording.Failure(a.Command, a.Goal), Cause: reason.Cause(r.Sentence), Code: r.Reason,
+		State: a.state(), Wrap: screen.Terminal(p.Stderr)}
+	if r.Reason == "goals_blocked" {
+		problem.Action = "Incomplete"
+	}
+	if a.moved {
+		problem.Action = "Moved " + a.Goal + ", but a check failed"
+	}
 	if r.Err != nil {
-		fmt.Fprintf(&b, "%s%s\n", indent, screen.CleanLines(r.Err.Error(), indent))
+		problem.Details = append(problem.Details, r.Err.Error())
 	}
 	if where := whereLine(a); where != "" {
-		fmt.Fprintf(&b, "  where        %s\n", screen.Clean(where))
+		problem.Details = append(problem.Details, "at "+screen.Clean(where))
 	}
 	if len(a.Tables) == 0 {
 		for _, kind := range hold.ByKind(r.Holds) {
-			fmt.Fprintf(&b, "  hold         %s %s: %s\n", kind.Code, screen.Clean(kind.Examples()), screen.Clean(kind.Means()))
+			problem.Details = append(problem.Details, screen.Clean(kind.Code+" "+kind.Examples()+": "+wording.Hold(kind)))
 		}
 	}
-	fmt.Fprintf(&b, "  not changed  %s\n", unchanged)
 	if len(a.Next) > 0 {
-		for i, line := range p.Lines.all(a) {
-			fmt.Fprintf(&b, "  %-12s %s\n", []string{"next", ""}[min(i, 1)], line)
-		}
+		problem.Next = p.Lines.all(a)
 	}
-	_, err := io.WriteString(p.Stderr, b.String())
+	text := problem.Text(screen.WantColor(a.Color, problem.Wrap))
+	if len(a.Tables) > 0 {
+		text = "\n" + text
+	}
+	_, err := io.WriteString(p.Stderr, text)
 	return err
+}
+
+var agentsCan = map[position.Agents]string{
+	position.AgentsWork:    "The Goal accepts writes.",
+	position.AgentsRead:    "Agents can read the Goal but cannot write it.",
+	position.AgentsNothing: "Agents cannot work on the Goal.",
+}
+
+// state says what a failure changed, whether agents can work, and the catalogue's remedy.
+func (a *Answer) state() string {
+	parts := []string{cmp.Or(a.Effect, kinds[a.Refusal.Kind].unchanged)}
+	if a.Refusal.Kind == hold.KindUsage { // the message is its own remedy
+		return parts[0]
+	}
+	if !a.moved {
+		parts = append(parts, agentsCan[a.agents])
+	}
+	if entry, listed := reason.Lookup(a.Refusal.Reason); listed {
+		parts = append(parts, entry.Remedy)
+	}
+	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
 }
 
 // goOn is the line that goes on after a command was stopped.
@@ -147,14 +171,11 @@ func (p Printer) goOn(a *Answer) string {
 	if len(a.Next) == 0 {
 		return ""
 	}
-	return "to go on:\n  " + strings.Join(p.Lines.all(a), "\n  ") + "\n"
+	return "to continue:\n  " + strings.Join(p.Lines.all(a), "\n  ") + "\n"
 }
 
 func whereLine(a *Answer) string {
 	var parts []string
-	if a.Goal != "" {
-		parts = append(parts, "goal "+a.Goal)
-	}
 	where, _ := a.Facts["where"].(map[string]any)
 	for _, key := range []string{"store", "cursor", "operation_id", "field", "holder_pid"} {
 		if value, there := where[key]; there {

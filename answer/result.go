@@ -1,11 +1,17 @@
 package answer
 
 import (
+	"cmp"
 	"fmt"
-	"strings"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -18,42 +24,99 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 		a.Fact("report", *result.Report)
 		a.Show(view.Parity(*result.Report)...)
 	}
-	if result.Plan != nil {
-		a.Fact("plan", result.Plan, "plan_digest", result.PlanDigest)
-		a.Show(view.Plan(*result.Plan, result.PlanDigest, details)...)
-		a.Show(notes(a, result.Plan.Notes))
-		a.Sentence = "This was a preview. Nothing was changed."
-		return a
+	if result.LoopX != nil {
+		a.Fact("loopx", result.LoopX)
 	}
-	if result.Command == "" {
-		return a // refused before there was anything to say
+	a.agents = result.Agents
+	switch {
+	case result.Plan != nil:
+		a.preview(result, details)
+	case result.Command != "": // otherwise it was refused before there was anything to say
+		l.outcome(a, r, result, details)
 	}
+	return a
+}
+
+func (a *Answer) preview(result cutover.Result, details bool) {
+	shown := *result.Plan
+	shown.Notes = a.notes(result, slices.Concat(shown.Notes, result.Notes))
+	a.Fact("plan", result.Plan, "plan_digest", result.PlanDigest)
+	if shown.Summary.Commits > 0 {
+		a.Fact("summary", shown.Summary)
+	}
+	a.Show(view.Plan(shown, result.PlanDigest, details)...)
+	a.Sentence = "This was a preview. Nothing was changed."
+}
+
+// notes records notes as facts, and returns them behind the row about LoopX.
+func (a *Answer) notes(result cutover.Result, notes []cutover.Note) []cutover.Note {
+	if len(notes) > 0 {
+		a.Fact("notes", notes)
+	}
+	if result.LoopX == nil {
+		return notes
+	}
+	text := result.LoopX.Summary
+	if result.LoopX.Path != "" {
+		text += " (" + result.LoopX.Path + ")"
+	}
+	return append([]cutover.Note{{Label: "LoopX", Text: text}}, notes...)
+}
+
+// routine are the facts of a migration's steps that only --details lists.
+var routine = []string{"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine"}
+
+func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
 	a.Fact("result", result.Facts)
-	a.Sentence = fmt.Sprintf("%s is done and proved; its outcome is stored under %s.", r.Command, r.OperationID)
-	if through := result.Facts["copied_through"]; r.Follow && through != "" {
-		a.Sentence = fmt.Sprintf("Stopped. The copy is proved through cursor %s, %s behind the source. The same line goes on from there.", through, result.Facts["behind"])
+	rest := maps.Clone(result.Facts)
+	a.Sentence = r.Command + " is done."
+	var done screen.Table
+	if ms, err := strconv.Atoi(rest["outage_ms"]); err == nil {
+		goal, to := cmp.Or(l.Goal, "the Goal"), authority.Kind(rest["authority"]).Called()
+		if a.Sentence = "Migrated " + goal + " to " + to + "."; result.Phase == manifest.PhaseRolledBack {
+			a.Sentence = "Rolled " + goal + " back to " + to + "."
+		}
+		a.moved, done = true, moved(rest, time.Duration(ms)*time.Millisecond)
+	}
+	if through := rest["copied_through"]; r.Follow && through != "" {
+		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. The same command continues from there.", through, rest["behind"])
 	}
 	if result.Status == "replayed" {
 		a.Sentence = fmt.Sprintf("%s had been done already: this is its stored outcome, and nothing else was done.", r.Command)
 		a.Fact("replayed", true)
 	}
-	done := screen.Pairs(strings.ToUpper(result.Status)+" "+result.Command, "migration", result.MigrationID,
-		"operation", result.OperationID, "phase", string(result.Phase))
-	a.Show(view.Facts(done, result.Facts), notes(a, result.Notes))
+	for _, note := range a.notes(result, result.Notes) {
+		done.Add(note.Label, note.Text)
+	}
+	if details {
+		done.Rows = append(done.Rows, screen.Pairs("", "migration", result.MigrationID, "operation", result.OperationID).Rows...)
+	} else if result.MigrationID != "" {
+		maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(routine, name) })
+	}
+	if result.Phase != "" && (details || !a.moved) {
+		done.Add("phase", string(result.Phase))
+	}
+	a.headline = result.Report == nil || a.moved && !details
+	if a.headline {
+		a.Tables = nil // a move that is done has passed every comparison
+	}
+	a.Show(view.Facts(done, rest))
 	if len(result.Observed) > 0 {
 		a.Fact("observed_now", result.Observed)
-		a.Show(view.Facts(screen.Pairs("OBSERVED now"), result.Observed))
+		a.Show(view.Facts(screen.Pairs("Current state"), result.Observed))
 	}
-	return a
 }
 
-// notes adds notes to the facts and returns their rows.
-func notes(a *Answer, all []cutover.Note) (rows screen.Table) {
-	for _, note := range all {
-		rows.Add(note.Label, note.Text)
+// moved describes a finished move, and removes the facts that it has used.
+func moved(facts map[string]string, downtime time.Duration) screen.Table {
+	commits, _ := authority.ParseCursor(facts["cursor"]) // every move records it
+	data := screen.Count(commits, "commit") + " verified"
+	if later := facts["exported_transactions"]; later != "" {
+		data += ", " + later + " made since the migration"
 	}
-	if len(all) > 0 {
-		a.Fact("notes", all)
+	t := screen.Pairs("", "Data", data, "Downtime", screen.Duration(downtime), "Archive", facts["archive"])
+	for _, name := range []string{"authority", "cursor", "copied_through", "exported_transactions", "outage_ms", "archive"} {
+		delete(facts, name)
 	}
-	return rows
+	return t
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -56,6 +57,8 @@ type Result struct {
 	Idle bool
 	// Notes are shown to people beside the result. They are not stored.
 	Notes []Note
+	// Agents says what agents can do after the command; empty if that was not checked.
+	Agents position.Agents
 	// LoopX says whether the installed LoopX can use the Goal; nil if that was not asked.
 	LoopX *loopx.Report
 }

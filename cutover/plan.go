@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -89,7 +90,7 @@ func Held(p Plan) error {
 	if len(left) == 0 {
 		return nil
 	}
-	r := hold.Refuse(hold.KindRefused, left[0].Code, "%d hold(s) block %s; nothing was changed", len(left), p.Command)
+	r := hold.Refuse(hold.KindRefused, left[0].Code, "the plan is blocked by %s", screen.Count(len(left), "hold"))
 	r.Holds = left
 	return r
 }

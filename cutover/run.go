@@ -46,6 +46,7 @@ func (c command) planned(ctx context.Context, a asked) (Plan, error) {
 	}
 	met, err := side.Bystanders(ctx, a.f.Goal(), from, manifest.Binding{Kind: a.r.To.Kind, Tenant: a.r.To.Tenant})
 	p.Effects = append(p.Effects, met...)
+	p.Notes = append(p.Notes, a.notes()...)
 	for _, text := range met {
 		p.Notes = append(p.Notes, Note{"Server", text})
 	}
@@ -95,7 +96,8 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	} else {
 		result, err = f.preview(ctx, c, r)
 	}
-	return f.addNext(ctx, r, result, err)
+	result, err = f.addNext(ctx, r, result, err)
+	return f.withLoopX(ctx, r, result, err)
 }
 
 func (f *Flow) preview(ctx context.Context, c command, r Request) (Result, error) {

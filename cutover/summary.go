@@ -27,6 +27,17 @@ type Summary struct {
 	Supersedes string `json:"supersedes,omitempty"`
 }
 
+// notes explain options that the plan's other fields do not show.
+func (a asked) notes() (notes []Note) {
+	if a.r.UpgradeJournal {
+		notes = append(notes, Note{"Format", "the journal is rewritten in format v1"})
+	}
+	if a.r.Follow {
+		notes = append(notes, Note{"Follow", "new commits are copied until the command is stopped"})
+	}
+	return notes
+}
+
 func (a asked) summary(p Plan) Summary {
 	s := Summary{MaxStall: cmp.Or(p.stall, a.r.MaxStall)}
 	if read := cmp.Or(p.proved, p.files); read != nil && len(read.Head) > 0 {

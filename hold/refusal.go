@@ -109,6 +109,9 @@ func ofLock(err error) *Refusal {
 }
 
 func ofManifest(err error) *Refusal {
+	if newer, is := errors.AsType[*manifest.NewerError](err); is {
+		return Refuse(KindRefused, "format_newer", "%s", newer.Error())
+	}
 	var tampered *manifest.TamperedError
 	var probe *fence.ProbeError
 	var diverged *bootstrap.DivergedError

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 

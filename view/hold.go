@@ -3,17 +3,18 @@ package view
 import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // Holds shows holds, those that stand first: one row a kind, or one a hold with --details.
 func Holds(holds []hold.Hold, details bool) screen.Table {
 	if !details {
-		return Kinds("holds", holds)
+		return Kinds("Holds", holds)
 	}
-	b := screen.Table{Title: "holds", Head: []string{"hold", "record", "stands", "what it says"}}
+	b := screen.Table{Title: "Holds", Head: []string{"hold", "record", "blocks", "detail"}}
 	for _, h := range holds {
-		b.Mark(!h.Accepted, h.Code, h.Record, weight(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), h.Detail)
+		b.Mark(!h.Accepted, h.Code, h.Record, weight(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), wording.Hold(hold.Group{Code: h.Code, Holds: []hold.Hold{h}}))
 	}
 	return b
 }
@@ -24,7 +25,7 @@ func Kinds(title string, holds []hold.Hold) screen.Table {
 	b := screen.Table{Title: title}
 	for _, kind := range hold.ByKind(holds) {
 		h := kind.Holds[0]
-		b.Mark(!h.Accepted, h.Code, weight(h, "may be accepted", "has to be cleared")+": "+kind.Means()+" ("+kind.Examples()+")")
+		b.Mark(!h.Accepted, h.Code, weight(h, "may be accepted", "has to be cleared")+": "+wording.Hold(kind)+" ("+kind.Examples()+")")
 	}
 	return b
 }

@@ -1,13 +1,16 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
 // Facts adds facts to a table, in the order of their names.
@@ -18,22 +21,57 @@ func Facts(b screen.Table, facts map[string]string) screen.Table {
 	return b
 }
 
-// Plan shows a plan: what it binds, what stands against it, what it would do.
+// Plan shows a preview: first what a person needs to decide, then the holds. With details it adds
+// the steps and the identities that the plan pins.
 func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
+	overview, steps := planOverview(p), wording.Steps(p)
+	tables := []screen.Table{overview}
+	if holds := hold.Standing(p.Holds); details && len(p.Holds) > 0 {
+		tables = append(tables, Holds(p.Holds, true))
+	} else if len(holds) > 0 {
+		tables = append(tables, Holds(holds, false))
+	}
+	if steps == nil {
+		for i, effect := range p.Effects {
+			tables[0].Add(fmt.Sprintf("%d.", i+1), effect)
+		}
+	}
+	if !details {
+		return tables
+	}
+	numbered := screen.Table{Title: "Steps"}
+	for i, step := range steps {
+		numbered.Add(fmt.Sprintf("%d.", i+1), step)
+	}
 	source, target := sideText(p.Source, "at"), sideText(p.Target, "at")
 	if p.Target.Copied != 0 {
-		source, target = sideText(p.Source, "followed since"), target+", copied through cursor "+p.Target.Copied.String()
+		source = sideText(p.Source, "followed since")
 	}
-	blocks := []screen.Table{screen.Pairs("PREVIEW "+p.Command, "goal", p.GoalID, "migration", p.MigrationID, "operation", p.OperationID,
-		"phase", string(p.Phase), "source", source, "target", target, "principal", p.Principal, "plan", digest)}
-	if len(p.Holds) > 0 {
-		blocks = append(blocks, Holds(p.Holds, details))
+	return append(tables, numbered, screen.Pairs("Plan", "migration", p.MigrationID, "operation", p.OperationID,
+		"phase", string(p.Phase), "source", source, "target", target, "digest", digest))
+}
+
+func planOverview(p cutover.Plan) screen.Table {
+	title := wording.Action(p.Command) + " " + p.GoalID
+	if from, to := wording.Direction(p); from != "" && to != "" && (wording.Moves(p.Command) || wording.Steps(p) != nil) {
+		title += ": " + wording.Store(from) + " -> " + wording.Store(to)
 	}
-	would := screen.Table{Title: "it would"}
-	for i, effect := range p.Effects {
-		would.Add(fmt.Sprintf("%d.", i+1), effect)
+	t := screen.Pairs(title, "Data", wording.Data(p), "Tenant", cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
+	if p.Target.Copied != 0 {
+		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
 	}
-	return append(blocks, would)
+	for _, note := range p.Notes {
+		t.Add(note.Label, note.Text)
+	}
+	var accepted []string
+	for _, group := range hold.ByKind(p.Holds) {
+		if group.Holds[0].Accepted && group.Code != hold.WritersRunning {
+			accepted = append(accepted, group.Code+" ("+group.Examples()+")")
+		}
+	}
+	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Changes", wording.Changes(p),
+		"Rollback", wording.Rollback(p), "Accepted", strings.Join(accepted, "; ")).Rows...)
+	return t
 }
 
 func sideText(s cutover.PlanSide, at string) string {

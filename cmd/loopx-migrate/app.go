@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -11,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
@@ -18,9 +21,9 @@ import (
 func (e *env) app() *cli.App {
 	return &cli.App{
 		Name:  "loopx-migrate",
-		Usage: "Move a LoopX Goal from one store to another, proved step by step.",
-		Description: "Each change is previewed first, and a preview ends with the line that makes it.\n" +
-			"loopx-migrate demo shows the whole story on a disposable copy.",
+		Usage: "Move a LoopX Goal from one store to another, and back.",
+		Description: "Commands only preview their changes until you add --confirm or --yes.\n" +
+			"loopx-migrate demo shows a migration on a disposable Goal.",
 		Flags:       globalFlags(),
 		Commands:    e.commands(),
 		HideVersion: true, HideHelp: true,
@@ -44,6 +47,7 @@ func (e *env) commands() []*cli.Command {
 		e.cutoverCommand(), e.readCommand(), e.statusCommand(), e.goalsCommand(), e.resumeCommand(), e.abortCommand(), e.rollbackCommand(), e.projectCommand(), e.exportCommand(),
 		e.verifyCommand(), e.manifestCommand(), e.upgradeHeadCommand(), e.rebindCommand(), e.grantCommand(), e.revokeCommand(), e.grantsCommand(), e.adoptCommand(), e.pruneCommand(), e.pgCommand(),
 		e.rehearseCommand(), e.qualifyCommand(), e.reportCommand(), e.evidenceCommand(), e.ladderCommand(), e.canaryCommand(), e.soakCommand(),
+		e.execCommand(), e.gatewayCommand(), e.execGatewayCommand(),
 		e.explainCommand(), e.versionCommand(), e.completionCommand(), e.manCommand(), e.probeWriterCommand(), e.canaryAgentCommand(), e.qualifyWriterCommand(), e.soakWorkerCommand(),
 	}
 	for _, command := range all {
@@ -60,6 +64,11 @@ func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*
 		if err != nil {
 			return err
 		}
+		if e.within != nil {
+			g.Choice, g.set = e.within.choice, e.within.set
+		}
+		e.installed.loopx = cmp.Or(e.installed.loopx, g.installation)
+		g.installation = e.installed.loopx
 		e.globals, e.details = g, c.Bool("details")
 		e.progress.Mode(g.progress)
 		ctx, cancel := c.Context, context.CancelFunc(func() {})
@@ -74,15 +83,31 @@ func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*
 		log, began := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: g.logLevel})), e.now()
 		e.stores = store.Logged(e.stores, log)
 		log.Info("begins", "command", commandPath(c), "goal", g.GoalID)
-		a, g, err := e.finding(ctx, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
+		a, err := e.route(ctx, c, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
 		log.Info("ends", "command", commandPath(c), "milliseconds", e.now().Sub(began).Milliseconds(), "error", err)
 		if a != nil {
-			a.Command = commandPath(c)
-			a.Goal, a.Color = g.GoalID, g.color
+			a.Command, a.Color = commandPath(c), g.color
 		}
 		e.answer = a
 		return err
 	}
+}
+
+// route runs a command for all Goals, as a dialog, or plainly.
+func (e *env) route(ctx context.Context, c *cli.Context, g globals, plain func(globals) (*answer.Answer, error)) (*answer.Answer, error) {
+	switch {
+	case c.Bool("all") && slices.Contains(takesAll, commandPath(c)):
+		return e.all(ctx, c, g)
+	case c.IsSet("since") && commandPath(c) == cutover.CommandRollback:
+		return nil, usage("flag_without_effect", "--since goes with --all only")
+	case c.Bool("confirm") || c.Bool("yes"):
+		return e.confirmed(ctx, c, g)
+	}
+	a, g, err := e.finding(ctx, g, plain)
+	if a != nil {
+		a.Goal = g.GoalID
+	}
+	return a, err
 }
 
 // onGoal is action for a command that only looks at the Goal of the flags.
@@ -120,14 +145,16 @@ func globalFlags() []cli.Flag {
 		text("nokv-config", "", "how NoKV is reached, a `FILE`"),
 		text("registry", "", "LoopX's registry `FILE`, which names Goals and runtime root; by default the one that LoopX takes"),
 		text("state-file", "", "the Goal's ACTIVE_GOAL_STATE.md, a `FILE`, where no registry names it"),
-		text("actor", "", "a `NAME` that goes on record beside the user's own"),
+		text("actor", "", "a `NAME` that the manifest records beside the system user"),
 		text("principal", principalUser, "who runs the command: the user, or the role that --postgres knows `os|role`"),
-		text("loopx", "", "LoopX's program, a `PATH`: the fence is tried with it, and rehearse works with it"),
+		text("loopx", "", "the `PATH` of the LoopX that checks the Goal and tests the fence; none ignores the installed one"),
+		&cli.BoolFlag{Name: "no-loopx-check", Usage: "do not run LoopX to check the Goal after a move"},
+		&cli.DurationFlag{Name: "loopx-timeout", Value: loopx.DefaultTimeout, Usage: "wait this `TIME` for each LoopX command of the check"},
 		text("output", "table", "for people, or one object for programs `table|json`"),
 		text("color", "auto", "colours; auto is on a terminal `auto|always|never`"),
-		text("progress", "auto", "signs of life; plain is a line now and then `auto|bar|plain|none`"),
+		text("progress", "auto", "progress display; plain prints a line every few seconds `auto|bar|plain|none`"),
 		text("log-level", "warn", "what is logged to stderr `debug|info|warn|error`"),
-		&cli.DurationFlag{Name: "timeout", Usage: "give up after this `TIME`"},
+		&cli.DurationFlag{Name: "timeout", Usage: "stop after this `TIME`"},
 		&cli.DurationFlag{Name: "lock-timeout", Value: 30 * time.Second, Usage: "wait this `TIME` for a lock"},
 	}
 }

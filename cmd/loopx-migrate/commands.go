@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -13,7 +14,7 @@ func (e *env) promoteCommand() *cli.Command {
 	return &cli.Command{
 		Name:   "promote",
 		Usage:  "make the verified copy the authority",
-		Flags:  append(append(rehearsalFlags(), executeFlags()...), ownedFlags()...),
+		Flags:  slices.Concat(rehearsalFlags(), []cli.Flag{writersStoppedFlag()}, executeFlags(), ownedFlags()),
 		Action: e.changing(e.step),
 	}
 }
@@ -21,9 +22,9 @@ func (e *env) promoteCommand() *cli.Command {
 func (e *env) abortCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "abort",
-		Usage: "give up: the store that had the Goal before has it again",
+		Usage: "cancel an unfinished move and unfreeze the Goal",
 		Flags: append(append(executeFlags(), ownedFlags()...),
-			&cli.BoolFlag{Name: "without-record", Usage: "the record of the migration is lost: go by the frozen selector"}),
+			&cli.BoolFlag{Name: "without-record", Usage: "the manifest is lost: use the frozen selector"}),
 		Action: e.changing(e.step),
 	}
 }
@@ -31,7 +32,7 @@ func (e *env) abortCommand() *cli.Command {
 func (e *env) resumeCommand() *cli.Command {
 	return &cli.Command{
 		Name:   "resume",
-		Usage:  "finish the step that died",
+		Usage:  "finish an interrupted command",
 		Flags:  executeFlags(),
 		Action: e.changing(e.step),
 	}
@@ -39,12 +40,11 @@ func (e *env) resumeCommand() *cli.Command {
 
 func (e *env) freezeCommand() *cli.Command {
 	return &cli.Command{
-		Name:  "freeze",
-		Usage: "stop all writes to the source until promote or abort",
-		Description: "While frozen, LoopX refuses reads as well as writes of this Goal. Previewed first;\n" +
-			"the preview ends with the line that does it.",
+		Name:        "freeze",
+		Usage:       "stop all writes to the source until promote or abort",
+		Description: "While frozen, LoopX refuses reads as well as writes of this Goal.",
 		Flags: append(append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite: is LoopX's own place"},
+			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a PostgreSQL URL"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
 		}, executeFlags()...), acceptFlags()...),
@@ -54,7 +54,7 @@ func (e *env) freezeCommand() *cli.Command {
 
 // writersStoppedFlag is the operator's word where no fence reaches.
 func writersStoppedFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "writers-stopped", Usage: "for legacy files: you stopped every writer, LoopX 0.5, editors and scripts too"}
+	return &cli.BoolFlag{Name: "writers-stopped", Usage: "you have stopped all writers that ignore the fence: old LoopX releases, editors and scripts"}
 }
 
 // handoffModeFlag says how agents hand work over in a store, where the files have a mode that no store takes.
@@ -65,17 +65,18 @@ func handoffModeFlag() cli.Flag {
 func (e *env) rollbackCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "rollback",
-		Usage: "go back after a promotion, with everything committed since",
+		Usage: "revert a migration, keeping all later commits",
 		Description: "The target is fenced inside itself, its later transactions are exported into the\n" +
 			"source's journal, both sides are compared in full, and only then the source is the\n" +
 			"authority again. A step that fails before that is undone by itself; after a kill, abort does it.",
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{
 				Name:  "max-stall",
-				Usage: "undo it when nobody could write for longer than this `TIME` (default: no limit)",
+				Usage: "undo the move if the downtime exceeds this `TIME` (default: after 30s without progress)",
 			},
 			&cli.BoolFlag{Name: "upgrade-journal", Usage: "write a v0 journal in format v1, which is much shorter; LoopX 2.1.1 reads it"},
-			waitFlag(),
+			waitFlag(), writersStoppedFlag(), allFlag(),
+			&cli.StringFlag{Name: "since", Usage: "with --all: only migrations since this `DATE` or age (2026-03-01, 2h, 3d)"},
 		}, append(acceptFlags(), executeFlags()...)...),
 		Action: e.changing(e.step),
 	}
@@ -84,15 +85,15 @@ func (e *env) rollbackCommand() *cli.Command {
 func (e *env) cutoverCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "cutover",
-		Usage: "freeze, copy, compare and promote in one command",
-		Description: "Everything that can be done while the source is live is done first. A stall that\n" +
-			"cannot fit is refused before anything is fenced; one that grows too long is undone.",
+		Usage: "migrate a Goal: copy, freeze, compare and promote",
+		Description: "Everything that can be done while the source is live is done first. A move whose\n" +
+			"downtime cannot fit --max-stall is refused before the fence; one that exceeds it is undone.",
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite: is LoopX's own place"},
+			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a PostgreSQL URL"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
-			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo it when nobody could write for longer than this `TIME`"},
-			waitFlag(),
+			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`"},
+			waitFlag(), allFlag(),
 		}, append(append(rehearsalFlags(), acceptFlags()...), executeFlags()...)...),
 		Action: e.changing(e.step),
 	}
@@ -123,5 +124,5 @@ func demandOf(c *cli.Context) (hold.Demand, error) {
 
 // waitFlag is for the commands that may meet leases which cannot go with the Goal.
 func waitFlag() cli.Flag {
-	return &cli.DurationFlag{Name: "wait", Usage: "where the legacy files are left or come back: wait for leases to end, at most this `TIME`"}
+	return &cli.DurationFlag{Name: "wait", Usage: "for legacy files: wait for leases to end, at most this `TIME`"}
 }

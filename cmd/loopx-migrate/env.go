@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -36,6 +37,14 @@ type env struct {
 	getenv  func(name string) string
 	// probe runs the writer that a fence is tried with; nil starts a process.
 	probe func(ctx context.Context, command []string) ([]byte, error)
+
+	// terminal is where answers are typed, nil if there is no terminal.
+	terminal  io.Reader
+	installed *installed
+	// registryFrom names the variable or file that set --registry, if one did.
+	registryFrom string
+	// within is set for a command that another one runs.
+	within *subcommand
 
 	// given are the global flags as they were typed, to be repeated in printed lines.
 	given []string
@@ -59,7 +68,15 @@ type env struct {
 func newEnv(arg0 string, stdout, stderr io.Writer) *env {
 	return &env{program: invoked(arg0), self: executable(arg0), stdout: stdout, stderr: stderr,
 		now: time.Now, random: rand.Reader, stores: store.Remembering(), progress: screen.NewMeter(stderr, time.Now),
-		getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
+		terminal: terminal(stderr), installed: &installed{}, getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
+}
+
+// terminal is standard input, if both it and the stream for questions are terminals.
+func terminal(questions io.Writer) io.Reader {
+	if screen.Terminal(questions) && screen.Terminal(os.Stdin) {
+		return os.Stdin
+	}
+	return nil
 }
 
 // goRun is how a program that `go run` made is called again: it is gone when it ends.
@@ -115,26 +132,40 @@ func (e *env) runInTime(ctx context.Context, args []string) int {
 	late := newEnv(e.program[0], e.stdout, e.stderr) // the other one is still in use
 	late.program, late.given, late.words = e.program, e.given, e.words
 	kind := hold.KindUnreachable
-	if slices.Contains(e.words, "--execute") {
+	if len(withoutFlags(e.words, "execute", "confirm", "yes")) < len(e.words) {
 		kind = hold.KindUnproved // it may have changed something
 	}
 	return late.deliver(late.refused(nil, args, hold.Refuse(kind, "timeout",
-		"the time of --timeout is over, and the command did not stop within %s; it was ended. status says where the Goal stands", e.grace)), e.mode)
+		"the time of --timeout is over, and the command did not stop within %s; it was ended. status shows the Goal's state", e.grace)), e.mode)
 }
 
 // run reads the line, runs its command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
-	app := e.app()
-	program := described(app)
 	if len(args) > 0 && args[0] == completeWord {
-		_ = e.complete(program, args[1:]) // a shell that asks is told nothing rather than an error
+		_ = e.complete(described(e.app()), args[1:]) // a shell that asks is told nothing rather than an error
 		return 0
 	}
-	line, err := cmdline.Read(program, args, e.known(program, args))
+	a := e.evaluate(ctx, args)
+	if !e.ends.CompareAndSwap(0, endsItself) && e.ends.Load() == endsOverdue {
+		select {} // it was answered for, and the process ends
+	}
+	return e.deliver(a, e.mode)
+}
+
+// evaluate runs a command and returns its answer, which may be a refusal.
+func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
+	app := e.app()
+	program := described(app)
+	end := len(args) // what follows -- belongs to another program
+	if i := slices.Index(args, "--"); i >= 0 {
+		end = i
+	}
+	args = slices.Concat(pgurl.ConcealArguments(args[:end]), args[end:])
+	line, err := cmdline.Read(program, args, e.known(program, args[:end]))
 	e.given, e.words = line.Globals, line.Words
 	set, unusable := e.settings(program, line.Globals)
 	mode := outputTable
-	if words.WantsJSON(args, set) {
+	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON
 	}
 	if e.mode = mode; mode == outputJSON {
@@ -143,7 +174,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 	switch {
 	case err != nil:
 	case line.Help || slices.Equal(line.Path, []string{flagsTopic}):
-		e.answer, mode = &answer.Answer{Raw: []byte(help(program, line.Path))}, outputTable
+		e.answer, e.mode = &answer.Answer{Raw: []byte(help(program, line.Path))}, outputTable
 	case unusable != nil:
 		err = unusable
 	default:
@@ -152,10 +183,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 	if err != nil {
 		e.answer = e.refused(e.answer, args, err)
 	}
-	if !e.ends.CompareAndSwap(0, endsItself) && e.ends.Load() == endsOverdue {
-		select {} // it was answered for, and the process ends
-	}
-	return e.deliver(e.answer, mode)
+	return e.answer
 }
 
 // deliver prints an answer and returns the exit status: the answer's own, or 1 if
@@ -195,7 +223,10 @@ func (e *env) printer() answer.Printer {
 // lines writes those that lead on from this one.
 func (e *env) lines() answer.Lines {
 	g := e.globals
-	return answer.Lines{Program: e.program, Globals: e.given, Words: e.words, Tenant: g.tenant,
+	return answer.Lines{Program: e.program, Globals: e.given, Words: e.words, Goal: g.GoalID, Tenant: g.tenant,
 		Placed: g.GoalID != "" && (g.RuntimeRoot != "" || g.Registry != ""),
-		Served: func() (url, tenant string) { return g.Served(g.postgres, g.tenant) }}
+		Served: func() (url, tenant string) {
+			url, tenant = g.Served(g.postgres, g.tenant)
+			return pgurl.Conceal(url), tenant
+		}}
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -34,12 +36,23 @@ const (
 // globals are the values of the global flags.
 type globals struct {
 	goals.Choice
+	checkLoopX                         bool       // of status
+	set                                *goals.Set // the registry, if it has been read
+	installation                       *loopx.Installation
 	actor, loopx                       string
 	postgres, tenant, nokvConfig       string
 	output, color, progress, principal string
 	who                                string // the principal itself
 	logLevel                           slog.Level
 	timeout, lockTimeout               time.Duration
+}
+
+// Home resolves the Goal.
+func (g globals) Home() (goals.Home, error) {
+	if g.set != nil {
+		return g.set.Home(g.GoalID)
+	}
+	return g.Choice.Home()
 }
 
 // readGlobals checks everything that can be checked without looking at a file. The
@@ -49,9 +62,17 @@ func readGlobals(c *cli.Context) (globals, error) {
 		Choice: goals.Choice{RuntimeRoot: c.String("runtime-root"), GoalID: c.String("goal-id"), Registry: c.String("registry"), StateFile: c.String("state-file"), LoopX: c.String("loopx") != ""},
 		actor:  c.String("actor"), loopx: c.String("loopx"),
 		postgres: c.String("postgres"), tenant: c.String("tenant"), nokvConfig: c.String("nokv-config"),
-		principal: c.String("principal"),
-		output:    c.String("output"), color: c.String("color"), progress: c.String("progress"),
+		principal: c.String("principal"), checkLoopX: c.Bool("check-loopx"),
+		output: c.String("output"), color: c.String("color"), progress: c.String("progress"),
 		timeout: c.Duration("timeout"), lockTimeout: c.Duration("lock-timeout"),
+	}
+	g.installation = &loopx.Installation{Program: g.loopx, SkipCheck: c.Bool("no-loopx-check"), Timeout: c.Duration("loopx-timeout"),
+		AdmitsSQLite: sqlitestore.AdmittedByLoopX}
+	if g.loopx == loopx.None {
+		g.loopx, g.LoopX = "", false
+	}
+	if g.installation.Timeout <= 0 {
+		return g, usage("flag_value", "--loopx-timeout must be greater than zero")
 	}
 	if g.GoalID != "" {
 		if err := authority.CheckGoalID(g.GoalID); err != nil {
@@ -90,7 +111,9 @@ func (e *env) flow(g globals) (*cutover.Flow, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.flowAt(g, h), nil
+	flow := e.flowAt(g, h)
+	flow.LoopX = g.installation
+	return flow, nil
 }
 
 // flowAt is the migration of a Goal that lives somewhere else than the flags say: a copy.
@@ -99,6 +122,7 @@ func (e *env) flowAt(g globals, h goals.Home) *cutover.Flow {
 	flow := migrate.At(h, g.options()).Flow
 	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.stores, e.probes(g, h), e.now, e.watchGoal(h.Place)
 	flow.Principal, flow.Program = g.who, environment().Build()
+	flow.LoopX = nil // no agent works on a copy
 	return flow
 }
 

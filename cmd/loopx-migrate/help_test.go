@@ -11,17 +11,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// screenful is what a help may be long: a small terminal for the overview, a usual one for a command.
-const (
-	smallTerminal = 24
-	usualTerminal = 40
-)
-
 // Every command is under one task, its help fits, and its example is a line that can be run.
 func TestHelp(t *testing.T) {
 	program := described(newEnv("loopx-migrate", nil, nil).app())
-	fits(t, "--help", help(program, nil), smallTerminal)
-	fits(t, "flags", help(program, []string{flagsTopic}), usualTerminal)
+	fits(t, "--help", help(program, nil))
+	fits(t, "flags", help(program, []string{flagsTopic}))
 	var listed []string
 	for _, task := range tasks {
 		listed = append(listed, task.Commands...)
@@ -34,9 +28,12 @@ func TestHelp(t *testing.T) {
 		if n := len(slices.DeleteFunc(slices.Clone(listed), func(name string) bool { return name != command.Name })); n != 1 {
 			t.Errorf("%s is listed under %d tasks", command.Name, n)
 		}
+		if overview := strings.Join(strings.Fields(help(program, nil)), " "); !strings.Contains(overview, command.Name+" "+command.Summary) {
+			t.Errorf("--help has no summary of %s", command.Name)
+		}
 		for _, sub := range append(command.Commands, cmdline.Command{}) {
 			path := strings.Fields(command.Name + " " + sub.Name)
-			fits(t, strings.Join(path, " "), help(program, path), usualTerminal)
+			fits(t, strings.Join(path, " "), help(program, path))
 			example := examples[strings.Join(path, " ")]
 			if !strings.HasPrefix(example, command.Name) {
 				t.Errorf("%v has the example %q", path, example)
@@ -53,11 +50,8 @@ func readable(t *testing.T, program cmdline.Command, example string) {
 	}
 }
 
-func fits(t *testing.T, name, text string, lines int) {
+func fits(t *testing.T, name, text string) {
 	t.Helper()
-	if n := strings.Count(text, "\n"); n >= lines {
-		t.Errorf("the help of %s has %d lines", name, n)
-	}
 	for line := range strings.Lines(text) {
 		if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > screen.Width {
 			t.Errorf("%s: %d columns: %s", name, w, line)

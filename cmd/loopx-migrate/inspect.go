@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/programs"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -18,8 +19,8 @@ import (
 func (e *env) inspectCommand() *cli.Command {
 	return &cli.Command{
 		Name:   "inspect",
-		Usage:  "verify the Goal's stores, and name what holds a migration up",
-		Flags:  []cli.Flag{detailsFlag()},
+		Usage:  "verify the Goal's stores and list its holds",
+		Flags:  []cli.Flag{detailsFlag(), allFlag()},
 		Action: e.onGoal(e.inspect),
 	}
 }
@@ -29,16 +30,16 @@ func (e *env) inspectCommand() *cli.Command {
 // the fence of a migration is gone.
 func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
 	names := []string{programs.LoopX}
-	if there, err := side.Exists(flow.Place.Database()); there && err == nil {
+	if there, err := side.Exists(flow.Place.Database()); there && err == nil || e.mode == outputJSON { // JSON always has local_node
 		names = append(names, programs.Node)
 	}
-	local := programs.Search(ctx, names...) // it takes a while until they say their versions
+	local := e.installed.search(ctx, names...) // it takes a while until they say their versions
 	seen, err := flow.Inspect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	refused := standsAgainst(ctx, flow, &seen)
-	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing stands against a migration. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing blocks a migration. Nothing was changed."}
 	if refused == nil && seen.Verdict.Kind == authority.KindLegacy && seen.Legacy == nil {
 		a.Sentence = "The files before any store are the authority; nothing says where they are (--registry or --state-file). Nothing was changed."
 		seen.Next = nil // each line needs them
@@ -66,8 +67,11 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	if found := local(); len(found) > 0 {
 		a.Fact("local_programs", found)
 		a.Show(view.Programs(found))
+		if i := slices.IndexFunc(found, func(p programs.Program) bool { return p.Name == programs.Node }); i >= 0 {
+			a.Fact("local_node", map[string]any{"version": found[i].Version, "sqlite": found[i].SQLite, "admitted_by_loopx": found[i].Reason == ""})
+		}
 	}
-	e.lines().Lead(a, seen.Next, false)
+	e.lines().Lead(a, seen.Next, refused == nil && seen.Position.Row().Idle)
 	return a, refused
 }
 
@@ -81,5 +85,5 @@ func standsAgainst(ctx context.Context, flow *cutover.Flow, seen *cutover.Inspec
 		return err
 	}
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: seen.Holds[0].Code, Holds: seen.Holds,
-		Sentence: fmt.Sprintf("%d hold(s) block a migration of this Goal", len(seen.Holds))}
+		Sentence: "a migration is blocked by " + screen.Count(len(seen.Holds), "hold")}
 }

@@ -163,9 +163,12 @@ func scriptAnswers(ts *testscript.TestScript, _ bool, args []string) {
 	leadsOn(ts, fmt.Sprint(ts.Stderr()))
 }
 
+// refusalCode matches the first line of an error.
+var refusalCode = regexp.MustCompile(`(?m)^\S.*: .* \(([a-z0-9_]+)\)\.$`)
+
 // leadsOn demands of what a refusal printed that its next lines run, where there can be any.
 func leadsOn(ts *testscript.TestScript, said string) {
-	if strings.Contains(said, "\n  not changed  ") && !slices.ContainsFunc(answer.Final, func(reason string) bool { return strings.Contains(said, " "+reason+" (exit") }) {
+	if refusalCode.MatchString(said) && !slices.ContainsFunc(answer.Final, func(reason string) bool { return strings.Contains(said, "("+reason+").") }) {
 		nextRuns(ts, said)
 	}
 }
@@ -187,7 +190,7 @@ var needed = regexp.MustCompile(`(?m)^ *first .*, then:$`)
 
 // nextRuns demands of a refusal that the lines it prints to run next make sense.
 func nextRuns(ts *testscript.TestScript, said string) {
-	_, next, found := strings.Cut(said, "\n  next  ")
+	_, next, found := strings.Cut(said, "\nnext:\n")
 	if !found {
 		ts.Fatalf("there is no line to run next")
 	}
@@ -309,6 +312,7 @@ var changing = []struct {
 	{regexp.MustCompile(`os:[a-z_][a-z0-9_-]*`), "os:(user)"},
 	{regexp.MustCompile(` since (\d+ \w+ )?\d\d:\d\d \([^)]*\)`), " since (time)"},
 	{regexp.MustCompile(`(outage[_ ]ms"?:? *"?)\d+`), "${1}(n)"},
+	{regexp.MustCompile(`(?i)(downtime:? +(about )?)[0-9.]+ m?s`), "${1}(n) ms"},
 	{regexp.MustCompile(`outage(:? +)\d+ ms`), "outage$1(n) ms"},
 	{regexp.MustCompile(`\(\d+ ms\)|for \d+ ms|"milliseconds": \d+|"seconds": [0-9.]+|took [0-9.]+ s`), "(took)"},
 	{regexp.MustCompile(`"stall_ms": \d+`), `"stall_ms": (n)`},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -9,10 +10,14 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -20,9 +25,11 @@ import (
 func (e *env) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "status",
-		Usage: "whether agents can work, what happened, and the ways on",
+		Usage: "show whether agents can work, and what to do next",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "details", Usage: "show also stores, fences, and what each step has proved"},
+			allFlag(),
+			&cli.BoolFlag{Name: "check-loopx", Usage: "have the installed LoopX list the Goal, and compare its answer"},
+			&cli.BoolFlag{Name: "details", Usage: "also show stores, fences, and what each step verified"},
 			&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"},
 			&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "with --watch: look again after this `TIME`"},
 		},
@@ -74,6 +81,7 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	if display, err := beside.Display(ctx, flow); err == nil && display != nil {
 		seen.Committed, seen.Shown, seen.Served, seen.Unknown = display.Committed, display.Shown, display.Served, display.Unknown
 		seen.Missing, seen.Elsewhere = display.Missing, display.Elsewhere
+		seen.Remarks = display.Remarks
 	}
 	if running := lockfile.Running(flow.Folder.OperatorLock()); running.PID != 0 {
 		seen.Running, seen.Process = strings.TrimPrefix(running.Operation, "loopx-migrate "), running.PID
@@ -86,6 +94,7 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	}
 	a.Night, a.Color = &night, g.color
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
+	unusable := e.showRuntime(ctx, a, flow, s)
 	if e.details {
 		a.Show(seen.Details()...)
 	}
@@ -96,7 +105,32 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	if locked != nil {
 		return a, locked
 	}
-	return a, view.Unsound(s.Position)
+	return a, cmp.Or(view.Unsound(s.Position), seen.Outside(), unusable)
+}
+
+// showRuntime adds what agents need besides a live store: a LoopX that can use it, and for PostgreSQL
+// the gateway. It returns the failure of --check-loopx.
+func (e *env) showRuntime(ctx context.Context, a *answer.Answer, flow *cutover.Flow, s cutover.Status) error {
+	if s.Position.Live() && s.Verdict.Kind == authority.KindPostgreSQL {
+		for _, note := range sharedgoal.Consequences() {
+			a.Night.Notes = append(a.Night.Notes, note.Label+": "+note.Text+".")
+		}
+		shared := sharedgoal.Check(ctx, flow.Goal())
+		a.Fact(shared.Facts()...)
+		a.Night.Notes = append(a.Night.Notes, shared.Warnings()...)
+	}
+	ask := flow.LoopXStatus
+	if e.globals.checkLoopX {
+		ask = flow.CheckLoopX
+	}
+	report, err := ask(ctx)
+	if report != nil {
+		a.Fact("loopx", report)
+		if report.Status != loopx.NotChecked || e.globals.checkLoopX {
+			a.Night.Notes = append(a.Night.Notes, view.Sentence(report.Summary))
+		}
+	}
+	return err
 }
 
 // watchStatus keeps the screen up to date until Ctrl-C, and ends as the last look did. In a pipe it has no clock.

@@ -24,6 +24,8 @@ import (
 // executeFlags belong to every command that can change something.
 func executeFlags() []cli.Flag {
 	return []cli.Flag{
+		&cli.BoolFlag{Name: "confirm", Usage: "show the preview, ask for what is missing, then execute it"},
+		&cli.BoolFlag{Name: "yes", Usage: "execute the preview without asking; accepts no hold"},
 		&cli.BoolFlag{Name: "execute", Usage: "do what the preview with that digest said"},
 		&cli.StringFlag{Name: "operation-id", Usage: "the `ID` of this command; a preview mints one"},
 		&cli.StringFlag{Name: "plan-digest", Usage: "with --execute: the `DIGEST` that the preview printed"},
@@ -32,19 +34,19 @@ func executeFlags() []cli.Flag {
 
 // acceptFlags belong to commands that holds may stand against.
 func acceptFlags() []cli.Flag {
-	return append([]cli.Flag{&cli.StringFlag{Name: "through", Usage: "with --execute over a live source: the `CURSOR` that the preview bound"}}, ownedFlags()...)
+	return append([]cli.Flag{&cli.StringFlag{Name: "through", Usage: "with --execute over a live source: the `CURSOR` that the preview pinned"}}, ownedFlags()...)
 }
 
 // detailsFlag lists holds and findings one by one.
 func detailsFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "details", Usage: "list every hold, not one row a kind"}
+	return &cli.BoolFlag{Name: "details", Usage: "show every hold, step and identity"}
 }
 
 // ownedFlags accept holds.
 func ownedFlags() []cli.Flag {
 	return []cli.Flag{
 		detailsFlag(),
-		&cli.StringSliceFlag{Name: "accept", Usage: "accept the holds of a kind, `CODE`, or one by CODE:RECORD; may stand more than once"},
+		&cli.StringSliceFlag{Name: "accept", Usage: "accept the holds of a kind, `CODE`, or one by CODE:RECORD; repeatable"},
 		&cli.StringFlag{Name: "owner", Usage: "who accepts it, a `NAME`"},
 		&cli.StringFlag{Name: "reason", Usage: "`WHY` it is accepted"},
 	}
@@ -110,12 +112,15 @@ func pairedFlags(c *cli.Context, r cutover.Request) error {
 			return usage("flag_without_effect", "--%s goes with --execute only; nothing was done", name)
 		}
 	}
+	if c.Bool("all") && slices.Contains(takesAll, r.Command) {
+		return nil // the batch has checked the rest, and supplies the owner
+	}
 	accepting := len(c.StringSlice("accept")) > 0
 	if owned := c.String("owner") != "" && c.String("reason") != ""; accepting && !owned {
-		return usage(answer.Unowned, "--accept needs --owner and --reason: both go on record")
+		return usage(answer.Unowned, "--accept needs --owner and --reason: both are stored in the manifest")
 	}
 	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
-		return usage(answer.Unowned, "the line was not filled in: write who answers for it in place of %s, "+
+		return usage(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, "+
 			"and why in place of %s; nothing was done", answer.OwnerToFill, answer.ReasonToFill)
 	}
 	if (c.String("owner") != "" || c.String("reason") != "") && !accepting {
@@ -147,7 +152,7 @@ func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	}
 	var local func() []programs.Program
 	if r.To.Kind == authority.KindSQLite && !r.Execute {
-		local = programs.Search(ctx, programs.Node)
+		local = e.installed.search(ctx, programs.Node)
 	}
 	a, err := e.perform(ctx, g, r, e.dispatch)
 	if err == nil && local != nil {

@@ -16,30 +16,30 @@ func help(program cmdline.Command, path []string) string {
 	case len(path) == 0:
 		return cmdline.Overview(program, tasks)
 	case path[0] == flagsTopic:
-		return cmdline.Flags(program, "These stand anywhere in a line. Each can be set for all lines, --goal-id for\n"+
-			"example by LOOPX_MIGRATE_GOAL_ID=ID, or by goal-id = ID in one of these files:\n  "+strings.Join(config.Files(program.Name), "\n  "))
+		return cmdline.Flags(program, "These flags apply to every command. Each can be given a default, for example\n"+
+			"by LOOPX_MIGRATE_GOAL_ID=ID, or by goal-id = ID in one of these files:\n  "+strings.Join(config.Files(program.Name), "\n  "))
 	}
 	return cmdline.Help(program, path)
 }
 
 // tasks are the commands by what somebody wants to do.
 var tasks = []cmdline.Task{
-	{Title: "Move a Goal", Example: "cutover --to sqlite:", Commands: []string{"cutover", "rollback"}},
-	{Title: "in single steps", Commands: []string{"freeze", "import", "compare", "promote"}, Brief: true},
-	{Title: "Look", Example: "status", Commands: []string{"status", "goals", "inspect"}},
-	{Title: "Something is wrong", Example: "status", Commands: []string{"resume", "abort", "adopt", "explain"}},
-	{Title: "Check, evidence", Commands: []string{"verify", "rehearse", "read", "qualify", "manifest", "export", "report", "evidence"}, Brief: true},
-	{Title: "Stores, servers", Commands: []string{"pg", "prune", "project", "upgrade-head", "rebind"}, Brief: true},
-	{Title: "Rights", Commands: []string{"grants", "grant", "revoke"}, Brief: true},
-	{Title: "This program", Commands: []string{"demo", "ladder", "canary", "soak", "version", "completion"}, Brief: true},
+	{Title: "Move a Goal", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback"}},
+	{Title: "Move step by step", Commands: []string{"freeze", "import", "compare", "promote"}},
+	{Title: "Examine", Example: "status --all", Commands: []string{"status", "goals", "inspect"}},
+	{Title: "Recover", Commands: []string{"resume", "abort", "adopt", "explain"}},
+	{Title: "PostgreSQL", Commands: []string{"pg", "exec", "gateway"}},
+	{Title: "Verify and report", Commands: []string{"verify", "rehearse", "read", "qualify", "manifest", "export", "report", "evidence"}},
+	{Title: "Maintain", Commands: []string{"prune", "project", "upgrade-head", "rebind", "grants", "grant", "revoke"}},
+	{Title: "This program", Commands: []string{"demo", "ladder", "canary", "soak", "version", "completion"}},
 }
 
 // examples are one real line for each command.
 var examples = map[string]string{
-	"cutover":            "cutover --to sqlite: --max-stall 5s",
-	"rollback":           "rollback --max-stall 1m",
-	"freeze":             "freeze --to sqlite:",
-	"import":             "import --to sqlite:",
+	"cutover":            "cutover --to sqlite --confirm",
+	"rollback":           "rollback --confirm",
+	"freeze":             "freeze --to sqlite",
+	"import":             "import --to sqlite",
 	"compare":            "compare --left file: --right sqlite:/tmp/copy.sqlite",
 	"promote":            "promote",
 	"read":               "read --todo-id todo_0001",
@@ -83,6 +83,8 @@ var examples = map[string]string{
 	"soak status":        "soak status --dir soak",
 	"soak report":        "soak report --dir soak",
 	"explain":            "explain lease_active",
+	"exec":               "exec -- loopx todo list --goal-id shop",
+	"gateway":            "gateway --print-unit",
 	"version":            "version",
 	"completion":         "completion bash",
 }

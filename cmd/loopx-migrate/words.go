@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/config"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
 // childEnvironment is this process's environment without anything that sets a global flag. A
@@ -33,18 +34,37 @@ func described(app *cli.App) cmdline.Command {
 
 // settings are the global flags that the environment or a configuration file sets, and the line does not.
 func (e *env) settings(program cmdline.Command, given []string) (words []string, err error) {
-	set, err := config.Settings(config.Files(program.Name), e.getenv, globalNames(), func(name string) (value string, typed bool) {
+	typed := func(name string) (value string, typed bool) {
 		for _, word := range given {
 			if value, typed = strings.CutPrefix(word, "--"+name+"="); typed {
 				return value, true
 			}
 		}
 		return "", false
-	})
+	}
+	set, err := config.Settings(config.Files(program.Name), e.getenv, globalNames(), typed)
 	if err != nil {
 		return nil, usage("config_refused", "the configuration is not used, and nothing was done: %s", err)
 	}
+	// A configured password also serves a typed URL of the same server and role.
+	configured, _ := config.Settings(config.Files(program.Name), e.getenv, globalNames(), func(name string) (string, bool) {
+		if name == "postgres" {
+			return "", false
+		}
+		return typed(name)
+	})
+	for _, s := range configured {
+		if s.Flag == "postgres" {
+			pgurl.Conceal(s.Value)
+		}
+	}
 	for _, s := range set {
+		if s.Flag == "postgres" {
+			s.Value = pgurl.Conceal(s.Value)
+		}
+		if s.Flag == "registry" {
+			e.registryFrom = s.From
+		}
 		i := slices.IndexFunc(program.Flags, func(f cmdline.Flag) bool { return f.Name == s.Flag })
 		if wrong, _ := program.Flags[i].Check(s.Value); wrong != "" {
 			return nil, usage("flag_value", "%s is %q and %s", s.From, s.Value, wrong)

@@ -16,18 +16,22 @@ type Task struct {
 	Example  string // without the program's name
 }
 
-// Overview is the help of the whole program: its tasks, on one screen.
+// Overview is the help of the whole program: its tasks and their commands.
 func Overview(program Command, tasks []Task) string {
 	var b strings.Builder
-	b.WriteString(program.Summary + "\n" + program.Text + "\n\n")
+	b.WriteString(program.Summary + "\n" + program.Text + "\n")
 	for _, task := range tasks {
 		if task.Brief {
 			column(&b, "", 20, task.Title, strings.Join(task.Commands, ", "))
 			continue
 		}
-		fmt.Fprintf(&b, "%-20s%s %s\n", task.Title, program.Name, task.Example)
+		if task.Example == "" {
+			fmt.Fprintf(&b, "\n%s\n", task.Title)
+		} else {
+			fmt.Fprintf(&b, "\n%-19s %s %s\n", task.Title, program.Name, task.Example)
+		}
 		for _, name := range task.Commands {
-			column(&b, "  ", 11, name, program.command(name).Summary)
+			column(&b, "  ", 14, name, program.command(name).Summary)
 		}
 	}
 	b.WriteString("\nCOMMAND --help explains a command")
@@ -125,7 +129,7 @@ func flags(b *strings.Builder, all []Flag) {
 		column(b, "  ", 22, strings.TrimSpace("--"+f.Name+" "+f.Value), strings.TrimSpace(summary))
 	}
 	if len(printed) > 0 {
-		b.WriteString("\n" + screen.Wrap("A preview prints the line that executes it, with "+strings.Join(printed, ", ")+".", screen.Width) + "\n")
+		b.WriteString("\n" + screen.Wrap("A preview prints the command that executes it, with "+strings.Join(printed, ", ")+".", screen.Width) + "\n")
 	}
 }
 

@@ -68,8 +68,8 @@ var otherFlags = map[string]string{
 
 // needless are flags that other tools need, and why none is needed here.
 var needless = map[string]string{
-	"dry-run": "without --execute every command only previews", "n": "without --execute every command only previews",
-	"preview": "without --execute every command only previews",
+	"dry-run": "every command only previews by default", "n": "every command only previews by default",
+	"preview": "every command only previews by default",
 	"yes":     "run the command that the preview prints", "y": "run the command that the preview prints",
 	"force": "a hold is accepted by its name, as the preview shows", "f": "a hold is accepted by its name, as the preview shows",
 }
@@ -97,6 +97,11 @@ func meantSwitch(name, value string) string {
 func (r *reader) noFlag(at int, name, value string, attached bool) *Error {
 	typed, _, _ := strings.Cut(r.typed[at], "=")
 	e := &Error{Reason: "unknown_flag", Sentence: "there is no flag " + typed}
+	if name == "y" && r.program.anywhere("yes") != nil {
+		e.Sentence += "; did you mean --yes?"
+		e.Meant = r.instead(at, "--yes")
+		return e
+	}
 	if why := needless[name]; why != "" {
 		e.Sentence += ": " + why
 		e.Meant = r.instead(at)
@@ -149,7 +154,7 @@ func namesOf(flags []Flag) []string {
 // strangeFlag refuses a flag that other commands have and this one has not.
 func (r *reader) strangeFlag(command *Command, name string, at int) *Error {
 	e := &Error{Reason: "unknown_flag", Sentence: fmt.Sprintf("%s has no flag --%s", command.Name, name)}
-	if name == "execute" {
+	if name == "execute" || name == "confirm" || name == "yes" {
 		e.Sentence += ", since it changes nothing"
 		e.Meant = r.instead(at)
 	} else if meant := Nearest(name, namesOf(command.Flags)); meant != "" {

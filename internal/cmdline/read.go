@@ -66,7 +66,7 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 		}
 		_, again := read(&program, meant, values)
 		if again == nil {
-			if refused.Meant = meant; sets(typed, "dry-run", "n", "preview") && sets(meant, "execute") {
+			if refused.Meant = meant; sets(typed, "dry-run", "n", "preview") && sets(meant, "execute", "yes", "confirm") {
 				refused.Meant = nil // whoever wanted to change nothing is not told to
 			}
 			return line, refused

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+)
+
+// takesAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
+var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect"}
+
+func allFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "all", Usage: "every Goal of this machine, or of the registry that --registry names"}
+}
+
+// goalRow is one Goal in the answer of --all.
+type goalRow struct {
+	Goal       string         `json:"goal_id"`
+	Status     string         `json:"status"`
+	Reason     string         `json:"reason_code,omitempty"`
+	Sentence   string         `json:"sentence,omitempty"`
+	MigratedAt time.Time      `json:"migrated_at,omitzero"`
+	Facts      map[string]any `json:"facts,omitempty"` // as the command gives them for one Goal
+
+	command *subcommand
+	answer  *answer.Answer // of its latest run
+	store   authority.Kind // the authority before the command
+}
+
+func (r *goalRow) record(status string, a *answer.Answer) {
+	r.Status, r.answer, r.Facts, r.Reason, r.Sentence = status, a, a.Facts, "", a.Sentence
+	if a.Refusal != nil {
+		r.Reason, r.Sentence = a.Refusal.Reason, a.Refusal.Sentence
+	}
+}
+
+// reasons lists the codes of all that blocks the Goal.
+func (r *goalRow) reasons() string {
+	var codes []string
+	for _, group := range hold.ByKind(holdsOf(r.answer)) {
+		codes = append(codes, group.Code)
+	}
+	return cmp.Or(strings.Join(codes, ", "), r.Reason)
+}
+
+// alone is a command for this Goal only, which works in any directory.
+func (r *goalRow) alone(words ...string) []string {
+	s := r.command
+	if s.choice.Registry != "" && len(withoutFlags(s.given, "registry")) == len(s.given) {
+		words = append([]string{"--registry=" + s.choice.Registry}, words...)
+	}
+	return append([]string{"--goal-id=" + r.Goal}, words...)
+}
+
+// all runs a command with --all.
+func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	typed := slices.Concat(e.given, e.words)
+	for _, name := range []string{"goal-id", "state-file", "operation-id", "rehearsal", "watch", "every", "details"} {
+		if len(withoutFlags(typed, name)) < len(typed) {
+			return nil, usage("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
+		}
+	}
+	g.GoalID, g.StateFile = "", "" // a configured default Goal does not limit --all
+	set, err := goals.OpenAll(g.Choice, e.surroundings)
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]*goalRow, len(set.IDs))
+	for i, id := range set.IDs {
+		s := e.subcommand(set.Choice, "all", "since", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
+		s.choice.GoalID, s.set = id, set
+		rows[i] = &goalRow{Goal: id, command: s}
+	}
+	if wording.Moves(c.Command.Name) {
+		return e.moveAll(ctx, c, g, rows)
+	}
+	return surveyAll(ctx, rows)
+}
+
+// surveyAll runs status or inspect for each Goal, and ends with the highest exit status.
+func surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
+	table := screen.Table{Head: []string{"goal", "store", "state"}}
+	var failing []*goalRow
+	for _, row := range rows {
+		a := row.command.run(ctx)
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		row.record(a.Status, a)
+		state := "no holds"
+		switch report, _ := a.Facts["loopx"].(*loopx.Report); {
+		case a.Refusal != nil:
+			state, failing = row.reasons(), append(failing, row)
+		case report.Unusable():
+			state = report.Summary
+		case a.Night != nil:
+			state = "live"
+		}
+		found, _ := a.Facts["authority"].(map[string]any)
+		kind, _ := found["kind"].(authority.Kind)
+		table.Mark(a.Refusal != nil, row.Goal, wording.Store(kind), state)
+	}
+	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(rows), "Goal") + "."}
+	a.Fact("goals", rows)
+	a.Show(table)
+	if len(failing) == 0 {
+		return a, nil
+	}
+	worst := slices.MaxFunc(failing, func(a, b *goalRow) int { return a.answer.Exit() - b.answer.Exit() })
+	a.Next = worst.alone(worst.command.words...)
+	return a, hold.Refuse(worst.answer.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
+}

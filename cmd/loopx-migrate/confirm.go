@@ -1,0 +1,225 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/prompt"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// dialog previews commands, asks for what they need, and executes them.
+type dialog struct {
+	out    io.Writer
+	color  string
+	prompt *prompt.Prompt // nil where nothing is asked
+	// ownership is --owner and --reason for the holds that are accepted.
+	ownership []string
+	effect    string          // what an offered command has changed
+	shown     map[string]bool // rows that a repeated preview leaves out
+}
+
+// newDialog checks the flags that go with --confirm, --yes and --all.
+func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
+	accepting := len(c.StringSlice("accept")) > 0
+	switch {
+	case c.Bool("confirm") && c.Bool("yes"):
+		return nil, usage("flags_exclude", "--confirm asks and --yes does not; give one of them")
+	case c.Bool("execute") || c.IsSet("plan-digest") || c.IsSet("through"):
+		return nil, usage("flags_exclude", "--execute runs an earlier preview and cannot be combined with --confirm, --yes or --all")
+	case accepting && c.String("reason") == "":
+		return nil, usage(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
+	case !accepting && !c.Bool("confirm") && (c.IsSet("owner") || c.IsSet("reason")):
+		return nil, usage("flag_without_effect", "--owner and --reason go with --accept or --confirm only")
+	case c.Bool("confirm") && e.terminal == nil:
+		return nil, usage("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
+	}
+	d := &dialog{out: e.stdout, color: g.color, shown: map[string]bool{}, ownership: []string{
+		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
+	if c.Bool("confirm") {
+		d.out, d.prompt = e.stderr, prompt.New(e.terminal, e.stderr)
+	} else if g.output == outputJSON {
+		d.out = io.Discard
+	}
+	return d, nil
+}
+
+// confirmed runs a changing command with --confirm or --yes.
+func (e *env) confirmed(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	d, err := e.newDialog(c, g)
+	if err != nil {
+		return nil, err
+	}
+	s := e.subcommand(g.Choice, "confirm", "yes", "owner", "reason")
+	if c.IsSet("accept") {
+		s.add(d.ownership...)
+	}
+	preview := s.run(ctx)
+	if d.prompt != nil && wording.Moves(c.Command.Name) {
+		preview, err = d.offerInstall(ctx, s, preview, c.String("to"))
+	}
+	if err == nil {
+		preview, err = d.complete(ctx, s, preview)
+	}
+	if e.globals.Choice = s.choice; err != nil {
+		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.effect}, err
+	}
+	return preview, nil
+}
+
+// complete takes a command from its first preview to its result.
+func (d *dialog) complete(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
+	for d.prompt != nil && askable(holdsOf(preview)) {
+		d.show(preview.Tables[:min(1, len(preview.Tables))]...)
+		before := len(s.words)
+		if failed, err := d.clear(ctx, s, preview); failed != nil || err != nil {
+			return failed, err
+		}
+		if len(s.words) == before {
+			break
+		}
+		preview = s.run(ctx)
+	}
+	if !canExecute(preview) {
+		return preview, nil
+	}
+	d.show(preview.Tables...)
+	if hosts, ok := preview.Facts["hosts"].([]string); ok {
+		d.say("These hosts must run adopt --all afterwards: " + strings.Join(hosts, ", "))
+	}
+	if err := d.agree(ctx, wording.Question(preview.Command)); err != nil {
+		return nil, err
+	}
+	return s.execute(ctx, preview), nil
+}
+
+// askable reports whether answers can clear all these holds. Those about lost commits or ownership
+// need a typed --accept, so that a habitual "y" cannot give up data.
+func askable(holds []hold.Hold) bool {
+	return len(holds) > 0 && !slices.ContainsFunc(holds, func(h hold.Hold) bool {
+		return h.Code != hold.ModeUnsaid && h.Code != hold.WritersRunning && (!h.Acceptable || hold.ByRecord(h.Code))
+	})
+}
+
+// clear asks about each kind of hold and adds the answers to the command. It returns the answer
+// of an offered rehearsal that failed.
+func (d *dialog) clear(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
+	for _, group := range hold.ByKind(holdsOf(preview)) {
+		if group.Code == hold.RehearsalMissing {
+			switch rehearsed, err := d.offerRehearsal(ctx, s, planOf(preview)); {
+			case err != nil || rehearsed != nil && rehearsed.Refusal != nil:
+				return rehearsed, err
+			case rehearsed != nil:
+				continue
+			}
+		}
+		reply, err := d.ask(ctx, group, preview.Next)
+		if err != nil {
+			return nil, err
+		}
+		if reply == "" {
+			return nil, notConfirmed()
+		}
+		s.add(d.flagsFor(group, reply)...)
+	}
+	return nil, nil
+}
+
+// ask asks about one kind of hold. The reply is a handoff mode or "yes", and empty for no.
+func (d *dialog) ask(ctx context.Context, group hold.Group, advised []string) (string, error) {
+	defer d.say("")
+	question := "Accept this hold?"
+	switch group.Code {
+	case hold.ModeUnsaid:
+		d.say("Stores do not support the handoff mode \"legacy\". Claims are kept in both others:")
+		modes := []string{"soft_claim", "hard_lease"}
+		for i, mode := range modes {
+			meaning := wording.Mode(mode)
+			if slices.Contains(advised, mode) {
+				meaning += " (suggested)"
+			}
+			d.write(fmt.Sprintf("  %d  %s  %s\n", i+1, mode, meaning))
+		}
+		return d.prompt.Choose(ctx, "Handoff mode?", modes...)
+	case hold.WritersRunning:
+		d.say("Old LoopX releases, editors and scripts ignore the fence.")
+		question = "Have you stopped all of them?"
+	default:
+		d.say(group.Code + " (" + group.Examples() + "): " + wording.Hold(group))
+	}
+	if yes, err := d.prompt.Confirm(ctx, question); !yes {
+		return "", err
+	}
+	return "yes", nil
+}
+
+// flagsFor turns a reply into flags. Holds are accepted by record, so that one which appeared
+// while the question was open is not accepted unseen.
+func (d *dialog) flagsFor(group hold.Group, reply string) (flags []string) {
+	switch group.Code {
+	case hold.ModeUnsaid:
+		return []string{"--handoff-mode=" + reply}
+	case hold.WritersRunning:
+		return []string{"--writers-stopped"}
+	}
+	for _, h := range group.Holds {
+		flags = append(flags, "--accept="+hold.Spelled(manifest.Accepted{Hold: h.Code, Record: h.Record}))
+	}
+	return append(flags, d.ownership...)
+}
+
+// agree asks the last question. --yes has answered it.
+func (d *dialog) agree(ctx context.Context, question string) error {
+	if d.prompt == nil {
+		return nil
+	}
+	defer d.say("")
+	if yes, err := d.prompt.Confirm(ctx, question); !yes {
+		return cmp.Or(err, notConfirmed())
+	}
+	return nil
+}
+
+func notConfirmed() error {
+	return hold.Refuse(hold.KindRefused, "not_confirmed", "you did not confirm")
+}
+
+// show prints tables without the rows that an earlier preview has shown.
+func (d *dialog) show(tables ...screen.Table) {
+	earlier := maps.Clone(d.shown)
+	var fresh []screen.Table
+	for _, t := range tables {
+		t.Rows = slices.DeleteFunc(slices.Clone(t.Rows), func(row screen.Row) bool {
+			key := t.Title + "\n" + strings.Join(row.Cells, "\n")
+			d.shown[key] = true
+			return earlier[key]
+		})
+		if len(t.Rows) > 0 {
+			fresh = append(fresh, t)
+		}
+	}
+	var text bytes.Buffer
+	terminal := screen.Terminal(d.out)
+	if err := screen.Tables(&text, fresh, terminal, screen.WantColor(d.color, terminal)); err != nil {
+		d.say(err.Error())
+	} else if text.Len() > 0 {
+		d.write(text.String() + "\n")
+	}
+}
+
+func (d *dialog) say(text string) { d.write(screen.Wrap(text, screen.Width) + "\n") }
+
+// write ignores errors: a closed terminal fails the next question, and a closed pipe must not stop a move.
+func (d *dialog) write(text string) { _, _ = io.WriteString(d.out, text) }

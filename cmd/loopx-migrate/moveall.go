@@ -1,0 +1,351 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// The statuses of a Goal in cutover --all and rollback --all.
+const (
+	goalReady   = "ready"
+	goalSkipped = "skipped"
+	goalBlocked = "blocked"
+	goalMoved   = "done"
+	goalFailed  = "failed"
+)
+
+// batch moves many Goals, one at a time. It stores nothing of its own: each Goal's manifest says
+// what is left to do, so the same command continues after any interruption.
+type batch struct {
+	*dialog
+	request cutover.Request
+	since   time.Time
+	rows    []*goalRow
+}
+
+func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
+	b, err := e.newBatch(c, g)
+	if err != nil {
+		return nil, err
+	}
+	b.rows = rows
+	for _, row := range rows {
+		g.Choice, g.set = row.command.choice, row.command.set
+		if b.include(ctx, e, g, row) {
+			b.preview(ctx, row)
+		}
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+	}
+	if err := b.askAll(ctx); err != nil {
+		return nil, err
+	}
+	a := &answer.Answer{Status: answer.Done}
+	a.Fact("goals", rows)
+	ready := b.having(goalReady)
+	if !c.Bool("confirm") && !c.Bool("yes") {
+		a.Status = answer.Preview
+		a.Show(b.table())
+		if len(ready) > 0 || slices.ContainsFunc(b.having(goalBlocked), func(r *goalRow) bool { return askable(holdsOf(r.answer)) }) {
+			a.Next = append(withoutFlags(e.words, "confirm", "yes"), "--confirm")
+		}
+		return a, b.summarize(a)
+	}
+	b.show(b.table())
+	if len(ready) > 0 {
+		if err := b.agree(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
+			return a, err
+		}
+	}
+	b.execute(ctx, ready)
+	return a, b.summarize(a)
+}
+
+// newBatch checks every flag before the first Goal is read.
+func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
+	b = &batch{}
+	if b.dialog, err = e.newDialog(c, g); err != nil {
+		return nil, err
+	}
+	if b.request, err = e.request(c); err != nil {
+		return nil, err
+	}
+	for _, a := range b.request.Accept {
+		if _, listed := reason.Lookup(a.Hold); !listed {
+			return nil, usage("acceptance_without_hold", "--accept names %s, and there is no such hold", a.Hold)
+		}
+		if hold.ByRecord(a.Hold) {
+			return nil, usage("hold_accepted_by_record", "the hold %s must be accepted for one Goal at a time, without --all", a.Hold)
+		}
+	}
+	if b.request.Command == cutover.CommandCutover {
+		if b.request.To, err = target(c.String("to"), g, goals.Home{}); err != nil {
+			return nil, err
+		}
+		if b.request.To.Kind == "" || b.request.To.Elsewhere() {
+			return nil, usage("target_required", "cutover --all needs --to sqlite, --to file or a PostgreSQL server")
+		}
+	}
+	if c.IsSet("since") {
+		b.since, err = parseSince(c.String("since"), e.now())
+	}
+	return b, cmp.Or(err, (&cutover.Flow{Actor: g.actor}).Validate(b.request))
+}
+
+// dateLayout is how the table shows a migration's date, in local time. --since reads it too.
+const dateLayout = "2006-01-02 15:04"
+
+// parseSince reads a date, a date and a time, or an age.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if age, err := time.ParseDuration(text); err == nil && age > 0 {
+		return now.Add(-age), nil
+	}
+	if days, err := strconv.Atoi(strings.TrimSuffix(text, "d")); err == nil && days > 0 && strings.HasSuffix(text, "d") {
+		return now.AddDate(0, 0, -days), nil
+	}
+	for _, layout := range []string{time.DateOnly, dateLayout, time.DateTime, "2006-01-02T15:04", "2006-01-02T15:04:05", time.RFC3339} {
+		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, usage("flag_value", "--since is %q and must be a date such as 2026-03-01 or \"2026-03-01 14:30\", or an age such as 2h or 3d", text)
+}
+
+// include reports whether there is something to preview for a Goal. An interrupted move of the
+// requested kind is resumed.
+func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bool {
+	flow, err := e.flow(g)
+	if err != nil {
+		return true // the preview reports it
+	}
+	s, err := flow.Status(ctx)
+	if err != nil {
+		return true
+	}
+	row.store = s.Verdict.Kind
+	m, to, back := s.Manifest, b.request.To, b.request.Command == cutover.CommandRollback
+	if back && m != nil && m.Promotion != nil {
+		row.MigratedAt = m.Promotion.PublishedAt.In(e.now().Location())
+	}
+	switch {
+	case !row.MigratedAt.IsZero() && row.MigratedAt.Before(b.since):
+		row.Sentence = "migrated earlier"
+	case m != nil && m.Intent != nil:
+		if m.Intent.Command == b.request.Command && (back || m.Target.Kind == to.Kind && m.Target.Tenant == to.Tenant) {
+			row.command = row.command.with(cutover.CommandResume)
+		}
+		return true
+	case !s.Position.Live():
+		return true
+	case back && (m == nil || m.Phase != manifest.PhasePromoted):
+		row.Sentence = "nothing to roll back"
+	case !back && s.Verdict.Kind == to.Kind:
+		row.Sentence = "already in " + to.Kind.Called()
+	default:
+		return true
+	}
+	row.Status = goalSkipped
+	return false
+}
+
+// preview plans a Goal's move. A typed flag is passed on only to a Goal whose holds call for it:
+// --handoff-mode must not change a Goal that has chosen its mode.
+func (b *batch) preview(ctx context.Context, row *goalRow) {
+	for again := true; again; {
+		again = false
+		row.record(goalBlocked, row.command.run(ctx))
+		for _, h := range holdsOf(row.answer) {
+			if reply := b.typedReply(h); reply != "" {
+				again = row.command.add(b.flagsFor(hold.Group{Code: h.Code, Holds: []hold.Hold{h}}, reply)...) || again
+			}
+		}
+	}
+	if canExecute(row.answer) {
+		row.Status = goalReady
+	}
+}
+
+// typedReply is the reply that the flags give to the question about a hold.
+func (b *batch) typedReply(h hold.Hold) string {
+	accepts := func(a manifest.Accepted) bool { return a.Hold == h.Code && (a.Record == "" || a.Record == h.Record) }
+	switch {
+	case h.Code == hold.ModeUnsaid:
+		return b.request.HandoffMode
+	case h.Code == hold.WritersRunning && b.request.WritersStopped, h.Acceptable && slices.ContainsFunc(b.request.Accept, accepts):
+		return "yes"
+	}
+	return ""
+}
+
+// askAll asks once for each kind of hold. A no leaves the Goals that have it blocked.
+func (b *batch) askAll(ctx context.Context) error {
+	asked := map[string]bool{}
+	for b.prompt != nil {
+		group, rows := b.nextQuestion(asked)
+		if len(rows) == 0 {
+			break
+		}
+		asked[group.Code] = true
+		var ids []string
+		for _, row := range rows {
+			ids = append(ids, row.Goal)
+		}
+		b.say("For " + strings.Join(ids, ", ") + ":")
+		reply, err := b.ask(ctx, group, nil)
+		if err != nil {
+			return err
+		}
+		for _, row := range rows {
+			if reply != "" && row.command.add(b.flagsFor(row.holds(group.Code), reply)...) {
+				b.preview(ctx, row)
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// nextQuestion returns a kind of hold that was not asked about, and the Goals that an answer helps.
+func (b *batch) nextQuestion(asked map[string]bool) (group hold.Group, rows []*goalRow) {
+	for _, row := range b.having(goalBlocked) {
+		holds := holdsOf(row.answer)
+		if !askable(holds) || slices.ContainsFunc(holds, func(h hold.Hold) bool { return asked[h.Code] }) {
+			continue
+		}
+		group.Code = cmp.Or(group.Code, holds[0].Code)
+		if own := row.holds(group.Code).Holds; len(own) > 0 {
+			group.Holds, rows = append(group.Holds, own...), append(rows, row)
+		}
+	}
+	return group, rows
+}
+
+func (r *goalRow) holds(code string) hold.Group {
+	return hold.Group{Code: code, Holds: slices.DeleteFunc(holdsOf(r.answer), func(h hold.Hold) bool { return h.Code != code })}
+}
+
+func (b *batch) having(status string) []*goalRow {
+	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.Status != status })
+}
+
+// execute moves the Goals in order and stops at the first failure. An interrupted move comes
+// first, because its Goal may be frozen.
+func (b *batch) execute(ctx context.Context, ready []*goalRow) {
+	rank := map[string]int{cutover.CommandResume: -1}
+	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.answer.Command] - rank[y.answer.Command] })
+	for i, row := range ready {
+		if i > 0 && b.request.To.Kind == authority.KindFile {
+			row.takeSharedIdentity(ctx)
+		}
+		a := row.command.execute(ctx, row.answer)
+		if a.Refusal != nil {
+			row.record(goalFailed, a)
+			return
+		}
+		row.record(goalMoved, a)
+		text := a.Sentence
+		if report, ok := a.Facts["loopx"].(*loopx.Report); ok {
+			text += " " + view.Sentence(report.Summary)
+		}
+		b.write(fmt.Sprintf("[%d/%d] %s\n", i+1, len(ready), screen.Clean(text)))
+	}
+}
+
+// takeSharedIdentity renews a plan if it differs only in the target's identity. All journals of a
+// runtime root share one identity, which the first move creates.
+func (r *goalRow) takeSharedIdentity(ctx context.Context) {
+	confirmed := planOf(r.answer)
+	r.command.add("--operation-id=" + confirmed.OperationID)
+	renewed := r.command.run(ctx)
+	now := planOf(renewed)
+	confirmed.Target.Identity = now.Target.Identity
+	if digest, err := confirmed.Digest(); err == nil && canExecute(renewed) && digest == renewed.Facts["plan_digest"] {
+		r.answer = renewed
+	}
+}
+
+// table is the preview of the batch.
+func (b *batch) table() screen.Table {
+	t := screen.Table{Title: "Migrate to " + b.request.To.Kind.Called(), Head: []string{"goal", "store", "data", "plan"}}
+	back := b.request.Command == cutover.CommandRollback
+	if back {
+		t.Title, t.Head[2] = "Roll back", "migrated"
+	}
+	for _, row := range b.rows {
+		about, plan := "", "skip: "+row.Sentence
+		if row.Status != goalSkipped {
+			about, plan = wording.Data(planOf(row.answer)), row.plan()
+		}
+		if !row.MigratedAt.IsZero() {
+			about = row.MigratedAt.Format(dateLayout)
+		}
+		t.Mark(row.Status == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
+	}
+	return t
+}
+
+func (r *goalRow) plan() string {
+	p := planOf(r.answer)
+	switch {
+	case r.Status == goalBlocked:
+		return "blocked: " + r.reasons()
+	case p.Command == cutover.CommandResume:
+		return "finish the interrupted move"
+	case p.Command == cutover.CommandRollback:
+		return "to " + wording.Store(p.Source.Kind)
+	case p.Mode != nil:
+		return "migrate, as " + p.Mode.To
+	case p.Summary.Supersedes != "":
+		return "migrate; the earlier migration becomes final"
+	}
+	return "migrate"
+}
+
+// summarize counts the Goals, and returns the error that the command ends with.
+func (b *batch) summarize(a *answer.Answer) error {
+	counts, parts := map[string]int{}, []string{}
+	for _, status := range []string{goalMoved, goalFailed, goalReady, goalBlocked, goalSkipped} {
+		if counts[status] = len(b.having(status)); counts[status] > 0 {
+			parts = append(parts, fmt.Sprint(counts[status], " ", status))
+		}
+	}
+	a.Fact("counts", counts)
+	a.Sentence = screen.Count(len(b.rows), "Goal") + ": " + cmp.Or(strings.Join(parts, ", "), "nothing to do") + "."
+	if a.Status == answer.Preview {
+		a.Sentence += " This was a preview. Nothing was changed."
+	}
+	a.Effect = a.Sentence
+	if failed := b.having(goalFailed); len(failed) > 0 {
+		a.Goal, a.Next = failed[0].Goal, failed[0].alone("status")
+		a.Effect += " The same command continues with the rest."
+		return failed[0].answer.Refusal
+	}
+	blocked := b.having(goalBlocked)
+	if len(blocked) == 0 {
+		return nil
+	}
+	if a.Next == nil {
+		a.Next = blocked[0].alone(withoutFlags(blocked[0].command.words, "accept", "owner", "reason")...)
+	}
+	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s",
+		screen.Count(len(blocked), "Goal"), blocked[0].Goal, blocked[0].reasons())
+}

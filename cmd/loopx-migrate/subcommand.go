@@ -1,0 +1,93 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// subcommand is a command that --confirm or --all runs for the operator. It takes the same path as
+// a typed one, so what is executed is exactly the command that its preview would have printed.
+type subcommand struct {
+	parent *env
+	given  []string // global flags
+	words  []string
+	choice goals.Choice // the Goal; the first run completes it
+	set    *goals.Set   // the registry, if it need not be read again
+}
+
+// subcommand is the typed command without the named flags.
+func (e *env) subcommand(choice goals.Choice, flags ...string) *subcommand {
+	return &subcommand{parent: e, given: e.given, words: withoutFlags(e.words, flags...), choice: choice}
+}
+
+// withoutFlags removes flags from words in the form that package cmdline gives them.
+func withoutFlags(words []string, names ...string) []string {
+	return slices.DeleteFunc(slices.Clone(words), func(word string) bool {
+		flag, _, _ := strings.Cut(word, "=")
+		name, is := strings.CutPrefix(flag, "--")
+		return is && slices.Contains(names, name)
+	})
+}
+
+// with is another command on the same Goal.
+func (s *subcommand) with(words ...string) *subcommand {
+	return &subcommand{parent: s.parent, given: s.given, words: words, choice: s.choice}
+}
+
+// add adds the flags that the command lacks, and reports whether there were any.
+func (s *subcommand) add(flags ...string) (added bool) {
+	for _, flag := range flags {
+		if !slices.Contains(s.words, flag) {
+			s.words, added = append(s.words, flag), true
+		}
+	}
+	return added
+}
+
+// run runs the command and prints nothing but its progress.
+func (s *subcommand) run(ctx context.Context) *answer.Answer {
+	p := s.parent
+	e := newEnv(p.self, p.stdout, p.stderr)
+	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
+	e.progress, e.installed, e.within = p.progress, p.installed, s
+	a := e.evaluate(ctx, slices.Concat(s.given, s.words))
+	e.progress.Done()
+	s.choice = cmp.Or(e.globals.Choice, s.choice)
+	return a
+}
+
+// execute runs the command that a preview ends with.
+func (s *subcommand) execute(ctx context.Context, preview *answer.Answer) *answer.Answer {
+	next := s.with(slices.Clone(preview.Next)...)
+	if slices.Contains(s.words, "--details") {
+		next.add("--details")
+	}
+	return next.run(ctx)
+}
+
+func canExecute(a *answer.Answer) bool {
+	return a.Refusal == nil && slices.Contains(a.Next, "--execute")
+}
+
+// planOf returns the plan of a preview, or the zero value.
+func planOf(a *answer.Answer) cutover.Plan {
+	if plan, ok := a.Facts["plan"].(*cutover.Plan); ok {
+		return *plan
+	}
+	return cutover.Plan{}
+}
+
+// holdsOf returns the holds that block a preview.
+func holdsOf(a *answer.Answer) []hold.Hold {
+	if a.Refusal == nil {
+		return nil
+	}
+	return hold.Standing(a.Refusal.Holds)
+}

@@ -1,0 +1,15 @@
+package reason
+
+func init() {
+	register("Usage",
+		failure("terminal_required", 2,
+			"`--confirm` asks questions, and standard input or standard error is not a terminal.",
+			"Use `--yes` in scripts."),
+		failure("not_confirmed", 3,
+			"A question of `--confirm` was answered with no.",
+			"Run the command again when you are ready."),
+		failure("goals_blocked", 3,
+			"`--all` left blocked Goals alone.",
+			"Resolve each Goal's reason, then run the command again."),
+	)
+}

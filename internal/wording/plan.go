@@ -1,0 +1,152 @@
+package wording
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+)
+
+// Direction returns the stores that a plan moves a Goal from and to.
+func Direction(p cutover.Plan) (from, to authority.Kind) {
+	if p.Command == cutover.CommandRollback {
+		return p.Target.Kind, p.Source.Kind
+	}
+	return p.Source.Kind, p.Target.Kind
+}
+
+// Data says what a plan moves, or nothing if the plan does not know.
+func Data(p cutover.Plan) string {
+	s := p.Summary
+	if s.Commits == 0 {
+		if p.Source.Cursor == 0 || Steps(p) == nil {
+			return ""
+		}
+		return screen.Count(p.Source.Cursor, "commit")
+	}
+	parts := []string{screen.Count(s.Todos, "Todo")}
+	if s.Leases > 0 {
+		parts = append(parts, screen.Count(s.Leases, "lease"))
+	}
+	if s.Commits > 1 {
+		parts = append(parts, screen.Count(s.Commits, "commit"))
+	}
+	return strings.Join(append(parts, screen.Size(cmp.Or(s.Bytes, s.HeadBytes))), ", ")
+}
+
+// The model of the downtime, from measurements on a local SSD. A preview may not write, so it cannot
+// measure this disk. The execution measures, and enforces --max-stall.
+const (
+	switchTime      = 60 * time.Millisecond // the synced writes of a move
+	perHeadByte     = 100 * time.Nanosecond
+	perMarkdownByte = 500 * time.Nanosecond // of the head: the files are parsed behind the fence
+	perHistoryByte  = 100 * time.Nanosecond // where a rollback reads the history behind the fence
+)
+
+func estimate(p cutover.Plan) time.Duration {
+	perByte := perHeadByte
+	if p.Source.Kind == authority.KindLegacy {
+		perByte = perMarkdownByte
+	}
+	total := switchTime + time.Duration(p.Summary.HeadBytes)*perByte
+	if p.Command == cutover.CommandRollback && !copiesAhead(p.Source.Kind) {
+		total += time.Duration(p.Summary.Bytes) * perHistoryByte
+	}
+	return total.Round(10 * time.Millisecond)
+}
+
+// copiesAhead reports whether a rollback can fill this kind of store while agents work.
+func copiesAhead(kind authority.Kind) bool {
+	return kind == authority.KindFile || kind == authority.KindSQLite
+}
+
+// Downtime says for how long a plan keeps agents from working.
+func Downtime(p cutover.Plan) string {
+	switch {
+	case Steps(p) == nil:
+		return ""
+	case p.Command == cutover.CommandFreeze:
+		return "agents can neither read nor write until promote or abort"
+	case p.Command == cutover.CommandPromote:
+		return "ends with this command"
+	case p.Command == cutover.CommandImport && p.Manifest.IsZero():
+		return "none; the source stays the authority"
+	case p.Command == cutover.CommandImport:
+		return "the Goal stays frozen"
+	}
+	text := "about " + screen.Duration(estimate(p))
+	if p.Source.Tenant != "" || p.Target.Tenant != "" {
+		text += " plus network latency"
+	}
+	if limit := p.Summary.MaxStall; limit > 0 {
+		text += "; undone automatically after " + screen.Duration(limit)
+	}
+	return text
+}
+
+// Changes says what agents will notice afterwards.
+func Changes(p cutover.Plan) string {
+	if m := p.Mode; m != nil {
+		return "handoff mode: " + m.From + " -> " + m.To + " (" + Mode(m.To) + ")"
+	}
+	if p.Command == cutover.CommandRollback && p.Source.Kind == authority.KindLegacy && Steps(p) != nil {
+		return "the history goes to an archive; the files keep their handoff mode"
+	}
+	return ""
+}
+
+// Rollback says how a plan can be reverted.
+func Rollback(p cutover.Plan) string {
+	switch {
+	case p.Command == cutover.CommandFreeze:
+		return "abort unfreezes the Goal"
+	case p.Command != cutover.CommandCutover && p.Command != cutover.CommandPromote:
+		return ""
+	case p.Summary.Supersedes != "":
+		return "to " + p.Source.Kind.Called() + " only: migration " + p.Summary.Supersedes + " can never be rolled back again"
+	}
+	return "available, and keeps later commits"
+}
+
+// Steps lists the steps of a move between the plan's two stores. It returns nil for any other
+// plan, whose Effects describe it.
+func Steps(p cutover.Plan) []string {
+	if p.MigrationID == "" || slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.TargetRewound }) {
+		return nil
+	}
+	from, to := Direction(p)
+	freeze := "freeze the Goal, and check that a write to " + from.Called() + " is refused"
+	copyAll := "copy the history to " + to.Called() + " and verify the copy"
+	publish := "make " + to.Called() + " the authority, which ends the downtime"
+	keep := "verify the history again, and keep " + from.Called() + " for a rollback"
+	ahead := from != authority.KindLegacy
+	if !ahead {
+		copyAll = "import the Todos and leases into " + to.Called() + " and compare them with the files"
+		keep = "keep the Markdown file as a display of the Goal"
+	}
+	switch p.Command {
+	case cutover.CommandFreeze:
+		return []string{freeze}
+	case cutover.CommandImport:
+		return []string{copyAll}
+	case cutover.CommandPromote:
+		return []string{publish, keep}
+	case cutover.CommandRollback:
+		ahead, keep = copiesAhead(to), "keep the data of "+from.Called()+" in quarantine"
+		if to == authority.KindLegacy {
+			copyAll = "archive the history, write the Todos and leases to the files, and compare both"
+		}
+	case cutover.CommandCutover:
+	default:
+		return nil
+	}
+	if ahead {
+		return []string{copyAll + " while agents work", freeze, "copy and compare the commits made meanwhile", publish, keep}
+	}
+	return []string{freeze, copyAll, publish, keep}
+}

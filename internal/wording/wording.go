@@ -1,0 +1,71 @@
+// Package wording describes commands and plans to people. None of its text is stored or enters a
+// digest, so all of it may change.
+package wording
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
+)
+
+var actions = map[string]string{
+	"cutover": "Migrate", "rollback": "Roll back", "freeze": "Freeze", "import": "Copy", "compare": "Compare",
+	"promote": "Promote", "abort": "Abort the move of", "resume": "Resume the move of", "adopt": "Adopt",
+	"grant": "Grant access to", "revoke": "Revoke access to", "export": "Export", "prune": "Prune",
+	"project": "Update the state file of", "upgrade-head": "Upgrade the head of", "rebind": "Rebind",
+}
+
+// Action says what a command does, to be followed by the Goal's id.
+func Action(command string) string { return cmp.Or(actions[command], "Run "+command+" on") }
+
+// Failure begins the error message of a command. Command and goal may be empty.
+func Failure(command, goal string) string {
+	switch {
+	case command == "":
+		return "Error"
+	case goal == "":
+		return command + " failed"
+	case actions[command] == "":
+		return command + " of " + goal + " failed"
+	}
+	return "Cannot " + strings.ToLower(actions[command]) + " " + goal
+}
+
+// Question asks whether to execute a previewed command.
+func Question(command string) string {
+	if Moves(command) {
+		return actions[command] + " now?"
+	}
+	return "Run " + command + " now?"
+}
+
+// Moves reports whether a command ends with another store as the authority.
+func Moves(command string) bool {
+	return command == cutover.CommandCutover || command == cutover.CommandPromote || command == cutover.CommandRollback
+}
+
+// Store names a kind of store in a heading or a table.
+func Store(kind authority.Kind) string {
+	names := map[authority.Kind]string{authority.KindLegacy: "Markdown files", authority.KindFile: "JSON journal"}
+	return cmp.Or(names[kind], kind.Called())
+}
+
+// Mode explains a handoff mode.
+func Mode(mode string) string {
+	return map[string]string{
+		"soft_claim": "agents claim Todos and take no leases",
+		"hard_lease": "agents must lease a Todo to change or complete it",
+	}[mode]
+}
+
+// Hold explains a group of holds. A hold's own detail enters the plan's digest and cannot be reworded.
+func Hold(group hold.Group) string {
+	if group.Code == "needs_service_runtime" {
+		return sharedgoal.NeedsGateway
+	}
+	return strings.TrimSpace(group.Means() + " " + group.Holds[0].Local)
+}
