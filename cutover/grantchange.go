@@ -1,11 +1,10 @@
-package beside
+package cutover
 
 import (
 	"context"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -18,7 +17,7 @@ type GrantList struct {
 }
 
 // Grants reads who holds a grant and changes nothing.
-func Grants(f *cutover.Flow) (GrantList, error) {
+func (f *Flow) Grants() (GrantList, error) {
 	owner, err := manifest.OwnerOf(f.Place.Root())
 	if err != nil {
 		return GrantList{}, err
@@ -30,8 +29,8 @@ func Grants(f *cutover.Flow) (GrantList, error) {
 // ChangeGrants previews or executes a grant or its withdrawal. Whoever holds a grant may
 // do either, since he may run every other command too; the owner's own grant follows from
 // the file system and cannot be withdrawn. The whole effect is one replaced document.
-func ChangeGrants(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	change := func(grants manifest.Grants, digest authority.Digest, this cutover.Operation) (*cutover.Result, error) {
+func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
+	change := func(grants manifest.Grants, digest authority.Digest, this Operation) (*Result, error) {
 		c := grants.Of(f.Principal, r.OperationID)
 		if c == nil {
 			return nil, nil
@@ -39,30 +38,30 @@ func ChangeGrants(ctx context.Context, f *cutover.Flow, r cutover.Request) (cuto
 		if c.Fingerprint != this.Fingerprint {
 			return nil, &manifest.TamperedError{File: "grants.json", Detail: "operation " + r.OperationID + " changed something else there"}
 		}
-		return &cutover.Result{Facts: map[string]string{"principal": c.Principal, "grant": c.Change, "change": strconv.Itoa(c.Seq),
+		return &Result{Facts: map[string]string{"principal": c.Principal, "grant": c.Change, "change": strconv.Itoa(c.Seq),
 			"grants_digest": digest.String()}}, nil
 	}
-	return f.Once(ctx, r, cutover.Deed{
-		Plan: func(context.Context) (cutover.Plan, error) { return planGrants(f, r) },
-		Found: func(_ context.Context, this cutover.Operation) (*cutover.Result, error) {
+	return f.Once(ctx, r, Deed{
+		Plan: func(context.Context) (Plan, error) { return planGrants(f, r) },
+		Found: func(_ context.Context, this Operation) (*Result, error) {
 			grants, digest, err := f.Folder.LoadGrants()
 			if err != nil {
 				return nil, err
 			}
 			return change(grants, digest, this)
 		},
-		Do: func(_ context.Context, this cutover.Operation) (cutover.Result, error) {
+		Do: func(_ context.Context, this Operation) (Result, error) {
 			grants, digest, err := f.Folder.LoadGrants()
 			if err != nil {
-				return cutover.Result{}, err
+				return Result{}, err
 			}
 			grants = grants.With(grantChange(f, r, this.Fingerprint))
 			if digest, err = f.Folder.SaveGrants(digest, grants); err != nil {
-				return cutover.Result{}, err
+				return Result{}, err
 			}
 			result, err := change(grants, digest, this)
 			if err != nil {
-				return cutover.Result{}, err
+				return Result{}, err
 			}
 			return *result, nil
 		},
@@ -70,44 +69,44 @@ func ChangeGrants(ctx context.Context, f *cutover.Flow, r cutover.Request) (cuto
 }
 
 // planGrants says what would change, over the grants as they stand.
-func planGrants(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
+func planGrants(f *Flow, r Request) (Plan, error) {
 	// A record that cannot be trusted stops no withdrawal; one that is away would be begun anew.
 	if snap, err := f.Folder.Load(); err == nil {
 		if err := f.Recordless(snap.Manifest); err != nil {
-			return cutover.Plan{}, err
+			return Plan{}, err
 		}
 	}
 	owner, err := manifest.OwnerOf(f.Place.Root())
 	if err != nil {
-		return cutover.Plan{}, err
+		return Plan{}, err
 	}
 	grants, digest, err := f.Folder.LoadGrants()
 	if err != nil {
-		return cutover.Plan{}, err
+		return Plan{}, err
 	}
-	p := cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
+	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Principal: r.Principal, Grants: digest,
-		Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.Place()}} // another project may have a Goal of this name
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // another project may have a Goal of this name
 	standing := grants.Standing(r.Principal)
 	switch {
 	case r.Principal == owner:
 		return p, hold.Refuse(hold.KindRefused, "owner_grant", "%s owns the runtime root: that grant follows from the file system, is not given and cannot be withdrawn; nothing was changed", owner)
-	case r.Command == cutover.CommandGrant && standing != nil:
+	case r.Command == CommandGrant && standing != nil:
 		return p, hold.Refuse(hold.KindRefused, "already_granted", "%s holds a grant already; nothing was changed", r.Principal)
-	case r.Command == cutover.CommandRevoke && standing == nil:
+	case r.Command == CommandRevoke && standing == nil:
 		return p, hold.Refuse(hold.KindRefused, "no_such_grant", "%s holds no grant; nothing was changed", r.Principal)
 	}
 	p.Effects = []string{"from then on " + r.Principal + " may run every mutating command on this goal, this one too"}
-	if r.Command == cutover.CommandRevoke {
+	if r.Command == CommandRevoke {
 		p.Effects = []string{"from then on " + r.Principal + " may run no mutating command on this goal, not even one that succeeded before",
 			"a step that it began is finished by whoever holds a grant: resume, or abort"}
 	}
 	return p, nil
 }
 
-func grantChange(f *cutover.Flow, r cutover.Request, fingerprint authority.Digest) manifest.GrantChange {
+func grantChange(f *Flow, r Request, fingerprint authority.Digest) manifest.GrantChange {
 	kind := manifest.Given
-	if r.Command == cutover.CommandRevoke {
+	if r.Command == CommandRevoke {
 		kind = manifest.Withdrawn
 	}
 	return manifest.GrantChange{Change: kind, Principal: r.Principal, By: f.Principal, Actor: f.Actor,

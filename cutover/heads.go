@@ -1,4 +1,4 @@
-package beside
+package cutover
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -25,20 +24,20 @@ var declarer = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "operator"
 // ChangeHead previews or executes upgrade-head or rebind on the store that is the
 // authority. Effect and outcome are one transaction of that store: its receipt is found
 // under the operation, also by a retry after a crash, and is what the command answers.
-func ChangeHead(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	return f.Once(ctx, r, cutover.Deed{
-		Plan: func(ctx context.Context) (cutover.Plan, error) {
+func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
+	return f.Once(ctx, r, Deed{
+		Plan: func(ctx context.Context) (Plan, error) {
 			c, err := lookInto(ctx, f, r)
 			return c.plan, err
 		},
-		Found: func(ctx context.Context, this cutover.Operation) (*cutover.Result, error) {
+		Found: func(ctx context.Context, this Operation) (*Result, error) {
 			receipt, found, err := declaredBefore(ctx, f, storeOperation(this))
 			if err != nil || !found {
 				return nil, err
 			}
-			return &cutover.Result{Facts: receiptFacts(receipt)}, nil
+			return &Result{Facts: receiptFacts(receipt)}, nil
 		},
-		Do: func(ctx context.Context, this cutover.Operation) (cutover.Result, error) {
+		Do: func(ctx context.Context, this Operation) (Result, error) {
 			return changeHead(ctx, f, r, this)
 		},
 	})
@@ -46,41 +45,41 @@ func ChangeHead(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutove
 
 // changeHead commits the transaction under the lock that LoopX's writers wait for; the
 // document's own is the store's to take.
-func changeHead(ctx context.Context, f *cutover.Flow, r cutover.Request, this cutover.Operation) (result cutover.Result, err error) {
+func changeHead(ctx context.Context, f *Flow, r Request, this Operation) (result Result, err error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(f.Place.MaintenanceLock()), 0o700); err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	lock, err := lockfile.AcquireMarker(ctx, f.Place.MaintenanceLock(), f.LockWait)
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
 	c, err := lookInto(ctx, f, r)
 	if err == nil {
-		err = cutover.SamePlan(c.plan, r) // it may have changed before the lock was had
+		err = SamePlan(c.plan, r) // it may have changed before the lock was had
 	}
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	receipt, err := declare(ctx, f, c, storeOperation(this))
-	return cutover.Result{Facts: receiptFacts(receipt)}, err
+	return Result{Facts: receiptFacts(receipt)}, err
 }
 
 // headChange is a declared transaction that was looked into.
 type headChange struct {
-	plan  cutover.Plan
+	plan  Plan
 	ref   side.Ref // of the authority, to be written
 	apply func(context.Context, *coordination.Authority, string) coordination.Result
 }
 
 // lookInto makes the plan of a declared transaction: which store, from which head, and
 // what the library says to it. Nothing is written.
-func lookInto(ctx context.Context, f *cutover.Flow, r cutover.Request) (headChange, error) {
+func lookInto(ctx context.Context, f *Flow, r Request) (headChange, error) {
 	now, err := f.Look(ctx)
 	if err != nil {
 		return headChange{}, err
 	}
-	if err := cutover.Unfinished(now.Snapshot.Manifest); err != nil {
+	if err := Unfinished(now.Snapshot.Manifest); err != nil {
 		return headChange{}, err
 	}
 	switch v := now.Verdict; {
@@ -95,16 +94,16 @@ func lookInto(ctx context.Context, f *cutover.Flow, r cutover.Request) (headChan
 		return headChange{}, err
 	}
 	ref.Access = side.AccessWrite
-	c := headChange{ref: ref, plan: cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Phase: now.Snapshot.Phase(),
-		Source: cutover.PlanSide{Kind: ref.Kind, Identity: identity, Tenant: ref.Tenant, Cursor: head.Cursor, Revision: head.Revision,
-			Place: cutover.Target{Path: f.Place.Root()}.Place()}}}
-	if r.Command == cutover.CommandUpgradeHead {
+	c := headChange{ref: ref, plan: Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Phase: now.Snapshot.Phase(),
+		Source: PlanSide{Kind: ref.Kind, Identity: identity, Tenant: ref.Tenant, Cursor: head.Cursor, Revision: head.Revision,
+			Place: Target{Path: f.Place.Root()}.Place()}}}
+	if r.Command == CommandUpgradeHead {
 		return upgrade(f, c, head, r)
 	}
 	return rebind(f, c, head, now)
 }
 
-func headOf(ctx context.Context, f *cutover.Flow, ref side.Ref) (identity authority.Identity, head authority.Head, err error) {
+func headOf(ctx context.Context, f *Flow, ref side.Ref) (identity authority.Identity, head authority.Head, err error) {
 	store, err := f.Stores.Open(ctx, ref)
 	if err != nil {
 		return "", head, err
@@ -119,7 +118,7 @@ func headOf(ctx context.Context, f *cutover.Flow, ref side.Ref) (identity author
 
 // upgrade looks into a head of schema v0. The identity it is bound to is the one the
 // operator verified and named; it is never taken from whichever store the head came through.
-func upgrade(f *cutover.Flow, c headChange, head authority.Head, r cutover.Request) (headChange, error) {
+func upgrade(f *Flow, c headChange, head authority.Head, r Request) (headChange, error) {
 	if r.Store != c.plan.Source.Identity {
 		return c, hold.Refuse(hold.KindRefused, string(coordination.ReasonLineage),
 			"--store-identity names %s, and the authority is %s; nothing was changed", r.Store, c.plan.Source.Identity)
@@ -139,7 +138,7 @@ func upgrade(f *cutover.Flow, c headChange, head authority.Head, r cutover.Reque
 }
 
 // rebind looks into a head that a migration brought into another store.
-func rebind(f *cutover.Flow, c headChange, head authority.Head, now cutover.Seen) (headChange, error) {
+func rebind(f *Flow, c headChange, head authority.Head, now Seen) (headChange, error) {
 	m, identity := now.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
 	case m == nil:
@@ -168,7 +167,7 @@ const probeOperation = "loopx-migrate:preview"
 
 // storeOperation is the id of the transaction in the store. The store knows neither
 // principals nor fingerprints, so that both are in the id.
-func storeOperation(this cutover.Operation) string {
+func storeOperation(this Operation) string {
 	var text []byte
 	for _, part := range []string{this.Principal, this.GoalID, this.OperationID, this.Fingerprint.String()} {
 		text = fmt.Appendf(text, "%d:%s", len(part), part)
@@ -177,7 +176,7 @@ func storeOperation(this cutover.Operation) string {
 }
 
 // declaredBefore looks for the receipt of the transaction in the store that is the authority.
-func declaredBefore(ctx context.Context, f *cutover.Flow, operation string) (receipt coordination.Receipt, found bool, err error) {
+func declaredBefore(ctx context.Context, f *Flow, operation string) (receipt coordination.Receipt, found bool, err error) {
 	now, err := f.Look(ctx)
 	if err != nil || !f.InStore(now) {
 		return receipt, false, err // what stands against it, the plan says
@@ -202,7 +201,7 @@ func declaredBefore(ctx context.Context, f *cutover.Flow, operation string) (rec
 	return receipt, err == nil, err
 }
 
-func declare(ctx context.Context, f *cutover.Flow, c headChange, operation string) (receipt coordination.Receipt, err error) {
+func declare(ctx context.Context, f *Flow, c headChange, operation string) (receipt coordination.Receipt, err error) {
 	store, err := f.Stores.Open(ctx, c.ref)
 	if err != nil {
 		return receipt, err

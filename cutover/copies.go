@@ -1,4 +1,4 @@
-package beside
+package cutover
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -24,33 +23,33 @@ import (
 // behind: no fence, no manifest, and whatever is the authority stays it. It serves
 // rehearsals and looking. The target's identity follows from the operation id.
 // A preview's Next lacks --from: only the caller knows how the source was typed.
-func CopyAlone(ctx context.Context, f *cutover.Flow, r cutover.Request, from, to side.Ref) (cutover.Result, error) {
+func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Result, error) {
 	err := f.Goal().SuitsCopy(to)
 	if err == nil {
 		to.Identity, err = f.Goal().CopyIdentity(ctx, to, r.OperationID)
 	}
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
-	target := cutover.PlanSide{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Elsewhere: true, Place: cutover.Target{Path: to.Path, Tenant: to.Tenant}.Place()}
+	target := PlanSide{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Elsewhere: true, Place: Target{Path: to.Path, Tenant: to.Tenant}.Place()}
 	plan, err := planCopy(ctx, f, r, from, target, "copy every transaction into the store given by --to",
 		"audit it in full and compare the logical digests", "no authority, fence or record is touched")
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	if !r.Execute {
 		r.Through = plan.Source.Cursor // the source may go on
 		return f.PreviewCopy(r, plan)
 	}
-	if err := errors.Join(cutover.Held(plan), cutover.SamePlan(plan, r)); err != nil {
-		return cutover.Result{}, err
+	if err := errors.Join(Held(plan), SamePlan(plan, r)); err != nil {
+		return Result{}, err
 	}
 	g := f.Goal()
 	source, err := g.Prove(ctx, from, nil, authority.Bookmark{})
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
-	result := cutover.Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{
+	result := Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{
 		"copied_through": source.End.Cursor.String(), "logical_digest": source.Logical.String(), "store_identity": string(to.Identity)}}
 	if there, err := g.Prove(ctx, to, nil, authority.Bookmark{}); err == nil && there.Identity == to.Identity && bootstrap.Done(source.Lineage, there.Lineage) == nil {
 		result.Status = "replayed"
@@ -58,23 +57,23 @@ func CopyAlone(ctx context.Context, f *cutover.Flow, r cutover.Request, from, to
 	}
 	copied, err := g.CopyInto(ctx, side.Rows{From: from}, to)
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	proved, err := g.Prove(ctx, to, nil, authority.Bookmark{})
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	return result, bootstrap.Done(copied, proved.Lineage)
 }
 
 // planCopy binds the head; a history that goes on meanwhile is copied at least that far.
-func planCopy(ctx context.Context, f *cutover.Flow, r cutover.Request, from side.Ref, to cutover.PlanSide, effects ...string) (cutover.Plan, error) {
-	p := cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: from.Goal, OperationID: r.OperationID, Target: to, Effects: effects}
+func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSide, effects ...string) (Plan, error) {
+	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: from.Goal, OperationID: r.OperationID, Target: to, Effects: effects}
 	if r.Execute && (r.OperationID == "" || r.PlanDigest == "") {
 		return p, hold.Refuse(hold.KindUsage, "plan_required", "--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
 	}
 	found, err := side.ProveLive(ctx, f.Goal(), from, manifest.Binding{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Cursor: to.Cursor}, r.Through)
-	p.Source = cutover.PlanSide{Kind: from.Kind, Identity: found.Identity, Cursor: found.At.Cursor, Revision: found.At.Revision}
+	p.Source = PlanSide{Kind: from.Kind, Identity: found.Identity, Cursor: found.At.Cursor, Revision: found.At.Revision}
 	p.Holds = found.Oversized
 	hold.Sort(p.Holds)
 	return p, err
@@ -83,17 +82,17 @@ func planCopy(ctx context.Context, f *cutover.Flow, r cutover.Request, from side
 // ExportArchive writes a store's whole history as LoopX's portable archive, beside
 // whatever is the authority. An archive that stands there already and is the same one is
 // only proved again.
-func ExportArchive(ctx context.Context, f *cutover.Flow, r cutover.Request, from side.Ref, path string) (cutover.Result, error) {
-	target := cutover.PlanSide{Kind: "archive", Elsewhere: true, Place: cutover.Target{Path: path}.Place()}
+func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path string) (Result, error) {
+	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.Place()}
 	plan, err := planCopy(ctx, f, r, from, target, "write every transaction as one line of an archive, and read all of it back", "no authority, fence or record is touched")
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	if !r.Execute {
 		return f.PreviewCopy(r, plan)
 	}
-	if err := cutover.SamePlan(plan, r); err != nil {
-		return cutover.Result{}, err
+	if err := SamePlan(plan, r); err != nil {
+		return Result{}, err
 	}
 	status, seal := "done", export.Seal{}
 	err = f.Goal().With(ctx, from, func(store side.History) error {
@@ -108,18 +107,18 @@ func ExportArchive(ctx context.Context, f *cutover.Flow, r cutover.Request, from
 		}
 	}
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
-	return cutover.Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{
+	return Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{
 		"archive_sha256": seal.SHA256.String(), "cursor": seal.Lineage.End.Cursor.String(), "logical_digest": seal.Lineage.Logical.String(),
 		"bytes": strconv.FormatInt(info.Size(), 10)}}, nil
 }
 
 // CompareAlone compares two stores that no migration stands behind, and records nothing.
-func CompareAlone(ctx context.Context, f *cutover.Flow, options cutover.ParityOptions, left, right side.Ref) (cutover.Report, error) {
+func (f *Flow) CompareAlone(ctx context.Context, options ParityOptions, left, right side.Ref) (Report, error) {
 	return f.Goal().Compare(ctx, options, []string{"left", "right"}, left, right)
 }

@@ -1,0 +1,41 @@
+package beside
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// GrantList is who may run the commands that change a Goal.
+type GrantList = cutover.GrantList
+
+// Grants calls [cutover.Flow.Grants].
+func Grants(f *cutover.Flow) (GrantList, error) {
+	return f.Grants()
+}
+
+// ChangeGrants calls [cutover.Flow.ChangeGrants].
+func ChangeGrants(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	return f.ChangeGrants(ctx, r)
+}
+
+// CopyAlone calls [cutover.Flow.CopyAlone].
+func CopyAlone(ctx context.Context, f *cutover.Flow, r cutover.Request, from, to side.Ref) (cutover.Result, error) {
+	return f.CopyAlone(ctx, r, from, to)
+}
+
+// ExportArchive calls [cutover.Flow.ExportArchive].
+func ExportArchive(ctx context.Context, f *cutover.Flow, r cutover.Request, from side.Ref, path string) (cutover.Result, error) {
+	return f.ExportArchive(ctx, r, from, path)
+}
+
+// CompareAlone calls [cutover.Flow.CompareAlone].
+func CompareAlone(ctx context.Context, f *cutover.Flow, options cutover.ParityOptions, left, right side.Ref) (cutover.Report, error) {
+	return f.CompareAlone(ctx, options, left, right)
+}
+
+// ChangeHead calls [cutover.Flow.ChangeHead].
+func ChangeHead(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	return f.ChangeHead(ctx, r)
+}
