@@ -84,6 +84,9 @@ func (h *hand) grown(ctx context.Context, i, of int) error {
 }
 
 func (h *hand) one(ctx context.Context, o Operation) (string, error) {
+	if o.isV1() {
+		return h.runV1(ctx, o)
+	}
 	switch o.Verb {
 	case Replay, ContentConflict:
 		e, there := h.asked[o.Of]

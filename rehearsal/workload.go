@@ -42,6 +42,13 @@ type Operation struct {
 	Rows   uint64           `json:"rows,omitempty"`
 	Page   int              `json:"page,omitempty"`
 	Cursor authority.Cursor `json:"cursor,omitempty"`
+
+	// Arguments of the verbs of format v1.
+	Text   string          `json:"text,omitempty"`
+	Role   string          `json:"role,omitempty"`
+	Key    string          `json:"idempotency_key,omitempty"`
+	TTL    int64           `json:"ttl_seconds,omitempty"`
+	Record json.RawMessage `json:"record,omitempty"`
 }
 
 // envelope is the request of an operation whose agent has seen the Todo at a revision, and got
@@ -116,7 +123,7 @@ func (w Workload) Encode() ([]byte, error) {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(header{WorkloadSchema, w.Name, w.Begins, w.Delegates}); err != nil {
+	if err := enc.Encode(header{w.schema(), w.Name, w.Begins, w.Delegates}); err != nil {
 		return nil, err
 	}
 	for _, o := range w.Operations {
@@ -137,7 +144,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 	for n := 1; lines.Scan(); n++ {
 		if n == 1 {
 			var h header
-			if err := canonical.DecodeStrict(lines.Bytes(), &h); err != nil || h.Schema != WorkloadSchema || h.Name == "" || h.Begins.IsZero() {
+			if err := canonical.DecodeStrict(lines.Bytes(), &h); err != nil || h.Schema != WorkloadSchema && h.Schema != workloadSchemaV1 || h.Name == "" || h.Begins.IsZero() {
 				return w, &WorkloadError{n, "the header is {\"schema_version\":\"" + WorkloadSchema + "\",\"name\":...,\"begins_at\":...}"}
 			}
 			w.Name, w.Begins, w.Delegates = h.Name, h.Begins.UTC(), h.Delegates
@@ -166,6 +173,12 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 func (o Operation) wrong(before map[string]bool) string {
 	if !canonical.ValidID(o.ID) || before[o.ID] {
 		return "operation_id is missing, or occurs twice"
+	}
+	if o.isV1() {
+		return o.wrongV1()
+	}
+	if o.Text != "" || o.Role != "" || o.Key != "" || o.TTL != 0 || o.Record != nil {
+		return "the arguments of " + string(o.Verb) + " belong in with"
 	}
 	switch o.Verb {
 	case Replay, ContentConflict:
@@ -199,7 +212,7 @@ func (w Workload) facts() (evidence.Workload, error) {
 		if o.TodoID != "" && !slices.Contains(todos, o.TodoID) {
 			todos = append(todos, o.TodoID)
 		}
-		if o.Verb == coordination.ClaimWork && !slices.Contains(leases, o.TodoID) {
+		if (o.Verb == coordination.ClaimWork || o.Verb == LeaseAcquire) && !slices.Contains(leases, o.TodoID) {
 			leases = append(leases, o.TodoID)
 		}
 	}

@@ -1,0 +1,119 @@
+package rehearsal
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/coordination"
+)
+
+const workloadSchemaV1 = "loopx_migrate_workload_v1"
+
+// The verbs of workload format v1. New workloads use the verbs of package coordination.
+const (
+	Add          coordination.Verb = "add"           // todo_id, text, role
+	Note         coordination.Verb = "note"          // todo_id, text
+	Claim        coordination.Verb = "claim"         // todo_id, agent
+	LeaseAcquire coordination.Verb = "lease_acquire" // todo_id, agent, idempotency_key, ttl_seconds
+	LeaseRenew   coordination.Verb = "lease_renew"   // the same
+	LeaseRelease coordination.Verb = "lease_release" // todo_id, agent
+	Complete     coordination.Verb = "complete"      // todo_id, agent
+	Archive      coordination.Verb = "archive"       // todo_id
+	PutTodo      coordination.Verb = "todo_put"      // record
+	PutLease     coordination.Verb = "lease_put"     // record
+)
+
+func (o Operation) isV1() bool {
+	return slices.Contains([]coordination.Verb{Add, Note, Claim, LeaseAcquire, LeaseRenew, LeaseRelease, Complete, Archive, PutTodo, PutLease}, o.Verb)
+}
+
+// schema keeps a v1 workload in its format when it is written again.
+func (w Workload) schema() string {
+	if slices.ContainsFunc(w.Operations, Operation.isV1) {
+		return workloadSchemaV1
+	}
+	return WorkloadSchema
+}
+
+func (o Operation) wrongV1() string {
+	switch put := o.Verb == PutTodo || o.Verb == PutLease; {
+	case put && canonical.Kind(o.Record) != canonical.Object:
+		return "record must be an object"
+	case !put && o.TodoID == "":
+		return "todo_id is missing"
+	case o.Verb == LeaseAcquire && (o.TTL <= 0 || o.Agent == "" || o.Key == ""):
+		return "lease_acquire needs agent, idempotency_key and ttl_seconds"
+	}
+	return ""
+}
+
+// runV1 runs a v1 operation as the command that has its effect on the current head.
+func (h *hand) runV1(ctx context.Context, o Operation) (string, error) {
+	now, err := h.store.Load(ctx)
+	if err != nil {
+		return "", err
+	}
+	state := head.Of(now.Projection)
+	soft := state.Members.Text("handoff_mode") == string(coordination.SoftClaim)
+	command := Operation{ID: o.ID, TodoID: o.TodoID, Agent: cmp.Or(o.Agent, state.Todos.Of(o.TodoID).Text("claimed_by"), "rehearsal")}
+	with := map[string]any{}
+	switch o.Verb {
+	case PutTodo, PutLease:
+		return h.put(ctx, o, state, now.Revision)
+	case Add:
+		role, class := cmp.Or(o.Role, "agent"), "advancement_task"
+		if role == "user" {
+			class = "user_action"
+		}
+		command.Verb, with["set"] = coordination.CreateTodo, map[string]string{"text": o.Text, "role": role, "task_class": class}
+	case Note:
+		command.Verb, with["set"] = coordination.UpdateTodo, map[string]string{"note": o.Text}
+	case Claim, LeaseAcquire:
+		// Today one command takes the claim and, where the mode has leases, the lease.
+		if soft != (o.Verb == Claim) {
+			return "unchanged", nil
+		}
+		command.Verb, with["lease_ttl_seconds"] = coordination.ClaimWork, max(o.TTL, 1)
+		if state.Leases.Of(o.TodoID).Text("status") == "active" {
+			command.Verb = coordination.ReclaimWork // refused unless that lease has expired
+		}
+	case LeaseRenew:
+		command.Verb, with["lease_ttl_seconds"] = coordination.RenewWork, o.TTL
+	case LeaseRelease:
+		command.Verb = coordination.ReleaseWork
+	case Complete:
+		command.Verb = coordination.CompleteWork
+	case Archive:
+		command.Verb = coordination.ArchiveTodo
+	}
+	if command.With, err = json.Marshal(with); err != nil {
+		return "", err
+	}
+	return h.one(ctx, command)
+}
+
+// put commits a whole Todo or lease, as recorded v1 workloads hold them.
+func (h *hand) put(ctx context.Context, o Operation, state head.Head, revision authority.Revision) (string, error) {
+	record, err := canonical.Append(nil, o.Record)
+	if err != nil {
+		return "", err
+	}
+	switch id := canonical.MapOf(record).Text("todo_id"); {
+	case o.Verb == PutTodo:
+		state.Todos.Put(id, record)
+	case state.Todos.Text(id) == nil:
+		return "rejected " + string(coordination.ReasonUnknownTodo), nil
+	default:
+		state.Leases.Put(id, record)
+	}
+	request := authority.CommitRequest{Expected: revision, OperationID: o.ID, Events: []byte("[]"), Projection: state.Spell(), Receipts: []byte("[]")}
+	if _, err := h.store.Commit(ctx, request); err != nil {
+		return outcomeOf(err)
+	}
+	return string(coordination.Applied), nil
+}
