@@ -1,0 +1,4 @@
+package authority
+
+// Deprecated: Stores report ReasonLockTimeout.
+const ReasonIdentityLockTimeout Reason = "store_identity_lock_timeout"

@@ -1,0 +1,106 @@
+package cutover
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Deprecated: Use the names of package side.
+type (
+	Access      = side.Access
+	Appender    = side.Appender
+	Fencer      = side.Fencer
+	History     = side.History
+	LegacyFiles = side.LegacyFiles
+	Measure     = side.Measure
+	Progress    = side.Progress
+	RecordProof = side.RecordProof
+	Ref         = side.Ref
+	Sealed      = side.Sealed
+	SideProof   = side.SideProof
+	Standing    = side.Standing
+	Stores      = side.Stores
+	Trip        = side.Trip
+)
+
+// Deprecated: Use the names of package side.
+const (
+	AccessCreate    = side.AccessCreate
+	AccessLive      = side.AccessLive
+	AccessUntouched = side.AccessUntouched
+	AccessWrite     = side.AccessWrite
+)
+
+// Deprecated: Use the names of package hold.
+type (
+	Hold            = hold.Hold
+	Kind            = hold.Kind
+	Refusal         = hold.Refusal
+	RehearsalDemand = hold.Demand
+	Rehearsed       = hold.Rehearsed
+)
+
+// Deprecated: Use the names of package hold.
+const (
+	HoldRehearsalMissing  = hold.RehearsalMissing
+	HoldRehearsalOutdated = hold.RehearsalOutdated
+	RehearsalMaxAge       = hold.RehearsalMaxAge
+	KindConflict          = hold.KindConflict
+	KindDiffers           = hold.KindDiffers
+	KindDone              = hold.KindDone
+	KindInterrupted       = hold.KindInterrupted
+	KindOther             = hold.KindOther
+	KindRefused           = hold.KindRefused
+	KindUnproved          = hold.KindUnproved
+	KindUnreachable       = hold.KindUnreachable
+	KindUsage             = hold.KindUsage
+)
+
+// Deprecated: Use hold.AsRefusal.
+func AsRefusal(err error) *hold.Refusal {
+	return hold.AsRefusal(err)
+}
+
+// Deprecated: Use manifest.ParsePrincipal.
+func ParsePrincipal(text string) (string, error) {
+	return manifest.ParsePrincipal(text)
+}
+
+// Deprecated: Use manifest.Principal.
+func Principal() (string, error) {
+	return manifest.Principal(), nil
+}
+
+// Deprecated: Use manifest.RolePrincipal.
+func RolePrincipal(role string) string {
+	return manifest.RolePrincipal(role)
+}
+
+// Deprecated: Use f.Goal().ProveRecord.
+func (f *Flow) ProveRecord(ctx context.Context) (side.RecordProof, error) {
+	return f.Goal().ProveRecord(ctx)
+}
+
+// Deprecated: Use side.Unqualified.
+func Unqualified(report Report) *hold.Refusal {
+	if err := side.Unqualified(&report); err != nil {
+		return hold.AsRefusal(err)
+	}
+	return nil
+}
+
+// Deprecated: Use Status.Next.
+func NextFreeze(source authority.Kind) []string {
+	flags := map[authority.Kind][]string{
+		authority.KindSQLite: {"--to", "file:"},
+		authority.KindLegacy: {"--to", "sqlite:", "--writers-stopped"},
+	}[source]
+	if flags == nil {
+		flags = []string{"--to", "sqlite:"}
+	}
+	return append([]string{CommandFreeze}, flags...)
+}

@@ -1,0 +1,6 @@
+package evidence
+
+// Deprecated: Use LeftAlone, which allows for commits of agents.
+func (s RehearsedSource) Untouched() bool {
+	return s.TreeBefore == s.TreeAfter
+}

@@ -1,0 +1,71 @@
+package legacy
+
+import (
+	"bytes"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+)
+
+// Deprecated: Use the names of package head.
+type (
+	Contract    = head.Contract
+	RecordError = head.RecordError
+)
+
+// Deprecated: Use the names of package head.
+const (
+	DomainReadRecord = head.DomainReadRecord
+	ItemLegacy       = head.ItemLegacy
+	ItemNative       = head.ItemNative
+	ReadRecord       = head.ReadRecord
+)
+
+// Deprecated: Use head.Check.
+func CheckHead(projection authority.Canonical) error {
+	return head.Check(projection)
+}
+
+// Deprecated: Use head.LegacyContract.
+func LegacyContract() head.Contract {
+	return head.LegacyContract()
+}
+
+// Deprecated: Use head.NativeContract.
+func NativeContract() head.Contract {
+	return head.NativeContract()
+}
+
+// Deprecated: Use head.New.
+func NewHead(goal, mode string, todos, leases authority.Canonical) authority.Canonical {
+	return head.New(goal, mode, todos, leases)
+}
+
+// Deprecated: Use the text that was parsed.
+func (d *Document) Bytes() []byte {
+	return bytes.Clone(d.src)
+}
+
+// Value is one value of the front matter, "" when the key is absent. LoopX 0.5.1 has
+// two readers of it that disagree; this is the one that decides (handoff_mode).
+//
+// Deprecated: Use HandoffMode.
+func (d *Document) Value(reading Reading, key string) string {
+	if reading == Release051 {
+		return d.values051()[key]
+	}
+	return d.valuesLater()[key]
+}
+
+// String names the reading as findings do.
+func (r Reading) String() string {
+	if r == Release051 {
+		return "loopx-0.5.1"
+	}
+	return "loopx-later"
+}
+
+// Deprecated: Use head.ContractGap.
+func ContractGap(declared []string, readRecord string) []string {
+	return head.ContractGap(declared, readRecord)
+}

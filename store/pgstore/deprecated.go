@@ -1,0 +1,46 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// Deprecated: Use the names of package authority.
+const (
+	ReasonFenceHeld = authority.ReasonFenceHeld
+	ReasonFenceID   = authority.ReasonFenceID
+)
+
+// Deprecated: Use authority.ReasonDepth.
+const FindingDepth = "nesting_too_deep"
+
+// Tenant is the tenant the store was opened for.
+//
+// Deprecated: Use Options.Tenant.
+func (s *Store) Tenant() string { return s.options.Tenant }
+
+// Adopt runs the plan of AdoptPlan, as the owner of the objects.
+//
+// Deprecated: Use Store.AdoptRows.
+func Adopt(ctx context.Context, server Server, tenant, goal string) error {
+	err := checkNames(tenant, goal, "")
+	if err == nil {
+		err = administer(ctx, server, "adopt", func(ctx context.Context, conn *pgx.Conn) error {
+			_, err := conn.Exec(ctx, "SELECT loopx_control_plane.loopx_migrate_adopt($1, $2)", tenant, goal)
+			return err
+		})
+	}
+	return answerAs("adopt", goal, uncertainAdmin(err), unwritten)
+}
+
+// AdoptPlan seals what stands in a Goal as it stands, also rows that LoopX committed
+// before this tool was installed. What they were before, nothing proves; an audit says so.
+//
+// Deprecated: Use Store.AdoptRows.
+func AdoptPlan(tenant, goal string) Plan {
+	return Plan{Title: "adopt", SQL: []string{fmt.Sprintf("SELECT loopx_control_plane.loopx_migrate_adopt(%s, %s);\n", literal(tenant), literal(goal))}}
+}
