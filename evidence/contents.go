@@ -187,6 +187,9 @@ func (c *Checked) means(files []File) error {
 
 // manifest recomputes the chain of steps and what was drawn from it.
 func (c *Checked) manifest(f File, files map[string][]byte) error {
+	if err := manifest.CheckFormat(f.Name, f.Content, manifest.SchemaVersion); err != nil {
+		return err
+	}
 	var m manifest.Manifest
 	if err := canonical.DecodeStrict(f.Content, &m); err != nil || m.SchemaVersion != manifest.SchemaVersion {
 		return &BundleError{f.Name, "it is not a manifest of this version"}

@@ -71,6 +71,9 @@ func (x Index) encode() ([]byte, error) {
 // readIndex proves an index by itself: its spelling, its chain, its seal.
 func readIndex(text []byte) (Index, error) {
 	refuse := func(detail string) (Index, error) { return Index{}, &BundleError{indexName, detail} }
+	if err := manifest.CheckFormat(indexName, text, BundleSchema); err != nil {
+		return Index{}, err
+	}
 	var x Index
 	if err := canonical.DecodeStrict(text, &x); err != nil {
 		return refuse("it is no index")

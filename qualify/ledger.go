@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Schema is the schema_version of a ledger.
@@ -99,6 +100,9 @@ func open(dir string, profile Profile) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := manifest.CheckFormat(ledgerName, text, Schema); err != nil {
+		return nil, err
+	}
 	found, readable := decode(text)
 	if !readable {
 		return nil, hold.Refuse(hold.KindRefused, "qualification_unreadable", "the folder has a %s that this program cannot read; use another --dir", ledgerName)
@@ -125,6 +129,9 @@ func Named(path, root string, here evidence.Environment) (*hold.Qualified, error
 	text, err := system.ReadFile(path)
 	if err != nil {
 		return nil, hold.Unreachable("qualification_unreachable", "the result of qualify cannot be read", err)
+	}
+	if err := manifest.CheckFormat(filepath.Base(path), text, Schema); err != nil {
+		return nil, err
 	}
 	l, readable := decode(text)
 	if !readable {

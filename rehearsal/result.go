@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Read reads the result of a rehearsal, for the promotion that asks for one; nil for no path.
@@ -17,6 +18,9 @@ func Read(path string) (*hold.Rehearsed, error) {
 	text, err := system.ReadFile(path)
 	if err != nil {
 		return nil, hold.Unreachable("rehearsal_unreachable", "the result of the rehearsal cannot be read", err)
+	}
+	if err := manifest.CheckFormat(filepath.Base(path), text, evidence.RehearsalSchema); err != nil {
+		return nil, err
 	}
 	r, err := evidence.DecodeRehearsal(text)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // WorkloadSchema names the shape of a workload file: JSON lines, the first of them a
@@ -143,6 +144,9 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 	known := map[string]bool{}
 	for n := 1; lines.Scan(); n++ {
 		if n == 1 {
+			if err := manifest.CheckFormat("the workload", lines.Bytes(), WorkloadSchema); err != nil {
+				return w, err
+			}
 			var h header
 			if err := canonical.DecodeStrict(lines.Bytes(), &h); err != nil || h.Schema != WorkloadSchema && h.Schema != workloadSchemaV1 || h.Name == "" || h.Begins.IsZero() {
 				return w, &WorkloadError{n, "the header is {\"schema_version\":\"" + WorkloadSchema + "\",\"name\":...,\"begins_at\":...}"}

@@ -62,7 +62,7 @@ type Entry struct {
 	Checked   int       `json:"checked,omitempty"`   // how many acknowledged operations were found, each once
 }
 
-// LedgerName is the ledger's name in the folder of a soak.
+// LedgerName is the ledger's name in the folder of a soak. PlanSchema versions its format too.
 const LedgerName = "ledger.jsonl"
 
 // ledger is open for one process, which holds its lock.

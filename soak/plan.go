@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/workload"
 )
@@ -78,6 +79,9 @@ func ReadPlan(dir string) (p Plan, err error) {
 	text, err := system.ReadFile(planPath(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, hold.Refuse(hold.KindRefused, "soak_missing", "there is no soak in the folder of --dir; soak start begins one")
+	}
+	if err := manifest.CheckFormat("plan.json", text, PlanSchema); err != nil {
+		return p, err
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &p)
