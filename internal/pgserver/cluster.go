@@ -67,9 +67,19 @@ func version(path string) int {
 	return n
 }
 
+// parent is the temporary directory, unless the server's user cannot enter it or it is too
+// long for the path of a Unix socket.
+func parent() string {
+	dir := os.TempDir()
+	if info, err := os.Stat(dir); err == nil && info.Mode().Perm() == 0o777 && len(dir) <= 60 {
+		return dir
+	}
+	return "/tmp"
+}
+
 // New makes a cluster with the programs in a folder and starts it.
 func New(bin string) (*Cluster, error) {
-	dir, err := os.MkdirTemp("/tmp", "lmpg")
+	dir, err := os.MkdirTemp(parent(), "lmpg")
 	if err != nil {
 		return nil, err
 	}

@@ -110,7 +110,7 @@ func New(t testing.TB) *Database { t.Helper(); return Server(t).Database(t) }
 func (c *Cluster) Database(t testing.TB) *Database {
 	t.Helper()
 	d := &Database{Cluster: c, Name: fmt.Sprintf("test_%d", serial.Add(1))}
-	c.execute(t, "CREATE DATABASE "+d.Name+" TEMPLATE template0")
+	c.execute(t, "CREATE DATABASE "+d.Name+" TEMPLATE template0 STRATEGY file_copy")
 	t.Cleanup(func() { c.execute(t, "DROP DATABASE "+d.Name+" WITH (FORCE)") })
 	return d
 }
