@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	codeSyntax = regexp.MustCompile(`^[a-z][a-z0-9]*(_[a-z0-9]+)+$|^(timeout|interrupted|unsealed)$`)
+	codeSyntax = regexp.MustCompile(`^[a-z][a-z0-9]*(_[a-z0-9]+)+$|^(timeout|interrupted|unsealed|incident|usage)$`)
 	codeHolder = regexp.MustCompile(`^(reason|code|Reason|Code|ReasonCode)$`)
 	codeConst  = regexp.MustCompile(`^(Reason|Code)[A-Z]`)
 )

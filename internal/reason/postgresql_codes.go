@@ -25,7 +25,7 @@ func init() {
 			"Run agents through `exec` or `gateway`."),
 		failure("tenant_not_bound", 3,
 			"The role is bound to other tenants.",
-			"Use another role, or `pg bind`."),
+			"Use another role, or `pg install --bind`."),
 		failure("owner_required", 3,
 			"The command needs all tenants.",
 			"Connect as the tables' owner."),

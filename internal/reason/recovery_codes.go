@@ -2,6 +2,9 @@ package reason
 
 func init() {
 	register("Recovery",
+		failure("incident", 6,
+			"The target differed when read after publication, and the Goal was frozen again.",
+			"Run `status`; keep both stores."),
 		failure("step_unfinished", 6,
 			"A command was interrupted.",
 			"Run `status`, then `resume` or `abort`."),

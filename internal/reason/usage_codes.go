@@ -2,6 +2,9 @@ package reason
 
 func init() {
 	register("Usage",
+		failure("usage", 2,
+			"The request is malformed.",
+			"See `COMMAND --help`."),
 		failure("unknown_command command_required", 2,
 			"The command or subcommand is unknown or missing.",
 			"See `--help`."),

@@ -1,0 +1,120 @@
+//go:build compat
+
+package compat
+
+import (
+	"database/sql"
+	"encoding/json"
+	"path"
+	"strings"
+	"testing"
+
+	_ "modernc.org/sqlite"
+
+	"github.com/loopx-project/loopx-migrate/internal/compat/released"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// handovers are what a release ran, and what today's program runs afterwards.
+var handovers = []struct {
+	name, then, now string
+	everyRoute      bool // also in a short run
+}{
+	{"copied/finish", "ahead", "cutover", false},
+	{"copied/abort", "ahead", "abort", false},
+	{"frozen/finish", "freeze", "import compare promote", false},
+	{"frozen/abort", "freeze", "abort", false},
+	{"imported/finish", "freeze import", "compare promote", true},
+	{"imported/abort", "freeze import", "abort", false},
+	{"verified/finish", "freeze import compare", "promote", false},
+	{"verified/abort", "freeze import compare", "abort", true},
+	{"promoted", "cutover", "", true},
+	{"aborted", "freeze import abort", "cutover", false},
+	{"rolled-back", "cutover rollback", "cutover", false},
+}
+
+func TestGoalsLeftInEachPhase(t *testing.T) {
+	t.Parallel()
+	for _, commit := range released.Commits {
+		for i, r := range routes {
+			for _, h := range handovers {
+				if h.then == "ahead" && r.source == "legacy" || i > 0 && !h.everyRoute && !fixture.Long() {
+					continue
+				}
+				t.Run(path.Join(commit, r.source+"-"+r.target, h.name), func(t *testing.T) {
+					t.Parallel()
+					takeOver(newGoal(t, released.Program(t, commit, "loopx-migrate"), r), commit, h.then, h.now)
+				})
+			}
+		}
+	}
+}
+
+func takeOver(g *goal, commit, then, now string) {
+	t, original := g.t, read(g.t, g.data)
+	last := g.steps(then)
+	if now == "" {
+		g.succeed("report", "report", "--to", "evidence")
+	}
+
+	g.program = fixture.Program(t, "loopx-migrate")
+	if g.db != nil && commit == released.Commits[0] && now != "abort" { // the steps of docs/upgrade.md
+		g.execute("pg install")
+		if now == "" {
+			g.execute("adopt")
+		}
+	}
+	if replay := g.succeed("replay", last...); !strings.Contains(string(replay.text), `"replayed": true`) {
+		t.Errorf("the stored outcome was not replayed:\n%s", replay.text)
+	}
+	if now == "" {
+		g.succeed("evidence", "evidence", "verify", "evidence")
+	}
+	g.steps(now)
+	if now != "abort" {
+		g.succeed("status", "status")
+		g.succeed("verify", "manifest", "verify")
+		g.requireHistory(original)
+		g.steps("rollback")
+		g.succeed("verify", "manifest", "verify")
+	}
+	g.succeed("status", "status")
+	if g.source == "journal" && read(t, g.data) != original {
+		t.Error("the journal is not what it was before the migration")
+	}
+	for line := range strings.Lines(original) {
+		if strings.HasPrefix(line, "- [") && !strings.Contains(read(t, g.data), line) {
+			t.Errorf("the state file lost %q", line)
+		}
+	}
+}
+
+// requireHistory reads the target with plain SQL and compares it with the journal.
+func (g *goal) requireHistory(journal string) {
+	if g.source != "journal" {
+		return
+	}
+	var source struct {
+		Committed []struct {
+			ID string `json:"operation_id"`
+		}
+	}
+	check(g.t, json.Unmarshal([]byte(journal), &source))
+	var want []string
+	for _, commit := range source.Committed {
+		want = append(want, commit.ID)
+	}
+	const query = "SELECT string_agg(operation_id, ' ' ORDER BY cursor) FROM "
+	var got string
+	if g.db != nil {
+		got = g.db.Text(g.t, query+"loopx_control_plane.authority_commits")
+	} else {
+		db, err := sql.Open("sqlite", only(g.t, g.dir+"/runtime/authority/sqlite-v0/*.sqlite"))
+		check(g.t, err)
+		defer db.Close()
+		check(g.t, db.QueryRow(query+"commits").Scan(&got))
+	}
+	if got != strings.Join(want, " ") {
+		g.t.Errorf("the target has operations %s, want %s", got, want)
+	}
+}
