@@ -18,7 +18,7 @@ type remains struct {
 }
 
 // matrix is the crash matrix of one command: its durable effects in order, and what
-// a kill right before each of them leaves behind. docs/crash-matrix.md is made of it.
+// a kill right before each of them leaves behind. testdata/crash has one for each command.
 type matrix struct {
 	command string
 	all     int // durable effects of a command that is broken at some of them only
@@ -29,7 +29,7 @@ type matrix struct {
 // compare fails unless the published matrix of the command is this one; with -update
 // it is rewritten.
 func (m matrix) compare(t *testing.T) {
-	path := filepath.Join("..", "..", "docs", "crash-matrix", m.command+".md")
+	path := filepath.Join("..", "..", "testdata", "crash", m.command+".md")
 	if *update && testing.Short() {
 		t.Fatal("a short run knows too little to rewrite the crash matrix")
 	}
@@ -44,7 +44,7 @@ func (m matrix) compare(t *testing.T) {
 	published, err := os.ReadFile(path)
 	whole := withoutTurns(string(published))
 	if err != nil || !agrees(whole, m.text()) || withTurns(whole) != string(published) {
-		t.Errorf("docs/crash-matrix/%s.md is not what was found (%v); run make golden and read the difference. Found:\n%s", m.command, err, m.text())
+		t.Errorf("testdata/crash/%s.md is not what was found (%v); run make golden and read the difference. Found:\n%s", m.command, err, m.text())
 	}
 }
 
