@@ -96,6 +96,9 @@ func (e *env) exported(ctx context.Context, g globals, url string) (side.Ref, er
 		return side.Ref{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
 			"no store is the authority now: %s; name one with --from", status.Verdict.Row)
 	}
+	if status.Verdict.Kind == authority.KindPostgreSQL {
+		return flow.Goal().Live(side.InServer(flow.Goal(), status.Manifest), side.AccessUntouched), nil
+	}
 	return e.named(g, string(status.Verdict.Kind)+":")
 }
 
