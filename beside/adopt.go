@@ -1,15 +1,18 @@
 package beside
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -25,12 +28,21 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 		Do: func(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
 			a, err := findAdoption(ctx, f, r)
 			if err == nil {
+				err = cutover.Held(a.plan) // an agent may have committed since the plan was checked
+			}
+			if err == nil {
 				a.doing = authority.Operation{Principal: op.Principal, ID: op.OperationID, Command: op.Kind, Fingerprint: op.Fingerprint}
 				err = a.perform(ctx, op)
 			}
 			result := cutover.Result{Facts: map[string]string{}}
 			if a.host.Place != nil {
 				result.Facts["leads"] = a.host.Place.Name
+			}
+			if a.heads == reconciles {
+				result.Facts["authority"] = string(a.chosen.Ref.Kind)
+			}
+			if a.takes {
+				result.Facts[manifest.FactPreviousOwner] = a.standing.Lead
 			}
 			if a.reserved > 0 {
 				result.Facts["reserved_operations"] = strconv.Itoa(a.reserved)
@@ -54,16 +66,22 @@ type adoption struct {
 	rows  bool // some have no seal
 	// leads says that this root is to lead the Goal from now on.
 	leads bool
+	takes bool // from another root
+	// suspect says that the heads of the Goal's copies do not fit together, and conflict that root and server do not.
+	suspect, conflict bool
 	// named is the identity by which this root knows the database, and renamed its present one.
 	named, renamed authority.Identity
-	seen           manifest.Seen    // the newest commit there is, where newer ones were seen
-	lost           []string         // operations that were seen there, in a server that lacks some of them
+	seen           manifest.Seen    // the newest commit that this host saw
+	forget         bool             // seen no longer applies
+	lost           []string         // operations that the authority may lack
 	reserved       int              // of these
-	epochs         map[string]int64 // of the leases that were seen there, where the server takes writes without those commits
+	epochs         map[string]int64 // of the leases that lost commits gave out
 
 	heads    heading
 	standing authority.Glance // of the Goal in the server
-	aside    string           // id of its rows there, where they were set aside
+	copies   []reconcile.Copy
+	chosen   reconcile.Copy
+	closes   bool // the manifest
 }
 
 // findAdoption looks at the Goal in the server that this root uses, or that its record names.
@@ -72,19 +90,11 @@ func findAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if err != nil {
 		return a, err
 	}
-	a = adoption{f: f, r: r, now: now, snap: now.Snapshot}
+	a = adoption{f: f, r: r, now: now, snap: now.Snapshot, epochs: map[string]int64{}}
 	if a.host, err = f.Folder.LoadHost(); err != nil {
 		return a, err
 	}
-	bound := manifest.Binding{}
-	if m := now.Snapshot.Manifest; m.Served() {
-		if bound = m.Source; m.Target.Tenant != "" {
-			bound = m.Target
-		}
-	}
-	if s := now.Observation.Selector.Selection; s != nil && s.TenantID != "" {
-		bound = manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
-	}
+	bound := side.InServer(f.Goal(), a.snap.Manifest)
 	if bound.Tenant == "" {
 		bound = now.Authority()
 	}
@@ -94,89 +104,165 @@ func findAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 		Phase: now.Snapshot.Phase(), Manifest: now.Snapshot.Digest,
 		Source: cutover.PlanSide{Kind: bound.Kind, Identity: bound.Identity, Tenant: bound.Tenant,
 			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // a copy of the root would take the lead as well
-	look := a.look
-	switch {
-	case r.To.Tenant != "":
+	look := a.examine
+	if r.To.Tenant != "" {
 		look = a.join
-	case bound.Tenant == "":
-		look = a.local
 	}
 	if err := look(ctx); err != nil {
 		return a, err
 	}
 	if len(a.plan.Holds) == 0 && a.heads != joins {
-		return a, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "the server and the record agree on the goal; nothing was changed")
+		return a, a.nothing()
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
 	return a, err
 }
 
-// local looks at a Goal that is in no server: at the database that stands at LoopX's place.
-func (a *adoption) local(ctx context.Context) error {
-	known, err := a.f.Folder.Seen()
-	if err != nil || known.Mark == "" || a.r.Detach || a.r.TakeLead {
-		return err
+// nothing refuses an adoption without findings, and says what was not checked.
+func (a *adoption) nothing() error {
+	if a.standing.Identity == "" && !a.r.Detach {
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "this runtime root shows no sign of a restore. PostgreSQL was not checked: "+
+			"if the Goal was ever there, give --postgres and --tenant")
 	}
-	a.ref.Marked = known.Cursor
-	seen, err := a.f.Stores.Glance(ctx, a.ref)
-	if err != nil || seen.Identity != known.Identity || seen.End.Cursor >= known.Cursor && seen.Marked == known.Mark {
-		return err
-	}
-	a.seen = manifest.Seen{Identity: seen.Identity, Cursor: seen.End.Cursor, Mark: seen.Mark}
-	a.found(hold.OtherCommits, seen.End.Cursor.String(), "the database that is there does not have the commit "+known.Cursor.String()+" that this host saw: "+
-		"it is older, or a copy, and later commits are in the database that it replaced", "this host continues with the database that is there")
-	return nil
+	return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "there is nothing to adopt for this Goal")
 }
 
-// look holds what the server says against the record.
-func (a *adoption) look(ctx context.Context) error {
+// examine finds what differs from the expectations of this runtime root.
+func (a *adoption) examine(ctx context.Context) error {
 	here, err := a.f.Folder.Here(a.host)
 	if err != nil {
 		return err
 	}
-	if a.r.Detach {
-		if here && !a.cloned(ctx) {
-			return nil
-		}
-		a.found(hold.LedElsewhere, a.host.Place.ID, a.host.Place.Name+" leads the goal, and this copy can never move it in the server",
-			"give this runtime root a name of its own; the server is not contacted, and nothing changes there")
+	if a.r.Detach && !here {
+		a.detach()
 		return nil
 	}
-	seen, err := a.f.Stores.Glance(ctx, a.ref)
+	status, err := a.f.Status(ctx)
 	if err != nil {
 		return err
 	}
+	p := status.Position
+	a.conflict = p.Refusal(a.r) != nil
+	a.suspect = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil || p.Row().ID == "store_truncated"
+	if a.r.Detach {
+		if a.conflict || a.cloned(ctx) {
+			a.detach()
+		}
+		return nil
+	}
+	if err := a.loadSeen(); err != nil {
+		return err
+	}
+	if a.forget { // a damaged seen.json alone says nothing against a store
+		a.suspect = a.conflict
+	}
+	if a.ref.Tenant != "" && (a.named != "" || a.conflict || a.r.TakeLead || a.host.Place != nil && a.suspect) {
+		return a.examineServer(ctx, here)
+	}
+	return a.examineLocal(ctx)
+}
+
+// examineLocal is for a Goal whose server, if there is one, is not this root's to change.
+func (a *adoption) examineLocal(ctx context.Context) error {
+	a.ref, a.standing = side.Ref{}, authority.Glance{}
+	if !a.suspect {
+		return nil
+	}
+	return a.reconcile(ctx)
+}
+
+func (a *adoption) detach() {
+	owner := manifest.Place{ID: a.ref.Tenant, Name: "another runtime root"}
+	if a.host.Place != nil {
+		owner = *a.host.Place
+	}
+	a.found(hold.LedElsewhere, owner.ID, owner.Name+" leads the goal, and this copy can never move it in the server",
+		"give this runtime root a name of its own; the server is not contacted, and nothing changes there")
+}
+
+// cloned reports whether the server knows a later step of this root than its record does, as it does of a
+// clone of a machine whose original went on.
+func (a *adoption) cloned(ctx context.Context) bool {
+	seen, err := a.f.Stores.Glance(ctx, a.ref)
+	return err == nil && a.host.Place != nil && seen.Lead == a.host.Place.ID && !a.snap.Lead().Knows(seen.LeadEpoch, seen.LeadStep)
+}
+
+// examineServer settles who owns the Goal. Only its owner reconciles it.
+func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
+	if a.standing, err = a.f.Stores.Glance(ctx, a.ref); err != nil {
+		return err
+	}
+	seen := a.standing
 	if left, err := a.leave(seen); left || err != nil {
 		return err
 	}
 	if err := a.rotated(ctx, seen.Identity); err != nil {
 		return err
 	}
-	if err := a.missing(seen); err != nil {
-		return err
-	}
 	own := here && a.host.Place != nil && seen.Lead == a.host.Place.ID
 	switch {
+	case seen.Lead == "" && seen.Open && seen.End.Cursor == 0:
+		if !here {
+			a.found(hold.NotLed, a.ref.Tenant, "this runtime root is a copy, and the server has nothing of the Goal; "+unknowable,
+				"this runtime root replaces the original")
+		}
 	case seen.Lead == "":
 		a.leads = true
 		a.found(hold.NotLed, a.ref.Tenant, "nobody leads the goal in the server: it was put there by LoopX, or by an earlier release of this program",
 			"this runtime root leads the goal from now on; no other one can move it")
-	case own && !a.snap.Lead().Knows(seen.LeadEpoch, seen.LeadStep):
-		a.leads = true
-		a.found(hold.Outdated, a.ref.Tenant, "the record, or the whole runtime root, was restored from before the last change in the "+
-			"server; if it is a clone of a machine that still runs, use --detach",
-			"continue with the store that has all commits")
-		if err := a.restored(ctx, seen); err != nil {
-			return err
-		}
-	case !own && a.r.TakeLead:
-		a.leads = true
-		a.found(hold.LedElsewhere, seen.Lead, seen.LeadName+" leads the goal, and can never move it again",
-			"take the lead from it: this needs the owner of the tables, and no step may be open there")
-	case !own && len(a.plan.Holds) == 0:
-		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the goal is led by %s; nothing was changed", seen.LeadName)
+	case own && (a.conflict || !a.snap.Lead().Knows(seen.LeadEpoch, seen.LeadStep)):
+		a.leads, a.suspect = true, true
+		a.found(hold.Outdated, a.ref.Tenant, "this runtime root or the server was restored; "+unknowable+
+			". In a clone of a machine that still runs, use --detach", "compare every copy of the Goal")
+	case own:
+	case a.r.TakeLead:
+		a.take()
+	case a.suspect && !a.conflict && !a.selectsServer():
+		return a.examineLocal(ctx)
+	default:
+		return a.examineShared(ctx)
+	}
+	if a.suspect {
+		err = a.reconcile(ctx)
+	} else if a.selectsServer() {
+		err = a.missing(ctx, a.ref)
+	}
+	if err != nil {
+		return err
 	}
 	return a.unsealed(ctx)
+}
+
+// examineShared is for a host that uses a Goal which another one owns.
+func (a *adoption) examineShared(ctx context.Context) error {
+	if err := a.missing(ctx, a.ref); err != nil {
+		return err
+	}
+	if len(a.plan.Holds) == 0 {
+		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal is owned by %s", a.standing.LeadName)
+	}
+	return a.unsealed(ctx)
+}
+
+// take plans to take ownership. The manifest is trusted only if it has the server's last step.
+func (a *adoption) take() {
+	seen, known := a.standing, a.snap.Lead()
+	a.leads, a.takes = true, true
+	a.found(hold.LedElsewhere, seen.Lead, seen.LeadName+" leads the goal, and can never move it again",
+		"take the lead from it: this needs the owner of the tables, and no step may be open there")
+	if a.host.Place == nil || a.host.Place.ID != seen.Lead || known == nil || known.Epoch != seen.LeadEpoch {
+		a.suspect = true
+	}
+	m, id := a.snap.Manifest, a.fenceID()
+	if id != "" && (seen.End.Cursor > 0 || seen.Candidate != "") && (m == nil || id != "loopx-migrate:"+m.MigrationID) {
+		a.found("owner_step_unfinished", id, seen.LeadName+" closed the Goal in the server for a migration that this runtime root does not know; "+
+			unknowable, "end that migration")
+	}
+}
+
+// fenceID is the forward fence of the migration that closed the Goal in the server.
+func (a *adoption) fenceID() string {
+	return strings.TrimSuffix(cmp.Or(a.standing.Fence, a.standing.Candidate), ":rollback")
 }
 
 // rotated compares the identity that this root knows with the database's, which may have had it.
@@ -199,27 +285,11 @@ func (a *adoption) rotated(ctx context.Context, now authority.Identity) error {
 		return err
 	}
 	a.renamed = now
+	if a.seen.Identity == a.named {
+		a.seen.Identity = now
+	}
 	a.found(hold.IdentityRotated, string(a.named), "the database was given the identity "+string(now)+"; revisions that agents hold conflict once",
 		"selector and record name the database by its present identity")
-	return nil
-}
-
-// missing compares the end of the Goal with the newest commit that was seen there. Behind a fence over an empty
-// place nothing is missing: the rows were set aside.
-func (a *adoption) missing(now authority.Glance) error {
-	seen, err := a.f.Folder.Seen()
-	if err != nil || seen.Identity != now.Identity || seen.Cursor <= now.End.Cursor || now.End.Cursor == 0 && now.Fence != "" {
-		return err
-	}
-	missing := seen.Cursor - now.End.Cursor
-	known := min(missing, authority.Cursor(len(seen.Operations)))
-	a.seen, a.lost = manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor}, seen.Operations[:known]
-	if now.Fence == "" && now.Candidate == "" {
-		a.epochs = seen.Epochs
-	}
-	a.found(hold.CommitsMissing, now.End.Cursor.String(), "at least "+missing.String()+" commits came after this cursor and are gone; "+
-		"agents may hold receipts for them, and a retry would run as if it were new", "this host no longer expects them; the server refuses a retry "+
-		"of the "+known.String()+" whose operation ids this host saw")
 	return nil
 }
 
@@ -239,6 +309,9 @@ func (a *adoption) choose(ctx context.Context) error {
 
 // unsealed audits the Goal: rows that LoopX wrote where no trigger of this tool stood have no seal.
 func (a *adoption) unsealed(ctx context.Context) error {
+	if a.heads == reconciles || a.standing.End.Cursor == 0 {
+		return nil // it was audited, or has no row
+	}
 	_, err := side.Ask(ctx, a.f.Stores, a.ref, func(store side.History, ctx context.Context) (authority.Lineage, error) {
 		return a.f.Goal().Audit(ctx, store, nil, nil)
 	})
@@ -257,55 +330,82 @@ func (a *adoption) found(code, record, detail, effect string) {
 	a.plan.Effects = append(a.plan.Effects, effect)
 }
 
-// perform binds this root, and has the server know it. What was accepted lands in the record.
+// perform does what was planned. What was accepted lands in the manifest.
 func (a *adoption) perform(ctx context.Context, op cutover.Operation) error {
-	if a.ref.Tenant == "" {
-		return a.recorded(ctx)
-	}
-	if a.r.Detach {
-		a.host.Place = nil // a clone of the machine has all that the place is known by
-	}
-	a.host.RuntimeRoot = a.f.Place.Root()
-	if a.f.Server != "" {
-		a.host.Postgres = a.f.Server
-	}
-	if err := a.f.Folder.Bind(&a.host, a.f.Now()); err != nil {
+	if err := a.bind(); err != nil {
 		return err
 	}
-	if err := a.f.Folder.SaveHost(a.host); err != nil {
-		return err
-	}
+	// The order lets an interrupted run be repeated. Until host.json is saved a copy is still a copy; until
+	// the last claim the manifest is outdated; until choose the selector has the old identity.
+	steps := []func(context.Context) error{a.claim, a.reserve, a.passOver, a.recorded, a.saveHost, a.choose}
 	switch a.heads {
 	case joins:
-		return a.joined(ctx, op)
+		steps = []func(context.Context) error{a.saveHost, func(ctx context.Context) error { return a.joined(ctx, op) }}
 	case leaves:
-		return a.left(ctx)
+		steps = []func(context.Context) error{a.saveHost, a.left}
+	case reconciles:
+		steps = []func(context.Context) error{a.claim, func(ctx context.Context) error { return a.switchOver(ctx, op) },
+			a.reserve, a.passOver, a.recorded, a.claim, a.saveHost, a.choose}
+		if !a.takes && a.standing.Lead != "" {
+			steps = steps[1:]
+		}
 	}
-	steps := []func(context.Context) error{a.claim, a.reserve, a.recorded}
-	if a.heads != stays { // once the lead is claimed any record will do, and a run that died has to be told
-		steps = []func(context.Context) error{a.reserve, func(ctx context.Context) error { return a.enter(ctx, op) }, a.recorded, a.claim}
+	if a.leads && a.standing.Lead == "" { // an operator's role could not take back a claim whose id was never saved
+		steps = append([]func(context.Context) error{a.saveHost}, steps...)
 	}
 	for _, do := range steps {
 		if err := do(ctx); err != nil {
 			return err
 		}
 	}
-	return a.choose(ctx) // last: a run that died is told by the old identity in the selector
+	return nil
 }
 
-// reserve has the server refuse a retry of what it lacks, and give out no lease epoch a second time.
-func (a *adoption) reserve(ctx context.Context) (err error) {
-	a.reserved, err = side.Reserve(ctx, a.f.Goal(), a.ref, a.lost)
-	if err != nil || a.heads != stays || len(a.epochs) == 0 {
-		return err
+// bind gives this root an id for the server. A copy that only accepts a loss or a new identity stays a copy.
+func (a *adoption) bind() error {
+	if a.r.Detach {
+		a.host.Place = nil // a clone of the machine has all that the place is known by
+	} else if a.ref.Tenant == "" || a.heads == stays && !a.leads && a.standing.Lead != "" && a.host.Place != nil {
+		return nil
 	}
-	return side.PassOver(ctx, a.f.Goal(), a.ref, a.r.OperationID, a.epochs)
+	return a.f.Folder.Bind(&a.host, a.f.Now())
 }
 
-// recorded remembers what there is now, and puts what was accepted on record.
+func (a *adoption) saveHost(context.Context) error {
+	if a.host.Place == nil {
+		return nil
+	}
+	a.host.RuntimeRoot, a.host.Postgres = a.f.Place.Root(), cmp.Or(a.f.Server, a.host.Postgres)
+	return a.f.Folder.SaveHost(a.host)
+}
+
+// survivor is the store that agents use afterwards.
+func (a *adoption) survivor() side.Ref {
+	if a.heads == reconciles && a.chosen.Ref.Tenant == "" {
+		return a.f.Goal().Ref(a.chosen.Ref.Kind, side.AccessWrite)
+	}
+	return a.ref
+}
+
+// reserve has a server refuse a retry of what it lacks.
+func (a *adoption) reserve(ctx context.Context) (err error) {
+	a.reserved, err = side.Reserve(ctx, a.f.Goal(), a.survivor(), a.lost)
+	return err
+}
+
+// passOver keeps the authority from issuing a lease epoch a second time.
+func (a *adoption) passOver(ctx context.Context) error {
+	closed := a.heads == stays && (!a.standing.Open || a.standing.End.Cursor == 0)
+	if len(a.epochs) == 0 || closed || a.survivor().Kind == authority.KindLegacy {
+		return nil
+	}
+	return side.PassOver(ctx, a.f.Goal(), a.survivor(), a.r.OperationID, a.epochs)
+}
+
+// recorded puts what was accepted into the manifest. The new head is remembered when the command ends.
 func (a *adoption) recorded(context.Context) error {
-	if a.seen.Cursor != 0 {
-		if err := a.f.Folder.Forget(a.seen); err != nil {
+	if a.forget {
+		if err := a.f.Folder.Forget(manifest.Seen{}); err != nil {
 			return err
 		}
 	}
@@ -324,8 +424,11 @@ func (a *adoption) recorded(context.Context) error {
 		accepted.OperationID = a.r.OperationID
 		m.Accepted = append(m.Accepted, accepted)
 	}
+	if a.leads && a.serverIsOlder() {
+		m.Lead = manifest.NewLead() // its epoch is from a history that the server no longer has
+	}
 	saved, err := a.f.Folder.Save(a.snap, m)
-	if err != nil || a.heads == stays {
+	if err != nil || !a.closes && a.heads != leaves {
 		return err
 	}
 	return a.f.Folder.Close(saved)
@@ -337,12 +440,10 @@ func (a *adoption) claim(ctx context.Context) error {
 	}
 	ref := a.ref
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name, Doing: a.doing}
-	if m := a.snap.Manifest; m != nil {
-		ref.Lead.Step = "loopx-migrate:" + m.MigrationID // a step that died under this fence is its own
-	}
+	ref.Lead.Step = a.fenceID() // this root ends the step that is open under it
 	return a.led(ctx, ref, func(led side.Led) (err error) {
 		if a.leads {
-			err = led.Claim(ctx, a.r.TakeLead)
+			err = led.Claim(ctx, a.takes)
 		}
 		if err == nil && a.rows {
 			err = led.AdoptRows(ctx)

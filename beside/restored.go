@@ -1,13 +1,17 @@
 package beside
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -16,77 +20,11 @@ import (
 type heading int
 
 const (
-	stays  heading = iota // they work where they worked
-	enters                // the selector names the server's Goal
-	joins                 // the same, for the first time
-	closes                // the store that takes writes here has all commits: nothing but the record is old
-	leaves                // the Goal was taken out of the server: the selector goes, and they are refused at once
+	stays      heading = iota // they work where they worked
+	reconciles                // the chosen copy becomes the authority, and the others are closed
+	joins                     // the selector names the server's Goal, for the first time
+	leaves                    // the Goal was taken out of the server: the selector goes, and they are refused at once
 )
-
-// restored decides how to go on where the record, or the whole root, is older than the last step in the
-// server. No commit may be lost with it: the store that has the other's history counts.
-func (a *adoption) restored(ctx context.Context, seen authority.Glance) error {
-	selected := a.now.Observation.Selector.Selection
-	if m := a.snap.Manifest; selected != nil && selected.TenantID != "" && seen.Open && m != nil &&
-		m.Phase == manifest.PhasePromoted && m.Intent == nil {
-		return nil // both say that the Goal is there
-	}
-	a.standing = seen
-	there := a.ref
-	if seen.End.Cursor == 0 {
-		err := a.led(ctx, a.ref, func(store side.Led) (err error) {
-			a.aside, err = store.Aside(ctx)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		there.Quarantine = a.aside
-	}
-	if seen.End.Cursor == 0 && a.aside == "" {
-		a.heads = closes
-		a.effect("close the record; the server has nothing of the goal")
-		return nil
-	}
-	return a.longer(ctx, there)
-}
-
-// longer compares what the server has with the store that takes writes here, if another one does.
-func (a *adoption) longer(ctx context.Context, there side.Ref) error {
-	g, here := a.f.Goal(), a.now.Authority()
-	a.heads = enters
-	follows := !a.now.Verdict.Blocked && here.Tenant == "" &&
-		g.Store(&manifest.Manifest{Source: here}, side.Source).Traits().Follows
-	if follows {
-		local := g.Live(here, side.AccessUntouched)
-		_, theirs, err := g.Through(ctx, there, 0)
-		if err != nil {
-			return err
-		}
-		common, ours, err := g.Through(ctx, local, theirs.End.Cursor)
-		if err != nil {
-			return err
-		}
-		if common == theirs.Logical {
-			a.heads = closes
-			a.effect("close the record; the " + string(here.Kind) + " store has all that the server has, and keeps the goal")
-			return nil
-		}
-		if common, _, err = g.Through(ctx, there, ours.End.Cursor); err != nil {
-			return err
-		}
-		if common != ours.Logical {
-			a.found(hold.OtherCommits, ours.End.Cursor.String(), "the "+string(here.Kind)+" store took commits that the "+
-				"server lacks, since it was put back", "leave them where they are; nobody reads them from now on")
-		}
-	}
-	if a.aside != "" {
-		a.effect("bring back the goal that was set aside in the server")
-	}
-	a.effect("this host's selector names the server, where the goal takes writes")
-	a.effect("close the record: the way back of that migration ends, and cutover leads out of the server")
-	return nil
-}
 
 func (a *adoption) effect(text string) { a.plan.Effects = append(a.plan.Effects, text) }
 
@@ -95,43 +33,180 @@ func (a *adoption) led(ctx context.Context, ref side.Ref, do func(side.Led) erro
 	return a.f.Goal().With(ctx, ref, func(store side.History) error {
 		led, able := store.(side.Led)
 		if !able {
-			return hold.Refuse(hold.KindRefused, "store_cannot_be_led", "the %s store is led by nobody", ref.Kind)
+			return hold.Refuse(hold.KindRefused, "store_cannot_be_led", "the %s store cannot have an owner", ref.Kind)
 		}
 		return do(led)
 	})
 }
 
-// enter has the agents of this host work in the server. The selector comes first, so that no other store
-// takes writes when the server does.
-func (a *adoption) enter(ctx context.Context, op cutover.Operation) error {
-	if a.heads != enters {
-		return nil
+// switchOver makes the chosen copy the only one that accepts writes. It closes before it opens.
+func (a *adoption) switchOver(ctx context.Context, op cutover.Operation) error {
+	served := a.chosen.Ref.Tenant != ""
+	// After any change there the server has a step that no manifest knows, until it is claimed.
+	a.leads = a.leads || a.standing.Lead != "" && (a.closes || served && !a.standing.Open)
+	if !served && a.leads {
+		if err := a.inServer(ctx, a.closeServer); err != nil {
+			return err
+		}
 	}
-	if err := a.publish(ctx, op); err != nil {
+	if err := a.locked(ctx, func() error { return a.selectChosen(ctx, op) }); err != nil || !served || a.standing.Open {
 		return err
 	}
+	return a.inServer(ctx, a.openServer)
+}
+
+func (a *adoption) inServer(ctx context.Context, do func(context.Context, side.Standing) error) error {
 	ref := a.ref
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name,
 		Epoch: a.standing.LeadEpoch, Step: manifest.NewLead().Step, Doing: a.doing}
 	return a.f.Goal().With(ctx, ref, func(store side.History) error {
 		standing, able := store.(side.Standing)
-		if !able || a.standing.Open {
-			return nil
+		if !able {
+			return hold.Refuse(hold.KindRefused, "store_cannot_stand", "the %s store has no candidates", ref.Kind)
 		}
-		id := a.standing.Fence + a.standing.Candidate
-		if a.aside != "" {
-			var err error
-			if id, err = standing.BringBack(ctx, a.aside); err != nil {
-				return err
-			}
-		}
-		return standing.LiftFence(ctx, id)
+		return do(ctx, standing)
 	})
 }
 
-// publish names the server's store, and then closes the legacy files: until a writer fence stands, they
-// count, whatever the selector says.
-func (a *adoption) publish(ctx context.Context, op cutover.Operation) (err error) {
+// closeServer fences the Goal at the head that was compared, and quarantines its rows. The fence stays.
+func (a *adoption) closeServer(ctx context.Context, server side.Standing) (err error) {
+	id := cmp.Or(a.standing.Fence, a.standing.Candidate, "loopx-migrate:"+a.episode())
+	switch {
+	case a.standing.Open:
+		err = server.EngageFence(ctx, id, a.standing.End)
+	case a.standing.Candidate != "":
+		err = server.FenceCandidateOf(ctx, id, a.standing.End.Cursor)
+	}
+	if err == nil {
+		_, err = server.SetAside(ctx, id)
+	}
+	return err
+}
+
+func (a *adoption) openServer(ctx context.Context, server side.Standing) (err error) {
+	id := cmp.Or(a.standing.Fence, a.standing.Candidate)
+	if kept := a.chosen.Ref.Quarantine; kept != "" {
+		if id, err = server.BringBack(ctx, kept); err != nil {
+			return err
+		}
+	}
+	return server.LiftFence(ctx, id)
+}
+
+// episode names this adoption in fence ids and in the quarantine.
+func (a *adoption) episode() string {
+	return "adopt-" + authority.DigestOf([]byte(a.r.OperationID)).String()[:16]
+}
+
+// selectChosen points LoopX at the chosen copy and quarantines the other stores at its default locations.
+func (a *adoption) selectChosen(ctx context.Context, op cutover.Operation) error {
+	to, m := a.chosen.Ref, a.snap.Manifest
+	if err := a.unchanged(ctx); err != nil {
+		return err
+	}
+	if !a.chosen.Selected && to.Kind != authority.KindLegacy {
+		if err := a.selectStore(to, op); err != nil {
+			return err
+		}
+	}
+	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
+		other := a.f.Goal().Ref(kind, side.AccessWrite)
+		if other.Path == to.Path || a.chosen.Selected && !a.closes {
+			continue
+		}
+		if err := a.move(ctx, other, filepath.Join(a.f.Folder.Quarantine(a.episode()), filepath.Base(other.Path))); err != nil {
+			return err
+		}
+	}
+	switch {
+	case to.Tenant != "", to.Kind == authority.KindLegacy && a.chosen.Selected:
+		return nil
+	case to.Kind != authority.KindLegacy:
+		return a.openLocal(ctx)
+	case m == nil:
+		return fence.Restore(a.f.Place, a.now.Observation.Selector.Original())
+	}
+	if err := fence.Restore(a.f.Place, m.Selector); err != nil {
+		return err
+	}
+	return a.f.Goal().Store(m, side.Source).Open(ctx, "")
+}
+
+// unchanged refuses to close a local store that took a commit after it was compared.
+func (a *adoption) unchanged(ctx context.Context) error {
+	for _, c := range a.copies {
+		if !c.Selected || c.Ref.Path == "" || a.chosen.Selected {
+			continue
+		}
+		now, err := a.f.Stores.Glance(ctx, c.Ref)
+		if err != nil {
+			return err
+		}
+		if now.End.Cursor != c.End() {
+			return hold.Refuse(hold.KindConflict, "plan_changed", "%s took a commit after it was compared; stop the agents of this host", a.name(c))
+		}
+	}
+	return nil
+}
+
+// openLocal brings the chosen file to its default location and lifts the fence inside it.
+func (a *adoption) openLocal(ctx context.Context) error {
+	g, from, m := a.f.Goal(), a.chosen.Ref, a.snap.Manifest
+	home := g.Ref(from.Kind, side.AccessWrite)
+	home.Identity = from.Identity
+	if from.Kind == authority.KindFile {
+		if err := a.f.Stores.AdoptIdentity(home); err != nil {
+			return err
+		}
+	}
+	if !reconcile.InPlace(g, from) {
+		if err := a.move(ctx, from, home.Path); err != nil {
+			return err
+		}
+	}
+	if from.Kind == authority.KindFile && !a.chosen.Selected && m != nil && !m.Selector.Present {
+		return fence.Restore(a.f.Place, m.Selector) // LoopX found the journal without one before
+	}
+	now, err := a.f.Stores.Glance(ctx, home)
+	if err != nil {
+		return err
+	}
+	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: from.Kind}}, side.Source).Open(ctx, now.Fence)
+}
+
+// move renames a store, if it exists, after emptying its write-ahead log into it.
+func (a *adoption) move(ctx context.Context, from side.Ref, to string) error {
+	if there, err := side.Exists(from.Path); err != nil || !there {
+		return err
+	}
+	from.Access = side.AccessWrite
+	if err := a.f.Stores.Settle(ctx, from); err != nil {
+		return err
+	}
+	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	return atomicfile.Move(from.Path, to)
+}
+
+// publish has the selector name the server's Goal.
+func (a *adoption) publish(ctx context.Context, op cutover.Operation) error {
+	server := a.ref
+	server.Identity = a.standing.Identity
+	return a.locked(ctx, func() error { return a.selectStore(server, op) })
+}
+
+// selectStore writes the selector and then fences the legacy files: until then they count, whatever it says.
+func (a *adoption) selectStore(ref side.Ref, op cutover.Operation) error {
+	err := fence.Select(a.f.Place, fence.Selection{Provider: ref.Kind, GoalID: a.f.Place.GoalID(), StoreIdentity: ref.Identity, TenantID: ref.Tenant})
+	if err != nil || fence.ReadWriterFence(a.f.Place).State == fence.WriterFenceEngaged {
+		return err
+	}
+	return fence.ColdImport{OperationID: op.OperationID, Plan: op.Fingerprint}.EngageOldest(a.f.Place)
+}
+
+// locked runs do while LoopX's writers are kept out.
+func (a *adoption) locked(ctx context.Context, do func() error) error {
 	request := fence.LockRequest{StateFile: a.f.Registration.StateFile, Wait: a.f.LockWait, Operation: "loopx-migrate adopt"}
 	if fence.ReadWriterFence(a.f.Place).State != fence.WriterFenceEngaged {
 		request.Legacy = &fence.LegacyLocks{Registry: a.f.Registration.Path}
@@ -140,18 +215,5 @@ func (a *adoption) publish(ctx context.Context, op cutover.Operation) (err error
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, held.Release()) }()
-	err = fence.Select(a.f.Place, fence.Selection{Provider: a.ref.Kind, GoalID: a.f.Place.GoalID(),
-		StoreIdentity: a.standing.Identity, TenantID: a.ref.Tenant})
-	if err != nil || fence.ReadWriterFence(a.f.Place).State == fence.WriterFenceEngaged {
-		return err
-	}
-	return fence.ColdImport{OperationID: op.OperationID, Plan: op.Fingerprint}.Engage(a.f.Place)
-}
-
-// cloned reports whether the server knows a later step of this root than its record does, as it does of a
-// clone of a machine whose original went on.
-func (a *adoption) cloned(ctx context.Context) bool {
-	seen, err := a.f.Stores.Glance(ctx, a.ref)
-	return err == nil && a.host.Place != nil && seen.Lead == a.host.Place.ID && !a.snap.Lead().Knows(seen.LeadEpoch, seen.LeadStep)
+	return errors.Join(do(), held.Release())
 }

@@ -170,7 +170,7 @@ func (m *model) promises(w world, p cutover.Position) {
 			continue
 		}
 		kinds := map[string]authority.Kind{"A": m.pair.a, "B": m.pair.b, "third": authority.KindSQLite}
-		if kind := kinds[m.taking(after)]; kind != way.Ends {
+		if kind := kinds[m.taking(after)]; kind != way.Ends && (way.Ends != "" || way.Do.Command != cutover.CommandAdopt) { // which decides later
 			m.fault(w, "%s: ends with %q", line, kind)
 		}
 		if !strings.Contains(row.Ways, "`"+way.Do.Command+"`") {
@@ -229,8 +229,8 @@ func (m *model) harm(w world) {
 			m.reach(w, what, after)
 		}
 	}
-	still := w.book.intent == "" // when a backup is to be made and put back, as the manual says
-	if w.backup != (book{}) {    // of the record alone: a whole root that is restored is a world from before
+	still := w.book.intent == ""
+	if w.backup != (book{}) { // of the record alone: modelrestore_test.go restores roots and servers
 		if still {
 			one("the record is restored", func(w *world) { w.book, w.backup = w.backup, book{} })
 		}
@@ -345,7 +345,9 @@ func TestEveryPositionLeadsOut(t *testing.T) {
 		"the server lacks commits that were seen",
 		"taken out of the server from another root",
 		"this host left a Goal that was taken out of its server",
-		"restored from before the last step in the server",
+		"the server has this Goal from another root",
+		"the store lacks commits that were seen",
+		"seen.json unreadable",
 	}
 	for _, row := range position.PositionsTable() {
 		if !met[row.Name] && !slices.Contains(beyond, row.Name) {

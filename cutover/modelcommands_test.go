@@ -57,8 +57,10 @@ func (m *model) give(w world, r cutover.Request, show func(world)) (world, bool)
 		return slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return a.Hold == hold })
 	}
 	switch {
+	case r.Command == cutover.CommandAdopt && w.lead == "" && !r.Detach:
+		return m.reconcile(w), true
 	case r.Command == cutover.CommandAdopt:
-		able := w.lead == "copy" && r.Detach || w.lead == "nobody"
+		able := w.lead != "another" && r.Detach || w.lead == "nobody"
 		w.lead = map[bool]string{true: "another"}[r.Detach]
 		return w, able
 	case w.lead != "": // told who leads

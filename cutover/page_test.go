@@ -5,17 +5,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
-	"unicode"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables of docs/positions.md and docs/how-it-works.md")
+var update = flag.Bool("update", false, "rewrite the tables of docs/states.md and docs/how-it-works.md")
 
 // lineTable is every step of the line, with the commands that end after it.
 func lineTable() string {
@@ -31,51 +28,18 @@ func lineTable() string {
 	return b.String()
 }
 
-// positionsTable is every position, in the order in which they are tried.
-func positionsTable() string {
+// statesTable is every state, in the order in which they are tried.
+func statesTable() string {
 	var b strings.Builder
-	b.WriteString("| position | what it means | commands |\n|---|---|---|\n")
+	b.WriteString("| Id and name | Meaning | Next step |\n|---|---|---|\n")
 	for _, row := range position.PositionsTable() {
-		lead := "`" + strings.Join(commands(row), "`, `") + "`"
+		next := row.Ways
 		if row.Idle {
-			lead = "none needed; " + lead
+			next = "none needed; " + next
 		}
-		fmt.Fprintf(&b, "| [%s](situations/%s) | %s | %s |\n", row.Name, situation(row.Name), called(row.Means), lead)
+		fmt.Fprintf(&b, "| `%s`<br>%s | %s | %s |\n", row.ID, row.Name, row.Means, next)
 	}
 	return b.String()
-}
-
-// commands are those that lead on from a position.
-func commands(row position.Row) (all []string) {
-	for _, way := range regexp.MustCompile("`([a-z]+)`").FindAllStringSubmatch(row.Ways, -1) {
-		if !slices.Contains(all, way[1]) {
-			all = append(all, way[1])
-		}
-	}
-	return all
-}
-
-// called is a text with the stores A and B by the names that people know them by.
-func called(text string) string {
-	return storeName.ReplaceAllStringFunc(text, func(end string) string { return map[string]string{"A": "the old store", "B": "the new store"}[end] })
-}
-
-var storeName = regexp.MustCompile(`\b[AB]\b`)
-
-// situation is the file in docs/situations that speaks of a position.
-func situation(position string) string { return anchor(position) + ".md" }
-
-// anchor is how a link names a heading: in lower case, without punctuation, with dashes for spaces.
-func anchor(heading string) string {
-	return strings.Map(func(r rune) rune {
-		switch {
-		case r == ' ':
-			return '-'
-		case unicode.IsPunct(r):
-			return -1
-		}
-		return unicode.ToLower(r)
-	}, heading)
 }
 
 // withTable is a page with another table below a heading. What stands around it is written by hand.
@@ -96,7 +60,7 @@ func withTable(t *testing.T, page, heading, table string) string {
 // Two pages say what the code does: their tables are made of Line and PositionsTable.
 func TestPositionsPage(t *testing.T) {
 	for _, c := range []struct{ page, heading, table string }{
-		{"positions.md", "The positions", positionsTable()},
+		{"states.md", "All states", statesTable()},
 		{"how-it-works.md", "The steps of a migration", lineTable()},
 	} {
 		path := filepath.Join("..", "docs", c.page)
@@ -114,35 +78,5 @@ func TestPositionsPage(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-	}
-}
-
-// Each position has a page of its own, which bears its name and speaks of every command that leads on.
-func TestPositionHasItsPage(t *testing.T) {
-	folder := filepath.Join("..", "docs", "situations")
-	entries, err := os.ReadDir(folder)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages := map[string]bool{}
-	for _, entry := range entries {
-		pages[entry.Name()] = true
-	}
-	for _, row := range position.PositionsTable() {
-		name := situation(row.Name)
-		delete(pages, name)
-		text, err := os.ReadFile(filepath.Join(folder, name))
-		if err != nil || !strings.HasPrefix(string(text), "# "+row.Name+"\n") {
-			t.Errorf("docs/situations/%s does not begin with the heading %q: %v", name, row.Name, err)
-			continue
-		}
-		for _, command := range commands(row) {
-			if !regexp.MustCompile("(`|loopx-migrate )" + command + `\b`).Match(text) {
-				t.Errorf("docs/situations/%s does not speak of %s", name, command)
-			}
-		}
-	}
-	for name := range pages {
-		t.Errorf("docs/situations/%s is of no position", name)
 	}
 }

@@ -7,20 +7,20 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Resume previews or executes the end of the command that died. It is finished under its own
 // operation id, so that its caller gets its outcome.
 func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandResume
-	if err := side.Leads(ctx, f.Goal(), side.Stays); err != nil {
+	if err := f.reconciled(ctx, r); err != nil {
 		return f.answered(ctx, r, err)
 	}
-	return f.Once(ctx, r, Deed{
+	result, err := f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
 		Do:   func(ctx context.Context, _ Operation) (Result, error) { return f.resume(ctx, r) },
 	})
+	return f.withLoopX(ctx, r, result, err)
 }
 
 // planResume says which command died and that it would be finished. Where none did, what was

@@ -1,7 +1,9 @@
 package cutover
 
 import (
+	"bytes"
 	"context"
+	"errors"
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -48,9 +50,39 @@ func (f *Flow) locate(ctx context.Context) (Position, error) {
 	return position.Locate(record, seen), err
 }
 
-// sight gathers what position.Locate needs: the record, selector, fence, and one question to each store.
+// reconciled refuses a command unless this runtime root owns the Goal and the heads of its copies fit together.
+func (f *Flow) reconciled(ctx context.Context, r Request) error {
+	if err := side.Leads(ctx, f.Goal(), leaving[r.Command]); err != nil {
+		return err
+	}
+	p, err := f.locate(ctx)
+	if err != nil {
+		return err
+	}
+	return p.Refusal(r)
+}
+
+// sight gathers what position.Locate needs. It takes no lock, and a migration that advances meanwhile would look
+// like a restore, so it looks again if the manifest or the selector changed.
 func (f *Flow) sight(ctx context.Context) (position.Record, position.Sight, error) {
-	snap, err := f.Folder.Load()
+	const tries = 5
+	for try := 1; ; try++ {
+		snap, unreadable := f.Folder.Load()
+		if _, newer := errors.AsType[*manifest.NewerError](unreadable); newer {
+			return position.Record{}, position.Sight{}, unreadable
+		}
+		record, seen, err := f.gather(ctx, snap, unreadable)
+		if err != nil || try == tries || position.Locate(record, seen).Refusal(Request{}) == nil {
+			return record, seen, err
+		}
+		if now, err := f.Folder.Load(); err == nil && now.Digest == snap.Digest && bytes.Equal(fence.ReadSelector(f.Place).Text, seen.Selector.Text) {
+			return record, seen, nil
+		}
+	}
+}
+
+// gather reads selector and fence, and asks each store one question. err is why the manifest is unreadable.
+func (f *Flow) gather(ctx context.Context, snap manifest.Snapshot, err error) (position.Record, position.Sight, error) {
 	record := position.Record{Manifest: snap.Manifest, Err: err}
 	if err != nil {
 		record.Manifest = nil
@@ -67,11 +99,17 @@ func (f *Flow) sight(ctx context.Context) (position.Record, position.Sight, erro
 	a, b := record.Stores(o)
 	m := record.Manifest
 	if m == nil || m.Source.Kind != a.Kind || m.Target.Kind != b.Kind {
-		m = &manifest.Manifest{Source: a, Target: b} // what stands here is not what the record speaks of
+		m = &manifest.Manifest{Source: a, Target: b, Lead: snap.Lead()} // what stands here is not what the record speaks of
 	}
 	seen.A = glance(g.Stands(ctx, m, side.Source), m.Source)
 	if b.Kind != "" {
 		seen.B = glance(g.Stands(ctx, m, side.Target), m.Target)
+	}
+	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
+		seen.Server = glance(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
+		if seen.Server.Fence == "" {
+			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
+		}
 	}
 	seen.Begin = f.begins(a)
 	return record, seen, nil
@@ -89,7 +127,8 @@ func (f *Flow) begins(live manifest.Binding) Request {
 // glance says of a store what position.Locate wants to know.
 func glance(s side.Stand, b manifest.Binding) position.Glance {
 	places := map[side.Place]position.Where{side.OwnPlace: position.WhereHome, side.Staged: position.WhereStaged, side.Retired: position.WhereAside, side.Quarantine: position.WhereAside}
-	g := position.Glance{Where: position.WhereNowhere, Name: s.Name, Asked: s.Asked, Err: s.Err, Identity: s.Identity, End: s.End, Fence: s.Fence, Lacks: s.Lacks, Lead: s.Lead, LeadName: s.LeadName, Went: s.Went, Mark: s.Mark, Other: s.Other, Ahead: s.Ahead}
+	g := position.Glance{Where: position.WhereNowhere, Name: s.Name, Asked: s.Asked, Err: s.Err, Identity: s.Identity, End: s.End, Fence: s.Fence, Lacks: s.Lacks, Lead: s.Lead, LeadName: s.LeadName, Went: s.Went, Mark: s.Mark, Other: s.Other, Ahead: s.Ahead,
+		Missing: s.Missing, Candidate: s.Candidate, Superseded: s.Superseded}
 	switch {
 	case b.Elsewhere:
 		g.Where = position.WhereOther

@@ -164,6 +164,11 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 			return now, err
 		}
 	}
+	if m.Phase == PhasePlanned && (now.Manifest == nil || now.Manifest.MigrationID != m.MigrationID) {
+		if err := f.unsee(m.Target.Identity); err != nil {
+			return now, err
+		}
+	}
 	before := m.Lead
 	m.Lead = before.recorded()
 	if err := write(filepath.Join(f.dir, "manifest.json"), m); err != nil {
@@ -263,6 +268,7 @@ func (f *Folder) Reinstate(m *Manifest) error {
 	if err != nil || previous.Manifest == nil {
 		return err
 	}
+	previous.Manifest.Lead = current.Manifest.Lead // the server counted the aborted steps too
 	_, err = f.Save(current, previous.Manifest)
 	return err
 }

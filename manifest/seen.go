@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
 // Seen is the newest commit that this host has seen in a database. A standby that took over, a backup that
@@ -24,15 +26,17 @@ type Seen struct {
 
 // Covers reports whether a commit is no newer than this one.
 func (s Seen) Covers(other Seen) bool {
-	return s.Identity == other.Identity && s.Cursor >= other.Cursor
+	same := s.Cursor == other.Cursor && (other.Mark == "" || other.Mark == s.Mark)
+	return s.Identity == other.Identity && (same || s.Cursor > other.Cursor)
 }
 
 // Known is what a folder knows of the server that its Goal is in.
 type Known struct {
-	Root   Place // this runtime root as the server knows it, the zero value where it never touched one
-	Copied bool  // the folder is in a copy of that root
-	Seen   Seen
-	Left   Left // the zero value for a host that left nothing
+	Root        Place // this runtime root as the server knows it, the zero value where it never touched one
+	Copied      bool  // the folder is in a copy of that root
+	Seen        Seen
+	SeenDamaged bool // Seen is the zero value then
+	Left        Left // the zero value for a host that left nothing
 }
 
 // Known reads it.
@@ -48,6 +52,9 @@ func (f *Folder) Known() (k Known, err error) {
 		k.Left = *host.Left
 	}
 	k.Seen, err = f.Seen()
+	if _, k.SeenDamaged = errors.AsType[*TamperedError](err); k.SeenDamaged {
+		return k, nil
+	}
 	return k, err
 }
 
@@ -93,3 +100,25 @@ func (f *Folder) Remember(s Seen) error {
 
 // Forget keeps a commit whatever was seen before.
 func (f *Folder) Forget(s Seen) error { return write(f.seen(), seenDocument{seenSchema, s}) }
+
+// unsee drops what was seen in a store that a new migration is about to fill again. That happens where the Goal
+// was in legacy files meanwhile, of which nothing is remembered.
+func (f *Folder) unsee(target authority.Identity) error {
+	if seen, err := f.Seen(); err == nil && seen.Cursor != 0 && seen.Identity == target {
+		return atomicfile.Remove(f.seen())
+	}
+	return nil
+}
+
+// FactPreviousOwner names, in the outcome of an adoption, the runtime root that it took ownership from.
+const FactPreviousOwner = "previous_owner"
+
+// Supersedes reports whether root took ownership from the runtime root with the id other. A server that
+// names that one as the owner again may have been restored.
+func (f *Folder) Supersedes(root Place, other string) bool {
+	if root.ID == "" || other == "" {
+		return false
+	}
+	outcomes, _ := f.Outcomes() // Verify reports those that cannot be read
+	return slices.ContainsFunc(outcomes, func(o Outcome) bool { return o.Facts[FactPreviousOwner] == other && o.Facts["leads"] == root.Name })
+}

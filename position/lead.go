@@ -13,7 +13,7 @@ func (p Position) lead(seen Sight) Lead {
 		glance = seen.B
 	}
 	switch {
-	case seen.Copied && (p.A.served || p.B.served):
+	case seen.Copied && (p.A.served || p.B.served || p.restored()):
 		return LeadCopy
 	case !leading.served || !glance.Asked || glance.Err != nil || glance.Lead == seen.Root.ID && seen.Root.ID != "":
 		return p.Lead
@@ -23,32 +23,19 @@ func (p Position) lead(seen Sight) Lead {
 	return LeadAnother
 }
 
-// lacking is how many commits the authority lacks at least of those that were seen there.
-func (p Position) lacking(seen manifest.Seen) authority.Cursor {
-	s := p.leading()
-	if p.closedElsewhere() || !s.served || s.How != HowBound && s.How != HowLonger || s.id != seen.Identity || s.end >= seen.Cursor {
-		return 0
-	}
-	return seen.Cursor - s.end
-}
-
 // closedElsewhere reports whether the root that leads the Goal closed it in its server: it takes it elsewhere.
 func (p Position) closedElsewhere() bool { return p.Lead == LeadAnother && p.Fence == FenceOurs }
 
-// restored reports whether this runtime root did more in a server than its record knows: the record or
-// the whole root was put back from a backup, and nobody can tell from here which store has all commits.
-// While agents work in that server nothing is wrong with it.
-func (p Position) restored() bool {
-	return (p.A.ahead || p.B.ahead) && !(p.leading().served && p.takes())
-}
-
-// Newest is the newest commit of a Goal that is live in a database, the zero value for any other.
+// Newest is the newest commit of a Goal that is live in a store, the zero value for any other.
 func (p Position) Newest() manifest.Seen {
 	if s := p.leading(); (s.served || s.mark != "") && p.Live() {
-		return manifest.Seen{Identity: s.id, Cursor: s.end, Mark: s.mark}
+		return manifest.Seen{Identity: s.has, Cursor: s.end, Mark: s.mark}
 	}
 	return manifest.Seen{}
 }
+
+// ifGone points to the one command that is never printed, since it is safe only if that root never runs again.
+const ifGone = "; if that runtime root is gone, take ownership as docs/backup.md describes"
 
 // leadRows: a Goal in a server that this runtime root cannot move.
 func leadRows() []Row {
@@ -62,22 +49,35 @@ func leadRows() []Row {
 				if p.takes() {
 					live = p.leading().Kind
 				}
-				ways := []Way{way(commandStatus, live).once("go to the host that owns the Goal: " + p.root.Name)}
+				ways := []Way{way(commandStatus, live).once("go to the host that owns the Goal: " + p.root.Name + ifGone)}
 				if p.open() && (p.A.served || p.Leg == LegBack || p.Reached >= ReachedOpened) {
 					return ways // what is begun can be ended there alone
 				}
 				alone := way(CommandAdopt, live).accepting(hold.LedElsewhere, p.root.ID)
 				alone.Do.Detach = true
-				return append(ways, alone)
+				return append(ways, alone.once("make sure that this is a test copy, and that the original still exists"))
 			}},
 		{ID: "restore_detected", Name: "restored from before the last step in the server",
 			Means: "this runtime root and PostgreSQL disagree about the migration: one of them was restored, or a standby took over",
 			Ways:  "`adopt` continues with the store that has every commit; add --detach in a clone",
-			when:  Position.restored,
+			when:  func(p Position) bool { return p.conflict == outOfStep },
 			ways: func(p Position) []Way {
 				alone := way(CommandAdopt, "").accepting(hold.LedElsewhere, p.root.ID)
 				alone.Do.Detach = true
 				return []Way{way(CommandAdopt, ""), alone.once("make sure that this is a clone, and that the original still exists")}
+			}},
+		{ID: "server_has_goal", Name: "the server has this Goal from another root",
+			Means: "PostgreSQL has this Goal from another runtime root: this root is an older backup, a new host, or an unrelated project",
+			Ways:  "take ownership after a restore, then `status`; `adopt` with --to joins, with --detach stays separate",
+			when:  func(p Position) bool { return p.conflict == unclaimed },
+			ways: func(p Position) []Way {
+				join, alone := way(CommandAdopt, authority.KindPostgreSQL), way(CommandAdopt, p.leading().Kind)
+				join.Do.To, alone.Do.Detach = p.join, true
+				ways := []Way{way(commandStatus, "").once("go to the host that owns the Goal" + ifGone)}
+				if p.Record == RecordNone && p.join.Tenant != "" {
+					ways = append(ways, join.once("make sure that this is a new host with no work of its own"))
+				}
+				return append(ways, alone.once("make sure that this is a test copy or an unrelated Goal"))
 			}},
 		{ID: "moved_by_owner", Name: "taken out of the server from another root",
 			Means: "the owning host moved the Goal out of PostgreSQL, or is moving it, so this host's agents are refused",
@@ -107,11 +107,23 @@ func servedRows() []Row {
 		{ID: "server_commits_missing", Name: "the server lacks commits that were seen",
 			Means: "a standby took over or a backup was restored, and agents may hold receipts for missing commits",
 			Ways:  "bring back the server that has them, then `status`; or `adopt`",
-			when:  func(p Position) bool { return p.lacks != 0 && !p.open() },
+			when:  func(p Position) bool { return p.lacks != 0 && p.leading().served },
 			ways: func(p Position) []Way {
 				kind := p.leading().Kind
 				return []Way{way(CommandAdopt, kind), way(commandStatus, kind).once("bring back the server that has them")}
 			}},
+		{ID: "commits_missing", Name: "the store lacks commits that were seen",
+			Means: "an older copy of the store was restored, and agents may hold receipts for missing commits",
+			Ways:  "restore the newer store, then `status`; or `adopt`",
+			when:  func(p Position) bool { return p.lacks != 0 },
+			ways: func(p Position) []Way {
+				return []Way{way(CommandAdopt, ""), way(commandStatus, p.leading().Kind).once("restore the store that has them")}
+			}},
+		{ID: "seen_unreadable", Name: "seen.json unreadable",
+			Means: "seen.json is damaged, so missing commits cannot be detected",
+			Ways:  "`adopt` records the current head",
+			when:  func(p Position) bool { return p.blind && p.takes() && p.Record != RecordUnreadable },
+			ways:  func(p Position) []Way { return []Way{way(CommandAdopt, p.leading().Kind)} }},
 		{ID: "owned_elsewhere", Name: "live in a server, led from another root",
 			Means: "agents on this host can work, but only the owning runtime root can move the Goal",
 			Ways:  "`status` on the owning host lists the commands",

@@ -196,6 +196,8 @@ func rowsGone(p Position) []Way {
 	switch {
 	case s.Where == WhereAside:
 		backup = way(CommandResume, s.Kind)
+	case p.Leg != LegForward && s.How == HowShorter:
+		return []Way{backup, way(CommandAdopt, "")}
 	case p.Leg != LegForward:
 		return []Way{backup}
 	}
@@ -211,7 +213,7 @@ func blockedRows() []Row {
 		ways: func(p Position) []Way {
 			s := p.selected()
 			mended := way(commandStatus, s.Kind)
-			if s.served && s.other {
+			if s.served && s.other || s.strange {
 				return s.anothers()
 			}
 			if s.Kind != "" && s.lost() {

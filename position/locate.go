@@ -27,6 +27,9 @@ type Sight struct {
 	fence.Observation
 	manifest.Known
 	A, B Glance
+	// Server is the Goal in PostgreSQL where neither store is there and a server is known all the same.
+	Server Glance
+	Join   Target // names that server
 	// Begin is what a migration that began now would ask for: To is a target that suits the live
 	// store, WritersStopped is set where nobody but the operator can stop its writers.
 	Begin Request
@@ -45,17 +48,20 @@ type Glance struct {
 	Asked bool   // a store that is nowhere is not asked
 	// Err is why it did not answer: authority.ErrUnavailable is "away", authority.ErrMissing a
 	// store without a row, and anything else is damage.
-	Err      error
-	Identity authority.Identity
-	End      authority.Applied
-	Fence    string         // id of the fence inside it, empty for none
-	Lacks    string         // a right that its server refused, as it has to be granted
-	Mark     string         // digest of its newest commit, where it keeps one
-	Other    bool           // it has another commit than this host saw there
-	Lead     string         // id of the runtime root that leads the Goal in a server, empty for none
-	LeadName string         // the same for people
-	Went     authority.Kind // where that root took a Goal that is fenced there, empty for unknown
-	Ahead    bool           // the server knows a later step of this runtime root than the record does
+	Err        error
+	Identity   authority.Identity
+	End        authority.Applied
+	Fence      string           // id of the fence inside it, empty for none
+	Lacks      string           // a right that its server refused, as it has to be granted
+	Mark       string           // digest of its newest commit, where it keeps one
+	Other      bool             // it has another commit than this host saw there
+	Lead       string           // id of the runtime root that leads the Goal in a server, empty for none
+	LeadName   string           // the same for people
+	Went       authority.Kind   // where that root took a Goal that is fenced there, empty for unknown
+	Ahead      bool             // the server's last step for this runtime root is not the manifest's
+	Missing    authority.Cursor // how many commits it lacks at least, of those that this host saw there
+	Candidate  bool             // Fence is the id of a candidate
+	Superseded bool             // this runtime root took ownership from the one that Lead names
 }
 
 // Locate says where a Goal stands. It is pure and never fails.
@@ -95,11 +101,13 @@ func Locate(record Record, seen Sight) Position {
 		p.Record = RecordBehind
 	}
 	p.reached()
+	p.conflict, p.join = p.compare(seen), seen.Join
 	p.Lead, p.root = p.lead(seen), seen.Root
 	if p.Lead == LeadAnother {
 		p.root.Name, p.went = cmp.Or(seen.B.LeadName, seen.A.LeadName), cmp.Or(seen.B.Went, seen.A.Went)
 	}
 	p.left, p.lacks = seen.Left, p.lacking(seen.Seen)
+	p.saw, p.blind = seen.Seen.Cursor, seen.SeenDamaged
 	return p
 }
 
@@ -236,7 +244,8 @@ func heldBy(seen Sight) Held {
 func spot(b manifest.Binding, g Glance) Spot {
 	s := Spot{Kind: b.Kind, Where: g.Where, How: g.how(b),
 		name: g.Name, lacks: g.Lacks, served: b.Tenant != "",
-		other: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, open: g.fence() == FenceNone && g.End.Cursor > 0, id: b.Identity, bound: b.Cursor != 0, end: g.End.Cursor, mark: g.Mark, strange: g.Other, ahead: g.Ahead}
+		other: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, open: g.fence() == FenceNone && g.End.Cursor > 0, id: b.Identity, bound: b.Cursor != 0, end: g.End.Cursor,
+		mark: g.Mark, strange: g.Other, has: g.Identity, missing: g.Missing}
 	if s.Where == "" {
 		s.Where = WhereUnasked
 	}

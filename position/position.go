@@ -43,6 +43,11 @@ type Position struct {
 	went  authority.Kind   // where that one took the Goal, as far as its server knows
 	left  manifest.Left    // the server that this host worked in until the Goal was taken out of it
 	told  *answer          // what a command was told here; see After
+
+	conflict conflict
+	join     Target           // the server of a conflict
+	saw      authority.Cursor // the newest commit that this host saw
+	blind    bool             // seen.json is damaged
 }
 
 // Recorded is what became of the record of the migration.
@@ -184,7 +189,8 @@ type Spot struct {
 	end     authority.Cursor   // where it ends, if it was asked
 	mark    string             // digest of its newest commit
 	strange bool               // it has another commit than this host saw there
-	ahead   bool               // its server knows a later step of this root than the record does
+	has     authority.Identity // as it answered
+	missing authority.Cursor   // see Glance.Missing
 }
 
 // Where is where the files or rows of a store were found.
@@ -224,7 +230,7 @@ func (s Spot) stands() bool { return s.How == HowUnasked || s.How == HowBound ||
 func (p Position) Live() bool {
 	s := p.leading()
 	asked := s.How == HowBound || s.How == HowLonger
-	return asked && p.Fence == FenceNone && !p.nobody() && p.lacks == 0 && !p.restored()
+	return asked && p.Fence == FenceNone && !p.nobody() && p.lacks == 0 && !p.restored() && !p.blind
 }
 
 // leading is the authority, and the zero value while nobody is.
@@ -263,6 +269,8 @@ func (p Position) State() string {
 		return "fence_lost"
 	case p.lacks != 0:
 		return "commits_missing"
+	case p.blind && p.takes():
+		return "record_" + string(RecordUnreadable)
 	case p.Live(), p.closed():
 		return string(p.Phase)
 	}

@@ -115,6 +115,12 @@ var screens = []struct {
 	{onB, served(func(_ *position.Record, s *position.Sight) {
 		s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9}
 	})},
+	{scene{selector: "absent", a: a5}, func(_ *position.Record, s *position.Sight) {
+		s.Server, s.Join = b7, position.Target{Kind: authority.KindPostgreSQL, Tenant: "harbour"}
+		s.Server.Lead = "root-2"
+	}},
+	{onB, func(_ *position.Record, s *position.Sight) { s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9} }},
+	{onB, func(_ *position.Record, s *position.Sight) { s.SeenDamaged = true }},
 	{onB, served(elsewhere)},
 	{onB, served(func(_ *position.Record, s *position.Sight) { s.B.Lead = "" })},
 

@@ -80,7 +80,14 @@ func (p Position) Means() string {
 		means += "; " + gone + ", " + p.root.Name
 	}
 	if p.lacks != 0 {
-		means += fmt.Sprintf("; at least %s are missing, after cursor %s", p.lacks, p.leading().end)
+		verb := "are"
+		if p.lacks == 1 {
+			verb = "is"
+		}
+		means += fmt.Sprintf("; at least %s %s missing, %s", p.lacks, verb, p.gap())
+	}
+	if p.leading().strange {
+		means += "; the commit that this host saw at cursor " + p.saw.String() + " is missing"
 	}
 	return means
 }

@@ -221,12 +221,26 @@ func (s file) leave(to Place, entered func() (bool, error)) error {
 	if from == path {
 		return nil
 	}
+	if path, err = s.vacant(from, path, to); err != nil {
+		return err
+	}
 	for _, suffix := range []string{"", "-wal", "-shm"} { // a load that died has a log beside it
 		if err := moveOnce(from+suffix, path+suffix); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// vacant is where a store goes if its place in the quarantine is taken, as it is when a manifest from
+// before a rollback was restored over the runtime root. Only a staged copy gives way: it has no commits of its own.
+func (s file) vacant(from, path string, to Place) (string, error) {
+	staged, errStaged := Exists(from)
+	taken, errTaken := Exists(path)
+	if to == Quarantine && staged && taken && from != s.ownPlace(AccessUntouched).Path {
+		return s.path(Discarded)
+	}
+	return path, errors.Join(errStaged, errTaken)
 }
 
 // List takes the digest of the whole file.

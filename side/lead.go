@@ -51,7 +51,7 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	if err != nil {
 		return err
 	}
-	if copied && snap.Manifest.Served() {
+	if copied && InServer(g, snap.Manifest).Identity != "" {
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this runtime root is a copy, or was moved or restored: %s leads the "+
 			"goal in its server since %s; nothing was changed", root.Name, root.At.Format("2006-01-02 15:04 MST"))
 	}
@@ -62,34 +62,13 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 		there = manifest.Binding{Kind: snap.Manifest.Target.Kind, Tenant: snap.Manifest.Target.Tenant}
 	}
 	if there.Tenant == "" {
-		if err := upToDate(ctx, g, snap); err != nil {
-			return err
-		}
-		return checkSameDatabase(ctx, g, there, moves)
+		return upToDate(ctx, g, snap)
 	}
 	err = mayMove(ctx, g, there, snap.Lead())
 	if moves == Stays && err != nil && hold.AsRefusal(err).Reason != hold.LedElsewhere {
 		return nil // what is begun can be ended without more than that
 	}
-	if moves == Leaves && err == nil {
-		return complete(ctx, g, there, snap.Manifest)
-	}
 	return err
-}
-
-// complete refuses to move a Goal out of a server that lacks commits which this host saw there: a server that
-// still has them may come back. One that ends before the bound place is a hold of the plan.
-func complete(ctx context.Context, g *Goal, there manifest.Binding, m *manifest.Manifest) error {
-	known, err := g.Folder.Seen()
-	if err != nil || known.Cursor == 0 {
-		return err
-	}
-	now, err := g.Stores.Glance(ctx, g.Live(there, AccessUntouched))
-	if err != nil || now.Identity != known.Identity || now.End.Cursor >= known.Cursor || m != nil && now.End.Cursor < m.Target.Cursor {
-		return nil //nolint:nilerr // whatever else is the matter the plan says
-	}
-	return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "at least %s commits are missing in the server, after cursor %s, and agents may "+
-		"hold receipts for them; nothing was changed", known.Cursor-now.End.Cursor, now.End.Cursor)
 }
 
 // upToDate refuses every command on a record from before the last step of this runtime root in the server:
@@ -185,19 +164,6 @@ func Misnamed(ctx context.Context, g *Goal, to manifest.Binding) (others string)
 		return err
 	})
 	return others
-}
-
-// checkSameDatabase refuses to move a Goal out of a database that has another commit than this host saw there: it
-// is a copy's, and what the Goal took since that was made is in the one it replaced.
-func checkSameDatabase(ctx context.Context, g *Goal, there manifest.Binding, moves Moves) error {
-	if moves != Leaves || there.Kind == "" {
-		return nil
-	}
-	if seen := ask(ctx, g, g.Live(there, AccessUntouched), Stand{}, &manifest.Manifest{}); !seen.Other {
-		return nil // whatever else is the matter the plan says
-	}
-	return hold.Refuse(hold.KindUnproved, "selected_store_mismatch", "the %s store has another commit than this host saw there: "+
-		"it is a copy of the one that was live; nothing was changed", there.Kind)
 }
 
 // askingTime is how long a server is asked who leads. One that is away must keep nobody from giving up.

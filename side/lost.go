@@ -16,7 +16,7 @@ import (
 // remembered is how many operations a host knows by their ids when a server loses them.
 const remembered = 100
 
-// Remember keeps the newest commit that was seen in a database, with its leases, and the last operations of a server.
+// Remember keeps the newest commit that was seen in a store, with its leases, and the last operations of a server.
 func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 	before, err := g.Folder.Seen()
 	if err == nil && before.Covers(newest) {
@@ -25,7 +25,7 @@ func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 	if err == nil && before.Identity == newest.Identity {
 		newest.Epochs = before.Epochs // where the head cannot be read now, these are known still
 	}
-	if s := fence.ReadSelector(g.Place).Selection; s != nil {
+	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile { // loading a journal reads all of it
 		live := Beside(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
 		if now, err := Ask(ctx, g.Stores, live, History.Load); err == nil {
 			newest.Epochs = head.Of(now.Projection).Epochs()

@@ -2,6 +2,7 @@ package side
 
 import (
 	"context"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -14,18 +15,21 @@ type Stand struct {
 	At   []Place
 	Name string // where it is, as a hold names it: LoopX's place if it is in two, or nowhere
 	// Asked is whether the store was asked; Err is why it did not answer.
-	Asked    bool
-	Err      error
-	Identity authority.Identity
-	End      authority.Applied
-	Fence    string // id of the fence inside it, empty for none
-	Lacks    string // the right that its server refused
-	Mark     string // digest of its newest commit, where it keeps one
-	Other    bool   // it has another commit than this host saw there
-	Lead     string // id of the runtime root that leads the Goal in a server
-	LeadName string
-	Went     authority.Kind // where that root took a Goal that is fenced there
-	Ahead    bool           // the server knows a later step of this runtime root than the record does
+	Asked      bool
+	Err        error
+	Identity   authority.Identity
+	End        authority.Applied
+	Fence      string // id of the fence inside it, empty for none
+	Lacks      string // the right that its server refused
+	Mark       string // digest of its newest commit, where it keeps one
+	Other      bool   // it has another commit than this host saw there
+	Lead       string // id of the runtime root that leads the Goal in a server
+	LeadName   string
+	Went       authority.Kind   // where that root took a Goal that is fenced there
+	Ahead      bool             // the server's last step for this runtime root is not the manifest's
+	Missing    authority.Cursor // how many commits it lacks at least, of those that this host saw there
+	Candidate  bool             // Fence is the id of a candidate
+	Superseded bool             // this runtime root took ownership from the one that Lead names
 }
 
 // Stands looks where one end of a migration is, and asks it. A source that comes back is
@@ -59,7 +63,8 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 			found, seen.At = append(found, ref), append(seen.At, place)
 		}
 	}
-	if len(found) > 1 && end == Target && displaces(ctx, g, m) {
+	// A backup laid over a later root brings a staged copy back beside the quarantined one; LoopX sees neither.
+	if len(found) > 1 && end == Target && (!slices.Contains(seen.At, OwnPlace) || displaces(ctx, g, m)) {
 		found, seen.At = found[:1], seen.At[:1]
 	}
 	switch len(found) {
@@ -85,24 +90,26 @@ func whereabouts(m *manifest.Manifest, end End) []Place {
 
 // ask takes what a store answers to one question. Of a server it also compares the last step there with m.
 func ask(ctx context.Context, g *Goal, ref Ref, seen Stand, m *manifest.Manifest) Stand {
-	known, err := g.Folder.Seen()
-	if err != nil {
-		seen.Err = err
-		return seen
-	}
+	known, _ := g.Folder.Seen() // a damaged file is a state of its own, and says nothing against this store
 	ref.Marked = known.Cursor
 	glance, err := g.Stores.Glance(ctx, ref)
-	seen.Mark = glance.Mark
-	seen.Other = err == nil && known.Mark != "" && known.Identity == glance.Identity && glance.End.Cursor >= known.Cursor && glance.Marked != known.Mark
+	if seen.Mark = glance.Mark; ref.Kind == authority.KindFile {
+		seen.Mark = string(glance.End.Revision)
+	}
+	if err == nil && seen.At[0] == OwnPlace && glance.Candidate == "" {
+		seen.Missing, _, err = Missing(ctx, g, ref, glance, known)
+	}
+	seen.Other = ref.Kind == authority.KindSQLite && seen.Missing > 0 && glance.End.Cursor >= known.Cursor
 	seen.Asked, seen.Err = true, err
 	seen.Identity, seen.End, seen.Fence, seen.Lacks = glance.Identity, glance.End, glance.Fence, glance.Lacks
 	seen.Lead, seen.LeadName, seen.Went = glance.Lead, glance.LeadName, glance.Went
 	if seen.Fence == "" && glance.Candidate != "" {
 		seen.Fence = glance.Candidate // only the importer writes
 	}
-	root, copied, err := g.Folder.Root()
-	own := err == nil && !copied && root.ID != "" && root.ID == glance.Lead
-	seen.Ahead = own && m.MigrationID != "" && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
+	root, _, err := g.Folder.Root()
+	own := err == nil && root.ID != "" && root.ID == glance.Lead
+	seen.Ahead = own && (!m.Lead.Knows(glance.LeadEpoch, glance.LeadStep) || m.Lead != nil && glance.LeadEpoch < m.Lead.Epoch)
+	seen.Candidate, seen.Superseded = glance.Candidate != "", !own && g.Folder.Supersedes(root, glance.Lead)
 	return seen
 }
 

@@ -122,6 +122,9 @@ func (n Night) headline(now time.Time) (word, rest string) {
 func (n Night) agents() string {
 	switch n.p.Agents() {
 	case position.AgentsWork:
+		if n.word == wordBlocked {
+			return "a lock keeps agents from writing " + n.goal
+		}
 		if n.p.Leads == position.EndOther && n.word == wordDoubt {
 			return "agents can work on " + n.goal + ", in a third store"
 		}

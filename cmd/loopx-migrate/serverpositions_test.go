@@ -244,6 +244,9 @@ var unmet = map[string]string{
 	"way back: a step died while being undone":    "an abort that is killed leads there: TestMendsBrokenAtEveryEffect",
 
 	"restored from before the last step in the server": "a backup that is put back leads there: TestOlderBackupPutBackOnAServer",
+	"the server has this Goal from another root":       "TestRestoreSchedules",
+	"the store lacks commits that were seen":           "TestMissingCommitsInLocalStores",
+	"seen.json unreadable":                             "TestDamagedSeenFile",
 }
 
 // Every row of the table of positions was met by an operator who knows the printed lines alone.

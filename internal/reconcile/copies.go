@@ -1,0 +1,141 @@
+package reconcile
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Copy is one verified copy of a Goal.
+type Copy struct {
+	History
+	Ref        side.Ref         // with the identity that the store has
+	Operations []string         // by cursor, from 1
+	Epochs     map[string]int64 // of the leases in its head
+	Selected   bool             // LoopX on this host uses it
+	// Unfenced marks legacy files that writers can change. They keep no commits, so History ends
+	// with a digest that no store has, which stands for whatever was written to them.
+	Unfenced bool
+}
+
+// Read verifies a store from its first commit.
+func Read(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
+	return side.Patiently(ctx, ref, func(ref side.Ref) (c Copy, err error) {
+		c.Ref = ref
+		err = g.With(ctx, ref, func(store side.History) error { return c.audit(ctx, store) })
+		return c, err
+	})
+}
+
+func (c *Copy) audit(ctx context.Context, store authority.Auditor) error {
+	rows := authority.NewLogicalHash()
+	var newest authority.Canonical
+	lineage, err := store.Audit(ctx, nil, func(row authority.Row) error {
+		rows.Add(row)
+		c.History, c.Operations = append(c.History, rows.Digest()), append(c.Operations, row.OperationID)
+		newest = append(newest[:0], row.Projection...)
+		return nil
+	})
+	if err == nil && len(newest) > 0 {
+		c.Ref.Identity, c.Epochs = lineage.Identity, head.Of(newest).Epochs()
+	}
+	return err
+}
+
+// Local reads the copies in the runtime root: those at the default locations, and those that the
+// manifest, which may be nil, retired, staged or quarantined. A copy that does not verify is left
+// out, unless LoopX uses it.
+func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Observation) (copies []Copy, err error) {
+	refs, err := locations(g, m)
+	if err != nil {
+		return nil, err
+	}
+	live := o.Authority()
+	if o.WriterFence.State == fence.WriterFenceAbsent {
+		files, err := unfenced(ctx, g, m)
+		if err != nil {
+			return nil, err
+		}
+		files.Selected = !live.Blocked
+		copies = append(copies, files)
+		refs = slices.DeleteFunc(refs, func(ref side.Ref) bool { return ref.Kind == authority.KindLegacy })
+	}
+	for _, ref := range refs {
+		if there, err := side.Exists(ref.Path); err != nil {
+			return nil, err
+		} else if !there {
+			continue
+		}
+		c, err := Read(ctx, g, ref)
+		c.Selected = !live.Blocked && live.Kind == ref.Kind && InPlace(g, ref)
+		switch {
+		case err != nil && (c.Selected || ctx.Err() != nil || hold.AsRefusal(err).Kind == hold.KindUnreachable):
+			return nil, err
+		case err == nil && c.End() > 0:
+			copies = append(copies, c)
+		}
+	}
+	return copies, nil
+}
+
+// InPlace reports whether a local copy is where LoopX looks for its kind.
+func InPlace(g *side.Goal, ref side.Ref) bool {
+	return ref.Kind == authority.KindLegacy || ref.Path != "" && ref.Path == g.Ref(ref.Kind, ref.Access).Path
+}
+
+func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
+	refs := []side.Ref{g.Ref(authority.KindFile, side.AccessUntouched), g.Ref(authority.KindSQLite, side.AccessUntouched)}
+	if m == nil {
+		return refs, nil
+	}
+	for _, at := range []struct {
+		end    side.End
+		place  side.Place
+		counts bool
+	}{
+		{side.Source, side.Retired, true},
+		{side.Target, side.Quarantine, m.Rollback != nil}, // an aborted target may have failed verification
+		{side.Target, side.Staged, !m.Target.Elsewhere},
+		{side.Source, side.Staged, m.Source.Kind != authority.KindLegacy},
+	} {
+		ref, err := g.Store(m, at.end).Ref(at.place, side.AccessUntouched)
+		if err != nil {
+			return nil, err
+		}
+		if ref.Proved = 0; at.counts && ref.Path != "" {
+			refs = append(refs, ref)
+		}
+	}
+	return refs, nil
+}
+
+// unfenced describes writable legacy files by the archive that their last rollback left.
+func unfenced(ctx context.Context, g *side.Goal, m *manifest.Manifest) (c Copy, err error) {
+	kept := m.BroughtBack()
+	if m != nil && m.Rollback != nil && m.Rollback.Archive != nil {
+		kept = m.Rollback.Archive
+	}
+	if kept != nil {
+		err = c.auditArchive(ctx, filepath.Join(g.Place.Root(), filepath.FromSlash(kept.Where)))
+	}
+	c.Ref, c.Unfenced = side.Ref{Kind: authority.KindLegacy}, true
+	c.History = append(c.History, authority.Digest{})
+	return c, err
+}
+
+func (c *Copy) auditArchive(ctx context.Context, path string) (err error) {
+	archive, err := export.OpenArchive(path)
+	if err != nil {
+		return err
+	}
+	defer side.Closing(archive, &err)
+	return c.audit(ctx, archive)
+}

@@ -1,0 +1,101 @@
+package side
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Missing counts the commits that a store lacks at least, of those that this host saw there, and
+// names their operations where it knows them. now is a glance with Ref.Marked at the cursor of seen.
+func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
+	if seen.Identity != now.Identity || now.End.Cursor == 0 && !now.Open { // quarantined rows are not missing
+		return 0, nil, nil
+	}
+	short := seen.Cursor - min(now.End.Cursor, seen.Cursor)
+	switch {
+	case seen.Mark != "" && (seen.Mark == now.Marked || seen.Mark == string(now.End.Revision)):
+		return short, nil, nil
+	case len(seen.Operations) > 0:
+		// Seals differ too after the same commits were migrated again, so the operations decide.
+		operations, err = absent(ctx, g, ref, seen.Operations, now.End.Cursor+short-seen.Cursor)
+		return max(short, authority.Cursor(len(operations))), operations, err
+	case short > 0, seen.Mark == "":
+		return short, nil, nil
+	case ref.Kind == authority.KindFile:
+		if found, err := mentions(ref.Path, []byte(seen.Mark)); found || err != nil {
+			return 0, nil, err
+		}
+	}
+	return 1, nil, nil
+}
+
+// absent returns the operations that a server lacks, of those that were its newest some commits ago.
+func absent(ctx context.Context, g *Goal, ref Ref, operations []string, since authority.Cursor) (lost []string, err error) {
+	const meanwhile = 1000 // commits that agents may add before the query runs
+	ref.Identity = ""
+	err = g.With(ctx, ref, func(store History) error {
+		trail, able := store.(Trail)
+		if !able {
+			return nil
+		}
+		there, err := trail.Newest(ctx, len(operations)+int(since)+meanwhile)
+		lost = slices.DeleteFunc(slices.Clone(operations), func(id string) bool { return slices.Contains(there, id) })
+		return err
+	})
+	return lost, err
+}
+
+// mentions searches a journal for a revision, from its end. A revision is a digest of the whole
+// history before it, so only a journal with that history contains it.
+func mentions(path string, revision []byte) (found bool, err error) {
+	file, err := system.Open(path)
+	if err != nil {
+		return false, err
+	}
+	defer Closing(file, &err)
+	info, err := file.Stat()
+	if err != nil {
+		return false, err
+	}
+	const step = 256 << 10
+	buffer := make([]byte, step+len(revision)) // windows overlap
+	for end := info.Size(); end > 0 && !found && err == nil; end -= step {
+		window := buffer[:min(end, int64(len(buffer)))]
+		_, err = file.ReadAt(window, end-int64(len(window)))
+		found = bytes.Contains(window, revision)
+	}
+	return found, err
+}
+
+// InServer names the Goal in PostgreSQL: as the selector or the manifest, which may be nil, has it,
+// or else by the configured tenant or that of an earlier migration. Tenant is empty if none is known.
+// Identity is empty unless the selector or the manifest names the server.
+func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
+	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.TenantID != "" {
+		return manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
+	}
+	switch {
+	case m.Served() && m.Target.Tenant != "":
+		return m.Target
+	case m.Served():
+		return m.Source
+	}
+	if url, err := g.server(); err != nil || url == "" {
+		return manifest.Binding{}
+	}
+	there := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: g.Tenant}
+	earlier, _ := g.Folder.Closed() // manifest verify reports those that cannot be read
+	for _, id := range earlier {
+		if closed, err := g.Folder.LoadClosed(id); err == nil && closed.Manifest.Served() {
+			there.Tenant = cmp.Or(there.Tenant, closed.Manifest.Target.Tenant, closed.Manifest.Source.Tenant)
+		}
+	}
+	return there
+}
