@@ -30,9 +30,9 @@ func (m *model) reconcile(w world) world {
 	return w
 }
 
-// later are all worlds that commands, kills and writers lead to.
-func later(p pair, w world) map[world]crumb {
-	m := newModel(p)
+// reachable are all worlds that commands, kills and writers lead to.
+func reachable(p pair) map[world]crumb {
+	m, w := newModel(p), p.begin()
 	w.harmed = true // so that moves adds no harm
 	for m.reach(w, "", w); len(m.queue) > 0; m.queue = m.queue[1:] {
 		m.moves(m.queue[0])
@@ -40,23 +40,18 @@ func later(p pair, w world) map[world]crumb {
 	return m.came
 }
 
-// The runtime root or the server is backed up in any world and restored in any later one. The model has
+// The runtime root of any world meets the server of any other, as after a restore of either. The model has
 // no epochs, so this holds even where the server's epoch shows nothing.
 func TestModelRestoresLeaveOneWriter(t *testing.T) {
 	for _, p := range pairs[3:] {
-		mixed := map[world]bool{}
-		mix := func(root, server world) {
-			if p.servedA {
-				root.a = server.a
-			} else {
-				root.b = server.b
-			}
-			mixed[root] = true
+		worlds, servers, mixed := reachable(p), map[shop]bool{}, map[world]bool{}
+		server := func(w *world) *shop { return map[bool]*shop{true: &w.a, false: &w.b}[p.servedA] }
+		for w := range worlds {
+			servers[*server(&w)] = true
 		}
-		for backup := range later(p, p.begin()) {
-			for now := range later(p, backup) {
-				mix(backup, now)
-				mix(now, backup)
+		for w := range worlds {
+			for *server(&w) = range servers {
+				mixed[w] = true
 			}
 		}
 		m := newModel(p)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -15,7 +16,8 @@ import (
 // Night is a status as somebody needs it who was woken by it: whether agents can work, since when,
 // what happened, and where each way on ends.
 type Night struct {
-	Notes []string // what else has to be known, a sentence each
+	Notes    []string // what else has to be known, a sentence each
+	Unusable string   // why the installed LoopX cannot use the live store
 
 	goal  string
 	word  string
@@ -131,6 +133,12 @@ func (n Night) agents() string {
 		if n.word == wordDoubt {
 			return "agents can write " + n.goal + ", and should not"
 		}
+		if n.Unusable != "" {
+			return n.Unusable
+		}
+		if n.p.Leading().Kind == authority.KindPostgreSQL {
+			return "agents can work on " + n.goal + " through loopx-migrate exec or gateway"
+		}
 		return "agents can work on " + n.goal
 	case position.AgentsRead:
 		return "agents can read " + n.goal + " and cannot write it"
@@ -179,7 +187,7 @@ func (n Night) lines(commands []string) []string {
 	if n.p.Complete() {
 		found += " The frozen store is intact." // a restored root cannot know what came after its backup
 	}
-	if n.idle {
+	if n.idle && n.Unusable == "" {
 		found += " Nothing has to be done."
 	}
 	var lines []string
