@@ -49,6 +49,7 @@ func (a archive) read(ctx context.Context, h *header, visit func(*row) error) er
 	if !strings.HasSuffix(a.lines, "\n") {
 		return &Defect{Check: "format", Detail: "the last line has no end"}
 	}
+	h.format = "archive-v0"
 	w := archiveWalk{header: h, state: newObject(nil)}
 	for line := range strings.Lines(a.lines) {
 		v, err := w.line(strings.TrimSuffix(line, "\n"))
