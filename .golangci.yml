@@ -3,8 +3,8 @@
 version: "2"
 
 run:
-  # With the tag the crash tests are read too; the files it leaves out are two short ones.
-  build-tags: [faultinject, torture]
+  # With these tags all tests are read; the files they leave out are two short ones.
+  build-tags: [compat, faultinject, interop, live, scale, torture]
   timeout: 10m
 
 linters:

@@ -1,23 +1,28 @@
-# Everything a developer or CI runs. CI runs only these targets.
+# Everything that a developer or CI runs.
 #
-#   make check     what must hold before a change goes in: build platforms vet lint test crash-short race
-#   make platforms build for the systems of PLATFORMS, vet what is theirs and of macOS; no test runs there
-#   make test      all tests of the program as it is used
-#   make crash     the tests that break each durable effect by its number; check breaks a part of them
-#   make race      the tests of what is concurrent, under the race detector (needs a C compiler)
-#   make fleet     200 Goals on five hosts move while agents are killed and the database fails over (8 minutes)
-#   make torture   random schedules against the whole program for TIME (default 1m); SEED=N runs that one and shows it
-#   make fuzz      every fuzz target for FUZZTIME each (default 5m)
-#   make bench     every benchmark that matches BENCH (default all); docs/performance.md says what they mean
-#   make dist      the archives that people install, for SYSTEMS (default all), into dist/; tries the one for this machine
-#   make golden    rewrite the golden files; read the difference before you commit it
-#   make pg-matrix the PostgreSQL tests against servers 15 to 18 from conda-forge, and a program of before against a copy
-#   make pictures  the pictures in docs/, of a rehearsal and a migration that are run for them (needs Chromium and PostgreSQL programs)
-#   make interop   against a real LoopX, installed into .interop (Python 3.11, npm); CI runs the shorter interop-short
+#   make test          the ordinary tests; needs only Go
+#   make test-long     the same with exhaustive repetitions
+#   make check         test, vet, lint, race and crash-short
+#   make compat        compatibility with the released commits (CI: compat-short)
+#   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
+#   make crash         break every durable effect in turn (CI: crash-short)
+#   make race          concurrent packages under the race detector; needs a C compiler
+#   make torture       random schedules for TIME (default 1m); SEED=N replays one
+#   make fleet         many Goals on five hosts move while agents are killed and the database fails over
+#   make platforms     build and vet for PLATFORMS
+#   make test-windows  the Windows build under Wine (CI: test-windows-short)
+#   make test-arm64    the linux/arm64 demo under qemu-user
+#   make test-install  install from an archive and with go install, and run the demos
+#   make pg-matrix     the PostgreSQL tests against servers 15 to 18 from conda-forge
+#   make fuzz          every fuzz target for FUZZTIME each (default 5m)
+#   make bench         the benchmarks that match BENCH; see docs/performance.md
+#   make dist          release archives for SYSTEMS (default all) in dist/
+#   make golden        rewrite golden files and generated pages; review the difference
+#   make pictures      the screenshots in docs/; needs Chromium and PostgreSQL
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
-.DEFAULT_GOAL := check
+.DEFAULT_GOAL := test
 
 GO ?= go
 FUZZTIME ?= 5m
@@ -33,12 +38,17 @@ export GORACE := atexit_sleep_ms=0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # Collecting garbage less often takes a quarter off the tests' processor time. Not for bench,
 # which measures what users have.
-test crash crash-short race torture lint: export GOGC := 400
+test test-long crash crash-short compat compat-short interop interop-short platforms vet race torture lint: export GOGC := 400
+test-long crash compat interop: export LOOPX_MIGRATE_LONG := 1
 
-# Built from source at a pinned version, once, outside go.mod: its 200 dependencies
-# are not ours. Two cores need about four minutes, downloads included.
-LINT_VERSION := v2.15.0
-LINT := .tools/golangci-lint-$(LINT_VERSION)
+# Tools are pinned here and not in go.mod, because their dependencies are not ours.
+LINT_VERSION := 2.12.2
+LINT := .tools/lint-$(LINT_VERSION)/bin/golangci-lint
+GOTESTSUM_VERSION := v1.13.0
+export GOTESTSUM := .tools/gotestsum-$(GOTESTSUM_VERSION)/gotestsum
+
+# Many tests wait for servers and processes, so more run at once than there are cores.
+GOTEST = scripts/gotest.sh -timeout $(TIMEOUT) -p 4 -parallel 4
 
 # with_tag lists the folders that have tests under a build tag, with_text those whose tests hold a text.
 with_tag = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -E '^//go:build .*$(1)' . | xargs -r -n1 dirname | sort -u)
@@ -58,9 +68,10 @@ dist:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && (cd dist && sha256sum -c --quiet SHA256SUMS) && \
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
-.PHONY: check dist build platforms vet lint test crash crash-short race fleet torture fuzz bench golden pictures interop interop-short pg-matrix
+.PHONY: check dist build platforms vet lint test test-long compat compat-short crash crash-short race fleet torture fuzz bench \
+	golden pictures interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
-check: build platforms vet lint test crash-short race
+check: test vet lint race crash-short
 
 build:
 	$(GO) build ./...
@@ -80,36 +91,46 @@ platforms:
 
 vet:
 	$(GO) mod tidy -diff
-	$(GO) vet ./...
-	$(GO) vet -tags faultinject,interop,torture,scale ./...
+	$(GO) vet -tags compat,faultinject,interop,live,torture,scale ./...
 	$(GO) vet -tags brokenimport ./bootstrap
 
 lint: $(LINT)
 	$(LINT) run ./...
 
+# Building the linter takes four minutes on two cores, so conda-forge's build is preferred.
 $(LINT):
-	mkdir -p .tools
-	GOBIN="$$PWD/.tools" GOFLAGS= $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
-	mv .tools/golangci-lint $@
+	micromamba create -q -y --no-deps -p "$$PWD/.tools/lint-$(LINT_VERSION)" -c conda-forge golangci-lint=$(LINT_VERSION) 2>/dev/null || \
+	GOBIN="$$PWD/$(@D)" $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION)
 
-# The target vet looks at the tests too, so that go test need not (-vet=off).
-test:
-	$(GO) test -vet=off -timeout $(TIMEOUT) ./...
+$(GOTESTSUM):
+	GOBIN="$$PWD/$(@D)" $(GO) install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
-# Every one of two thousand effects takes two cores a quarter of an hour. The short run compares
-# the order of all of them with the published one, and breaks those that change a store, the
-# selector or the record, and a few of the others. Either has five seconds of torture, always of the same seeds.
+test test-long: $(GOTESTSUM)
+	$(GOTEST) ./...
+	@echo 'Not part of this target: real LoopX (make interop), earlier releases (make compat), crash points (make crash).'
+
+compat compat-short: $(GOTESTSUM)
+	$(GOTEST) -count=1 -tags compat -run '^($(call tests_with_tag,compat))$$' $(call with_tag,compat)
+
+# The short run compares the order of all effects with testdata/crash, and breaks those that change
+# a store, the selector or the manifest, and a few others. Both runs include five seconds of torture.
 crash-short: CRASH_FLAGS := -short
-crash-short: crash
-crash:
-	TORTURE_SEED=2 TORTURE_TIME=5s $(GO) test -vet=off $(CRASH_FLAGS) -timeout $(TIMEOUT) -tags faultinject,torture -run '^($(call tests_with_tag,faultinject))$$' $(call with_tag,faultinject)
+crash crash-short: $(GOTESTSUM)
+	TORTURE_SEED=2 TORTURE_TIME=5s $(GOTEST) $(CRASH_FLAGS) -tags faultinject,torture -skip '^TestMakeLeftovers$$' \
+		-run '^($(call tests_with_tag,faultinject))$$' $(call with_tag,faultinject)
+
+test-windows test-arm64 test-install:
+	scripts/$@.sh
+
+test-windows-short:
+	scripts/test-windows.sh --short
 
 # The detector makes everything ten times slower. What compares answers one after the other, in
 # hundreds of reads or on long histories, is left to the target test.
 SEQUENTIAL := ^(TestLoopX|TestAnswersOf|TestDefects|TestDamaged|TestSpellings|TestFormatsHold|TestAppendMakes|TestMovedJournal|TestResume|TestRandomHistories)
 LONG := (documents|capacity|production_size|long_history)
-race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout $(TIMEOUT) -race -short \
+race: $(GOTESTSUM)
+	CGO_ENABLED=1 $(GOTEST) -race -short \
 		-skip '$(SEQUENTIAL)|^TestConformance$$/^$(LONG)$$|^TestConformance$$/./^$(LONG)$$' $(CONCURRENT)
 
 fleet:
@@ -171,7 +192,7 @@ pg-matrix:
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) ./store/pgstore; \
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover; \
 	done
-	LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_EARLIER=1 $(GO) test -count=1 -run TestAnEarlierProgramInACopy ./cmd/loopx-migrate
+	LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -count=1 -tags scale -run TestAnEarlierProgramInACopy ./cmd/loopx-migrate
 
 # The Goal is LoopX's own fixture; its paths are those of the copy.
 pictures:

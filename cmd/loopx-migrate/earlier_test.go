@@ -1,3 +1,5 @@
+//go:build scale
+
 package main
 
 import (
@@ -44,9 +46,6 @@ func asEarlier(t *testing.T, root, goal string) {
 // The program from before the lead runs in a copy of a root, as an operator of then would run it: preview, then the
 // printed line. The Goal in the server stays as it is. This builds a second program: make pg-matrix asks for it.
 func TestAnEarlierProgramInACopy(t *testing.T) {
-	if os.Getenv("LOOPX_MIGRATE_EARLIER") == "" {
-		t.Skip("LOOPX_MIGRATE_EARLIER is not set")
-	}
 	source := t.TempDir()
 	program := filepath.Join(source, "earlier")
 	build := exec.Command("sh", "-ec", "git archive "+leadless+" | tar -x -C "+source+"; cd "+source+"; go build -o "+program+" ./cmd/loopx-migrate")

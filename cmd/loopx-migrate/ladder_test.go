@@ -45,7 +45,7 @@ func TestClaims(t *testing.T) {
 		switch {
 		case s.State == ladder.Fail || s.State == ladder.Unverified && !untriable(c.ID):
 			t.Errorf("%s, %s\n%s", s.State, s.Why, s.Log)
-		case s.State != ladder.Pass:
+		case s.State != ladder.Pass && !triedElsewhere(c.ID):
 			t.Skip(s.State, s.Why)
 		}
 	}
@@ -61,15 +61,16 @@ func TestClaims(t *testing.T) {
 	t.Run(last.ID, func(t *testing.T) { try(t, last) }) // it looks at what the others printed
 }
 
+// triedElsewhere reports whether a claim needs a real LoopX or a build with faults, which
+// make interop and make crash have. Here it must only not fail.
+func triedElsewhere(id string) bool {
+	return id == "freeze.probe" || id == "loopx.goes_on" || id == "crash.every_effect"
+}
+
 // untriable reports whether a claim may be unverified on this machine.
 func untriable(id string) bool {
-	switch id {
-	case "freeze.probe", "loopx.goes_on":
-		return true // no LoopX was named
-	case "crash.every_effect":
-		return true // make crash tries it
-	case "grants.required":
-		return os.Geteuid() != 0
+	if triedElsewhere(id) || id == "grants.required" && os.Geteuid() != 0 {
+		return true
 	}
 	return strings.HasPrefix(id, "postgresql.") && os.Getenv("LOOPX_MIGRATE_REQUIRE_PG") == ""
 }

@@ -1,3 +1,5 @@
+//go:build live
+
 package nokvstore_test
 
 import (
@@ -12,7 +14,7 @@ import (
 )
 
 // TestLive writes a history to a real server, goes on with a commit, and reads it through another
-// process. docs/nokv.md says how to run it.
+// process. docs/formats.md says how to run it.
 func TestLive(t *testing.T) {
 	if os.Getenv("LOOPX_NOKV_AUTHORITY_LIVE") == "" {
 		t.Skip("LoopX's variables name no NoKV server")

@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Runs go test with the given arguments, and ends by listing what failed and what was skipped.
+# With LOOPX_MIGRATE_NO_SKIPS=1 a skipped test is a failure.
+set -euo pipefail
+
+# Most of the tests' time on a disk is spent in fsync. Durability is tested by simulation.
+if [ -z "${TEST_TMP:-}" ] && [ -w /dev/shm ] && ! grep -q ' /dev/shm .*noexec' /proc/mounts &&
+    [ "$(df -Pk /dev/shm | awk 'NR == 2 { print $4 }')" -gt 4000000 ]; then
+    TEST_TMP=/dev/shm
+fi
+export TMPDIR=${TEST_TMP:-${TMPDIR:-/tmp}}
+
+# In a container, the tests' writers and the program share its process ids.
+if [ -e /proc/self/ns/pid ] && [ "$(readlink /proc/self/ns/pid)" != 'pid:[4026531836]' ]; then
+    export LOOPX_MIGRATE_SHARED_PIDS=1
+fi
+
+events=${TEST_EVENTS:-$(mktemp)}
+[ -n "${TEST_EVENTS:-}" ] || trap 'rm -f "$events"' EXIT
+"$GOTESTSUM" --format-hide-empty-pkg --jsonfile "$events" -- -vet=off "$@"
+
+if ! grep -q '"Action":"pass".*"Test":' "$events"; then
+    echo 'No test ran.' >&2
+    exit 1
+fi
+if grep -q '"Action":"skip".*"Test":' "$events"; then
+    echo 'Tests were skipped for the reasons above. To run them, install PostgreSQL 15 or later, PgBouncer,'
+    echo 'Chromium and Python 3, and run as root. On Debian, .ci/run installs all of these.'
+    [ -z "${LOOPX_MIGRATE_NO_SKIPS:-}" ]
+fi
