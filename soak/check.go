@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -112,16 +110,4 @@ func (r *Runner) keep(o Occurrence, c Check, cause error) (string, error) {
 		}
 	}
 	return name, err
-}
-
-func copyFile(from, to string) error {
-	source, err := system.Open(from)
-	if err != nil {
-		return err
-	}
-	defer source.Close()
-	return atomicfile.ReplaceFrom(to, 0o600, func(out io.Writer) error {
-		_, err := io.Copy(out, source)
-		return err
-	})
 }

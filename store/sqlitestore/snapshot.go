@@ -3,13 +3,12 @@ package sqlitestore
 import (
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -130,7 +129,7 @@ func copyDatabase(path string) (*scratch, error) {
 	}
 	c := &scratch{folder: private, database: filepath.Join(private, "copy.sqlite")}
 	for _, suffix := range []string{"", "-wal", "-journal"} {
-		err := copyFile(path+suffix, c.database+suffix)
+		err := atomicfile.CopyScratch(path+suffix, c.database+suffix, 0o600)
 		if errors.Is(err, fs.ErrNotExist) && suffix != "" {
 			continue
 		}
@@ -139,18 +138,4 @@ func copyDatabase(path string) (*scratch, error) {
 		}
 	}
 	return c, nil
-}
-
-func copyFile(from, to string) (err error) {
-	source, err := system.Open(from)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, source.Close()) }()
-	target, err := faultio.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.CopyBuffer(target, source, make([]byte, 1<<20))
-	return errors.Join(err, target.Close())
 }
