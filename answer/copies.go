@@ -36,6 +36,6 @@ func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, e
 	default:
 		a.Follow(export)
 	}
-	return a, hold.Refuse(hold.KindRefused, "pair_not_supported", "no copy can stand in a database server: cutover takes the Goal itself there, from the store that is its authority. "+
+	return a, hold.Refuse(hold.KindRefused, "pair_not_supported", "PostgreSQL cannot hold a standalone copy: cutover takes the Goal itself there, from the store that is its authority. "+
 		"Copies go to sqlite:FILE, file:FILE.json and nokv:WORKBENCH")
 }

@@ -103,11 +103,11 @@ func needed(ctx context.Context, f *cutover.Flow, now cutover.Seen, migration st
 	}
 	switch {
 	case current == nil || closed.Manifest == nil && migration != current.MigrationID:
-		return "no record says what it is", nil
+		return "no manifest says what it is", nil
 	case current.Intent != nil:
 		return "a step is not finished", nil
 	case migration == current.MigrationID && !current.Phase.Closed():
-		return "its migration is open, or the way back from it", nil
+		return "its migration is open or can be rolled back", nil
 	case migration != current.MigrationID && mayReturn(closed.Manifest, current, now.Authority().Identity):
 		return "it may be needed for a rollback: no later migration is known to be promoted", nil
 	case !f.InStore(now):

@@ -1,21 +1,17 @@
 package coordination_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
-	"time"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // harbour is LoopX's own Goal of the fixtures, in its runtime root, and the flow over it.
@@ -32,27 +28,11 @@ const (
 
 func newHarbour(t *testing.T) *harbour {
 	t.Helper()
-	place, err := authority.NewPlace(filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime"), harbourGoal)
+	opened, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime"),
+		GoalID: harbourGoal, LoopX: "none"})
 	must(t, err)
-	h := &harbour{T: t}
-	h.flow = &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: store.Opener{}, Clock: time.Now, Principal: "uid:1",
-		LockWait: 5 * time.Second, Server: another(t), Probes: func(arm authority.Kind) fence.Prober { return lookout{place, arm} }}
-	h.flow.Principal = manifest.Principal()
-	return h
-}
-
-// lookout is a writer that looks who may write, before it tries.
-type lookout struct {
-	place authority.Place
-	arm   authority.Kind
-}
-
-func (l lookout) Probe(ctx context.Context) (manifest.Probe, error) {
-	o, err := fence.Observe(ctx, l.place, func(context.Context, fence.Selection) (authority.Identity, error) {
-		return "", errors.New("it looks no further than the selector")
-	})
-	v := o.Authority()
-	return manifest.Probe{By: "model", Arm: string(l.arm), Refused: v.Blocked, Answer: v.Reason, At: time.Now().UTC()}, err
+	opened.Flow.Server = another(t)
+	return &harbour{T: t, flow: opened.Flow}
 }
 
 // do previews and executes a step of the flow.

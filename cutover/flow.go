@@ -118,7 +118,7 @@ func (f *Flow) Recordless(m *manifest.Manifest) error {
 	if v.State != fence.SelectorFrozen || m != nil && m.MigrationID == v.Frozen.MigrationID {
 		return nil
 	}
-	return hold.Refuse(hold.KindUnproved, "record_missing", "the record of migration %s, which froze the goal, is missing; "+
+	return hold.Refuse(hold.KindUnproved, "record_missing", "the manifest of migration %s, which froze the goal, is missing; "+
 		"put it back into %s: until then nobody can write", v.Frozen.MigrationID, f.Place.Rel(f.Folder.Dir()))
 }
 

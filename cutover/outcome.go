@@ -121,14 +121,14 @@ func (op Operation) contradicted(o *manifest.Outcome) error {
 		return &manifest.TamperedError{File: "the outcome of operation " + o.OperationID, Detail: fmt.Sprintf(format, args...)}
 	}
 	if snap.Manifest == nil {
-		return contradiction("there is no record of migration %s", o.MigrationID)
+		return contradiction("there is no manifest of migration %s", o.MigrationID)
 	}
 	if o.Command == CommandResume {
 		return nil // it finished another operation's step and has none of its own
 	}
 	step := snap.Manifest.StepOf(o.Principal, o.OperationID)
 	if step == nil || step.Command != o.Command || step.Fingerprint != o.Fingerprint {
-		return contradiction("the record of migration %s has no such step", o.MigrationID)
+		return contradiction("the manifest of migration %s has no such step", o.MigrationID)
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	if err := f.admit(r); err != nil {
 		return Result{}, err
 	}
-	if err := side.Leads(ctx, f.Goal(), leaving[r.Command]); err != nil {
+	if err := f.reconciled(ctx, r); err != nil {
 		return f.answered(ctx, r, err)
 	}
 	if beside, err := f.besideRecord(ctx, r); beside != nil || err != nil {
@@ -365,8 +365,10 @@ func (op Operation) record(w *walk) error {
 	if w.request.Command == CommandCutover && w.m.Fence != nil {
 		w.facts["fence_id"] = w.m.Fence.ID
 	}
-	if n := len(w.m.Quarantine); n > 0 && (w.request.Command == CommandRollback || w.request.Command == CommandAbort) {
-		w.facts["quarantine"] = w.m.Quarantine[n-1].Where
+	for _, kept := range w.m.Quarantine {
+		if kept.Kind == w.m.Target.Kind && (w.request.Command == CommandRollback || w.request.Command == CommandAbort) {
+			w.facts["quarantine"] = kept.Where
+		}
 	}
 	finisher := ""
 	if op.Principal != op.f.Principal {

@@ -51,7 +51,7 @@ func (r *rig) setAside() side.SideProof {
 	return last
 }
 
-// asideEdits are what a superuser may do to rows that were set aside, how it is undone,
+// asideEdits are what a superuser may do to rows that were quarantined, how it is undone,
 // and what must be said of it.
 var asideEdits = []struct{ name, edit, undo, problem string }{
 	{"receipt edited", `UPDATE @receipts SET receipt = jsonb_set(receipt, '{n}', '77') WHERE cursor = 72`,

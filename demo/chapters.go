@@ -27,7 +27,7 @@ func (s *Story) inspect(ctx context.Context) error {
 	todos, leases := len(state.Todos), len(state.Leases)
 	l := store.Lineage
 	return s.tell("inspect", "inspect", fmt.Sprintf("The authority is the file journal (%s). All of its %d transactions were read and every link "+
-		"of the chain holds: %d events, %d receipts, %d todos and %d settled leases at the end, %.1f MB. Nothing stands against a migration.",
+		"of the chain holds: %d events, %d receipts, %d todos and %d leases at the end, %.1f MB. Nothing blocks a migration.",
 		seen.Verdict.Row, l.Transactions, l.Events, l.Receipts, todos, leases, float64(l.Bytes)/1e6), s.Flow.Clock().Sub(began),
 		map[string]any{"transactions": l.Transactions, "events": l.Events, "receipts": l.Receipts, "todos": todos, "leases": leases, "logical_digest": l.Logical})
 }
@@ -37,8 +37,8 @@ func (s *Story) freeze(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.tell("freeze", "freeze --to "+string(s.Target.Kind)+":", fmt.Sprintf("A preview said what would be done and gave its digest (%s...); the same line with that digest and "+
-		"--execute did it. LoopX's locks were taken, the selector was frozen, and the journal was read again behind it: bound at cursor %s. "+
+	return s.tell("freeze", "freeze --to "+string(s.Target.Kind)+":", fmt.Sprintf("A preview said what would be done and gave its digest (%s...); the same command with that digest and "+
+		"--execute did it. LoopX's locks were taken, the selector was frozen, and the journal was read again behind it: pinned at cursor %s. "+
 		"Then another process tried to write as LoopX would, and was refused (%s). From here on nobody writes.",
 		preview.PlanDigest[:19], done.Facts["cursor"], done.Facts["probe"]), took,
 		map[string]any{"cursor": done.Facts["cursor"], "probe": done.Facts["probe"], "plan_digest": preview.PlanDigest})
@@ -82,9 +82,9 @@ func (s *Story) promote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.tell("promote", "promote", fmt.Sprintf("The candidate went to LoopX's place and the journal out of it, both were read back, and the selector was published: "+
+	return s.tell("promote", "promote", fmt.Sprintf("The candidate went to the default location and the journal out of it, both were read back, and the selector was published: "+
 		"%s is the authority. Both whole histories were read once more afterwards.\n"+
-		"outage: %s ms, from the frozen to the published selector (here one step right after the other)",
+		"downtime: %s ms, from the frozen to the published selector (here one step right after the other)",
 		done.Facts["store_identity"], done.Facts["outage_ms"]), took,
 		map[string]any{"store_identity": done.Facts["store_identity"], "outage_ms": done.Facts["outage_ms"]})
 }
@@ -115,12 +115,12 @@ func (s *Story) verify(ctx context.Context) error {
 	var later uint64
 	for _, side := range proof.Sides {
 		if side.Problem != "" {
-			return fmt.Errorf("the %s does not hold what was bound: %s", side.Side, side.Problem)
+			return fmt.Errorf("the %s does not hold what was recorded: %s", side.Side, side.Problem)
 		}
 		prefix, later = side.RetainedPrefix, later+side.Later
 	}
-	return s.tell("verify", "manifest verify", fmt.Sprintf("The record of the migration was proved against both stores: rows 1 to %s are what the journal held, "+
-		"%d came later and their own chain holds. The record has %d chained steps.", prefix, later, proof.Steps), s.Flow.Clock().Sub(began),
+	return s.tell("verify", "manifest verify", fmt.Sprintf("The manifest was verified against both stores: rows 1 to %s are what the journal held, "+
+		"%d came later and their own chain holds. The manifest has %d chained steps.", prefix, later, proof.Steps), s.Flow.Clock().Sub(began),
 		map[string]any{"retained_prefix": prefix.String(), "later_rows": later, "steps_proved": proof.Steps})
 }
 
@@ -141,7 +141,7 @@ func (s *Story) rollback(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.tell("rollback", "rollback", "The way back is no restored snapshot: the database was fenced inside itself, the transactions that only it had were appended to the "+
+	return s.tell("rollback", "rollback", "A rollback restores no snapshot: the database was fenced inside itself, the transactions that only it had were appended to the "+
 		"journal's own lineage ("+done.Facts["exported_transactions"]+" of them), both sides were compared in full, and only then the journal was the authority again. The database is kept, in quarantine.", took,
 		map[string]any{"facts": done.Facts})
 }
@@ -153,7 +153,7 @@ func (s *Story) end(ctx context.Context) error {
 		return err
 	}
 	if len(seen.Stores) != 1 {
-		return fmt.Errorf("after the way back the goal has %d stores and should have one", len(seen.Stores))
+		return fmt.Errorf("after the rollback the goal has %d stores and should have one", len(seen.Stores))
 	}
 	l := seen.Stores[0].Lineage
 	return s.tell("inspect", "inspect", fmt.Sprintf("The authority is the file journal again (%s), with %d transactions and %d receipts: not one was lost, not one invented.\nThe whole story took %.1f s.",

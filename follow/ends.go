@@ -18,7 +18,7 @@ func (f *Follower) follows(now cutover.Seen) error {
 	m, v := now.Snapshot.Manifest, now.Verdict
 	switch {
 	case m == nil || m.MigrationID != f.Migration || m.Phase == manifest.PhaseAborted:
-		return refuse("migration_over", "migration %s was given up, and its copy was set aside", f.Migration)
+		return refuse("migration_over", "migration %s was aborted, and its copy was quarantined", f.Migration)
 	case m.Promotion != nil:
 		return refuse("already_authority", "the goal was promoted: the copy is the authority now")
 	case m.Phase != manifest.PhasePlanned || v.Reason == "migration_frozen":
@@ -33,7 +33,7 @@ func (f *Follower) follows(now cutover.Seen) error {
 	case v.Kind != m.Source.Kind || v.Identity != "" && v.Identity != m.Source.Identity:
 		return refuse("authority_changed", "another store is the authority now: %s", v.Row)
 	case m.Copied == nil:
-		return refuse("candidate_missing", "the copy was set aside")
+		return refuse("candidate_missing", "the copy was quarantined")
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func refuse(reason, format string, args ...any) *hold.Refusal {
 }
 
 func changed(now authority.Identity) error {
-	return refuse("source_identity_changed", "another store stands at the source's place: %s", now)
+	return refuse("source_identity_changed", "another store is at the source's location: %s", now)
 }
 
 // waits says what is waited for, empty for an error that ends the following.
@@ -56,7 +56,7 @@ func (f *Follower) waits(err error) string {
 	case errors.As(err, &busy):
 		return "another command works on the Goal"
 	case errors.Is(err, manifest.ErrStale):
-		return "another command changed the record"
+		return "another command changed the manifest"
 	case errors.As(err, &store):
 		return f.waitsForStore(store)
 	}

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -28,10 +28,11 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
-	place, err := authority.NewPlace(filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime"), fixture.HistoryGoal)
+	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime"),
+		GoalID: fixture.HistoryGoal, LockTimeout: 2 * time.Second, LoopX: "none"})
 	must(t, err)
-	return &rig{T: t, flow: &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: store.Opener{Wait: 2 * time.Second}, Clock: time.Now,
-		Principal: manifest.Principal(), LockWait: 2 * time.Second, Probes: func(arm authority.Kind) fence.Prober { return frozen{place, arm} }}}
+	goal.Flow.Stores = store.Opener{Wait: 2 * time.Second}
+	return &rig{T: t, flow: goal.Flow}
 }
 
 func must(t *testing.T, err error) {
@@ -39,17 +40,6 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// frozen is a writer that looks at the selector before it writes.
-type frozen struct {
-	place authority.Place
-	arm   authority.Kind
-}
-
-func (p frozen) Probe(context.Context) (manifest.Probe, error) {
-	is := fence.ReadSelector(p.place).State == fence.SelectorFrozen
-	return manifest.Probe{By: "model", Arm: string(p.arm), Refused: is, Answer: "migration_frozen", At: time.Now().UTC()}, nil
 }
 
 var toSQLite = cutover.Target{Kind: authority.KindSQLite}

@@ -124,7 +124,7 @@ func ofManifest(err error) *Refusal {
 	case errors.As(err, &probe):
 		return &Refusal{Kind: KindUnproved, Reason: "probe_failed", Sentence: "the test write that must be refused could not be run: " + probe.Detail, Err: err}
 	case errors.As(err, &tampered):
-		return &Refusal{Kind: KindUnproved, Reason: "record_tampered", Sentence: "a record of this tool cannot be trusted; nothing was changed", Err: err}
+		return &Refusal{Kind: KindUnproved, Reason: "record_tampered", Sentence: "a file of this tool cannot be trusted; nothing was changed", Err: err}
 	case errors.Is(err, manifest.ErrStale):
 		return &Refusal{Kind: KindConflict, Reason: "manifest_changed", Sentence: "another command changed the migration meanwhile", Err: err}
 	case errors.Is(err, manifest.ErrGrantsStale):

@@ -46,7 +46,7 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 		}
 		if found.At.Cursor != through && through != 0 {
 			return found, hold.Refuse(hold.KindConflict, "plan_changed",
-				"the history ends at cursor %s, before the bound cursor %s", end.Cursor, through)
+				"the history ends at cursor %s, before the pinned cursor %s", end.Cursor, through)
 		}
 		if end.Cursor == 0 {
 			return found, hold.Refuse(hold.KindRefused, "source_empty", "the source holds no transaction")

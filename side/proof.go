@@ -112,7 +112,7 @@ func damaged(candidate authority.Kind, err error) error {
 		return err
 	}
 	return &hold.Refusal{Kind: hold.KindConflict, Reason: "candidate_diverged", Err: err,
-		Sentence: "the copy was damaged or changed since it was made; give it up and begin again"}
+		Sentence: "the copy was damaged or changed since it was made; abort and begin again"}
 }
 
 // joined is the lineage of a whole history whose beginning was proved earlier. An
@@ -173,7 +173,7 @@ func (g *Goal) Holds(ctx context.Context, ref Ref, bound manifest.Binding) error
 		return err
 	}
 	refusal := hold.Refuse(hold.KindUnproved, "store_not_as_bound",
-		"the %s store does not hold what was bound through cursor %s; it was not made the authority", ref.Kind, bound.Cursor)
+		"the %s store does not hold what was recorded through cursor %s; it was not made the authority", ref.Kind, bound.Cursor)
 	refusal.Err = err
 	return refusal
 }
@@ -203,7 +203,7 @@ func SameEnd(bound manifest.Binding, found authority.Lineage) error {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen",
-		"the %s store was bound at cursor %s and now ends at %s: somebody wrote behind the fence",
+		"the %s store was pinned at cursor %s and now ends at %s: somebody wrote behind the fence",
 		bound.Kind, bound.Cursor, found.End.Cursor)
 }
 

@@ -49,7 +49,7 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	}
 	m := snap.Manifest
 	if m == nil {
-		return RecordProof{}, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no record to prove")
+		return RecordProof{}, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no manifest to verify")
 	}
 	proof := RecordProof{Manifest: m, Steps: len(m.Steps)}
 	if proof.Documents, err = g.Folder.Verify(); err != nil {
@@ -104,7 +104,7 @@ func proveQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q mani
 	case err != nil:
 		return found, err
 	case digest != q.SHA256 || size != q.Bytes:
-		found.Problem = "its bytes are not those that were set aside"
+		found.Problem = "its bytes are not those that were quarantined"
 	}
 	return found, nil
 }
@@ -119,7 +119,7 @@ func quarantined(g *Goal, m *manifest.Manifest, kind authority.Kind, id string) 
 }
 
 // proveRows audits what a database keeps set aside. The audit proves every row up to the
-// last seal, and the record holds which seal that was, so that rows and seals that were
+// last seal, and the record holds which seal that was, so that rows and checksums that were
 // rewritten together are seen as well.
 func proveRows(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, found SideProof) (_ SideProof, err error) {
 	store, err := g.Stores.Open(ctx, ref)
@@ -143,9 +143,9 @@ func proveRows(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, fo
 	switch {
 	case err != nil:
 	case at != q.Cursor || lineage.End.Cursor != q.Cursor:
-		found.Problem = "it ends at cursor " + lineage.End.Cursor.String() + " and was set aside at cursor " + q.Cursor.String()
+		found.Problem = "it ends at cursor " + lineage.End.Cursor.String() + " and was quarantined at cursor " + q.Cursor.String()
 	case seal != q.SHA256:
-		found.Problem = "its rows and seals are not those that were set aside"
+		found.Problem = "its rows and checksums are not those that were quarantined"
 	}
 	return found, err
 }
@@ -182,11 +182,11 @@ func proveSide(ctx context.Context, g *Goal, side string, bound manifest.Binding
 	case lineage.Identity == "" && lineage.End.Cursor == 0:
 		found.Problem = gone
 	case lineage.Identity != bound.Identity:
-		found.Problem = "it is another incarnation than the one that was bound"
+		found.Problem = "it is another incarnation than the one that was recorded"
 	case lineage.End.Cursor < bound.Cursor:
-		found.Problem = "it ends at cursor " + lineage.End.Cursor.String() + ", before the bound cursor " + bound.Cursor.String()
+		found.Problem = "it ends at cursor " + lineage.End.Cursor.String() + ", before the recorded cursor " + bound.Cursor.String()
 	case through.Digest() != bound.LogicalDigest:
-		found.Problem = "its rows through cursor " + bound.Cursor.String() + " are not the ones that were bound"
+		found.Problem = "its rows through cursor " + bound.Cursor.String() + " are not the ones that were recorded"
 	}
 	return found, nil
 }

@@ -106,7 +106,7 @@ func (r *Runner) keep(o Occurrence, c Check, cause error) (string, error) {
 	}
 	for _, file := range files {
 		if file.Type().IsRegular() {
-			err = errors.Join(err, copyFile(filepath.Join(from, file.Name()), filepath.Join(dir, file.Name())))
+			err = errors.Join(err, atomicfile.Copy(filepath.Join(from, file.Name()), filepath.Join(dir, file.Name())))
 		}
 	}
 	return name, err

@@ -54,7 +54,7 @@ func Migration(s cutover.Status) screen.Table {
 		}
 	}
 	if p := m.Promotion; p != nil {
-		b.Add("outage", fmt.Sprintf("%d ms", p.StallMillis))
+		b.Add("downtime", fmt.Sprintf("%d ms", p.StallMillis))
 	}
 	for _, i := range m.Incidents {
 		b.Mark(true, "INCIDENT", i.Code+": "+i.Detail)
@@ -72,7 +72,7 @@ func bindingText(b manifest.Binding) string {
 
 // Proved shows what each step has proved.
 func Proved(m *manifest.Manifest) screen.Table {
-	b := screen.Table{Title: "done and proved", Head: []string{"step", "operation", "phase", "proved"}}
+	b := screen.Table{Title: "completed steps", Head: []string{"step", "operation", "phase", "verified"}}
 	for _, s := range m.Steps {
 		var proved []string
 		if cursor := cmp.Or(s.Facts["cursor"], s.Facts["copied_through"]); cursor != "" {
@@ -106,7 +106,7 @@ func Tripped(trips []side.Trip) screen.Table {
 
 // Sides shows what a record binds of each store.
 func Sides(m *manifest.Manifest) screen.Table {
-	b := screen.Table{Title: "bound", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
+	b := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
 	for _, side := range []struct {
 		name  string
 		bound manifest.Binding

@@ -26,7 +26,9 @@ func Facts(b screen.Table, facts map[string]string) screen.Table {
 func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	overview, steps := planOverview(p), wording.Steps(p)
 	tables := []screen.Table{overview}
-	if holds := hold.Standing(p.Holds); details && len(p.Holds) > 0 {
+	// A hold about lost commits is shown in full even when it is accepted: it says what is lost.
+	holds := slices.DeleteFunc(slices.Clone(p.Holds), func(h hold.Hold) bool { return h.Accepted && !hold.ByRecord(h.Code) })
+	if details && len(p.Holds) > 0 {
 		tables = append(tables, Holds(p.Holds, true))
 	} else if len(holds) > 0 {
 		tables = append(tables, Holds(holds, false))

@@ -126,7 +126,7 @@ func (p *Progress) count(act string, s side.Progress) (done, total uint64) {
 
 // Following words how far a candidate has come that follows its source, or why it waits.
 func Following(s follow.Stand) screen.Sign {
-	act := fmt.Sprintf("proved through cursor %s, %s behind", screen.Thousands(uint64(s.Proved)), screen.Thousands(s.Behind()))
+	act := fmt.Sprintf("verified through cursor %s, %s behind", screen.Thousands(uint64(s.Proved)), screen.Thousands(s.Behind()))
 	if s.Waits != "" {
 		act += "; waiting: " + s.Waits
 	}

@@ -52,14 +52,14 @@ func timesBlock(r *evidence.Rehearsal) screen.Table {
 		b.Mark(p.Failed, p.Arm, p.Name, strconv.FormatInt(p.DurationMillis, 10), what)
 	}
 	for _, s := range r.Stalls {
-		what := "write stall"
+		what := "downtime"
 		if s.PredictedMillis > 0 {
 			what += fmt.Sprintf(", %d ms predicted", s.PredictedMillis)
 		}
 		b.Add(s.Arm, s.Phase, strconv.FormatInt(s.DurationMillis, 10), what)
 	}
 	for _, w := range r.WayBack {
-		what := fmt.Sprintf("way back, %d transactions, proved: %s", w.Exported, yes(w.Proved))
+		what := fmt.Sprintf("rollback, %d transactions, verified: %s", w.Exported, yes(w.Proved))
 		b.Mark(!w.Proved, w.Arm, "rollback", strconv.FormatInt(w.DurationMillis, 10), what)
 	}
 	return b

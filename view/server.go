@@ -47,7 +47,7 @@ type ServerGoal struct {
 // ServerGoals are the Goals of a database, for programs and for people.
 func ServerGoals(rows []pgstore.GoalRow) ([]ServerGoal, screen.Table) {
 	found := []ServerGoal{}
-	b := screen.Table{Title: "GOALS", Head: []string{"tenant", "goal", "state", "cursor", "last commit", "bytes", "led by"}}
+	b := screen.Table{Title: "GOALS", Head: []string{"tenant", "goal", "state", "cursor", "last commit", "bytes", "owned by"}}
 	for _, r := range rows {
 		one := ServerGoal{Tenant: r.Tenant, Goal: r.Goal, State: string(r.State), Cursor: r.Cursor.String(), Bytes: r.Bytes}
 		one.LeadHost, _, _ = strings.Cut(r.LeadName, ":")

@@ -29,7 +29,7 @@ func Soak(r soak.Report) []screen.Table {
 		elapsed += fmt.Sprintf("; ACCELERATED %d times, its days were no days", r.Accelerate)
 	}
 	about := screen.Pairs("SOAK on "+r.Store.Called(), "state", state, "verdict", string(r.Verdict), "day", fmt.Sprintf("%d of %d", r.Day, r.Days),
-		"really ran", elapsed, "last sign of life", r.Latest.UTC().Format(screen.TimeLayout), "did not count", gaps(r, soak.WasStopped, soak.WasSuspended), "wall clock", gaps(r, soak.ClockSet),
+		"really ran", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "did not count", gaps(r, soak.WasStopped, soak.WasSuspended), "wall clock", gaps(r, soak.ClockSet),
 		"operations", fmt.Sprintf("%d acknowledged, %d refused, %d times no answer", r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered]),
 		"ledger", "sha256:"+r.Ledger)
 	if c := r.Check; c != nil {

@@ -22,7 +22,7 @@ import (
 func (e *env) canaryCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "canary",
-		Usage: "TEST ONLY: two agents work on a disposable promoted Goal, and a judge reads what they did",
+		Usage: "TEST ONLY: check two competing agents on a disposable Goal",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "store", Value: "all", Usage: "the store of the disposable Goal; ignored with --goal-id `file|sqlite|postgresql|all`"},
 			&cli.IntFlag{Name: "todos", Value: 3, Usage: "how many Todos they share"},
@@ -51,7 +51,7 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		a.Show(view.Canary(arm.Kind, report))
 		if report.Verdict != canary.Proved {
 			err = hold.Refuse(hold.KindDiffers, "canary_"+report.Verdict,
-				"the agents' ledger and the %s store's history do not prove that the goal works", arm.Kind)
+				"the agents' ledger and the %s store's history do not show that the goal works", arm.Kind)
 		}
 		a.Fact("arms", reports)
 		if err != nil {

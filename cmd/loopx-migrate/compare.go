@@ -15,8 +15,8 @@ import (
 func (e *env) compareCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "compare",
-		Usage: "do two stores say the same thing?",
-		Description: "With --left and --right two stores are compared that no migration stands behind;\n" +
+		Usage: "check the parity of two stores",
+		Description: "With --left and --right two stores are compared outside any migration;\n" +
 			"nothing is recorded then.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "left", Usage: "one `STORE`"},
@@ -24,7 +24,7 @@ func (e *env) compareCommand() *cli.Command {
 			&cli.BoolFlag{Name: "witness", Usage: "with --left and --right: by naive readers of their own, which first find differences planted on copies"},
 			&cli.IntFlag{Name: "page", Usage: "also read both in pages of this `SIZE`, instead of 1, 2, 7 and 64"},
 			&cli.Uint64Flag{Name: "minimum-operations", Usage: "qualify only if at least `N` operations were committed since the copy follows"},
-			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (may stand more than once)"},
+			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (repeatable)"},
 		}, executeFlags()...),
 		Action: e.changing(e.compare),
 	}

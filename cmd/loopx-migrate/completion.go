@@ -17,7 +17,7 @@ const completeWord = "__complete"
 func (e *env) completionCommand() *cli.Command {
 	return &cli.Command{
 		Name: "completion", Usage: "print a completion script for a shell", ArgsUsage: cmdline.Shells,
-		Description: "The line for the start file of your shell:\n  source <(loopx-migrate completion bash)     # ~/.bashrc\n" +
+		Description: "Add this to the startup file of your shell:\n  source <(loopx-migrate completion bash)     # ~/.bashrc\n" +
 			"  source <(loopx-migrate completion zsh)      # ~/.zshrc\n  loopx-migrate completion fish | source      # ~/.config/fish/config.fish",
 		Action: e.action(func(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 			script, err := cmdline.Script(c.Args().First())

@@ -24,7 +24,7 @@ import (
 func (e *env) demoCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "demo",
-		Usage: "the whole story on a disposable copy of a real Goal",
+		Usage: "migrate and roll back a disposable copy of a real Goal",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folder and say where it is"},
 			&cli.StringFlag{Name: "to", Value: "sqlite", Usage: "sqlite, or postgres: on a private server that is gone afterwards"},

@@ -33,7 +33,7 @@ func (e *env) reportCommand() *cli.Command {
 
 func (e *env) evidenceCommand() *cli.Command {
 	return &cli.Command{
-		Name: "evidence", Usage: "check evidence that somebody gave you", ArgsUsage: "verify",
+		Name: "evidence", Usage: "verify an evidence bundle", ArgsUsage: "verify",
 		Subcommands: []*cli.Command{{
 			Name: "verify", Usage: "check a bundle to the byte, without any database", ArgsUsage: "DIR",
 			Flags:  []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: the bundle must be that one"}},
@@ -57,7 +57,7 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		return nil, err
 	}
 	a := &answer.Answer{Status: answer.Done, Next: []string{"evidence", "verify", dir, "--seal", index.Seal.String()},
-		Sentence: "The bundle is written and was checked to the byte. Keep its seal elsewhere: it tells this bundle from one made anew."}
+		Sentence: "The bundle is written and was checked to the byte. Keep its checksum elsewhere: it tells this bundle from one made anew."}
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
 	a.Show(screen.Pairs("EVIDENCE of "+g.GoalID, "files", fmt.Sprint(len(index.Entries)+1), "page", evidence.FilePage, "seal", index.Seal.String()))
 	return a, nil
@@ -78,13 +78,13 @@ func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*ans
 	seal := checked.Index.Seal.String()
 	if want := strings.TrimPrefix(c.String("seal"), "sha256:"); want != "" && want != seal {
 		return nil, hold.Refuse(hold.KindRefused, "evidence_of_another_seal",
-			"the bundle is whole, but it is not the one with that seal: its own begins with %s", seal[:12])
+			"the bundle is whole, but it is not the one with that checksum: its own begins with %s", seal[:12])
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: "Every byte of every file is what was written, and what the files say agrees. No database was asked."}
 	a.Fact("goal_id", checked.Index.GoalID, "files", len(checked.Index.Entries)+1,
 		"steps_proved", checked.Steps, "rehearsal", string(checked.Rehearsal), "seal", seal)
 	a.Show(screen.Pairs("EVIDENCE of "+checked.Index.GoalID, "folder", filepath.Base(c.Args().First()), "made", checked.Index.MadeAt.Format("2006-01-02 15:04:05 MST"),
-		"files", fmt.Sprintf("%d, %d bytes", len(checked.Index.Entries)+1, checked.Bytes), "steps proved", fmt.Sprint(checked.Steps),
+		"files", fmt.Sprintf("%d, %d bytes", len(checked.Index.Entries)+1, checked.Bytes), "steps verified", fmt.Sprint(checked.Steps),
 		"rehearsal", string(checked.Rehearsal), "seal", seal))
 	return a, nil
 }

@@ -33,7 +33,7 @@ func (e *env) revokeCommand() *cli.Command {
 }
 
 func (e *env) grantsCommand() *cli.Command {
-	return &cli.Command{Name: "grants", Usage: "who may run the commands that change this Goal, and who said so", Action: e.onGoal(e.grants)}
+	return &cli.Command{Name: "grants", Usage: "list who may change this Goal", Action: e.onGoal(e.grants)}
 }
 
 func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {

@@ -20,13 +20,13 @@ import (
 func (e *env) importCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "import",
-		Usage: "copy the history into the target and prove the copy",
+		Usage: "copy the history into the target and verify the copy",
 		Description: "Before freeze it copies a source that is still live (--to is needed the first time).\n" +
-			"With --from it copies one store into another that no migration stands behind.",
+			"With --from it copies one store into another, outside any migration.",
 		Flags: append(append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite: is LoopX's own place"},
+			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a URL"},
 			&cli.StringFlag{Name: "from", Usage: "copy this `STORE` without a migration: nothing is fenced or recorded"},
-			&cli.BoolFlag{Name: "follow", Usage: "go on with what is committed to a live source, until Ctrl-C"},
+			&cli.BoolFlag{Name: "follow", Usage: "keep copying the commits of a live source, until Ctrl-C"},
 			&cli.DurationFlag{Name: "for", Usage: "with --follow: stop after this `TIME`"},
 		}, executeFlags()...), acceptFlags()...),
 		Action: e.changing(e.importCommandRun),
@@ -59,7 +59,7 @@ func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, fro
 	}
 	if kind, named := storename.Parse(to); named && kind != authority.KindPostgreSQL {
 		return nil, hold.Refuse(hold.KindRefused, "target_not_standalone",
-			"a copy without a migration does not go to LoopX's own place; give a path, or import without --from")
+			"a copy without a migration does not go to LoopX's default location; give a path, or import without --from")
 	}
 	if target.Kind == authority.KindPostgreSQL {
 		return e.notIntoServer(ctx, g, from, to)
@@ -77,7 +77,7 @@ func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, fro
 		a.Next = []string{cutover.CommandCompare, "--left", from, "--right", to}
 	}
 	if a.Status == answer.Done {
-		a.Sentence = "The copy is done and proved: every row was read back and the logical digests are equal."
+		a.Sentence = "The copy is done and verified: every row was read back and the logical digests are equal."
 	}
 	return a, err
 }

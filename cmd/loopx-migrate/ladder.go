@@ -22,11 +22,11 @@ import (
 
 func (e *env) ladderCommand() *cli.Command {
 	return &cli.Command{
-		Name: "ladder", Usage: "what this program claims, claim by claim, tried through its own command line",
-		Description: "Each claim is pass, fail, unverified (its environment is missing, or a model stood in for\n" +
+		Name: "ladder", Usage: "test this program's guarantees on this machine",
+		Description: "Each claim is pass, fail, unverified (its environment is missing, or a simulated writer replaced\n" +
 			"LoopX) or pending (not built). Works on disposable copies; exits with 0 only if all pass.",
 		Flags: []cli.Flag{
-			&cli.StringSliceFlag{Name: "only", Usage: "claims whose id begins with this `ID` (may stand more than once)"},
+			&cli.StringSliceFlag{Name: "only", Usage: "claims whose id begins with this `ID` (repeatable)"},
 			&cli.StringFlag{Name: "with-loopx", Usage: "LoopX's own program `PATH`, to be the writer behind the fence"},
 			&cli.BoolFlag{Name: "allow-unverified", Usage: "claims that could not be tried here do not count"},
 			&cli.BoolFlag{Name: "allow-pending", Usage: "claims that are not built do not count"},

@@ -18,10 +18,10 @@ func (e *env) manifestCommand() *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Action: e.onGoal(run)}
 	}
 	return &cli.Command{
-		Name: "manifest", Usage: "the record of a migration", ArgsUsage: "show|verify|export",
+		Name: "manifest", Usage: "show, verify or export the manifest of a migration", ArgsUsage: "show|verify|export",
 		Subcommands: []*cli.Command{
 			sub("show", "print it for people", e.manifestShow),
-			sub("verify", "prove it against both stores", e.manifestVerify),
+			sub("verify", "verify it against both stores", e.manifestVerify),
 			sub("export", "print it whole, as canonical JSON without any path of this host", e.manifestExport),
 		},
 	}
@@ -35,7 +35,7 @@ func record(flow *cutover.Flow) (*manifest.Manifest, error) {
 	}
 	if snap.Manifest == nil {
 		return nil, hold.Refuse(hold.KindRefused, "manifest_missing",
-			"this goal was never migrated by this tool: there is no record")
+			"this goal was never migrated by this tool: there is no manifest")
 	}
 	return snap.Manifest, nil
 }
@@ -57,7 +57,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "The record holds: its steps are chained and both stores are what it bound. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "The manifest is valid: its steps are chained and both stores match it. Nothing was changed."}
 	sides, table, problem := view.RecordSides(proof)
 	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps, "sides", sides)
 	a.Show(table)

@@ -17,11 +17,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// mistake is a row of docs/mistakes.md.
+// mistake is a row of testdata/mistakes.md.
 type mistake struct{ script, chapter, name, typed, said, next string }
 
 // TestMistakes makes the mistakes of testdata/script/mistakes, each as a newcomer does, and holds
-// docs/mistakes.md to what is printed. With -update it writes that file. CHAPTER is the title above the
+// testdata/mistakes.md to what is printed. With -update it writes that file. CHAPTER is the title above the
 // mistakes of a script. Commands beside testscript's own:
 //
 //	goal FIXTURE            a fresh copy of a Goal; $GOAL is its folder
@@ -57,10 +57,9 @@ func TestMistakes(t *testing.T) {
 
 var (
 	// What a refusal found, and the sentence of any other answer.
-	foundText = regexp.MustCompile(`(?s)\n  found        (.*?)\n  (?:where|hold|not changed)  `)
-	sentence  = regexp.MustCompile(`\n\n([^\n]+)\n(?:\n(?:next|nothing has to be done)|$)`)
-	nextText  = regexp.MustCompile(`(?s)(?:\n  next  |\nnext:\n|\nnothing has to be done; if you want to:\n)(.*)$`)
-	reasons   = regexp.MustCompile(`(?m)^[A-Z]+ ([a-z0-9_]+) \(exit (\d+)\)$`)
+	foundText = regexp.MustCompile(`(?m)^\S[^:\n]*: (.*) \(([a-z0-9_]+)\)\.$((?:\n  .*)*)`)
+	sentence  = regexp.MustCompile(`(?:^|\n\n)([^\n]+\.)\n(?:  |To execute|\nnext|$)`)
+	nextText  = regexp.MustCompile(`(?s)\nnext:\n(.*)$`)
 	// What is another one each time.
 	unique = regexp.MustCompile(`(op-|mig-|sha256:)[0-9a-f]{16,64}`)
 )
@@ -70,8 +69,7 @@ func told(ts *testscript.TestScript, args []string) mistake {
 	printed := ts.ReadFile("stderr")
 	row := mistake{script: ts.Name(), chapter: ts.Getenv("CHAPTER"), name: args[1], typed: code(screen.Shell(args[2:]))}
 	if found := foundText.FindStringSubmatch(printed); found != nil {
-		reason := reasons.FindStringSubmatch(printed)
-		row.said = regexp.MustCompile(`\n +`).ReplaceAllString(found[1], "<br>") + fmt.Sprintf(" (`%s`, exit %s)", reason[1], reason[2])
+		row.said = regexp.MustCompile(`\n +`).ReplaceAllString(found[1]+found[3], "<br>") + fmt.Sprintf(" (`%s`, exit %s)", found[2], args[0])
 	} else {
 		printed = ts.ReadFile("stdout")
 		if found = sentence.FindStringSubmatch(printed); found == nil {
@@ -99,7 +97,7 @@ func told(ts *testscript.TestScript, args []string) mistake {
 
 func code(text string) string { return "`" + text + "`" }
 
-// documented holds docs/mistakes.md to the mistakes that were made, or writes it.
+// documented holds testdata/mistakes.md to the mistakes that were made, or writes it.
 func documented(t *testing.T, made []mistake) {
 	t.Helper()
 	if len(made) < 40 {
@@ -120,12 +118,12 @@ The table is written by tests, so it is what the program says today
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", m.name, m.typed, m.said, m.next)
 	}
-	path := filepath.Join(fixture.Root(t), "docs", "mistakes.md")
+	path := filepath.Join("testdata", "mistakes.md")
 	if *update {
 		writeFile(t, path, []byte(b.String()))
 		return
 	}
 	if want, err := os.ReadFile(path); err != nil || string(want) != b.String() {
-		t.Errorf("docs/mistakes.md is not what is printed now; run with -update and read the difference (%v)", err)
+		t.Errorf("testdata/mistakes.md is not what is printed now; run with -update and read the difference (%v)", err)
 	}
 }

@@ -17,16 +17,16 @@ func (e *env) pgGoalsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "goals", Usage: "every tenant's Goals in that database", Action: e.action(e.pgGoals),
 		Description: "--postgres names the owner of the tables, or a superuser. The state is open, fenced, candidate or\n" +
-			"set aside. The size is what the values of a Goal's rows take as they are stored, compressed, with\n" +
-			"seals and quarantine; indexes and free space are not in it. Nothing is changed.",
+			"quarantined. The size is what the values of a Goal's rows take as they are stored, compressed, with\n" +
+			"checksums and quarantine; indexes and free space are not in it. Nothing is changed.",
 	}
 }
 
 func (e *env) pgUninstallCommand() *cli.Command {
 	return &cli.Command{
 		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.changing(e.pgUninstall),
-		Description: "Refused while a place is fenced or holds a candidate, also where the fenced Goal was set aside,\n" +
-			"and while a Goal is in the quarantine. pg goals lists them. The seals are gone with it, and who leads.",
+		Description: "Refused while a place is fenced or holds a candidate, also where the fenced Goal was quarantined,\n" +
+			"and while a Goal is in the quarantine. pg goals lists them. Checksums and ownership are removed too.",
 		Flags: executeFlags(),
 	}
 }

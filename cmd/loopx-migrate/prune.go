@@ -15,10 +15,10 @@ import (
 func (e *env) pruneCommand() *cli.Command {
 	return &cli.Command{
 		Name: "prune", Usage: "list what old migrations have left, and free what is named",
-		Description: "Never removed are the only copy of a receipt, what an open way back needs, and the archives that a later migration\n" +
+		Description: "Never removed are the only copy of a receipt, what a possible rollback needs, and the archives that a later migration\n" +
 			"begins with. Rows in a database's quarantine are not touched.",
 		Flags: append([]cli.Flag{
-			&cli.StringSliceFlag{Name: "free", Usage: "remove this `NAME` of the list (may stand more than once)"},
+			&cli.StringSliceFlag{Name: "free", Usage: "remove this `NAME` of the list (repeatable)"},
 		}, executeFlags()...),
 		Action: e.changing(e.prune),
 	}

@@ -16,9 +16,9 @@ import (
 )
 
 func (e *env) qualifyCommand() *cli.Command {
-	return &cli.Command{Name: "qualify", Usage: "measure whether a kind of store holds its budgets on this machine",
+	return &cli.Command{Name: "qualify", Usage: "measure a store's capacity on this machine",
 		Description: "A qualification speaks of a profile: store, version, file system, machine. It works on\n" +
-			"Goals that it makes up. (compare says qualified of one Goal.) The same line goes on after an\ninterruption.",
+			"Goals that it makes up. (compare says qualified of one Goal.) The same command continues after an\ninterruption.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "file, sqlite or postgres"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for postgres; without it a private server is started"},

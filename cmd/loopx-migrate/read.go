@@ -12,7 +12,7 @@ import (
 func (e *env) readCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "read",
-		Usage: "show a Todo from the copy, while the copy is what the source is",
+		Usage: "show a Todo from a copy that is up to date",
 		Flags: []cli.Flag{&cli.StringFlag{Name: "todo-id", Usage: "the `ID` of the Todo"}},
 		Action: e.action(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 			flow, err := e.flow(g)

@@ -20,14 +20,14 @@ import (
 func (e *env) soakCommand() *cli.Command {
 	dir := &cli.StringFlag{Name: "dir", Value: "soak", Usage: "the soak's own folder, a `DIR`"}
 	other := &cli.StringFlag{Name: "other-program", Usage: "another version of this program, a `PATH`, to work on the Goal too"}
-	return &cli.Command{Name: "soak", Usage: "work on a synthetic Goal for ten days or more, through kills, full disks and restores", ArgsUsage: "start|resume|status|report", Subcommands: []*cli.Command{
-		{Name: "start", Usage: "begin a soak, or go on with the one that the same line began", Action: e.action(e.soakStart), Flags: []cli.Flag{dir, other,
+	return &cli.Command{Name: "soak", Usage: "run a long endurance test with kills, full disks and restores", ArgsUsage: "start|resume|status|report", Subcommands: []*cli.Command{
+		{Name: "start", Usage: "begin a soak, or continue the one that the same command began", Action: e.action(e.soakStart), Flags: []cli.Flag{dir, other,
 			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "the kind of store `sqlite|file|postgresql`"},
 			&cli.IntFlag{Name: "days", Value: 30, Usage: "how long"},
 			&cli.DurationFlag{Name: "pace", Usage: "the `TIME` from one operation to the next; 30s, and 10m in a file journal"},
 			&cli.IntFlag{Name: "accelerate", Value: 1, Usage: "TEST ONLY: let its clock run `N` times as fast"},
 			&cli.BoolFlag{Name: "print-unit", Usage: "print a unit for systemd that does it, and nothing else"}}},
-		{Name: "resume", Usage: "go on with a soak that was stopped", Flags: []cli.Flag{dir, other}, Action: e.action(e.soakResume)},
+		{Name: "resume", Usage: "continue a soak that was stopped", Flags: []cli.Flag{dir, other}, Action: e.action(e.soakResume)},
 		{Name: "status", Usage: "what day it is, what was done and what comes next", Flags: []cli.Flag{dir}, Action: e.action(soaked(nil))},
 		{Name: "report", Usage: "count the ledger again, and read the whole store again", Flags: []cli.Flag{dir, &cli.StringFlag{Name: "page", Usage: "also write a page for people, a `FILE`"}}, Action: e.action(soaked(e.stores))},
 	}}

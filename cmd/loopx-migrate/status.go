@@ -126,7 +126,9 @@ func (e *env) showRuntime(ctx context.Context, a *answer.Answer, flow *cutover.F
 	report, err := ask(ctx)
 	if report != nil {
 		a.Fact("loopx", report)
-		if report.Status != loopx.NotChecked || e.globals.checkLoopX {
+		if report.Unusable() {
+			a.Night.Unusable = report.Summary
+		} else if report.Status != loopx.NotChecked || e.globals.checkLoopX {
 			a.Night.Notes = append(a.Night.Notes, view.Sentence(report.Summary))
 		}
 	}

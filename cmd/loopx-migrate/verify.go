@@ -18,7 +18,7 @@ import (
 func (e *env) verifyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "audit one store in full, every row and every link", ArgsUsage: "STORE",
-		Description: "STORE is a URL: file: or sqlite: for LoopX's own place, file:DIR, file:FILE.json,\nsqlite:DIR, sqlite:FILE, nokv:WORKBENCH, archive:FILE.",
+		Description: "STORE is a URL: file or sqlite for the default location, file:DIR, file:FILE.json,\nsqlite:DIR, sqlite:FILE, nokv:WORKBENCH, archive:FILE.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "anchor", Usage: "what an earlier verify printed as its anchor, `CURSOR:DIGEST`: the rows through that cursor must still be those"},
 		},

@@ -18,7 +18,7 @@ import (
 )
 
 func (e *env) versionCommand() *cli.Command {
-	return &cli.Command{Name: "version", Usage: "what this program is, and which formats it knows", Action: e.action(e.version)}
+	return &cli.Command{Name: "version", Usage: "print the version and the supported formats", Action: e.action(e.version)}
 }
 
 // What this build reads and writes, and between which kinds of stores it moves a Goal.

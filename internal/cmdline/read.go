@@ -103,6 +103,9 @@ func (r *reader) instead(at int, words ...string) []string {
 	return slices.Concat(r.typed[:at], words, r.typed[at+1:])
 }
 
+// takesCommand names arguments that are another program's command: its flags are not ours.
+const takesCommand = "COMMAND..."
+
 // word takes a command's name or an argument.
 func (r *reader) word(at int) *Error {
 	word := r.typed[at]
@@ -111,7 +114,7 @@ func (r *reader) word(at int) *Error {
 		within = r.path[len(r.path)-1]
 	}
 	switch {
-	case word == "--":
+	case word == "--" && within.Arguments != takesCommand:
 	case len(r.path) == 0 && word == "help":
 		r.help = true
 	case len(r.path) == 0 || len(within.Commands) > 0:
@@ -121,6 +124,7 @@ func (r *reader) word(at int) *Error {
 		}
 		r.path = append(r.path, command)
 	default:
+		r.ended = r.ended || within.Arguments == takesCommand
 		r.arguments, r.argumentsAt = append(r.arguments, word), append(r.argumentsAt, at)
 	}
 	return nil

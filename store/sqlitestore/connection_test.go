@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
@@ -124,7 +125,7 @@ func databaseWithLog(t *testing.T) string {
 	}
 	crashed := filepath.Join(t.TempDir(), DatabaseName(goalSmall))
 	for _, suffix := range []string{"", "-wal"} {
-		if err := copyFile(path+suffix, crashed+suffix); err != nil {
+		if err := atomicfile.CopyScratch(path+suffix, crashed+suffix, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
@@ -86,7 +87,7 @@ func TestGlance(t *testing.T) {
 	}
 	crashed := filepath.Join(t.TempDir(), DatabaseName(goalSmall))
 	for _, suffix := range []string{"", "-wal", "-shm"} {
-		if err := copyFile(path+suffix, crashed+suffix); err != nil {
+		if err := atomicfile.CopyScratch(path+suffix, crashed+suffix, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// laptop is a home directory with legacy Goals g00, g01, ... in up to six projects.
+type laptop struct {
+	t    *testing.T
+	home string
+}
+
+func newLaptop(t *testing.T, count int) laptop {
+	t.Helper()
+	l := laptop{t, t.TempDir()}
+	var entries []any
+	for i := range count {
+		id := fmt.Sprintf("g%02d", i)
+		l.write(i, "legacy", "Ship it")
+		entries = append(entries, map[string]any{"id": id, "status": "active", "repo": filepath.Dir(l.stateFile(i)), "state_file": id + ".md"})
+	}
+	root := filepath.Join(l.home, ".loopx")
+	writeFile(t, filepath.Join(root, "registry.global.json"), fixture.Canonical(map[string]any{"schema_version": "0.1", "common_runtime_root": root, "goals": entries}))
+	return l
+}
+
+func (l laptop) stateFile(i int) string {
+	return filepath.Join(l.home, fmt.Sprint("project", i%6), fmt.Sprintf("g%02d.md", i))
+}
+
+func (l laptop) write(i int, mode string, todos ...string) {
+	text := fmt.Sprintf("---\ngoal_id: g%02d\nhandoff_mode: %s\n---\n\n## User Todo\n\n## Agent Todo\n\n", i, mode)
+	for n, todo := range todos {
+		text += fmt.Sprintf("- [ ] %s\n  <!-- loopx:todo todo_id=todo_%012d status=open task_class=advancement_task -->\n", todo, n+1)
+	}
+	writeFile(l.t, l.stateFile(i), []byte(text))
+}
+
+func (l laptop) environment(more ...string) []string {
+	return append(more, "HOME="+l.home, "LOOPX_MIGRATE_LOOPX=none")
+}
+
+// says runs a command, and demands its exit status and that its output matches each pattern.
+func (l laptop) says(exit int, command string, patterns ...string) {
+	l.t.Helper()
+	got := runWith(l.t, l.environment(), strings.Fields(command)...)
+	text := got.stdout + got.stderr
+	if got.exit != exit {
+		l.t.Fatalf("%s: exit %d, want %d\n%s", command, got.exit, exit, text)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(text) {
+			l.t.Fatalf("%s: no %q in\n%s", command, pattern, text)
+		}
+	}
+}
+
+const (
+	migrateAll = "cutover --all --to sqlite --max-stall 5m --writers-stopped --handoff-mode soft_claim"
+	revertAll  = "rollback --all --accept legacy_read_only_in_loopx_2_1 --reason test"
+)
+
+// overlong is a Todo that raises a hold which can be accepted.
+var overlong = strings.Repeat("long ", 120) + "text"
+
+func TestAllContinuesAfterAKill(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 15)
+	l.write(3, "legacy", overlong)
+	l.write(4, "hard_lease", "Keep the mode")
+	before := fixture.TreeHash(t, l.home)
+	l.says(3, migrateAll, `g03 .* blocked: text_over_500`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 blocked`)
+	l.says(3, "cutover --all --to sqlite --yes", `15 blocked`)
+	fixture.Unchanged(t, l.home, before)
+
+	one := "--registry=" + filepath.Join(newLaptop(t, 1).home, ".loopx", "registry.global.json")
+	for _, command := range []string{migrateAll, revertAll} {
+		args := strings.Fields(command + " --yes")
+		each := effects(t, append(args, one, "--loopx=none")...)
+		if got := fault(t, l.environment(fmt.Sprint("LM_FAULT=kill:", 6*each+each/2)), args...); got.exit != -1 {
+			t.Fatalf("it was not killed: %+v", got)
+		}
+		l.says(6, "status --all", `g07 .* step_unfinished`)
+		if command == migrateAll {
+			l.says(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 blocked, 6 skipped`)
+			l.says(0, "status --all", `(?s)(SQLite +live.*){14}`, `g03 +Markdown files +live`)
+			l.says(0, "rollback --all --since 2999-01-01 --yes", `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
+		}
+	}
+	l.says(0, revertAll+" --since 1d --yes", `8 done, 7 skipped`)
+	l.says(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03 .* text_over_500`)
+	if text, err := os.ReadFile(l.stateFile(4)); err != nil || !bytes.Contains(text, []byte("hard_lease")) || !bytes.Contains(text, []byte("Keep the mode")) {
+		t.Errorf("%v\n%s", err, text)
+	}
+}
+
+func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 3)
+	l.says(3, strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes", `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
+	l.says(0, migrateAll+" --yes --output json", `"done": 3`)
+	l.says(0, "cutover --all --to file --max-stall 5m --yes", `3 done`)
+}
+
+func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	before := fixture.TreeHash(t, l.home)
+	for command, code := range map[string]string{
+		"cutover --to sqlite --confirm":                       "terminal_required",
+		"cutover --to sqlite --confirm --yes":                 "flags_exclude",
+		"cutover --to sqlite --yes --execute":                 "flags_exclude",
+		"cutover --to sqlite --all --goal-id g00":             "flags_exclude",
+		"cutover --all --yes":                                 "target_required",
+		"cutover --all --to postgres":                         "store_url_invalid",
+		"cutover --to sqlite --yes --accept text_over_500":    "acceptance_unowned",
+		"rollback --since 2h":                                 "flag_without_effect",
+		"rollback --all --since yesterday":                    "flag_value",
+		"rollback --all --accept target_rewound:3 --reason x": "hold_accepted_by_record",
+		"status --yes":                                        "unknown_flag",
+	} {
+		l.says(2, command, code)
+	}
+	l.says(3, "cutover --to sqlite --yes", "handoff_mode_unsaid", "writers_not_stopped")
+	runWith(t, l.environment("LOOPX_MIGRATE_YES=true"), strings.Fields(migrateAll)...)
+	fixture.Unchanged(t, l.home, before)
+}
+
+func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
+	program := described(newEnv("loopx-migrate", nil, nil).app())
+	for typed, want := range map[string]string{"sqlite": "sqlite", "SQLite:": "sqlite", "file:": "file", "postgres": "postgresql", "postgresql:": "postgresql"} {
+		for _, command := range []string{"soak start --store ", "canary --store "} {
+			if line, err := cmdline.Read(program, strings.Fields(command+typed), nil); err != nil || !slices.Contains(line.Words, "--store="+want) {
+				t.Errorf("%s%s: %q, %v", command, typed, line.Words, err)
+			}
+		}
+		readable(t, program, "cutover --to "+typed)
+		readable(t, program, "verify "+typed)
+	}
+}

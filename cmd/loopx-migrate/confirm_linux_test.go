@@ -1,0 +1,139 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// conversation is the program on a pseudo-terminal.
+type conversation struct {
+	t      *testing.T
+	cmd    *exec.Cmd
+	tty    *os.File
+	unread []byte
+}
+
+func (l laptop) atTerminal(command string) *conversation {
+	l.t.Helper()
+	c := &conversation{t: l.t, cmd: exec.CommandContext(l.t.Context(), "loopx-migrate", strings.Fields(command)...)}
+	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	c.check(err)
+	c.tty = os.NewFile(uintptr(fd), "ptmx")
+	l.t.Cleanup(func() { c.check(c.tty.Close()) })
+	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
+	c.check(errors.Join(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0), c.tty.SetDeadline(time.Now().Add(3*time.Minute))))
+	other, err := os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	c.check(err)
+	c.cmd.Stdin, c.cmd.Stdout, c.cmd.Stderr = other, other, other
+	c.cmd.Env = append(os.Environ(), l.environment("NO_COLOR=1", "LOOPX_MIGRATE_PROGRESS=none")...)
+	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	c.check(errors.Join(c.cmd.Start(), other.Close()))
+	return c
+}
+
+func (c *conversation) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatalf("%v\n%s", err, c.unread)
+	}
+}
+
+// on waits for a text and then types keys.
+func (c *conversation) on(text, keys string) *conversation {
+	c.t.Helper()
+	for buffer := make([]byte, 4096); !bytes.Contains(c.unread, []byte(text)); {
+		n, err := c.tty.Read(buffer)
+		if c.unread = append(c.unread, buffer[:n]...); err != nil {
+			c.t.Fatalf("waiting for %q: %v\n%s", text, err, c.unread)
+		}
+	}
+	_, c.unread, _ = bytes.Cut(c.unread, []byte(text))
+	_, err := c.tty.WriteString(keys)
+	c.check(err)
+	return c
+}
+
+func (c *conversation) ends(exit int, text string) {
+	c.t.Helper()
+	c.on(text, "")
+	if err := c.cmd.Wait(); c.cmd.ProcessState.ExitCode() != exit {
+		c.t.Fatalf("%v, want exit %d\n%s", err, exit, c.unread)
+	}
+}
+
+const (
+	confirmOne  = "cutover --to sqlite --max-stall 5m --confirm"
+	noQuestions = " --writers-stopped --handoff-mode soft_claim"
+)
+
+func TestConfirmThereAndBack(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	l.write(0, "legacy", "One", "Two", overlong)
+	l.atTerminal(confirmOne).on("Migrate g00: Markdown files -> SQLite", "").on("3 Todos", "").
+		on("Handoff mode?", "7\n").on("type a number", "2\n").on("stopped all of them?", "Yes\n").
+		on("text_over_500", "y\n").on("legacy -> hard_lease", "").on("Migrate now?", "y\n").ends(0, "Migrated g00 to SQLite.")
+	l.says(0, "manifest export", `"hold": ?"text_over_500"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
+	l.atTerminal("rollback --confirm").on("Accept this hold?", "y\n").on("Roll back now?", "y\n").ends(0, "Rolled g00 back")
+}
+
+func TestConfirmChangesNothingWithoutAYes(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	before := fixture.TreeHash(t, l.home)
+	for _, keys := range []string{"\n", "n\n", "\x04"} {
+		l.atTerminal(confirmOne+noQuestions).on("Migrate now?", keys).ends(3, "not_confirmed")
+	}
+	l.atTerminal(confirmOne).on("Handoff mode?", "\x03").ends(130, "Stopped")
+	fixture.Unchanged(t, l.home, before)
+}
+
+func TestConfirmRefusesAPlanThatChanged(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	c := l.atTerminal(confirmOne+noQuestions).on("Migrate now?", "")
+	l.write(0, "hard_lease", "Ship it")
+	c.on("", "y\n").ends(5, "plan_changed")
+	l.says(0, "status --all", "Markdown files +live")
+}
+
+func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	l.says(0, migrateAll+" --yes")
+	if err := os.RemoveAll(filepath.Join(l.home, ".loopx", "authority", "sqlite-v0")); err != nil {
+		t.Fatal(err)
+	}
+	l.atTerminal("rollback --confirm").on("", "y\ny\n").ends(3, "--accept target_rewound:0")
+}
+
+func TestConfirmAllAsksOncePerKind(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 3)
+	l.write(1, "legacy", overlong)
+	l.atTerminal(confirmOne+" --all").on("Handoff mode?", "1\n").on("stopped all of them?", "y\n").
+		on("For g01:", "n\n").on("Migrate 2 Goals now?", "y\n").ends(3, "2 done, 1 blocked")
+}
+
+func TestConfirmOffersInstallAndRehearsal(t *testing.T) {
+	t.Parallel()
+	l, db := newLaptop(t, 1), pgtest.New(t)
+	c := l.atTerminal("cutover --tenant shop --max-stall 5m --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
+	c.on("Run pg install now?", "y\n").on("Accept this hold?", "y\n").on("Rehearse the move", "y\n").on("The rehearsal passed.", "").on("Migrate now?", "y\n")
+	c.ends(0, "Migrated g00 to PostgreSQL.")
+}

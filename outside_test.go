@@ -1,0 +1,35 @@
+//go:build compat
+
+package migrate_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// The example must work where no internal package can be imported.
+func TestExampleInAnotherModule(t *testing.T) {
+	t.Parallel()
+	const module = "github.com/loopx-project/loopx-migrate"
+	dir := t.TempDir()
+	for _, name := range []string{"go.mod", "go.sum", "example_test.go"} {
+		text, err := os.ReadFile(name)
+		must(t, err)
+		if name == "go.mod" {
+			text = bytes.Replace(text, []byte(module), []byte("example.org/outside"), 1)
+			text = fmt.Appendf(text, "\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, fixture.Root(t))
+		}
+		must(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
+	}
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", ".")
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil || !bytes.Contains(out, []byte("--- PASS: Example")) {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
