@@ -75,7 +75,7 @@ func init() {
 			"The store lacks commits that this host has seen, or has different ones.",
 			"Restore a newer copy, or record the loss with `adopt`.").or(6),
 		acceptable("record_outdated",
-			"The manifest is older than the Goal's state.",
+			"The runtime root or the server was restored to an earlier state.",
 			"Run `status`, which prints the recovery command.").or(6),
 		acceptable("not_led",
 			"No runtime root owns this PostgreSQL Goal.",
