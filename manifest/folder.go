@@ -124,7 +124,7 @@ func (f *Folder) documents(sub string) ([]string, error) {
 	}
 	var names []string
 	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), ".json") {
+		if strings.HasSuffix(e.Name(), ".json") && !strings.HasPrefix(e.Name(), ".") { // macOS adds ._NAME files
 			names = append(names, e.Name())
 		}
 	}
