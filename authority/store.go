@@ -159,7 +159,7 @@ type Glance struct {
 
 // EndsAt reports whether the newest transaction is the one of a bookmark.
 func (g Glance) EndsAt(b Bookmark) bool {
-	return g.End == Applied{Cursor: b.Cursor, Revision: b.Revision} && strings.HasSuffix(b.Position, g.Mark)
+	return g.End == Applied{Cursor: b.Cursor, Revision: b.Revision} && strings.Contains(b.Position, g.Mark)
 }
 
 // Lead is the runtime root that asks a database server to change who may write to a Goal, and where

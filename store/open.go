@@ -20,17 +20,31 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// Opener opens the stores of this build. It holds nothing open itself.
+// Opener opens the stores of this build. It holds nothing open itself, unless it is Pooled.
 type Opener struct {
 	// Wait is how long to wait for another writer of a store; zero is what LoopX waits.
 	Wait   time.Duration
 	proofs *filestore.Proofs // nil: each journal that is opened has its own
 	heads  *legacystore.Heads
+	pool   *pgstore.Pool
 }
 
 // Remembering returns an Opener whose journals share what was proved of them: one whose
 // bytes were proved twice in this process is known from then on by their SHA-256. So is what legacy files say.
 func Remembering() Opener { return Opener{proofs: &filestore.Proofs{}, heads: &legacystore.Heads{}} }
+
+// Pooled returns an Opener whose PostgreSQL stores share their connections until Close.
+func (o Opener) Pooled() Opener {
+	o.pool = &pgstore.Pool{}
+	return o
+}
+
+// Close ends the connections of a Pooled Opener. Stores that it opens afterwards connect anew.
+func (o Opener) Close() {
+	if o.pool != nil {
+		o.pool.Close()
+	}
+}
 
 var _ side.Stores = Opener{}
 
@@ -39,7 +53,8 @@ func (o Opener) postgres(ref side.Ref) (side.History, error) {
 		return nil, hold.Refuse(hold.KindUsage, "server_required",
 			"no PostgreSQL server was given: add --postgres postgres://HOST/DATABASE, without a password")
 	}
-	options := pgstore.Options{Server: pgstore.Server{DSN: ref.Server, LockWait: o.Wait}, Tenant: ref.Tenant, GoalID: ref.Goal, ExpectedIdentity: ref.Identity, Quarantine: ref.Quarantine, Lead: ref.Lead}
+	options := pgstore.Options{Server: pgstore.Server{DSN: ref.Server, LockWait: o.Wait, Pool: o.pool}, Tenant: ref.Tenant, GoalID: ref.Goal,
+		ExpectedIdentity: ref.Identity, Quarantine: ref.Quarantine, Lead: ref.Lead, Marked: ref.Marked}
 	if ref.Access == side.AccessWrite {
 		options.Mode = pgstore.ReadWrite
 	}
@@ -51,8 +66,17 @@ func (o Opener) postgres(ref side.Ref) (side.History, error) {
 }
 
 func (o Opener) postgresCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
-	options := pgstore.CandidateOptions{Server: pgstore.Server{DSN: ref.Server, LockWait: o.Wait}, Tenant: ref.Tenant, GoalID: ref.Goal,
+	options := pgstore.CandidateOptions{Server: pgstore.Server{DSN: ref.Server, LockWait: o.Wait, Pool: o.pool}, Tenant: ref.Tenant, GoalID: ref.Goal,
 		Identity: ref.Identity, CandidateID: ref.CandidateID, Lead: ref.Lead}
+	if ref.Access == side.AccessCreate {
+		candidate, err := pgstore.CreateCandidate(ctx, options)
+		if err == nil {
+			return candidate, nil
+		}
+		if _, reason := authority.ReasonOf(err); reason != authority.ReasonForeignStore { // else an earlier run may have loaded rows
+			return nil, err
+		}
+	}
 	candidate, err := pgstore.OpenCandidate(ctx, options)
 	// A place that is fenced still, since its goal was set aside, is free to a candidate.
 	_, reason := authority.ReasonOf(err)

@@ -2,13 +2,11 @@ package pgstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
@@ -27,7 +25,10 @@ import (
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
 	if err == nil {
-		err = s.link.reading(ctx, streaming, func(in *session) error { return a.run(ctx, in) })
+		err = s.link.reading(ctx, streaming, func(in *session) error {
+			in.how.once = true
+			return a.run(ctx, in)
+		})
 	}
 	return a.Lineage, s.answer("audit", err, unreadable)
 }
@@ -50,6 +51,7 @@ type audit struct {
 	moved   []byte              // updated_at of the head when it moved to the last row
 	states  projections
 	adopted uint64
+	head    *headRow
 }
 
 func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit, error) {
@@ -80,19 +82,29 @@ func unsealed(l *line) *refusal {
 		Field("loopx_migrate_seals").At(uint64(l.cursor)).Operation(l.operation)
 }
 
-// run audits what the session shows, from the bookmark to the head.
+// run audits what the session shows, from the bookmark to the head, in one round trip.
 func (a *audit) run(ctx context.Context, s *session) error {
-	a.Lineage.Format, a.Lineage.Identity = s.format, s.identity
-	h, err := s.head(ctx)
-	if err != nil {
-		return err
-	}
-	if err := a.atStart(s, h); err != nil {
-		return err
-	}
+	a.Lineage.Format, a.head = s.format, s.queueHead()
+	s.check(func() error {
+		a.Lineage.Identity = s.identity
+		return a.atStart(s, *a.head)
+	})
+	var bypass bool
+	s.queueScan([]any{&bypass}, "SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = current_user")
+	prove := a.sealed
 	if !s.installed {
-		return a.bare(ctx, s, h)
+		prove = a.bare
 	}
+	if err := prove(ctx, s); err != nil {
+		return err
+	}
+	a.finish(bypass)
+	return nil
+}
+
+// sealed proves the rows, and then what surrounds them.
+func (a *audit) sealed(ctx context.Context, s *session) error {
+	around := s.queueSurroundings(a.behind)
 	if err := a.stream(ctx, s); err != nil {
 		return err
 	}
@@ -100,19 +112,7 @@ func (a *audit) run(ctx context.Context, s *session) error {
 		return authority.Rewritten("the remembered row is gone").At(uint64(a.from.Cursor)).
 			Field("authority_commits.cursor")
 	}
-	if err := s.noSealBeyond(ctx, int64(a.Last.Cursor), h); err != nil {
-		return err
-	}
-	if err := a.meetsHead(ctx, s, h); err != nil {
-		return err
-	}
-	if err := s.noStrays(ctx, a.behind); err != nil {
-		return err
-	}
-	if err := s.noForeignTriggers(ctx); err != nil {
-		return err
-	}
-	return a.finish(ctx, s)
+	return cmp.Or(around.noSealBeyond(*a.head), a.meetsHead(*a.head, around.moved), around.nothingForeign())
 }
 
 // atStart refuses a bookmark that cannot stand in this history.
@@ -130,11 +130,11 @@ func (a *audit) atStart(s *session, h headRow) error {
 }
 
 // bare is a database without seals: empty it is fine, else nothing in it is proved.
-func (a *audit) bare(ctx context.Context, s *session, h headRow) error {
-	if h.cursor != 0 {
-		return refuse(authority.ClassFailed, ReasonUnsealed, "the database has no seals; run pg install").Field("loopx_migrate_seals")
+func (a *audit) bare(ctx context.Context, s *session) error {
+	if err := s.flush(ctx); err != nil || a.head.cursor == 0 {
+		return err
 	}
-	return a.finish(ctx, s)
+	return refuse(authority.ClassFailed, ReasonUnsealed, "the database has no seals; run pg install").Field("loopx_migrate_seals")
 }
 
 // proved is a line on its way to the visitor.
@@ -201,27 +201,26 @@ func (a *audit) take(rows <-chan proved, free chan<- []byte) error {
 }
 
 // lines sends the rows from a cursor on.
-func (s *session) lines(ctx context.Context, from int64, to chan<- proved, free <-chan []byte) (err error) {
-	rows := s.query(ctx, lineQuery, s.tenant, s.goal, from)
-	defer func() { err = errors.Join(err, rows.finish()) }()
-	for rows.NextRow() {
+func (s *session) lines(ctx context.Context, from int64, to chan<- proved, free <-chan []byte) error {
+	s.queueEach(func(values [][]byte) error {
 		p := proved{line: &line{}}
 		select {
 		case p.buffer = <-free:
 		default:
 		}
 		var raw [][]byte
-		raw, p.buffer = keep(rows.Values(), p.buffer)
+		raw, p.buffer = keep(values, p.buffer)
 		if err := p.line.scan(raw); err != nil {
 			return err
 		}
 		select {
 		case to <- p:
+			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-	}
-	return nil
+	}, lineQuery, s.tenant, s.goal, from)
+	return s.flush(ctx)
 }
 
 // follow proves one row and shows it. The bookmark's own row comes first and is only
@@ -314,54 +313,62 @@ func (a *audit) recognise(l *line) error {
 	return nil
 }
 
-// noSealBeyond looks for a seal behind the last row: there was a row once.
-func (s *session) noSealBeyond(ctx context.Context, last int64, h headRow) error {
-	var sealed *int64
-	err := s.row(ctx, []any{&sealed}, `SELECT min(s.cursor) FROM loopx_control_plane.loopx_migrate_seals AS s
-		WHERE s.tenant_id = $1 AND s.goal_id = $2 AND s.cursor > $3`, s.tenant, s.goal, last)
-	switch {
-	case err != nil || sealed == nil:
-		return err
-	case *sealed <= h.cursor:
-		return gap(uint64(*sealed))
-	}
-	return defect("authority_heads.cursor", "the database was restored or rewound: this cursor was sealed once").At(uint64(*sealed))
+// surroundings is what an audit reads besides the rows. Each pointer is nil in a sound history.
+type surroundings struct {
+	moved      []byte    // updated_at of the head
+	sealBeyond *int64    // the first seal behind the last row: there was a row once
+	strays     [2]*int64 // in each of listTables, the first row that belongs to no commit
+	foreign    *string   // a trigger or rule on LoopX's tables that neither LoopX nor this program makes
 }
 
-// noStrays looks for rows that belong to no commit, behind a cursor: what was proved before is not read again.
-func (s *session) noStrays(ctx context.Context, behind authority.Cursor) error {
-	for _, table := range []string{"authority_events", "authority_receipts"} {
-		var cursor *int64
-		err := s.row(ctx, []any{&cursor}, `SELECT min(x.cursor) FROM loopx_control_plane.`+table+` AS x WHERE x.tenant_id = $1 AND x.goal_id = $2 AND x.cursor > $3
+var listTables = [2]string{"authority_events", "authority_receipts"}
+
+// queueSurroundings looks for strays only behind a cursor: what was proved before is not read again.
+func (s *session) queueSurroundings(behind authority.Cursor) *surroundings {
+	found := &surroundings{}
+	s.queueScan([]any{&found.moved}, `SELECT timestamptz_send(updated_at) FROM loopx_control_plane.authority_heads AS h
+		WHERE tenant_id = $1 AND goal_id = $2`, s.tenant, s.goal)
+	s.queueScan([]any{&found.sealBeyond}, `SELECT min(s.cursor) FROM loopx_control_plane.loopx_migrate_seals AS s
+		WHERE s.tenant_id = $1 AND s.goal_id = $2 AND s.cursor > coalesce((SELECT c.cursor FROM loopx_control_plane.authority_commits AS c
+			WHERE c.tenant_id = $1 AND c.goal_id = $2 ORDER BY c.cursor DESC LIMIT 1), 0)`, s.tenant, s.goal)
+	for i, table := range listTables {
+		s.queueScan([]any{&found.strays[i]}, `SELECT min(x.cursor) FROM loopx_control_plane.`+table+` AS x WHERE x.tenant_id = $1 AND x.goal_id = $2 AND x.cursor > $3
 			AND (SELECT TRUE FROM loopx_control_plane.authority_commits AS c WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor = x.cursor LIMIT 1) IS NULL`,
 			s.tenant, s.goal, int64(behind))
-		if err != nil {
-			return err
-		}
-		if cursor != nil {
-			return defect(table, "the row belongs to no commit").At(uint64(*cursor))
-		}
 	}
-	return nil
-}
-
-// noForeignTriggers looks for triggers and rules on LoopX's tables that neither LoopX nor this program
-// makes: they can change what is committed.
-func (s *session) noForeignTriggers(ctx context.Context) error {
-	var foreign *string
-	err := s.row(ctx, []any{&foreign}, `SELECT min(f.name || ' on ' || c.relname) FROM pg_catalog.pg_class AS c JOIN (
+	s.queueScan([]any{&found.foreign}, `SELECT min(f.name || ' on ' || c.relname) FROM pg_catalog.pg_class AS c JOIN (
 			SELECT tgrelid AS relation, 'trigger ' || tgname AS name FROM pg_catalog.pg_trigger WHERE NOT tgisinternal AND NOT starts_with(tgname, 'loopx_migrate_')
 			UNION ALL SELECT ev_class, 'rule ' || rulename FROM pg_catalog.pg_rewrite WHERE rulename <> '_RETURN'
 		) AS f ON f.relation = c.oid
 		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(c.relname, 'authority_')`)
-	if err != nil || foreign == nil {
-		return err
+	return found
+}
+
+func (s *surroundings) noSealBeyond(h headRow) error {
+	switch {
+	case s.sealBeyond == nil:
+		return nil
+	case *s.sealBeyond <= h.cursor:
+		return gap(uint64(*s.sealBeyond))
 	}
-	return defect("pg_trigger", *foreign+" is neither LoopX's nor this program's")
+	return defect("authority_heads.cursor", "the database was restored or rewound: this cursor was sealed once").At(uint64(*s.sealBeyond))
+}
+
+// nothingForeign refuses stray rows, and objects that can change what is committed.
+func (s *surroundings) nothingForeign() error {
+	for i, cursor := range s.strays {
+		if cursor != nil {
+			return defect(listTables[i], "the row belongs to no commit").At(uint64(*cursor))
+		}
+	}
+	if s.foreign != nil {
+		return defect("pg_trigger", *s.foreign+" is neither LoopX's nor this program's")
+	}
+	return nil
 }
 
 // meetsHead holds the head row against the last row.
-func (a *audit) meetsHead(ctx context.Context, s *session, h headRow) error {
+func (a *audit) meetsHead(h headRow, moved []byte) error {
 	last := uint64(a.Last.Cursor)
 	switch {
 	case uint64(h.cursor) > last:
@@ -370,38 +377,29 @@ func (a *audit) meetsHead(ctx context.Context, s *session, h headRow) error {
 		return defect("authority_heads.cursor", "the head stands before the last row").At(last)
 	case h.cursor == 0:
 		return nil
-	case revisionOf(s.identity, h.revision) != a.Last.Revision:
+	case revisionOf(a.Lineage.Identity, h.revision) != a.Last.Revision:
 		return defect("authority_heads.provider_revision", "it is not the last row's").At(last)
 	}
 	if authority.DigestOf(h.projection) != a.Last.StateDigest {
 		return defect("authority_heads.head", "it is not the last row's projection").At(last)
 	}
-	var moved []byte
-	err := s.row(ctx, []any{&moved}, `SELECT timestamptz_send(updated_at) FROM loopx_control_plane.authority_heads AS h
-		WHERE tenant_id = $1 AND goal_id = $2`, s.tenant, s.goal)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return gap(last)
-	}
-	if err == nil && !bytes.Equal(moved, a.moved) {
+	if !bytes.Equal(moved, a.moved) {
 		return defect("authority_heads.updated_at", "it is not what was sealed when the head moved").At(last)
 	}
-	return err
+	return nil
 }
 
 // finish closes the lineage.
-func (a *audit) finish(ctx context.Context, s *session) error {
+func (a *audit) finish(bypass bool) {
 	a.Finish(sealPrefix + hex.EncodeToString(a.seal) + " " + fmt.Sprintf(countsForm, a.Lineage.Events, a.Lineage.Receipts))
 	if a.adopted > 0 {
 		a.note(FindingAdopted, "loopx_migrate_seals.made_by", fmt.Sprintf(
 			"%d rows were sealed after the fact; nothing proves what they were before", a.adopted))
 	}
-	var bypass bool
-	err := s.row(ctx, []any{&bypass}, "SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = current_user")
-	if err == nil && bypass {
+	if bypass {
 		a.note(FindingBypass, "pg_roles",
 			"this connection's role bypasses row-level security; use one that does not")
 	}
-	return err
 }
 
 func (a *audit) note(code, field, detail string) {

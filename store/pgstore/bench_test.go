@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -12,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/store/storetest"
@@ -34,20 +36,26 @@ func rowsOf(history iter.Seq[fixture.Step]) []authority.Row {
 // batches of the same size: the yardstick of an import.
 func plainCopy(b *testing.B, conn *pgx.Conn, o CandidateOptions, rows []authority.Row) {
 	b.Helper()
-	c := &Candidate{options: o}
+	escaped := func(json []byte) []byte { return bytes.ReplaceAll(json, []byte(`\`), []byte(`\\`)) }
+	tables := [3]string{"commits (tenant_id, goal_id, cursor, provider_revision, operation_id, projection)",
+		"events (tenant_id, goal_id, cursor, event_index, event)", "receipts (tenant_id, goal_id, cursor, receipt_index, receipt)"}
 	for chunk := range slices.Chunk(rows, defaultBatchRows) {
-		text := c.blank()
+		var texts [3]bytes.Buffer
 		for _, row := range chunk {
-			if err := text.add(c, row); err != nil {
-				b.Fatal(err)
+			key := fmt.Sprintf("%s\t%s\t%d", o.Tenant, o.GoalID, row.Cursor)
+			fmt.Fprintf(&texts[0], "%s\t%d\t%s\t%s\n", key, row.Cursor, row.OperationID, escaped(row.Projection))
+			for table, list := range [][]byte{row.Events, row.Receipts} {
+				for i, element := range slices.Collect(canonical.Elements(list)) {
+					fmt.Fprintf(&texts[1+table], "%s\t%d\t%s\n", key, i, escaped(element))
+				}
 			}
 		}
 		tx, err := conn.Begin(context.Background())
 		if err != nil {
 			b.Fatal(err)
 		}
-		for _, to := range text.copies(FormatV0) {
-			if _, err := conn.PgConn().CopyFrom(context.Background(), to.text, "COPY plain."+to.table+" ("+to.columns+") FROM STDIN"); err != nil {
+		for i, table := range tables {
+			if _, err := conn.PgConn().CopyFrom(context.Background(), &texts[i], "COPY plain.authority_"+table+" FROM STDIN"); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -121,58 +121,42 @@ func (c *Candidate) stance() stance {
 }
 
 func (c *Candidate) claim(ctx context.Context) error {
-	return c.link.writing(ctx, c.stance(), "claim candidate", func(ctx context.Context, in *session) error {
+	return c.link.writing(ctx, c.stance(), "claim candidate", func(_ context.Context, in *session) error {
 		c.format = in.format
-		if err := in.requireTriggers(ctx); err != nil {
-			return err
-		}
-		h, err := in.place(ctx, "NULL::text", " FOR UPDATE")
-		if err != nil {
-			return err
-		}
-		if h.cursor != 0 {
+		in.requireTriggers()
+		h := in.queuePlace("NULL::text", " FOR UPDATE")
+		in.check(func() error {
+			if h.cursor == 0 {
+				return nil
+			}
 			return refuse(authority.ClassFailed, authority.ReasonForeignStore,
 				"there is already an authority of this Goal").Field("authority_heads").At(uint64(h.cursor))
-		}
-		now, err := in.leading(ctx)
-		want := Standing{FenceCandidate, c.options.CandidateID}
-		if err != nil || now == want {
-			return err
-		}
-		if now.State != FenceOpen {
-			vacant, err := in.vacant(ctx, now)
-			if err != nil {
-				return err
+		})
+		now, want := in.queueLeading(), Standing{FenceCandidate, c.options.CandidateID}
+		var vacant bool
+		in.queueScan([]any{&vacant}, vacantQuery, in.tenant, in.goal)
+		in.check(func() error {
+			if *now == want || now.State == FenceOpen || vacant {
+				return nil
 			}
-			if !vacant {
-				return fenceHeld(now)
-			}
-		}
-		if err := in.setStanding(ctx, want); err != nil {
-			return err
-		}
-		_, err = in.conn.Exec(ctx, emptyHead, in.tenant, in.goal)
-		return err
+			return fenceHeld(*now)
+		})
+		in.setStanding(want, ifDifferent)
+		in.queue(emptyHead, in.tenant, in.goal)
+		return nil
 	})
 }
 
-// vacant reports whether a Goal was set aside under the fence that stands: nothing is behind it.
-func (s *session) vacant(ctx context.Context, now Standing) (is bool, err error) {
-	err = s.row(ctx, []any{&is}, `SELECT $3 = 'fenced'
-		AND NOT EXISTS (SELECT 1 FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
-		AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS q
-			WHERE q.tenant_id = $1 AND q.goal_id = $2 AND q.fence_id = $4 AND q.restored_at IS NULL)`,
-		s.tenant, s.goal, string(now.State), now.ID)
-	return is, err
-}
+// vacantQuery asks whether a Goal was set aside under the fence that stands: nothing is behind it.
+const vacantQuery = `SELECT NOT EXISTS (SELECT 1 FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
+	AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS q
+		JOIN loopx_control_plane.loopx_migrate_fences AS f USING (tenant_id, goal_id, fence_id)
+		WHERE q.tenant_id = $1 AND q.goal_id = $2 AND f.state = 'fenced' AND q.restored_at IS NULL)`
 
 // resume finds where the candidate stands.
 func (c *Candidate) resume(ctx context.Context, in *session) error {
+	h := in.queueHead()
 	now, err := in.standing(ctx)
-	if err != nil {
-		return err
-	}
-	h, err := in.head(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -223,7 +207,7 @@ func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 			Field(found[0].Field).At(uint64(row.Cursor)).Operation(row.OperationID)
 	}
 	if c.loader == nil {
-		c.loader = startLoader(c)
+		c.loader = startLoader(ctx, c)
 	}
 	if err := c.loader.take(ctx, row); err != nil {
 		return err

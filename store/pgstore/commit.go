@@ -8,10 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -58,12 +57,14 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 // CheckCommit decides as Commit does, reading only and without a lock. Under a fence it
 // answers what the write would.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
+	return s.checkCommit(ctx, request, s.read)
+}
+
+func (s *Store) checkCommit(ctx context.Context, request authority.CommitRequest, read func(context.Context, func(*session) error) error) error {
 	offered, err := normalize(request)
 	if err == nil {
-		err = s.link.reading(ctx, snapshot, func(in *session) error {
-			if err := in.decide(ctx, offered, forChecking); err != nil {
-				return err
-			}
+		err = read(ctx, func(in *session) error {
+			in.decide(offered, forChecking)
 			return in.checkFence(ctx)
 		})
 	}
@@ -73,7 +74,7 @@ func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest
 // offer is a commit request in canonical form, and what it was decided on.
 type offer struct {
 	authority.Offer
-	head headRow
+	head *headRow
 }
 
 // normalize brings a request into canonical form or refuses it, before any I/O.
@@ -107,30 +108,20 @@ func (o *offer) fits() error {
 
 const findQuery = `SELECT cursor FROM loopx_control_plane.authority_commits AS c WHERE tenant_id = $1 AND goal_id = $2 AND operation_id = $3`
 
-// decide compares the offer with the head and the operations that were, in one round
-// trip. To decide for writing makes the head row if there is none, and locks it.
-func (s *session) decide(ctx context.Context, o *offer, how decision) error {
-	batch := &pgx.Batch{}
+// decide queues the comparison of the offer with the head and the operations that were.
+// To decide for writing makes the head row if there is none, and locks it.
+func (s *session) decide(o *offer, how decision) {
 	if how == forWriting {
-		batch.Queue(emptyHead, s.tenant, s.goal)
+		s.queue(emptyHead, s.tenant, s.goal)
 	}
 	state := "NULL::text"
 	if how == forWriting && s.format == FormatV1 {
 		state = "head::text" // the row says what changes in it
 	}
-	batch.Queue(placeQuery(state, string(how)), s.tenant, s.goal)
-	batch.Queue(findQuery, s.tenant, s.goal, o.OperationID)
-	results := s.conn.SendBatch(ctx, batch)
-	var err error
-	if how == forWriting {
-		_, err = results.Exec()
-	}
+	o.head = s.queuePlace(state, string(how))
 	var known int64
-	err = errors.Join(err, scanned(results, &o.head.cursor, &o.head.revision, &o.head.text), scanned(results, &known))
-	if err := errors.Join(err, results.Close()); err != nil {
-		return err
-	}
-	return o.Meets(o.head.applied(s.identity), authority.Cursor(known))
+	s.queueScan([]any{&known}, findQuery, s.tenant, s.goal, o.OperationID)
+	s.check(func() error { return o.Meets(o.head.applied(s.identity), authority.Cursor(known)) })
 }
 
 // decision is what a decision is for: the locking clause of the head's query.
@@ -141,72 +132,61 @@ const (
 	forWriting  decision = " FOR UPDATE"
 )
 
-// scanned scans the next result's row, if it has one.
-func scanned(results pgx.BatchResults, dest ...any) error {
-	err := results.QueryRow().Scan(dest...)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil
-	}
-	return err
-}
-
 const emptyHead = `INSERT INTO loopx_control_plane.authority_heads (tenant_id, goal_id, provider_revision, cursor, head)
 	VALUES ($1, $2, 0, 0, NULL) ON CONFLICT (tenant_id, goal_id) DO NOTHING`
 
 // append decides under the head row's lock and writes, commit before events and receipts
 // before head: the update of the head seals what stands then.
 func (s *session) append(ctx context.Context, o *offer) (authority.Applied, error) {
-	if err := s.decide(ctx, o, forWriting); err != nil {
+	s.decide(o, forWriting)
+	if err := s.flush(ctx); err != nil {
 		return authority.Applied{}, err
 	}
 	cursor, revision := o.head.cursor+1, o.head.revision+1
-	batch := &pgx.Batch{}
-	if err := s.queueRow(batch, cursor, revision, o); err != nil {
+	if err := s.queueRow(cursor, revision, o); err != nil {
 		return authority.Applied{}, err
 	}
-	s.queueList(batch, "authority_events", "event", cursor, o.Events)
-	s.queueList(batch, "authority_receipts", "receipt", cursor, o.Receipts)
-	batch.Queue(`UPDATE loopx_control_plane.authority_heads
+	s.queueList("authority_events", "event", cursor, o.Events)
+	s.queueList("authority_receipts", "receipt", cursor, o.Receipts)
+	s.queue(`UPDATE loopx_control_plane.authority_heads
 		SET provider_revision = $3, cursor = $4, head = $5::jsonb, updated_at = transaction_timestamp()
 		WHERE tenant_id = $1 AND goal_id = $2 AND provider_revision = $6`,
-		s.tenant, s.goal, revision, cursor, string(o.Projection), o.head.revision)
-	if err := s.conn.SendBatch(ctx, batch).Close(); err != nil {
+		s.tenant, s.goal, revision, cursor, []byte(o.Projection), o.head.revision)
+	if err := s.flush(ctx); err != nil {
 		return authority.Applied{}, err
 	}
 	return authority.Applied{Cursor: authority.Cursor(cursor), Revision: revisionOf(s.identity, revision)}, nil
 }
 
 // queueRow queues the insert of the row itself, in the format of the database.
-func (s *session) queueRow(batch *pgx.Batch, cursor, revision int64, o *offer) error {
+func (s *session) queueRow(cursor, revision int64, o *offer) error {
 	if s.format != FormatV1 {
-		batch.Queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, projection)
+		s.queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, projection)
 			VALUES ($1, $2, $3, $4, $5, $6::jsonb)`,
-			s.tenant, s.goal, cursor, revision, o.OperationID, string(o.Projection))
+			s.tenant, s.goal, cursor, revision, o.OperationID, []byte(o.Projection))
 		return nil
 	}
-	var delta *string
+	var delta []byte
 	digest := authority.DigestOf(o.Projection).String()
 	if onGrid(cursor) {
-		batch.Queue(`INSERT INTO loopx_control_plane.authority_checkpoints (tenant_id, goal_id, cursor, projection, projection_digest)
-			VALUES ($1, $2, $3, $4::jsonb, $5)`, s.tenant, s.goal, cursor, string(o.Projection), digest)
+		s.queue(`INSERT INTO loopx_control_plane.authority_checkpoints (tenant_id, goal_id, cursor, projection, projection_digest)
+			VALUES ($1, $2, $3, $4::jsonb, $5)`, s.tenant, s.goal, cursor, []byte(o.Projection), digest)
 	} else {
 		before, err := objectOf("authority_heads.head", sentenceHeadObject, o.head.text)
 		if err != nil {
 			return err
 		}
-		text, err := changed(cursor, before, o.Projection)
-		if err != nil {
+		if delta, err = changed(cursor, before, o.Projection); err != nil {
 			return err
 		}
-		delta = new(string(text))
 	}
-	batch.Queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, delta, projection_digest)
+	s.queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, delta, projection_digest)
 		VALUES ($1, $2, $3, $4, $5, $6::jsonb, $7)`, s.tenant, s.goal, cursor, revision, o.OperationID, delta, digest)
 	return nil
 }
 
 // queueList queues the insert of a list, one row an element, if there are any.
-func (s *session) queueList(batch *pgx.Batch, table, column string, cursor int64, list []byte) {
+func (s *session) queueList(table, column string, cursor int64, list []byte) {
 	var values []string
 	for element := range canonical.Elements(list) {
 		values = append(values, string(element))
@@ -214,7 +194,7 @@ func (s *session) queueList(batch *pgx.Batch, table, column string, cursor int64
 	if len(values) == 0 {
 		return
 	}
-	batch.Queue("INSERT INTO loopx_control_plane."+table+" (tenant_id, goal_id, cursor, "+column+"_index, "+column+`)
+	s.queue("INSERT INTO loopx_control_plane."+table+" (tenant_id, goal_id, cursor, "+column+"_index, "+column+`)
 		SELECT $1, $2, $3, n - 1, value::jsonb FROM unnest($4::text[]) WITH ORDINALITY AS u (value, n)`,
 		s.tenant, s.goal, cursor, values)
 }
@@ -223,13 +203,15 @@ func (s *session) queueList(batch *pgx.Batch, table, column string, cursor int64
 // until the transaction in question has ended, whichever way; only then does an absent
 // receipt mean that nothing was written.
 func (s *Store) settle(ctx context.Context, o *offer, hoped authority.Applied, unknown *uncertain) (authority.Applied, error) {
-	deadline := time.Now().Add(s.link.server.SettleWait)
-	wait, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	wait, cancel := s.settling(ctx)
 	defer cancel()
 	for {
-		found, err := s.look(wait, o, hoped)
-		if class, _ := authority.DraftReason(err); err == nil || class != "" {
-			return found, err
+		err := s.link.reading(wait, change, func(in *session) error { return in.landed(wait, o, hoped) })
+		if err == nil {
+			return hoped, nil
+		}
+		if class, _ := authority.DraftReason(err); class != "" {
+			return authority.Applied{}, err
 		}
 		if lockfile.Pause(wait, settleStep) != nil {
 			return authority.Applied{}, refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, sentenceUnknown).
@@ -240,33 +222,27 @@ func (s *Store) settle(ctx context.Context, o *offer, hoped authority.Applied, u
 
 const settleStep = 100 * time.Millisecond
 
-// look opens a connection of its own: those of the pool may share the fate of the first.
-func (s *Store) look(ctx context.Context, o *offer, hoped authority.Applied) (authority.Applied, error) {
-	conn, err := s.link.connect(ctx)
-	if err != nil {
-		return authority.Applied{}, err
+// settling is the time for finding out what a COMMIT did, whether or not the caller still waits.
+func (s *Store) settling(ctx context.Context) (context.Context, context.CancelFunc) {
+	limited, release := deadline.Apply(context.WithoutCancel(ctx))
+	wait, cancel := context.WithTimeout(limited, s.link.server.SettleWait)
+	return wait, func() {
+		cancel()
+		release()
 	}
-	defer conn.Close(context.WithoutCancel(ctx))
-	in, err := s.link.enter(ctx, conn, change)
-	if err != nil {
-		return authority.Applied{}, err
-	}
-	if _, err := in.place(ctx, "NULL::text", " FOR UPDATE"); err != nil {
-		return authority.Applied{}, err
-	}
-	rows, err := in.written(ctx, o.OperationID)
+}
+
+// landed is nil if the offer was committed as hoped, and a refusal if it was not.
+func (s *session) landed(ctx context.Context, o *offer, hoped authority.Applied) error {
+	h := s.queuePlace("NULL::text", " FOR UPDATE")
+	rows, err := s.written(ctx, o.OperationID)
 	switch {
 	case err != nil:
-		return authority.Applied{}, err
+		return err
 	case len(rows) == 0:
-		return authority.Applied{}, &refusal{Made: unwritten}
+		return &refusal{Made: unwritten}
 	case rows[0].Cursor == hoped.Cursor && rows[0].Revision == hoped.Revision && o.IsIn(rows[0]):
-		return hoped, nil
+		return nil
 	}
-	h, err := in.place(ctx, "NULL::text", "")
-	if err != nil {
-		return authority.Applied{}, err
-	}
-	return authority.Applied{}, authority.Conflict(authority.ReasonOperationExists, o.OperationID,
-		h.applied(in.identity)).At(uint64(rows[0].Cursor))
+	return authority.Conflict(authority.ReasonOperationExists, o.OperationID, h.applied(s.identity)).At(uint64(rows[0].Cursor))
 }

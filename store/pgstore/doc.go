@@ -38,6 +38,13 @@
 // Operator roles, this tool's, may turn fences and move Goals to quarantine. [Doctor]
 // looks whether all that still holds.
 //
+// # Round trips and time-outs
+//
+// A transaction queues its statements and sends them together, so a read takes one round trip
+// and a change of the fence two. COMMIT always travels alone, after every result was judged.
+// Both ends limit each wait. A transaction that loses its connection while it holds locks is
+// terminated over the next connection. A [Pool] shares connections among stores.
+//
 // # A COMMIT without an answer
 //
 // Once COMMIT is on its way the caller's context no longer ends the wait for it. If no

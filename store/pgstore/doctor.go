@@ -63,6 +63,11 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	}
 	d.conn = conn
 	defer d.conn.Close(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithTimeout(ctx, 2*answerWait)
+	defer cancel()
+	if err := requireVersion(ctx, conn); err != nil {
+		return err // every other check would judge by the wrong release
+	}
 	if err := d.pooler(ctx, l); err != nil {
 		return err
 	}
@@ -107,7 +112,7 @@ func (d *doctor) each(ctx context.Context, dest []any, see func(), query string,
 
 // pooler compares the process that answers with the one that was introduced, and asks over
 // a second connection who answers there: two connections that share a backend are pooled
-// by the transaction.
+// by the transaction. Both modes work, since nothing here outlives a transaction.
 func (d *doctor) pooler(ctx context.Context, l *link) error {
 	var first, second uint32
 	if err := d.conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&first); err != nil {
@@ -123,9 +128,9 @@ func (d *doctor) pooler(ctx context.Context, l *link) error {
 	}
 	switch {
 	case first == second:
-		d.note("pooler", false, "connect to the server itself, or to a pool in session mode", "there is a pooler in transaction mode before the server")
+		d.note("pooler", true, "", "there is a pooler in transaction mode before the server")
 	case first != d.conn.PgConn().PID():
-		d.note("pooler", false, "connect to the server itself for migrations", "there is a pooler before the server")
+		d.note("pooler", true, "", "there is a pooler before the server")
 	default:
 		d.note("pooler", true, "", "connected to the server itself")
 	}
@@ -140,7 +145,8 @@ func (d *doctor) server(ctx context.Context) error {
 	var name, value string
 	err := d.each(ctx, []any{&name, &value}, func() { settings[name] = value },
 		`SELECT name, setting FROM pg_catalog.pg_settings WHERE name IN ('server_version', 'server_version_num',
-		'server_encoding', 'default_transaction_isolation', 'fsync', 'full_page_writes', 'synchronous_commit', 'search_path')`)
+		'server_encoding', 'default_transaction_isolation', 'fsync', 'full_page_writes', 'synchronous_commit', 'search_path',
+		'default_transaction_read_only', 'neon.timeline_id')`)
 	if err != nil {
 		return err
 	}
@@ -152,6 +158,10 @@ func (d *doctor) server(ctx context.Context) error {
 	d.note("isolation", isolation != "serializable", "set default_transaction_isolation to read committed for LoopX's role",
 		"transactions that name none are %s", isolation)
 	for _, name := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
+		if name != "synchronous_commit" && settings["neon.timeline_id"] != "" {
+			d.note(name, true, "", "%s is %s; on Neon the storage service makes commits durable", name, settings[name])
+			continue
+		}
 		d.note(name, settings[name] != "off" && settings[name] != "local", "set it to on", "%s is %s", name, settings[name])
 	}
 	d.note("search_path", !strings.Contains(settings["search_path"], "loopx_control_plane"), "remove loopx_control_plane from search_path",
@@ -159,6 +169,10 @@ func (d *doctor) server(ctx context.Context) error {
 	var standby bool
 	if err := d.conn.QueryRow(ctx, "SELECT pg_is_in_recovery()").Scan(&standby); err != nil {
 		return err
+	}
+	if !standby && settings["default_transaction_read_only"] == "on" {
+		d.note("primary", false, "set default_transaction_read_only to off", "transactions are read-only by default")
+		return nil
 	}
 	d.note("primary", !standby, "connect to the primary", "the server is in recovery: %t", standby)
 	return nil

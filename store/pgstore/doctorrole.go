@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-
-	"github.com/loopx-project/loopx-migrate/authority"
 )
 
 // mayDo are all privileges the runtime role may have, as "table privilege".
@@ -129,15 +127,11 @@ func (d *doctor) objects(ctx context.Context) error {
 		return err
 	}
 	d.note("functions", right == len(want) && len(wrong) == 0, "run pg install", "%d of %d as they were made, others: %v", right, len(want), wrong)
-	s := &session{conn: d.conn, installed: true}
-	err = s.requireTriggers(ctx)
-	if _, reason := authority.DraftReason(err); err == nil || reason == ReasonNotInstalled {
-		d.note("triggers", err == nil, "run pg install", "there must be %d triggers on four tables, enabled ALWAYS", ourTriggers)
-		err = nil
-	}
-	if err != nil {
+	var triggers int64
+	if err := d.conn.QueryRow(ctx, triggersQuery).Scan(&triggers); err != nil {
 		return err
 	}
+	d.note("triggers", triggers == ourTriggers, "run pg install", "there must be %d triggers on four tables, enabled ALWAYS", ourTriggers)
 	refuses, err := d.texts(ctx, `SELECT t.tgname::text FROM pg_catalog.pg_trigger AS t
 		WHERE t.tgrelid = to_regclass('loopx_control_plane.authority_commits') AND t.tgname = 'loopx_migrate_refuse_lost' AND t.tgenabled = 'A'`)
 	d.note("lost_operations", len(refuses) == 1, "run pg install", "a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)

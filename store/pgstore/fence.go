@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
@@ -47,16 +45,18 @@ func (s *Store) Fence(ctx context.Context) (fenceID string, engaged bool, err er
 }
 
 func (s *session) standing(ctx context.Context) (Standing, error) {
-	now := Standing{State: FenceOpen}
-	if !s.installed {
-		return now, nil
+	now := s.queueStanding()
+	err := s.flush(ctx)
+	return *now, err
+}
+
+func (s *session) queueStanding() *Standing {
+	now := &Standing{State: FenceOpen}
+	if s.installed {
+		s.queueScan([]any{&now.State, &now.ID}, `SELECT state, fence_id FROM loopx_control_plane.loopx_migrate_fences
+			WHERE tenant_id = $1 AND goal_id = $2`, s.tenant, s.goal)
 	}
-	err := s.row(ctx, []any{&now.State, &now.ID}, `SELECT state, fence_id FROM loopx_control_plane.loopx_migrate_fences
-		WHERE tenant_id = $1 AND goal_id = $2`, s.tenant, s.goal)
-	if errors.Is(err, pgx.ErrNoRows) {
-		err = nil
-	}
-	return now, err
+	return now
 }
 
 // checkFence answers what a write would.
@@ -77,40 +77,32 @@ func (s *session) checkFence(ctx context.Context) error {
 // ReasonFenceHeld for another fence or a candidate, or ReasonRevisionMismatch;
 // ReasonNotInstalled when a trigger is missing or disabled; else those of Commit.
 func (s *Store) EngageFence(ctx context.Context, fenceID string, expected authority.Applied) error {
-	return s.turn(ctx, "engage fence", fenceID, &expected,
-		func(now Standing, _ authority.Applied) (Standing, error) {
-			switch {
-			case now == Standing{FenceEngaged, fenceID}:
-				return now, nil
-			case now.State != FenceOpen:
-				return now, fenceHeld(now)
-			}
-			return Standing{FenceEngaged, fenceID}, nil
-		})
+	return s.turn(ctx, "engage fence", turning{id: fenceID, to: FenceEngaged, expected: &expected, allow: noCandidate})
+}
+
+// EngageFenceAtHead is EngageFence at whatever head the Goal has once it is locked, so that busy writers
+// cannot make it fail. An audit behind the fence tells which head that is.
+func (s *Store) EngageFenceAtHead(ctx context.Context, fenceID string) error {
+	return s.turn(ctx, "engage fence", turning{id: fenceID, to: FenceEngaged, makeHead: true, allow: noCandidate})
+}
+
+func noCandidate(now Standing, _ authority.Applied) error {
+	if now.State == FenceCandidate {
+		return fenceHeld(now)
+	}
+	return nil
 }
 
 // LiftFence opens the Goal again. Without a fence there is nothing to do. Another fence, or
 // a candidate of another id, is ReasonFenceHeld.
 func (s *Store) LiftFence(ctx context.Context, fenceID string) error {
-	return s.turn(ctx, "lift fence", fenceID, nil, open(fenceID))
+	return s.turn(ctx, "lift fence", turning{id: fenceID, to: FenceOpen})
 }
 
 // ReleaseCandidate makes a candidate an ordinary Goal that LoopX may write to, if its
-// head is the expected one. Released already, there is nothing to do.
+// head is the expected one. Released already, there is nothing to do. ClassMissing if its rows are gone.
 func (s *Store) ReleaseCandidate(ctx context.Context, candidateID string, expected authority.Applied) error {
-	if now, err := s.Standing(ctx); err == nil && now.State == FenceOpen {
-		return nil // whatever came since
-	}
-	return s.turn(ctx, "release candidate", candidateID, &expected, open(candidateID))
-}
-
-func open(id string) turning {
-	return func(now Standing, _ authority.Applied) (Standing, error) {
-		if now.State != FenceOpen && now.ID != id {
-			return now, fenceHeld(now)
-		}
-		return Standing{State: FenceOpen}, nil
-	}
+	return s.turn(ctx, "release candidate", turning{id: candidateID, to: FenceOpen, expected: &expected, unlessOpen: true})
 }
 
 func fenceHeld(now Standing) *refusal {
@@ -119,41 +111,58 @@ func fenceHeld(now Standing) *refusal {
 		Field("loopx_migrate_fences.fence_id")
 }
 
-// turning says what the fence row becomes, from what it is and from the head behind it. Both
-// are locked while it decides.
-type turning func(now Standing, head authority.Applied) (Standing, error)
+// turning is a change of the fence row. A place that another id holds is always refused.
+type turning struct {
+	id         string
+	to         FenceState
+	expected   *authority.Applied // the head, nil for any
+	makeHead   bool               // give a Goal without any row a head row to lock
+	unlessOpen bool               // an open Goal is left alone, whatever came since
+	// allow judges the row and the head behind it, which are both locked; nil allows all.
+	allow func(now Standing, head authority.Applied) error
+}
+
+func (t turning) want() Standing {
+	if t.to == FenceOpen {
+		return Standing{State: FenceOpen}
+	}
+	return Standing{t.to, t.id}
+}
+
+var errOpenAlready = errors.New("the goal is open already")
 
 // turn changes the fence row under the head row's lock, and reads it back afterwards.
-func (s *Store) turn(ctx context.Context, label, id string, expected *authority.Applied, next turning) error {
-	err := authority.CheckFenceID(id)
+func (s *Store) turn(ctx context.Context, label string, t turning) error {
+	err := authority.CheckFenceID(t.id)
 	if err == nil && s.options.Mode != ReadWrite {
 		err = authority.ReadOnly()
 	}
-	var want Standing
 	if err == nil {
 		how := change
-		how.pass = id // a fence of the same id must not stop its own turning
-		err = s.link.writing(ctx, how, label, func(ctx context.Context, in *session) (err error) {
-			want, err = in.turn(ctx, expected, next)
-			return err
+		how.pass = t.id // a fence of the same id must not stop its own turning
+		err = s.link.writing(ctx, how, label, func(_ context.Context, in *session) error {
+			in.queueTurn(t)
+			return nil
 		})
 	}
+	if errors.Is(err, errOpenAlready) {
+		return nil
+	}
 	if unknown, is := errors.AsType[*uncertain](err); is {
-		err = s.turned(ctx, want, unknown)
+		err = s.turned(ctx, t.want(), unknown)
 	}
 	return s.answer("fence", err, unwritten)
 }
 
 // turned looks what a COMMIT without an answer did to the fence.
 func (s *Store) turned(ctx context.Context, want Standing, unknown *uncertain) error {
-	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.link.server.SettleWait)
+	wait, cancel := s.settling(ctx)
 	defer cancel()
 	for {
 		var now Standing
 		err := s.link.reading(wait, change, func(in *session) (err error) {
-			if _, err = in.place(wait, "NULL::text", " FOR UPDATE"); err == nil {
-				now, err = in.standing(wait)
-			}
+			in.queuePlace("NULL::text", " FOR UPDATE")
+			now, err = in.standing(wait)
 			return err
 		})
 		if err == nil && now == want {
@@ -169,39 +178,54 @@ func (s *Store) turned(ctx context.Context, want Standing, unknown *uncertain) e
 	}
 }
 
-func (s *session) turn(ctx context.Context, expected *authority.Applied, next turning) (Standing, error) {
-	if err := s.requireTriggers(ctx); err != nil {
-		return Standing{}, err
+func (s *session) queueTurn(t turning) {
+	if t.unlessOpen {
+		before, head := s.queueStanding(), s.queuePlace("NULL::text", "")
+		s.check(func() error {
+			switch {
+			case head.cursor == 0 && t.expected.Cursor != 0:
+				return authority.Missing()
+			case before.State == FenceOpen:
+				return errOpenAlready
+			}
+			return nil
+		})
 	}
-	if expected != nil && *expected == (authority.Applied{}) {
+	s.requireTriggers()
+	if t.makeHead || t.expected != nil && *t.expected == (authority.Applied{}) {
 		// A Goal without any row has no lock to take; LoopX's first commit makes the same row.
-		if _, err := s.conn.Exec(ctx, emptyHead, s.tenant, s.goal); err != nil {
-			return Standing{}, err
+		s.queue(emptyHead, s.tenant, s.goal)
+	}
+	h := s.queuePlace("NULL::text", " FOR UPDATE")
+	now := s.queueLeading()
+	s.check(func() error {
+		found := h.applied(s.identity)
+		switch {
+		case t.unlessOpen && now.State == FenceOpen:
+			return errOpenAlready
+		case t.expected != nil && found != *t.expected:
+			return authority.Conflict(authority.ReasonRevisionMismatch, "", found)
+		case now.State != FenceOpen && now.ID != t.id:
+			return fenceHeld(*now)
+		case t.allow != nil:
+			return t.allow(*now, found)
 		}
-	}
-	h, err := s.place(ctx, "NULL::text", " FOR UPDATE")
-	if err != nil {
-		return Standing{}, err
-	}
-	now, err := s.leading(ctx)
-	if err != nil {
-		return Standing{}, err
-	}
-	found := h.applied(s.identity)
-	if expected != nil && found != *expected {
-		return Standing{}, authority.Conflict(authority.ReasonRevisionMismatch, "", found)
-	}
-	want, err := next(now, found)
-	if err != nil || want == now {
-		return want, err
-	}
-	return want, s.setStanding(ctx, want)
+		return nil
+	})
+	s.setStanding(t.want(), ifDifferent)
 }
 
-// setStanding updates the fence row, so that a snapshot taken before fails instead of not seeing it.
-func (s *session) setStanding(ctx context.Context, want Standing) error {
-	return led(s.row(ctx, []any{&s.epoch}, "SELECT loopx_control_plane.loopx_migrate_turn($1, $2, $3, $4, $5, $6, $7, $8)",
-		s.tenant, s.goal, string(want.State), want.ID, s.lead.Root, s.lead.Name, int64(s.lead.Epoch), s.lead.Step))
+// When setStanding writes: the row as it stands, compared with the one that is wanted.
+const (
+	ifDifferent = "<>"
+	ifSame      = "="
+)
+
+// setStanding updates the locked fence row, so that a snapshot taken before fails instead of not seeing it.
+func (s *session) setStanding(want Standing, when string) {
+	s.queueScan([]any{&s.epoch}, `SELECT loopx_control_plane.loopx_migrate_turn($1, $2, $3, $4, $5, $6, $7, $8)
+		FROM loopx_control_plane.loopx_migrate_lead($1, $2, $5, $7, $8) AS f WHERE (f.state, f.fence_id) `+when+` ($3, $4)`,
+		s.tenant, s.goal, string(want.State), want.ID, s.lead.Root, s.lead.Name, int64(s.lead.Epoch), s.lead.Step)
 }
 
 // ourTriggers is how many triggers of ours must stand: on each of four tables a gate for
@@ -209,19 +233,22 @@ func (s *session) setStanding(ctx context.Context, want Standing) error {
 const ourTriggers = 10
 
 // requireTriggers refuses to rely on a fence whose triggers are not all there.
-func (s *session) requireTriggers(ctx context.Context) error {
-	n := int64(0)
+func (s *session) requireTriggers() {
+	var n int64
 	if s.installed {
-		err := s.row(ctx, []any{&n}, `SELECT count(*) FROM pg_catalog.pg_trigger AS t
+		s.queueScan([]any{&n}, triggersQuery)
+	}
+	s.check(func() error { return checkTriggers(n) })
+}
+
+const triggersQuery = `SELECT count(*) FROM pg_catalog.pg_trigger AS t
 			JOIN pg_catalog.pg_class AS c ON c.oid = t.tgrelid JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 			WHERE n.nspname = 'loopx_control_plane' AND t.tgenabled = 'A' AND (t.tgname IN ('loopx_migrate_gate', 'loopx_migrate_gate_all')
 				AND c.relname IN ('authority_heads', 'authority_commits', 'authority_events', 'authority_receipts')
 				OR t.tgname = 'loopx_migrate_seal' AND c.relname = 'authority_heads'
-				OR t.tgname = 'loopx_migrate_guard' AND c.relname = 'loopx_migrate_fences')`)
-		if err != nil {
-			return err
-		}
-	}
+				OR t.tgname = 'loopx_migrate_guard' AND c.relname = 'loopx_migrate_fences')`
+
+func checkTriggers(n int64) error {
 	if n != ourTriggers {
 		return refuse(authority.ClassFailed, ReasonNotInstalled,
 			fmt.Sprintf("%d of %d triggers of loopx-migrate are in place; run pg install", n, ourTriggers)).Field("pg_trigger")

@@ -18,6 +18,7 @@ func TestGlance(t *testing.T) {
 		want.Identity = testIdentity
 		if end := want.End.Cursor; end != 0 {
 			want.End.Revision = authority.Revision(fmt.Sprintf("%s:%d", testIdentity, end))
+			want.Mark = b.Text(t, "SELECT encode(seal, 'hex') FROM loopx_control_plane.loopx_migrate_seals WHERE cursor = $1", int64(end))
 		}
 		if g, err := s.Glance(t.Context()); err != nil || g != want {
 			t.Errorf("%s: %+v, %v, want %+v", what, g, err, want)

@@ -20,9 +20,9 @@ func (s *Store) Use(ctx context.Context, uses bool) error {
 	root := s.options.Lead
 	err := s.link.writing(ctx, change, "join", func(ctx context.Context, in *session) error {
 		if !uses {
-			_, err := in.conn.Exec(ctx, "DELETE FROM loopx_control_plane.loopx_migrate_hosts WHERE tenant_id = $1 AND goal_id = $2 AND root = $3",
+			in.queue("DELETE FROM loopx_control_plane.loopx_migrate_hosts WHERE tenant_id = $1 AND goal_id = $2 AND root = $3",
 				in.tenant, in.goal, root.Root)
-			return err
+			return nil
 		}
 		return in.row(ctx, []any{&root.Name}, `INSERT INTO loopx_control_plane.loopx_migrate_hosts AS h (tenant_id, goal_id, root, name)
 			VALUES ($1, $2, $3, $4) ON CONFLICT ON CONSTRAINT loopx_migrate_hosts_pkey DO UPDATE SET name = excluded.name RETURNING h.name`,

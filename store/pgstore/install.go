@@ -84,7 +84,7 @@ func InstallPlan(o InstallOptions) (Plan, error) {
 			return plan, answerAs("install", "", err, unwritten)
 		}
 	}
-	plan.SQL = []string{loopxSQL, metadataSQL(o.Identity), bindSQL, trailSQL, migrateSQL, hostsSQL}
+	plan.SQL = []string{loopxSQL, metadataSQL(o.Identity), bindSQL, trailSQL, migrateSQL, hostsSQL, versionSQL()}
 	for _, role := range o.Runtime {
 		plan.SQL = append(plan.SQL, roleSQL(role), runtimeGrants(role))
 	}
@@ -227,7 +227,14 @@ func administer(ctx context.Context, server Server, label string, work func(cont
 		return err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	if _, err := conn.Exec(ctx, "BEGIN"); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, historyWait)
+	defer cancel()
+	if err := requireVersion(ctx, conn); err != nil {
+		return err
+	}
+	// An installation locks whole tables, and LoopX waits behind it.
+	if _, err := conn.Exec(ctx, fmt.Sprintf("BEGIN; SET LOCAL row_security = on; SET LOCAL idle_in_transaction_session_timeout = %d",
+		lockedIdle.Milliseconds())); err != nil {
 		return err
 	}
 	if err := work(ctx, conn); err != nil {

@@ -54,22 +54,23 @@ func led(err error) error {
 	return err
 }
 
-// leading reads the fence row for who leads the Goal, and locks it behind the head row.
-func (s *session) leading(ctx context.Context) (now Standing, err error) {
-	err = s.row(ctx, []any{&now.State, &now.ID}, `SELECT f.state, f.fence_id
+// queueLeading reads the fence row for who leads the Goal, and locks it behind the head row.
+func (s *session) queueLeading() *Standing {
+	now := &Standing{}
+	s.queueScan([]any{&now.State, &now.ID}, `SELECT f.state, f.fence_id
 		FROM loopx_control_plane.loopx_migrate_lead($1, $2, $3, $4, $5) AS f`,
 		s.tenant, s.goal, s.lead.Root, int64(s.lead.Epoch), s.lead.Step)
-	return now, led(err)
+	return now
 }
 
 // Leads refuses what any change of who may write would be refused for now. It changes nothing.
 func (s *Store) Leads(ctx context.Context) error {
 	err := s.link.reading(ctx, change, func(in *session) error {
-		err := in.requireTriggers(ctx)
-		if err == nil {
-			_, err = in.leading(ctx)
-		}
-		if code := codeOf(err); code == codeNoPrivilege || code == codeUndefinedFunction {
+		in.how.once = true
+		in.requireTriggers()
+		in.queueLeading()
+		err := in.flush(ctx)
+		if code := codeOf(err); in.identity != "" && (code == codeNoPrivilege || code == codeUndefinedFunction) {
 			err = refuse(authority.ClassConflict, ReasonNotInstalled,
 				"this role may not fence or move a goal here; run pg install with it as --operator-role").Because(err)
 		}
@@ -113,12 +114,9 @@ func (s *Store) Claim(ctx context.Context, take bool) error {
 // Confirm tells the server that the record has the last change of an open Goal: it takes the step that
 // the record names next. A clone of the record from before that change is outdated from then on.
 func (s *Store) Confirm(ctx context.Context) error {
-	err := s.link.writing(ctx, change, "confirm lead", func(ctx context.Context, in *session) error {
-		now, err := in.leading(ctx)
-		if err != nil || now.State != FenceOpen {
-			return err
-		}
-		return in.setStanding(ctx, now)
+	err := s.link.writing(ctx, change, "confirm lead", func(_ context.Context, in *session) error {
+		in.setStanding(Standing{State: FenceOpen}, ifSame)
+		return nil
 	})
 	return s.answer("lead", unsure(err, "it is not known whether the server has the record"), unwritten)
 }
@@ -132,12 +130,10 @@ func (s *Store) adopting(ctx context.Context, label, function string, args ...an
 	if s.options.Mode != ReadWrite {
 		return s.answer("adopt", authority.ReadOnly(), unwritten)
 	}
-	err := s.link.writing(ctx, change, label, func(ctx context.Context, in *session) error {
-		if err := in.requireTriggers(ctx); err != nil {
-			return err
-		}
+	err := s.link.writing(ctx, moving, label, func(ctx context.Context, in *session) error {
+		in.requireTriggers()
 		var number int64
-		return led(in.row(ctx, []any{&number}, "SELECT loopx_control_plane.loopx_migrate_"+function, append([]any{in.tenant, in.goal}, args...)...))
+		return in.row(ctx, []any{&number}, "SELECT loopx_control_plane.loopx_migrate_"+function, append([]any{in.tenant, in.goal}, args...)...)
 	})
 	return s.answer("adopt", unsure(err, "it is not known whether this was done; run the same command again to find out"), unwritten)
 }

@@ -1,56 +1,41 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"strconv"
-	"strings"
-	"sync"
+	"math"
+	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
-// link is a way to the database: a pool that is made with the first use. Unnamed
-// statements only, so that it also works through a pooler in transaction mode.
+// link runs the transactions of one store or candidate.
 type link struct {
+	*endpoint
 	server   Server
-	config   *pgxpool.Config
 	tenant   string
 	goal     string
 	expected authority.Identity
 	aside    string // quarantine id, when that is read in the Goal's place
 	lead     authority.Lead
-
-	mu     sync.Mutex
-	pool   *pgxpool.Pool
-	closed bool
+	done     atomic.Bool
 }
 
 func newLink(server Server) (*link, error) {
-	config, err := pgxpool.ParseConfig(pgurl.Reveal(server.DSN))
+	e, err := server.Pool.endpoint(server)
 	if err != nil {
-		return nil, refuse(authority.ClassFailed, ReasonDSN, kindOf(err)).Field("dsn")
+		return nil, err
 	}
-	config.MaxConns, config.MinConns = int32(server.Connections), 0
-	c := config.ConnConfig
-	c.DefaultQueryExecMode = pgx.QueryExecModeExec
-	c.StatementCacheCapacity, c.DescriptionCacheCapacity = 0, 0
-	if c.ConnectTimeout == 0 || c.ConnectTimeout > server.ConnectWait {
-		c.ConnectTimeout = server.ConnectWait
-	}
-	if c.RuntimeParams["application_name"] == "" {
-		c.RuntimeParams["application_name"] = "loopx-migrate"
-	}
-	return &link{server: server, config: config}, nil
+	return &link{endpoint: e, server: server}, nil
 }
 
 // dial opens one connection to a server, without a pool.
@@ -64,165 +49,171 @@ func dial(ctx context.Context, server Server) (*link, *pgx.Conn, error) {
 	return l, conn, err
 }
 
-// connect opens a connection beside the pool, whose own may share a fate.
-func (l *link) connect(ctx context.Context) (*pgx.Conn, error) {
-	conn, err := pgx.ConnectConfig(ctx, l.config.ConnConfig)
-	if err != nil {
-		return nil, &connectError{err}
-	}
-	return conn, nil
-}
-
 func (l *link) close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.closed = true
-	if l.pool != nil {
-		l.pool.Close()
-		l.pool = nil
+	l.done.Store(true)
+	if l.server.Pool == nil {
+		l.endpoint.close()
 	}
-}
-
-// acquire takes a connection of the pool. Its errors are *connectError.
-func (l *link) acquire(ctx context.Context) (*pgxpool.Conn, error) {
-	pool, err := l.open()
-	if err != nil {
-		return nil, err
-	}
-	wait, cancel := context.WithTimeout(ctx, l.server.ConnectWait)
-	defer cancel()
-	conn, err := pool.Acquire(wait)
-	if err != nil {
-		return nil, &connectError{err}
-	}
-	return conn, nil
-}
-
-func (l *link) open() (*pgxpool.Pool, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
-		return nil, fs.ErrClosed
-	}
-	if l.pool != nil {
-		return l.pool, nil
-	}
-	pool, err := pgxpool.NewWithConfig(context.Background(), l.config)
-	if err != nil {
-		return nil, &connectError{err}
-	}
-	l.pool = pool
-	return pool, nil
-}
-
-// session is a transaction with its tenant set, for the length of one piece of work.
-type session struct {
-	conn     *pgx.Conn
-	tenant   string
-	goal     string
-	lead     authority.Lead
-	epoch    int64 // of the change that the transaction made in who may write, zero for none
-	identity authority.Identity
-	format   authority.Format
-	// installed: this tool's tables are in the database.
-	installed bool
-	// tables names the tables that queries mean by LoopX's names; nil: those.
-	tables *strings.Replacer
-	states projections // of the rows that were read
 }
 
 // stance is how a transaction begins.
 type stance struct {
-	begin string
-	lock  bool   // against a rotation of the identity
-	pass  string // the id of a fence or candidate that this transaction may write under
-	sort  bool   // false: rows must come by their index, since sorting would print all of them first
+	lock     bool          // it may write, and so locks against a rotation of the identity
+	pass     string        // the id of a fence or candidate that this transaction may write under
+	stream   bool          // rows must come by their index, since sorting would print all of them first
+	once     bool          // the first flush ends it
+	patience time.Duration // how long the server may be silent; zero is answerWait beyond LockWait
+	idle     time.Duration // how long the client may be silent, zero for ever
 }
 
-var (
-	snapshot  = stance{begin: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", sort: true}
-	streaming = stance{begin: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"}
-	change    = stance{begin: "BEGIN ISOLATION LEVEL READ COMMITTED", lock: true, sort: true}
+// How long either end waits for the other, unless a deadline comes first.
+const (
+	answerWait   = 30 * time.Second
+	historyWait  = 15 * time.Minute // for a statement that reads or moves a whole history
+	lockedIdle   = 10 * time.Second // the server ends a transaction of ours that keeps writers out
+	rollbackWait = 5 * time.Second
 )
 
-// begin starts a transaction on a connection of the pool. A connection that lay idle
-// may have died with its server, and nobody was told: it is tried once more on another.
-func (l *link) begin(ctx context.Context, how stance) (*pgxpool.Conn, *session, error) {
-	for attempt := 0; ; attempt++ {
-		conn, err := l.acquire(ctx)
+var (
+	snapshot  = stance{once: true}
+	streaming = stance{stream: true, patience: historyWait}
+	change    = stance{lock: true, idle: lockedIdle}
+	moving    = stance{lock: true, idle: lockedIdle, patience: historyWait}
+)
+
+func (s *session) patience() time.Duration {
+	return cmp.Or(s.how.patience, s.link.server.LockWait+answerWait)
+}
+
+var errLayout = errors.New("the layout of the database changed")
+
+// run does work in a transaction, which stays open until leave is called. Work is repeated if its first flush
+// finds a connection that died while it was idle, or another layout. None of its readers has run by then.
+func (l *link) run(ctx context.Context, how stance, work func(*session) error) (s *session, leave func(), err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, nil, err
+	}
+	if l.done.Load() {
+		return nil, nil, fs.ErrClosed
+	}
+	assumed := layout{cmp.Or(l.latest().format, FormatV0), true}
+	var lost error // what ended the attempt before
+	for attempt := 1; ; attempt++ {
+		conn, err := l.acquire(ctx, min(l.server.ConnectWait, cmp.Or(how.patience, l.server.ConnectWait)))
+		if refused, is := errors.AsType[*connectError](err); is && lost != nil {
+			return nil, nil, errors.Join(lost, refused.err) // the transaction may have been under way
+		}
 		if err != nil {
 			return nil, nil, err
 		}
-		s, err := l.enter(ctx, conn.Conn(), how)
-		if err == nil {
-			return conn, s, nil
+		s = &session{layout: assumed, link: l, conn: conn.Conn(), how: how, tag: rand.Int64(), tenant: l.tenant, goal: l.goal, lead: l.lead}
+		if err = s.run(ctx, work); err == nil {
+			return s, func() { s.leave(ctx, conn) }, nil
 		}
-		stale := conn.Conn().IsClosed() && attempt == 0 && ctx.Err() == nil
-		leave(conn)
-		if !stale {
+		_, waited := errors.AsType[*deadline.Error](err)
+		stale := s.conn.IsClosed() && s.identity == "" && attempt == 1 && !waited && ctx.Err() == nil
+		s.leave(ctx, conn)
+		if !stale && (!errors.Is(err, errLayout) || attempt > 2) {
 			return nil, nil, err
 		}
+		assumed, lost = s.layout, err
 	}
 }
 
-// leave gives a connection back. The pool keeps it only if it is alive and outside of
-// any transaction, so what is unclear never serves another.
-func leave(conn *pgxpool.Conn) {
-	if conn.Conn().IsClosed() || conn.Conn().PgConn().TxStatus() == 'I' {
-		conn.Release()
-		return
+func (s *session) run(ctx context.Context, work func(*session) error) error {
+	if err := s.link.endOrphans(ctx, s.conn, min(answerWait, s.patience())); err != nil {
+		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), rollbackWait)
-	defer cancel()
-	// If it fails the transaction ends with the connection, which Release then drops.
-	_, _ = conn.Exec(ctx, "ROLLBACK")
-	conn.Release()
+	s.enter(ctx)
+	if s.link.aside != "" {
+		s.turnTo(s.link.aside)
+	}
+	if s.how.stream && s.link.latest().at.IsZero() { // a wrong guess of the layout would read the history twice
+		if err := s.flush(ctx); err != nil {
+			return err
+		}
+	}
+	if err := work(s); err != nil {
+		return err
+	}
+	return s.flush(ctx)
 }
 
-const rollbackWait = 5 * time.Second
+// leave ends the transaction and gives its connection back.
+func (s *session) leave(ctx context.Context, conn *pgxpool.Conn) {
+	if !s.conn.IsClosed() && s.conn.PgConn().TxStatus() != 'I' {
+		w := s.link.wait(context.WithoutCancel(ctx), rollbackWait)
+		_, err := s.conn.Exec(w.ctx, "ROLLBACK")
+		_ = w.end(err) // then the connection is dropped
+	}
+	if s.how.lock && (s.conn.IsClosed() || s.conn.PgConn().TxStatus() != 'I') {
+		s.link.orphan(s.tag)
+	}
+	s.link.release(conn)
+}
 
 // identityLock is the advisory lock that LoopX's commits share and its rotation of the
 // identity takes alone. It belongs to the transaction, so no pooler can strand it.
 const identityLock = "SELECT pg_advisory_xact_lock_shared(5522768808912313929)"
 
+// settingsQuery sets what every transaction depends on. The administrator's statement_timeout holds where it is shorter.
+const settingsQuery = `SELECT set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
+	set_config('loopx_migrate.pass', $3, TRUE), set_config('enable_sort', $4, TRUE), set_config('loopx_migrate.operation', $5, TRUE),
+	set_config('idle_in_transaction_session_timeout', $6, TRUE), set_config('row_security', 'on', TRUE),
+	set_config('statement_timeout', coalesce(least(nullif($7::bigint, 0),
+		nullif(1000 * extract(epoch FROM current_setting('statement_timeout')::interval), 0)::bigint), 0)::text, TRUE),
+	pg_advisory_xact_lock($8::bigint)`
+
+// writerSettings make a COMMIT durable, and let the server notice a host that vanishes in the middle of a request.
+const writerSettings = `, set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), TRUE),
+	set_config('tcp_keepalives_idle', '10', TRUE), set_config('tcp_keepalives_interval', '2', TRUE)`
+
 const metadataQuery = `SELECT current_setting('loopx.tenant_id', TRUE),
 	to_regclass('loopx_control_plane.loopx_migrate_fences') IS NOT NULL AND to_regclass('loopx_control_plane.loopx_migrate_seals') IS NOT NULL,
-	m.schema_version, m.store_identity
+	m.schema_version, m.store_identity, transaction_timestamp(), ` + versionColumn + `
 	FROM (VALUES (TRUE)) AS one (singleton) LEFT JOIN loopx_control_plane.authority_store_metadata AS m ON m.singleton = one.singleton`
 
-// enter begins, sets the tenant, and reads it and the identity back, in one round trip.
-func (l *link) enter(ctx context.Context, conn *pgx.Conn, how stance) (*session, error) {
-	batch := &pgx.Batch{}
-	batch.Queue(how.begin)
-	onOff := map[bool]string{true: "on", false: "off"}[how.sort]
-	batch.Queue(`SELECT set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE), set_config('loopx_migrate.pass', $3, TRUE),
-		set_config('enable_sort', $4, TRUE), set_config('idle_in_transaction_session_timeout', '0', TRUE),
-		set_config('loopx_migrate.operation', $5, TRUE)`,
-		l.tenant, strconv.FormatInt(l.server.LockWait.Milliseconds(), 10), how.pass, onOff, doing(l.lead.Doing))
-	if how.lock {
-		batch.Queue(identityLock)
+// serverTimeout is a time-out in milliseconds that ends just after the client's, which can say more about the cause.
+func serverTimeout(ctx context.Context, ceiling time.Duration) int64 {
+	const margin = 100 * time.Millisecond
+	if ceiling == 0 {
+		return 0
 	}
-	batch.Queue(metadataQuery)
-	results := conn.SendBatch(ctx, batch)
-	for range batch.Len() - 1 {
-		if _, err := results.Exec(); err != nil {
-			_ = results.Close() // it repeats the first error
-			return nil, err
-		}
+	return min(math.MaxInt32, (max(0, deadline.Left(ctx, ceiling)) + margin).Milliseconds())
+}
+
+// enter queues the beginning of the transaction: the settings, and the check of tenant, identity and layout.
+func (s *session) enter(ctx context.Context) {
+	begin, settings, statement := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", settingsQuery, s.patience()
+	if s.how.lock {
+		begin, settings = "BEGIN ISOLATION LEVEL READ COMMITTED", settingsQuery+writerSettings
+	} else if s.how.stream {
+		statement = 0 // it takes as long as its reader, and blocks no writer
 	}
-	s := &session{conn: conn, tenant: l.tenant, goal: l.goal, lead: l.lead}
+	s.queue(begin)
+	s.queue(settings, s.tenant, max(1, s.link.server.LockWait.Milliseconds()), s.how.pass, !s.how.stream, doing(s.lead.Doing),
+		serverTimeout(ctx, s.how.idle), serverTimeout(ctx, statement), s.tag)
+	if s.how.lock {
+		s.queue(identityLock)
+	}
 	var tenant, schema, identity *string
-	err := results.QueryRow().Scan(&tenant, &s.installed, &schema, &identity)
-	if err := errors.Join(err, results.Close()); err != nil {
-		return nil, err
-	}
-	if tenant == nil || *tenant != l.tenant {
-		return nil, refuse(authority.ClassFailed, ReasonTenant, "the server did not accept the tenant").Field("tenant_id")
-	}
-	if err := s.admit(schema, identity, l.expected); err != nil || l.aside == "" {
-		return s, err
-	}
-	return s, s.turnTo(ctx, l.aside)
+	var version string
+	var begun time.Time
+	assumed, sent := s.layout, time.Now()
+	s.queueScan([]any{&tenant, &s.installed, &schema, &identity, &begun, &version}, metadataQuery)
+	s.check(func() error {
+		if tenant == nil || *tenant != s.tenant {
+			return refuse(authority.ClassFailed, ReasonTenant, "the server did not accept the tenant").Field("tenant_id")
+		}
+		if err := cmp.Or(checkVersion(version), s.admit(schema, identity, s.link.expected)); err != nil {
+			return err
+		}
+		s.link.saw(sighting{s.layout, sent, begun.Sub(sent)})
+		if s.layout != assumed {
+			return errLayout
+		}
+		return nil
+	})
 }
 
 // schemaVersion is what a database says that this tool makes, and formats all that it reads.
@@ -248,15 +239,11 @@ func (s *session) admit(schema, identity *string, expected authority.Identity) e
 
 // reading runs work on one snapshot and leaves nothing behind.
 func (l *link) reading(ctx context.Context, how stance, work func(*session) error) error {
-	if err := ctx.Err(); err != nil {
-		return err
+	_, leave, err := l.run(ctx, how, work)
+	if err == nil {
+		leave()
 	}
-	conn, s, err := l.begin(ctx, how)
-	if err != nil {
-		return err
-	}
-	defer leave(conn)
-	return work(s)
+	return err
 }
 
 // uncertain is a COMMIT without a proper answer.
@@ -272,19 +259,13 @@ var errRolledBack = errors.New("the server rolled the transaction back")
 
 // writing runs work in a transaction and commits it. An error before COMMIT means that
 // nothing was written; an error of COMMIT is *uncertain. Once COMMIT is on its way the
-// caller's context no longer ends the wait for its answer.
+// caller's context no longer ends the wait for its answer; a limit of package deadline does.
 func (l *link) writing(ctx context.Context, how stance, label string, work func(context.Context, *session) error) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	conn, s, err := l.begin(ctx, how)
+	s, leave, err := l.run(ctx, how, func(s *session) error { return work(ctx, s) })
 	if err != nil {
 		return err
 	}
-	defer leave(conn)
-	if err := work(ctx, s); err != nil {
-		return err
-	}
+	defer leave()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -298,11 +279,10 @@ func (l *link) writing(ctx context.Context, how stance, label string, work func(
 }
 
 func (l *link) commit(ctx context.Context, conn *pgx.Conn, label string) error {
-	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.server.CommitWait)
-	defer cancel()
 	err := faultio.Commit(label, func() error {
-		tag, err := conn.Exec(wait, "COMMIT")
-		if err == nil && tag.String() != "COMMIT" {
+		w := l.wait(context.WithoutCancel(ctx), l.server.CommitWait)
+		tag, err := conn.Exec(w.ctx, "COMMIT")
+		if err = w.end(err); err == nil && tag.String() != "COMMIT" {
 			err = errRolledBack
 		}
 		return err
@@ -311,27 +291,4 @@ func (l *link) commit(ctx context.Context, conn *pgx.Conn, label string) error {
 		return err
 	}
 	return &uncertain{err}
-}
-
-// row scans the only row of a query; pgx.ErrNoRows when there is none.
-func (s *session) row(ctx context.Context, dest []any, text string, args ...any) error {
-	return s.conn.QueryRow(ctx, s.naming(text), args...).Scan(dest...)
-}
-
-// rawRows are the rows of a query in PostgreSQL's binary forms.
-type rawRows struct{ *pgconn.ResultReader }
-
-// query runs a query whose rows may be many or large. Its arguments are texts and numbers.
-func (s *session) query(ctx context.Context, text string, args ...any) rawRows {
-	values := make([][]byte, len(args))
-	for i, arg := range args {
-		values[i] = fmt.Append(nil, arg)
-	}
-	return rawRows{s.conn.PgConn().ExecParams(ctx, s.naming(text), values, nil, nil, []int16{pgx.BinaryFormatCode})}
-}
-
-// finish ends the query; the rest of its rows is read and thrown away.
-func (r rawRows) finish() error {
-	_, err := r.Close()
-	return err
 }

@@ -42,13 +42,18 @@ type Server struct {
 	DSN string
 	// LockWait, ConnectWait, CommitWait and SettleWait: zero is the default of each.
 	LockWait, ConnectWait, CommitWait, SettleWait time.Duration
-	// Connections is how many connections are opened at most; zero is DefaultConnections.
+	// Connections is how many connections are opened at most; zero is DefaultConnections, or 64 in a Pool.
 	Connections int
+	// Pool holds the connections. If it is nil, each store has its own and ends them when it is closed.
+	Pool *Pool
 }
 
 func (s *Server) fill() {
 	s.LockWait, s.ConnectWait = cmp.Or(s.LockWait, DefaultLockWait), cmp.Or(s.ConnectWait, DefaultConnectWait)
 	s.CommitWait, s.SettleWait = cmp.Or(s.CommitWait, DefaultCommitWait), cmp.Or(s.SettleWait, DefaultSettleWait)
+	if s.Pool != nil {
+		s.Connections = cmp.Or(s.Connections, sharedConnections)
+	}
 	s.Connections = cmp.Or(s.Connections, DefaultConnections)
 }
 
@@ -68,6 +73,8 @@ type Options struct {
 	// place of the Goal. ReadOnly only. One that is not there, or was brought back, is
 	// ClassMissing.
 	Quarantine string
+	// Marked is the cursor whose seal a glance answers besides the newest, zero for none.
+	Marked authority.Cursor
 }
 
 // Reasons that only this store gives, beside those of package authority.
@@ -154,7 +161,7 @@ func holdable(id string) bool {
 	return canonical.ValidID(id) && utf8.ValidString(id) && !hasNUL(id)
 }
 
-// Close ends the store's connections.
+// Close ends the store's connections, unless they belong to a Pool.
 func (s *Store) Close() error {
 	s.link.close()
 	return nil

@@ -3,7 +3,6 @@ package pgstore
 import (
 	"context"
 	"net"
-	"slices"
 	"sync"
 	"testing"
 
@@ -135,9 +134,8 @@ func TestThroughAPooler(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrong := slices.DeleteFunc(found, func(c Check) bool { return c.OK })
-	if len(wrong) != 1 || wrong[0].Name != "pooler" || wrong[0].Detail != "there is a pooler in transaction mode before the server" {
-		t.Errorf("the doctor says %+v", wrong)
+	if !found.OK() || found[0].Name != "pooler" || found[0].Detail != "there is a pooler in transaction mode before the server" {
+		t.Errorf("the doctor says %+v", found)
 	}
 	goal := freshGoal()
 	var both sync.WaitGroup

@@ -42,15 +42,12 @@ func (s *Store) call(ctx context.Context, label, id, function, argument string) 
 	}
 	for settling := false; ; settling = true {
 		var result *string
-		err := s.link.writing(ctx, change, label, func(ctx context.Context, in *session) error {
+		err := s.link.writing(ctx, moving, label, func(ctx context.Context, in *session) error {
 			if !in.installed {
-				return in.requireTriggers(ctx)
+				in.requireTriggers()
 			}
-			err := in.row(ctx, []any{&result}, "SELECT loopx_control_plane."+function+"($1, $2, $3, $4, $5, $6, $7)",
+			in.queueScan([]any{&result}, "SELECT loopx_control_plane."+function+"($1, $2, $3, $4, $5, $6, $7)",
 				in.tenant, in.goal, argument, in.lead.Root, in.lead.Name, int64(in.lead.Epoch), in.lead.Step)
-			if err != nil {
-				return led(err)
-			}
 			return in.row(ctx, []any{&in.epoch}, `SELECT f.epoch FROM loopx_control_plane.loopx_migrate_fences AS f
 				WHERE f.tenant_id = $1 AND f.goal_id = $2`, in.tenant, in.goal)
 		})
@@ -58,8 +55,8 @@ func (s *Store) call(ctx context.Context, label, id, function, argument string) 
 		if errors.As(err, &unknown) && !settling {
 			continue
 		}
-		if errors.As(err, &unknown) {
-			return "", refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, "it is not known whether the goal was moved; run the same command again to find out").Because(unknown)
+		if class, _ := authority.DraftReason(err); err != nil && class == "" && settling {
+			return "", refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, "it is not known whether the goal was moved; run the same command again to find out").Because(err)
 		}
 		if err == nil && result == nil {
 			return "", authority.Missing()
@@ -94,23 +91,25 @@ var asideTables = map[string]string{
 
 // turnTo makes the queries of the session read what was set aside. Each of them gives
 // its tables an alias, as a subquery needs one.
-func (s *session) turnTo(ctx context.Context, id string) error {
+func (s *session) turnTo(id string) {
 	if !s.installed {
-		return s.requireTriggers(ctx)
+		s.requireTriggers()
 	}
 	var kept bool
-	err := s.row(ctx, []any{&kept}, `SELECT q.restored_at IS NULL FROM loopx_control_plane.loopx_migrate_quarantine AS q
+	s.queueScan([]any{&kept}, `SELECT q.restored_at IS NULL FROM loopx_control_plane.loopx_migrate_quarantine AS q
 		WHERE q.quarantine_id = $1 AND q.tenant_id = $2 AND q.goal_id = $3`, id, s.tenant, s.goal)
-	if errors.Is(err, pgx.ErrNoRows) || err == nil && !kept {
+	s.check(func() error {
+		if kept {
+			return nil
+		}
 		return refuse(authority.ClassMissing, "", "nothing is set aside under that id").Field("loopx_migrate_quarantine.quarantine_id")
-	}
+	})
 	var names []string
 	for table, copied := range asideTables {
 		names = append(names, "loopx_control_plane."+table+" AS",
 			"(SELECT * FROM loopx_control_plane.loopx_migrate_quarantine_"+copied+" WHERE quarantine_id = '"+id+"') AS")
 	}
 	s.tables = strings.NewReplacer(names...)
-	return err
 }
 
 func (s *session) naming(text string) string {
@@ -142,19 +141,19 @@ func (s *Store) LastSeal(ctx context.Context) (authority.Cursor, authority.Diges
 // Versions is a mark of the rows that were committed. Whoever edits, removes or adds one changes it, whatever triggers he
 // passes: PostgreSQL writes an edited row anew, under a later transaction. No value of a row is read for it.
 func (s *Store) Versions(ctx context.Context) (mark string, err error) {
-	err = s.link.reading(ctx, snapshot, func(in *session) error {
+	err = s.link.reading(ctx, stance{once: true, patience: historyWait}, func(in *session) error {
 		tables := []string{"commits", "events", "receipts"}
 		if in.format == FormatV1 {
 			tables = append(tables, "checkpoints")
 		}
 		for _, table := range tables {
 			var rows, written string
-			err := in.row(ctx, []any{&rows, &written}, `SELECT count(*)::text, coalesce(sum(t.xmin::text::bigint), 0)::text
+			in.queueScan([]any{&rows, &written}, `SELECT count(*)::text, coalesce(sum(t.xmin::text::bigint), 0)::text
 				FROM loopx_control_plane.authority_`+table+` AS t WHERE t.tenant_id = $1 AND t.goal_id = $2`, in.tenant, in.goal)
-			if err != nil {
-				return err
-			}
-			mark += rows + " " + table + " " + written + ", "
+			in.check(func() error {
+				mark += rows + " " + table + " " + written + ", "
+				return nil
+			})
 		}
 		return nil
 	})
@@ -168,16 +167,13 @@ func (s *Store) Versions(ctx context.Context) (mark string, err error) {
 // that of the runtime root this one is a copy of. That is ClassConflict with ReasonGoalLive
 // and changes nothing. A place that another id holds is ReasonFenceHeld.
 func (s *Store) RecallCandidate(ctx context.Context, candidateID string, expected authority.Applied) error {
-	return s.turn(ctx, "recall candidate", candidateID, nil,
-		func(now Standing, head authority.Applied) (Standing, error) {
-			switch {
-			case now.State != FenceOpen && now.ID != candidateID:
-				return now, fenceHeld(now)
-			case now.State == FenceOpen && head != expected:
-				return now, goalLive(head)
+	return s.turn(ctx, "recall candidate", turning{id: candidateID, to: FenceCandidate,
+		allow: func(now Standing, head authority.Applied) error {
+			if now.State == FenceOpen && head != expected {
+				return goalLive(head)
 			}
-			return Standing{FenceCandidate, candidateID}, nil
-		})
+			return nil
+		}})
 }
 
 // FenceCandidateOf turns a candidate, or a Goal that is open since it was released, into a
@@ -185,16 +181,13 @@ func (s *Store) RecallCandidate(ctx context.Context, candidateID string, expecte
 // nothing to do. A Goal that is open must end where it was released, as in RecallCandidate. A
 // place that another id holds is ReasonFenceHeld.
 func (s *Store) FenceCandidateOf(ctx context.Context, candidateID string, released authority.Cursor) error {
-	return s.turn(ctx, "fence candidate", candidateID, nil,
-		func(now Standing, head authority.Applied) (Standing, error) {
-			switch {
-			case now.State != FenceOpen && now.ID != candidateID:
-				return now, fenceHeld(now)
-			case now.State == FenceOpen && head.Cursor != released:
-				return now, goalLive(head)
+	return s.turn(ctx, "fence candidate", turning{id: candidateID, to: FenceEngaged,
+		allow: func(now Standing, head authority.Applied) error {
+			if now.State == FenceOpen && head.Cursor != released {
+				return goalLive(head)
 			}
-			return Standing{FenceEngaged, candidateID}, nil
-		})
+			return nil
+		}})
 }
 
 // goalLive refuses to take an open Goal out of use that took commits.

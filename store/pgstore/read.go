@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
@@ -15,6 +13,9 @@ import (
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	var id authority.Identity
 	err := s.link.reading(ctx, snapshot, func(in *session) error {
+		if err := in.flush(ctx); err != nil {
+			return err
+		}
 		id = in.identity
 		return nil
 	})
@@ -38,13 +39,17 @@ func (s *Store) read(ctx context.Context, work func(*session) error) error {
 
 func loadHead(ctx context.Context, s *session) (authority.Head, error) {
 	h, err := s.head(ctx)
-	if err == nil && h.cursor == 0 {
-		err = authority.Missing()
-	}
 	if err != nil {
 		return authority.Head{}, err
 	}
-	now := h.applied(s.identity)
+	return h.loaded(s.identity)
+}
+
+func (h headRow) loaded(id authority.Identity) (authority.Head, error) {
+	if h.cursor == 0 {
+		return authority.Head{}, authority.Missing()
+	}
+	now := h.applied(id)
 	return authority.Head{Cursor: now.Cursor, Revision: now.Revision, Projection: h.projection}, nil
 }
 
@@ -64,22 +69,27 @@ func (h headRow) applied(id authority.Identity) authority.Applied {
 
 // head reads the head row.
 func (s *session) head(ctx context.Context) (headRow, error) {
-	h, err := s.place(ctx, "head::text", "")
-	if err != nil || h.cursor == 0 {
-		return h, err
-	}
-	h.projection, err = objectOf("authority_heads.head", sentenceHeadObject, h.text)
-	return h, placed(err, h.cursor, "")
+	h := s.queueHead()
+	err := s.flush(ctx)
+	return *h, err
 }
 
-// place reads cursor and revision of the head, and what else column says.
-func (s *session) place(ctx context.Context, column, locking string) (headRow, error) {
-	var h headRow
-	err := s.row(ctx, []any{&h.cursor, &h.revision, &h.text}, placeQuery(column, locking), s.tenant, s.goal)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return headRow{}, nil
-	}
-	return h, err
+func (s *session) queueHead() *headRow {
+	h := s.queuePlace("head::text", "")
+	s.check(func() (err error) {
+		if h.cursor != 0 {
+			h.projection, err = objectOf("authority_heads.head", sentenceHeadObject, h.text)
+		}
+		return placed(err, h.cursor, "")
+	})
+	return h
+}
+
+// queuePlace reads cursor and revision of the head, and what else column says.
+func (s *session) queuePlace(column, locking string) *headRow {
+	h := &headRow{}
+	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, placeQuery(column, locking), s.tenant, s.goal)
+	return h
 }
 
 func placeQuery(column, locking string) string {
@@ -163,18 +173,17 @@ func (s *session) page(ctx context.Context, after, n int64) ([]authority.Transac
 
 // records reads rows and brings them into canonical form.
 func (s *session) records(ctx context.Context, where string, args ...any) (found []authority.Transaction, err error) {
-	rows := s.query(ctx, "SELECT "+recordColumns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
-	defer func() { err = errors.Join(err, rows.finish()) }()
-	for rows.NextRow() {
+	s.queueEach(func(values [][]byte) error {
 		var r record
-		if err := r.scan(rows.Values()); err != nil {
-			return nil, err
+		if err := r.scan(values); err != nil {
+			return err
 		}
 		t, err := r.transaction(s.identity, &s.states)
-		if err != nil {
-			return nil, err
-		}
 		found = append(found, t)
+		return err
+	}, "SELECT "+recordColumns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
+	if err := s.flush(ctx); err != nil {
+		return nil, err
 	}
 	return found, nil
 }
@@ -191,9 +200,16 @@ func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (au
 }
 
 func (s *session) scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
-	h, err := s.head(ctx)
-	if err != nil {
-		return authority.Page{}, err
+	const beyondAny = 1 << 62 // keeps the numbers within bigint
+	h := s.queueHead()
+	headRead := false
+	s.check(func() error {
+		headRead = true
+		return nil
+	})
+	rows, unread := s.page(ctx, int64(min(after, beyondAny)), min(int64(limit), beyondAny)+1)
+	if !headRead {
+		return authority.Page{}, unread
 	}
 	b, err := authority.BoundsOf(after, limit, authority.Cursor(h.cursor))
 	if err != nil || b.Length() == 0 {
@@ -203,11 +219,10 @@ func (s *session) scan(ctx context.Context, after authority.Cursor, limit int) (
 	if b.More {
 		want++
 	}
-	rows, err := s.page(ctx, int64(after), want)
-	if err != nil {
-		return authority.Page{}, err
+	if unread != nil {
+		return authority.Page{}, unread
 	}
-	if err := s.lineage(rows, after, want, h); err != nil {
+	if err := s.lineage(rows[:min(want, int64(len(rows)))], after, want, *h); err != nil {
 		return authority.Page{}, err
 	}
 	return b.Page(rows[:b.Length()]), nil

@@ -8,12 +8,15 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
 )
 
 // ourMark starts every message that functions of ours raise.
@@ -49,6 +52,7 @@ var whatToDo = map[string]string{
 	"3D000":         "there is no such database; check the last part of the URL",
 	"53300":         "the server or this role has too many connections; close some, or raise the limit",
 	"57014":         "a statement was cancelled, by a user or by statement_timeout; raise statement_timeout for this role",
+	codeLockTimeout: "another session held a lock for longer than --lock-timeout",
 	"57P03":         "the server is starting, stopping or recovering; try again",
 	"25006":         "the server accepts no writes: it is a standby, or default_transaction_read_only is on; name the primary in the URL",
 }
@@ -87,6 +91,9 @@ func redacted(err error) error {
 		}
 		return errors.Join(told...)
 	}
+	if waited, is := errors.AsType[*deadline.Error](err); is {
+		return &deadline.Error{Blockers: waited.Blockers, Err: redacted(waited.Err)}
+	}
 	if ours(err) {
 		return err
 	}
@@ -94,6 +101,9 @@ func redacted(err error) error {
 		told := &serverError{code: server.Code, table: server.TableName, column: server.ColumnName, constraint: server.ConstraintName}
 		if strings.HasPrefix(server.Message, ourMark) || strings.HasPrefix(server.Message, "permission denied for ") { // that names an object
 			told.said = server.Message
+		}
+		if name := rejectedParameter().FindStringSubmatch(server.Message); name != nil {
+			told.said = "the connection parameter " + name[1] + " is rejected; correct or remove it"
 		}
 		return told
 	}
@@ -105,6 +115,12 @@ func redacted(err error) error {
 	return &driverError{kindOf(err), errnoOf(err)}
 }
 
+// rejectedParameter finds the name, and never the value, in the refusals of PostgreSQL and PgBouncer.
+var rejectedParameter = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(?:unrecognized configuration |invalid value for |permission denied to set )?parameter "|` +
+		`unsupported startup parameter(?: in options)?: )([\w.]+)`)
+})
+
 // ours reports whether an error was made here and holds nothing of the driver's.
 func ours(err error) bool {
 	var depth *canonical.DepthError
@@ -113,7 +129,7 @@ func ours(err error) bool {
 	var driver *driverError
 	return errors.As(err, &depth) || errors.As(err, &syntax) || errors.As(err, &server) || errors.As(err, &driver) ||
 		errors.Is(err, canonical.ErrNumberRange) || errors.Is(err, fs.ErrClosed) ||
-		errors.Is(err, errWire) || errors.Is(err, errRolledBack)
+		errors.Is(err, errWire) || errors.Is(err, errRolledBack) || errors.Is(err, errLayout) || errors.Is(err, errEnded)
 }
 
 func kindOf(err error) string {
@@ -170,4 +186,5 @@ const (
 
 	codeUndefinedFunction = "42883"
 	codeLockTimeout       = "55P03"
+	codeCanceled          = "57014"
 )

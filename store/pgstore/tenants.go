@@ -67,15 +67,15 @@ func goalsOfAll(ctx context.Context, conn *pgx.Conn) (all []GoalRow, err error) 
 	if err := owns(ctx, conn); err != nil {
 		return nil, err
 	}
-	s := &session{conn: conn}
-	if err := s.row(ctx, []any{&s.installed}, "SELECT to_regclass('loopx_control_plane.loopx_migrate_fences') IS NOT NULL"); err != nil {
+	var triggers int64
+	if err := conn.QueryRow(ctx, triggersQuery).Scan(&triggers); err != nil {
 		return nil, err
 	}
-	if err := s.requireTriggers(ctx); err != nil {
+	if err := checkTriggers(triggers); err != nil {
 		return nil, err
 	}
 	var sizes string
-	if err := s.row(ctx, []any{&sizes}, sizesQuery); err != nil {
+	if err := conn.QueryRow(ctx, sizesQuery).Scan(&sizes); err != nil {
 		return nil, err
 	}
 	rows, err := conn.Query(ctx, `SELECT f.tenant_id FROM loopx_control_plane.loopx_migrate_fences AS f GROUP BY 1 ORDER BY f.tenant_id COLLATE "C"`)

@@ -52,10 +52,10 @@ func (s *Store) Keep(ctx context.Context, answered []authority.Entry) error {
 	if err != nil {
 		return err
 	}
-	err = s.link.writing(ctx, change, "keep outcomes", func(ctx context.Context, in *session) error {
-		_, err := in.conn.Exec(ctx, "SELECT loopx_control_plane.loopx_migrate_answered($1, $2, $3, $4, $5::jsonb)",
+	err = s.link.writing(ctx, change, "keep outcomes", func(_ context.Context, in *session) error {
+		in.queue("SELECT loopx_control_plane.loopx_migrate_answered($1, $2, $3, $4, $5::jsonb)",
 			in.tenant, in.goal, in.lead.Root, in.lead.Name, string(text))
-		return led(err)
+		return nil
 	})
 	return s.answer("trail", unsure(err, "it is not known whether the server has stored the outcome"), unwritten)
 }
@@ -89,7 +89,7 @@ func Log(ctx context.Context, server Server, tenant, goal string) (entries []aut
 // how many were not reserved before. An id that has a commit is not lost, and is left out.
 func (s *Store) Reserve(ctx context.Context, operations []string) (n int, err error) {
 	err = s.link.writing(ctx, change, "reserve operations", func(ctx context.Context, in *session) error {
-		return led(in.row(ctx, []any{&n}, "SELECT loopx_control_plane.loopx_migrate_reserve($1, $2, $3)", in.tenant, in.goal, operations))
+		return in.row(ctx, []any{&n}, "SELECT loopx_control_plane.loopx_migrate_reserve($1, $2, $3)", in.tenant, in.goal, operations)
 	})
 	if code := codeOf(err); code == codeUndefinedFunction || code == codeNoPrivilege {
 		err = refuse(authority.ClassFailed, ReasonNotInstalled,

@@ -2,12 +2,9 @@ package pgstore
 
 import (
 	"context"
-	"errors"
 	"io/fs"
 	"slices"
 	"sync"
-
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -19,11 +16,12 @@ type view struct {
 	authority.Named
 	store   *Store
 	lineage authority.Lineage
+	head    headRow
 
-	mu   sync.Mutex
-	conn *pgxpool.Conn
-	in   *session
-	done bool
+	mu    sync.Mutex
+	leave func()
+	in    *session
+	done  bool
 }
 
 // View audits the history and keeps the snapshot it audited. Close it.
@@ -36,22 +34,16 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 }
 
 func (s *Store) view(ctx context.Context) (*view, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
 	a, err := newAudit(nil, nil)
 	if err != nil {
 		return nil, err
 	}
-	conn, in, err := s.link.begin(ctx, streaming)
+	in, leave, err := s.link.run(ctx, streaming, func(in *session) error { return a.run(ctx, in) })
 	if err != nil {
 		return nil, err
 	}
-	if err := a.run(ctx, in); err != nil {
-		leave(conn)
-		return nil, err
-	}
-	return &view{Named: s.Named, store: s, lineage: a.Lineage, conn: conn, in: in}, nil
+	in.how.patience = 0 // from here on it reads pages
+	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, leave: leave, in: in}, nil
 }
 
 // Lineage is what the audit proved.
@@ -63,7 +55,7 @@ func (v *view) Close() error {
 	defer v.mu.Unlock()
 	if !v.done {
 		v.done = true
-		leave(v.conn)
+		v.leave()
 	}
 	return nil
 }
@@ -89,7 +81,16 @@ func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 
 // Load is the head that was audited.
 func (v *view) Load(ctx context.Context) (authority.Head, error) {
-	return reply(ctx, v.store, "load", v.read, loadHead)
+	return reply(ctx, v.store, "load", v.read, func(context.Context, *session) (authority.Head, error) {
+		head, err := v.head.loaded(v.lineage.Identity)
+		head.Projection = slices.Clone(head.Projection)
+		return head, err
+	})
+}
+
+// CheckCommit is Store.CheckCommit on the snapshot, which needs no second connection.
+func (v *view) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
+	return v.store.checkCommit(ctx, request, v.read)
 }
 
 // Receipt looks the operation up by its index. The audit proved the row: its projection
@@ -116,19 +117,11 @@ func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]
 }
 
 // provedReceipts reads the receipts of rows that an audit proved in this snapshot.
-func (s *session) provedReceipts(ctx context.Context, operationIDs []string, found map[string]authority.Receipt) (err error) {
+func (s *session) provedReceipts(ctx context.Context, operationIDs []string, found map[string]authority.Receipt) error {
 	asked := slices.DeleteFunc(slices.Clone(operationIDs), func(id string) bool { return checkReceiptID(id) != nil })
-	rows := s.query(ctx, `SELECT c.cursor, c.provider_revision, c.operation_id, ''::text, ARRAY[]::text[],
-		ARRAY(SELECT r.receipt::text FROM loopx_control_plane.authority_receipts AS r
-			WHERE r.tenant_id = c.tenant_id AND r.goal_id = c.goal_id AND r.cursor = c.cursor ORDER BY r.receipt_index),
-		`+noColumns+`
-		FROM loopx_control_plane.authority_commits AS c
-		WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id IN (SELECT json_array_elements_text($3::json))`,
-		s.tenant, s.goal, string(canonical.ListOfTexts(asked)))
-	defer func() { err = errors.Join(err, rows.finish()) }()
-	for rows.NextRow() {
+	read := func(values [][]byte) error {
 		var r record
-		if err := r.scan(rows.Values()); err != nil {
+		if err := r.scan(values); err != nil {
 			return err
 		}
 		receipts, err := listOf("receipts", "authority_receipts.receipt", r.receipts)
@@ -136,8 +129,16 @@ func (s *session) provedReceipts(ctx context.Context, operationIDs []string, fou
 			return placed(err, r.cursor, r.operation)
 		}
 		found[r.operation] = authority.Receipt{Cursor: authority.Cursor(r.cursor), Revision: revisionOf(s.identity, r.revision), Receipts: receipts}
+		return nil
 	}
-	return nil
+	s.queueEach(read, `SELECT c.cursor, c.provider_revision, c.operation_id, ''::text, ARRAY[]::text[],
+		ARRAY(SELECT r.receipt::text FROM loopx_control_plane.authority_receipts AS r
+			WHERE r.tenant_id = c.tenant_id AND r.goal_id = c.goal_id AND r.cursor = c.cursor ORDER BY r.receipt_index),
+		`+noColumns+`
+		FROM loopx_control_plane.authority_commits AS c
+		WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id IN (SELECT json_array_elements_text($3::json))`,
+		s.tenant, s.goal, string(canonical.ListOfTexts(asked)))
+	return s.flush(ctx)
 }
 
 // Scan reads the rows of the page and no other: the audit proved that they are there, and
@@ -167,11 +168,12 @@ func (s *session) provedPage(ctx context.Context, after authority.Cursor, limit 
 // Operations lists every operation id in cursor order.
 func (v *view) Operations(ctx context.Context) ([]string, error) {
 	return reply(ctx, v.store, "scan", v.read, func(ctx context.Context, in *session) (ids []string, err error) {
-		rows := in.query(ctx, `SELECT operation_id FROM loopx_control_plane.authority_commits AS c
+		in.queueEach(func(values [][]byte) error {
+			ids = append(ids, string(values[0]))
+			return nil
+		}, `SELECT operation_id FROM loopx_control_plane.authority_commits AS c
 			WHERE tenant_id = $1 AND goal_id = $2 ORDER BY cursor`, in.tenant, in.goal)
-		for rows.NextRow() {
-			ids = append(ids, string(rows.Values()[0]))
-		}
-		return ids, rows.finish()
+		err = in.flush(ctx)
+		return ids, err
 	})
 }

@@ -1,0 +1,124 @@
+package pgstore
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+)
+
+// batch is rows that share a transaction. They travel as one array a column: unlike COPY, that shares a round trip
+// with other statements and is allowed under row-level security.
+type batch struct {
+	first, last                            int64 // cursors
+	rows                                   int
+	checkpoints, commits, events, receipts *table
+	head                                   []byte // projection of the last row
+	sum                                    authority.Digest
+
+	before <-chan struct{} // closed when the batch before is durable
+	done   chan struct{}   // closed when this one is
+}
+
+func newBatch(format authority.Format) *batch {
+	commits := []string{"cursor::bigint", "provider_revision::bigint", "operation_id::text", "projection::jsonb"}
+	if format == FormatV1 {
+		commits = append(commits[:3], "delta::jsonb", "projection_digest::text")
+	}
+	return &batch{
+		checkpoints: newTable("authority_checkpoints", "cursor::bigint", "projection::jsonb", "projection_digest::text"),
+		commits:     newTable("authority_commits", commits...),
+		events:      newTable("authority_events", "cursor::bigint", "event_index::integer", "event::jsonb"),
+		receipts:    newTable("authority_receipts", "cursor::bigint", "receipt_index::integer", "receipt::jsonb"),
+	}
+}
+
+// add copies a row into the batch.
+func (b *batch) add(c *Candidate, row authority.Row) error {
+	b.last = int64(row.Cursor)
+	if b.rows == 0 {
+		b.first = b.last
+	}
+	b.rows++
+	b.head, b.sum = append(b.head[:0], row.Projection...), row.StateDigest
+	if b.sum.IsZero() {
+		b.sum = authority.DigestOf(row.Projection)
+	}
+	cursor := []byte(row.Cursor.String())
+	b.events.addList(cursor, row.Events)
+	b.receipts.addList(cursor, row.Receipts)
+	if c.format != FormatV1 {
+		b.commits.add(cursor, cursor, []byte(row.OperationID), row.Projection)
+		return nil
+	}
+	delta, err := changed(b.last, c.state, row.Projection)
+	if err != nil {
+		return err
+	}
+	c.state = slices.Clone(row.Projection)
+	digest := []byte(b.sum.String())
+	b.commits.add(cursor, cursor, []byte(row.OperationID), delta, digest)
+	if delta == nil {
+		b.checkpoints.add(cursor, row.Projection, digest)
+	}
+	return nil
+}
+
+// inserts are the tables that have rows, parents first.
+func (b *batch) inserts() (all []insert) {
+	for _, t := range []*table{b.checkpoints, b.commits, b.events, b.receipts} {
+		if t.size > 0 {
+			all = append(all, t.insert())
+		}
+	}
+	return all
+}
+
+// table is the rows for one of LoopX's tables, without tenant and Goal.
+type table struct {
+	name    string
+	columns []string // name::type
+	values  []textArray
+	size    int // bytes
+}
+
+func newTable(name string, columns ...string) *table {
+	return &table{name: name, columns: columns, values: make([]textArray, len(columns))}
+}
+
+func (t *table) add(values ...[]byte) {
+	for i, value := range values {
+		t.values[i].add(value)
+		t.size += len(value)
+	}
+}
+
+func (t *table) addList(cursor, list []byte) {
+	i := int64(0)
+	for element := range canonical.Elements(list) {
+		t.add(cursor, strconv.AppendInt(nil, i, 10), element)
+		i++
+	}
+}
+
+// insert is a query that yields rows for these columns of a table.
+type insert struct {
+	table, columns, query string
+	args                  []any
+}
+
+// insert unnests in the select list, where the server reads the arrays in step and spools nothing.
+func (t *table) insert() insert {
+	var names, selected []string
+	var args []any
+	for i, column := range t.columns {
+		name, kind, _ := strings.Cut(column, "::")
+		names = append(names, name)
+		selected = append(selected, fmt.Sprintf("unnest($%d::text[])::%s AS %s", i+1, kind, name))
+		args = append(args, &t.values[i])
+	}
+	return insert{t.name, strings.Join(names, ", "), "SELECT " + strings.Join(selected, ", "), args}
+}

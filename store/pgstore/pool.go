@@ -1,0 +1,159 @@
+package pgstore
+
+import (
+	"context"
+	"io/fs"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
+)
+
+// Pool shares connections among all stores and candidates that name it in their Server. It connects on demand
+// and caches no answers. The zero value is ready for use, and it is safe for concurrent use.
+type Pool struct {
+	mu        sync.Mutex
+	endpoints map[endpointKey]*endpoint
+}
+
+type endpointKey struct {
+	dsn         string
+	connections int
+	connectWait time.Duration
+}
+
+// sharedConnections is the default size of a Pool for each database. A migration uses one or two.
+const sharedConnections = 64
+
+// Close ends all connections, once the open views are closed. Stores opened afterwards connect anew.
+func (p *Pool) Close() {
+	p.mu.Lock()
+	endpoints := p.endpoints
+	p.endpoints = nil
+	p.mu.Unlock()
+	for _, e := range endpoints {
+		e.close()
+	}
+}
+
+// endpoint returns the shared connections to a server, or private ones if p is nil.
+func (p *Pool) endpoint(server Server) (*endpoint, error) {
+	if p == nil {
+		p = &Pool{}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key := endpointKey{server.DSN, server.Connections, server.ConnectWait}
+	if e := p.endpoints[key]; e != nil {
+		return e, nil
+	}
+	config, err := configure(server)
+	if err != nil {
+		return nil, err
+	}
+	if p.endpoints == nil {
+		p.endpoints = map[endpointKey]*endpoint{}
+	}
+	p.endpoints[key] = &endpoint{config: config}
+	return p.endpoints[key], nil
+}
+
+// endpoint is the connections to one database, and what transactions on them have learnt.
+type endpoint struct {
+	config *pgxpool.Config
+
+	mu        sync.Mutex
+	pool      *pgxpool.Pool // made on first use
+	closed    bool
+	seen      sighting
+	orphans   []int64   // tags of locking transactions whose connection was lost
+	skipUntil time.Time // the server missed a final limit
+}
+
+// sighting is what the latest transaction saw of the database.
+type sighting struct {
+	layout
+	at     time.Time     // zero before the first
+	offset time.Duration // the server's clock minus ours
+}
+
+func (e *endpoint) latest() sighting {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.seen
+}
+
+func (e *endpoint) saw(s sighting) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.seen = s
+}
+
+// connect opens a connection outside the pool.
+func (e *endpoint) connect(ctx context.Context) (*pgx.Conn, error) {
+	conn, err := pgx.ConnectConfig(ctx, e.config.ConnConfig)
+	if err != nil {
+		return nil, &connectError{err}
+	}
+	return conn, nil
+}
+
+func (e *endpoint) open() (*pgxpool.Pool, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case e.closed:
+		return nil, fs.ErrClosed
+	case time.Now().Before(e.skipUntil):
+		return nil, &connectError{&deadline.Error{}}
+	case e.pool == nil:
+		pool, err := pgxpool.NewWithConfig(context.Background(), e.config)
+		if err != nil {
+			return nil, &connectError{err}
+		}
+		e.pool = pool
+	}
+	return e.pool, nil
+}
+
+func (e *endpoint) close() {
+	e.mu.Lock()
+	pool := e.pool
+	e.closed, e.pool = true, nil
+	e.mu.Unlock()
+	if pool != nil {
+		pool.Close()
+	}
+}
+
+// acquire takes a connection of the pool. Its errors are *connectError.
+func (e *endpoint) acquire(ctx context.Context, patience time.Duration) (*pgxpool.Conn, error) {
+	pool, err := e.open()
+	if err != nil {
+		return nil, err
+	}
+	w := e.wait(ctx, patience)
+	conn, err := pool.Acquire(w.ctx)
+	if err = w.end(err); err != nil {
+		return nil, &connectError{err}
+	}
+	return conn, nil
+}
+
+// release gives a connection back; the pool keeps it only if it is outside any transaction. A broken one takes
+// the others with it, since a restart or a failover has probably ended them all.
+func (e *endpoint) release(conn *pgxpool.Conn) {
+	if !conn.Conn().IsClosed() {
+		conn.Release()
+		return
+	}
+	conn.Hijack() // the driver cancels and closes it in the background; the pool would wait 15 s for that
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.pool != nil {
+		e.pool.Reset()
+	}
+}

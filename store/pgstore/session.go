@@ -1,0 +1,199 @@
+package pgstore
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
+)
+
+// session is a transaction with its tenant set. Statements are queued, beginning with BEGIN, and flush sends
+// them in one round trip.
+type session struct {
+	layout
+	link   *link
+	conn   *pgx.Conn
+	how    stance
+	tag    int64 // see tagged
+	tenant string
+	goal   string
+	lead   authority.Lead
+	epoch  int64 // of the change that the transaction made in who may write, zero for none
+	// identity is empty until the first flush has read it, which is before any queued check runs.
+	identity authority.Identity
+	// tables names the tables that queries mean by LoopX's names; nil: those.
+	tables *strings.Replacer
+	states projections // of the rows that were read
+
+	queued []statement
+	ended  bool // ROLLBACK was sent
+}
+
+// layout is what the text of statements depends on. A session assumes the layout last seen, and verifies it.
+type layout struct {
+	format    authority.Format
+	installed bool // this tool's tables are in the database
+}
+
+// statement is SQL with the reader of its rows, or a check of what the statements before it returned.
+type statement struct {
+	text  string
+	args  []any
+	read  func(*pgconn.ResultReader) error
+	check func() error
+}
+
+// queue adds a statement whose rows do not matter.
+func (s *session) queue(text string, args ...any) {
+	s.queued = append(s.queued, statement{text: text, args: args})
+}
+
+// queueScan adds a query of at most one row. Without a row dest stays as it is, and found stays false.
+func (s *session) queueScan(dest []any, text string, args ...any) (found *bool) {
+	found = new(bool)
+	s.queued = append(s.queued, statement{text: text, args: args, read: func(r *pgconn.ResultReader) error {
+		*found = true
+		return pgx.ScanRow(s.conn.TypeMap(), r.FieldDescriptions(), r.Values(), dest...)
+	}})
+	return found
+}
+
+// queueEach adds a query whose rows may be many or large. The values are in PostgreSQL's binary forms, and valid
+// until visit returns.
+func (s *session) queueEach(visit func(values [][]byte) error, text string, args ...any) {
+	s.queued = append(s.queued, statement{text: text, args: args, read: func(r *pgconn.ResultReader) error { return visit(r.Values()) }})
+}
+
+// check adds a judgement of the results so far. If it fails, the server has still run the statements queued behind
+// it. They have no effect, because COMMIT is never queued.
+func (s *session) check(judge func() error) { s.queued = append(s.queued, statement{check: judge}) }
+
+// row flushes and scans the only row of a query; pgx.ErrNoRows when there is none.
+func (s *session) row(ctx context.Context, dest []any, text string, args ...any) error {
+	found := s.queueScan(dest, text, args...)
+	if err := s.flush(ctx); err != nil || *found {
+		return err
+	}
+	return pgx.ErrNoRows
+}
+
+var errEnded = errors.New("a statement was queued after the end of its transaction")
+
+// shortestWatch keeps an ordinary round trip from being taken for a wait for a lock.
+const shortestWatch = 300 * time.Millisecond
+
+// flush sends what is queued and returns the first error, of a statement or a check, in their order.
+func (s *session) flush(ctx context.Context) error {
+	switch {
+	case len(s.queued) == 0:
+		return nil
+	case s.ended:
+		return errEnded
+	case s.how.once:
+		s.queue("ROLLBACK")
+		s.ended = true
+	}
+	queued := s.queued
+	s.queued = nil
+	batch := &pgconn.Batch{}
+	for _, q := range queued {
+		if q.check == nil {
+			values, formats := parameters(q.args)
+			batch.ExecParams(s.naming(q.text), values, nil, formats, []int16{pgx.BinaryFormatCode})
+		}
+	}
+	w := s.link.wait(ctx, s.patience())
+	w.watchLocks(s.tag, max(shortestWatch, deadline.Left(ctx, min(s.link.server.LockWait, s.patience()))/2))
+	results := s.conn.PgConn().ExecBatch(w.ctx, batch)
+	refused := readResults(w, results, queued)
+	return cmp.Or(refused, led(w.end(results.Close())))
+}
+
+// readResults returns the error of a reader or a check. That of the server or the connection is left to Close.
+func readResults(w *wait, results *pgconn.MultiResultReader, queued []statement) error {
+	for _, q := range queued {
+		if q.check != nil {
+			if err := q.check(); err != nil {
+				return err
+			}
+			continue
+		}
+		if !results.NextResult() {
+			break
+		}
+		rows := results.ResultReader()
+		for q.read != nil && rows.NextRow() {
+			if err := w.heard(func() error { return q.read(rows) }); err != nil {
+				return err
+			}
+		}
+		if _, failed := rows.Close(); failed != nil {
+			break
+		}
+	}
+	return nil
+}
+
+// parameters encodes texts, numbers and lists of texts.
+func parameters(args []any) (values [][]byte, formats []int16) {
+	values, formats = make([][]byte, len(args)), make([]int16, len(args))
+	for i, arg := range args {
+		switch arg := arg.(type) {
+		case []byte: // text; nil is NULL
+			values[i] = arg
+		case []string:
+			var list textArray
+			for _, text := range arg {
+				list.add([]byte(text))
+			}
+			values[i], formats[i] = list.encoded(), pgx.BinaryFormatCode
+		case *textArray:
+			values[i], formats[i] = arg.encoded(), pgx.BinaryFormatCode
+		default:
+			values[i] = fmt.Append([]byte{}, arg)
+		}
+	}
+	return values, formats
+}
+
+// textArray builds PostgreSQL's binary form of a text[], which needs no escaping.
+type textArray struct {
+	data     []byte
+	elements uint32
+}
+
+// arrayHeader is dimensions, null flag, element type, length and lower bound.
+const arrayHeader = 5 * 4
+
+// add appends an element; nil is NULL.
+func (a *textArray) add(text []byte) {
+	if a.data == nil {
+		a.data = make([]byte, arrayHeader)
+	}
+	length := int32(len(text))
+	if text == nil {
+		length = -1
+	}
+	a.data = append(binary.BigEndian.AppendUint32(a.data, uint32(length)), text...)
+	a.elements++
+}
+
+func (a *textArray) encoded() []byte {
+	const textOID = 25
+	if a.data == nil {
+		a.data = make([]byte, arrayHeader)
+	}
+	for i, field := range []uint32{1, 1, textOID, a.elements, 1} {
+		binary.BigEndian.PutUint32(a.data[4*i:], field)
+	}
+	return a.data
+}

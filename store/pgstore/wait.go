@@ -1,0 +1,133 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
+)
+
+// wait is one wait for the server. It ends with the caller's context, at the limit of package deadline,
+// or after a silence as long as its patience.
+type wait struct {
+	endpoint    *endpoint
+	caller, ctx context.Context
+	cancel      context.CancelFunc
+	patience    time.Duration
+	silence     *time.Timer
+	blockers    func() string // nil unless watchLocks was called
+}
+
+func (e *endpoint) wait(ctx context.Context, patience time.Duration) *wait {
+	w := &wait{endpoint: e, caller: ctx, patience: patience}
+	w.ctx, w.cancel = deadline.Apply(ctx)
+	w.silence = time.AfterFunc(patience, w.cancel)
+	return w
+}
+
+// heard hands a row to its reader, whose own time is not the server's silence.
+func (w *wait) heard(read func() error) error {
+	w.silence.Stop()
+	defer w.silence.Reset(w.patience)
+	return read()
+}
+
+// skipTime lets a command report a missed final limit without waiting for the same server again.
+const skipTime = 3 * time.Second
+
+// end turns the driver's error into a *deadline.Error if the wait was given up.
+func (w *wait) end(err error) error {
+	code := codeOf(err)
+	expired := w.ctx.Err() != nil && code == ""
+	w.silence.Stop()
+	w.cancel()
+	blockers := ""
+	if w.blockers != nil {
+		blockers = w.blockers()
+	}
+	switch {
+	case blockers != "" && (code == codeLockTimeout || code == codeCanceled):
+		return &deadline.Error{Blockers: blockers, Err: err}
+	case err == nil || !expired:
+		return err
+	case errors.Is(context.Cause(w.caller), context.Canceled):
+		return context.Canceled
+	case deadline.Missed(w.caller):
+		w.endpoint.mu.Lock()
+		defer w.endpoint.mu.Unlock()
+		w.endpoint.skipUntil = time.Now().Add(skipTime)
+	}
+	return &deadline.Error{Blockers: blockers, Err: w.caller.Err()}
+}
+
+// tagged selects the backends that run the transactions with the tags $1. Each transaction holds an advisory lock
+// on a random tag, because behind a pooler a client does not know its backend.
+const tagged = `SELECT l.pid FROM pg_catalog.pg_locks AS l WHERE l.locktype = 'advisory' AND l.objsubid = 1 AND l.granted
+	AND (l.classid::bigint << 32 | l.objid::bigint) = ANY ($1::bigint[])`
+
+// watchLocks asks who blocks a transaction if the wait lasts that long. Afterwards the server no longer knows.
+func (w *wait) watchLocks(tag int64, after time.Duration) {
+	found := make(chan string, 1)
+	timer := time.AfterFunc(after, func() { found <- w.endpoint.blockersOf(w.ctx, tag) })
+	w.blockers = func() string {
+		if timer.Stop() {
+			return ""
+		}
+		return <-found
+	}
+}
+
+// blockersOf is empty if nobody blocks, or if the server cannot be asked. It omits the sessions' statements, which
+// may hold a Todo's text.
+func (e *endpoint) blockersOf(ctx context.Context, tag int64) string {
+	conn, err := e.connect(ctx) // the whole pool may be waiting for the same lock
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	rows, err := conn.Query(ctx, `SELECT a.pid, coalesce(a.usename::text, ''), coalesce(a.application_name, ''), coalesce(', ' || a.state, '')
+		FROM (`+tagged+`) AS ours JOIN pg_catalog.pg_stat_activity AS a ON a.pid = ANY (pg_blocking_pids(ours.pid))
+		ORDER BY a.pid LIMIT 3`, []int64{tag})
+	if err != nil {
+		return ""
+	}
+	var sessions []string
+	var pid int64
+	var role, application, state string
+	_, _ = pgx.ForEachRow(rows, []any{&pid, &role, &application, &state}, func() error { // what was read still helps
+		sessions = append(sessions, fmt.Sprintf("session %d (role %q, application %q%s)", pid, role, application, state))
+		return nil
+	})
+	return strings.Join(sessions, ", ")
+}
+
+// orphan notes transactions that may still hold locks although their connection is lost.
+func (e *endpoint) orphan(tags ...int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.orphans = append(e.orphans, tags...)
+}
+
+// endOrphans terminates those of them that wait for their client. One that is committing is left to finish.
+func (e *endpoint) endOrphans(ctx context.Context, conn *pgx.Conn, patience time.Duration) error {
+	e.mu.Lock()
+	tags := e.orphans
+	e.orphans = nil
+	e.mu.Unlock()
+	if len(tags) == 0 {
+		return nil
+	}
+	w := e.wait(ctx, patience)
+	_, err := conn.Exec(w.ctx, `SELECT pg_terminate_backend(a.pid) FROM pg_catalog.pg_stat_activity AS a
+		WHERE a.wait_event_type = 'Client' AND a.pid IN (`+tagged+`)`, tags)
+	if err = w.end(err); err == nil || codeOf(err) == codeNoPrivilege { // then the server's own time-out ends them
+		return nil
+	}
+	e.orphan(tags...)
+	return err
+}
