@@ -21,7 +21,10 @@ func (w *walk) ahead(ctx context.Context) error {
 	l := w.leg()
 	switch {
 	case l.back:
-		return w.aheadBack(ctx, l)
+		if err := w.aheadBack(ctx, l); err != nil {
+			return err
+		}
+		return w.connect(ctx)
 	case l.from.Traits().Files: // they have no history of which a part could be copied
 		begun := time.Now()
 		live, err := l.from.Ref(side.OwnPlace, side.AccessUntouched)
@@ -31,7 +34,7 @@ func (w *walk) ahead(ctx context.Context) error {
 		if _, err := w.g.Prove(ctx, live, nil, authority.Bookmark{}); err != nil {
 			return err
 		}
-		return w.predict(5 * time.Since(begun))
+		return w.predict(ctx, 5, time.Since(begun), 0)
 	}
 	w.new = side.FollowedCandidate(ctx, w.g, w.m)
 	compared := w.new != nil
@@ -43,20 +46,56 @@ func (w *walk) ahead(ctx context.Context) error {
 			return err
 		}
 	}
-	begun := time.Now()
+	begun, copied := time.Now(), w.m.Target.Cursor
 	if err := l.load(ctx); err != nil { // what came meanwhile, to see what a tail costs
 		return err
 	}
 	w.joins = true
-	tail := time.Since(begun)
+	tail, trips := time.Since(begun), 1 // the audit of a store in a server
+	if l.to.Traits().Fixed {
+		trips++ // to open its candidate
+		if w.m.Target.Cursor > copied {
+			trips += 2 // to load the tail
+		}
+	}
 	if err := w.readSource(ctx); err != nil {
 		return err
 	}
-	return w.predict(3 * tail)
+	return w.predict(ctx, 3, tail, trips)
+}
+
+// connect leaves a connection to the leg's server open for the stall. It refuses a server that does not answer,
+// takes no writes or is locked, while writers still work.
+func (w *walk) connect(ctx context.Context) error {
+	server := w.leg().from
+	if !server.Traits().Fixed {
+		server = w.leg().to
+	}
+	if !server.Traits().Fixed {
+		return nil
+	}
+	ref, err := server.Ref(side.OwnPlace, side.AccessUntouched)
+	if err != nil {
+		return err
+	}
+	begun := time.Now()
+	if err := side.AwaitServer(ctx, server); err != nil {
+		return err
+	}
+	locked := time.Now()
+	_, err = w.g.Stores.Glance(ctx, ref)
+	w.roundTrip = min(locked.Sub(begun), time.Since(locked))
+	return err
 }
 
 // predict refuses a walk, before anything is fenced, whose stall cannot fit.
-func (w *walk) predict(predicted time.Duration) error {
+// The stall does the local work of a sample several times, and a known number of round trips.
+func (w *walk) predict(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
+	if err := w.connect(ctx); err != nil {
+		return err
+	}
+	local := max(0, sample-time.Duration(sampleTrips)*w.roundTrip)
+	predicted := time.Duration(times)*local + stallTrips*w.roundTrip
 	w.facts["predicted_stall_ms"] = strconv.FormatInt(predicted.Milliseconds(), 10)
 	if predicted > w.request.MaxStall {
 		return hold.Refuse(hold.KindRefused, "stall_too_long",

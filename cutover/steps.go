@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -226,7 +227,7 @@ func (l leg) proveBack(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		report, err := l.w.f.compareArms(ctx, l.w.request.Parity, staged, target)
+		report, err := l.w.g.Compare(ctx, l.w.request.Parity, []string{string(staged.Kind), string(target.Kind)}, staged, target)
 		if err != nil {
 			return err
 		}
@@ -301,6 +302,9 @@ func (l leg) leave(ctx context.Context) error {
 	if err := l.from.Leave(ctx, l.rest); err != nil {
 		return err
 	}
+	if l.back && l.from.Traits().Fixed {
+		l.w.timer.finishAnyway() // the undo would move the whole history back
+	}
 	if err := l.endsAsBound(ctx); err != nil {
 		return err
 	}
@@ -316,7 +320,9 @@ func (l leg) leave(ctx context.Context) error {
 		proved = l.w.new.Bound(l.w.m.Source)
 	}
 	l.w.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
-	if err := l.w.g.EndsAsBound(ctx, inPlace, proved); err != nil {
+	if err := l.w.g.EndsAsBound(ctx, inPlace, proved); waitedFor(err) != nil {
+		return err
+	} else if err != nil {
 		return hold.Refuse(hold.KindUnproved, "read_back_differs",
 			"the %s store at its final place is not the one that was verified", inPlace.Kind)
 	}
@@ -346,7 +352,7 @@ func (l leg) open(ctx context.Context) error {
 		l.w.m.Rollback.RestoredAt = l.w.f.Now()
 		return l.w.unlock()
 	}
-	now, err := l.w.g.Observe(ctx)
+	now, err := l.observePublished(ctx)
 	if err != nil {
 		return err
 	}
@@ -366,6 +372,17 @@ func (l leg) open(ctx context.Context) error {
 		}
 	}
 	return l.w.unlock()
+}
+
+// observePublished reads the selector back. A server that this run has just read back is not asked again:
+// the transaction that opens it checks its identity.
+func (l leg) observePublished(ctx context.Context) (fence.Observation, error) {
+	if l.w.timer == nil || !l.to.Traits().Fixed {
+		return l.w.g.Observe(ctx)
+	}
+	return fence.Observe(ctx, l.w.f.Place, func(context.Context, fence.Selection) (authority.Identity, error) {
+		return l.w.m.Target.Identity, nil
+	})
 }
 
 // fencedAnswers are what a writer is told behind a frozen selector: this tool's model
@@ -398,7 +415,7 @@ func (l leg) behind(ctx context.Context) (p side.Proof, err error) {
 		if p, err = l.w.g.ProveOpen(ctx, store, l.w.old, l.w.m.Intent.Through); err != nil {
 			return err
 		}
-		return l.probeInside(ctx, store)
+		return l.probeInside(ctx, store, p.Newest())
 	})
 	return p, err
 }
@@ -421,10 +438,11 @@ func (l leg) refused(found manifest.Probe, err error) error {
 	return nil
 }
 
-func (l leg) probeInside(ctx context.Context, store side.History) error {
-	head, err := store.Load(ctx)
-	if err != nil {
-		return err
+func (l leg) probeInside(ctx context.Context, store side.History, head authority.Head) (err error) {
+	if len(head.Projection) == 0 { // the audit went on from a bookmark and met no row
+		if head, err = store.Load(ctx); err != nil {
+			return err
+		}
 	}
 	_, tried := store.Commit(ctx, authority.CommitRequest{Expected: head.Revision,
 		OperationID: "loopx-migrate-probe:" + l.w.m.Intent.OperationID, Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]")})
@@ -434,7 +452,7 @@ func (l leg) probeInside(ctx context.Context, store side.History) error {
 	if tried == nil {
 		return l.broken(head.Cursor + 1)
 	}
-	if reason != authority.ReasonTransactionFailed {
+	if reason != authority.ReasonTransactionFailed || l.from.Traits().Fixed && !strings.Contains(tried.Error(), authority.FenceMessage) {
 		return tried // it was refused for another reason, which proves nothing
 	}
 	return nil

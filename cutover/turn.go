@@ -34,15 +34,14 @@ func (w *walk) turn(ctx context.Context, to side.Place) (err error) {
 	if !ours(v, w.m) && !l.stays(v) && !given && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
 		return selectorMoved(v) // one that is gone or unreadable serves nobody, and both stores are proved
 	}
-	bound := w.m.Source
-	if l.back {
-		bound = w.m.Rollback.RolledBackFrom
-	}
-	if err := side.Return(ctx, w.g, w.m, l.from, bound); err != nil {
+	bounded := w.timer.undoing(ctx)
+	if err := l.takeBack(bounded); err != nil {
 		return err
 	}
-	if bound.Cursor != 0 && w.m.Phase != manifest.PhasePlanned {
-		if err := side.GoesOn(ctx, w.g, w.m, l.from, l.fenceID, bound); err != nil {
+	// This run saw the server's copy closed and never opened it, so writers need not wait for that server.
+	thawFirst := w.timer != nil && l.to.Traits().Fixed
+	if thawFirst {
+		if err := errors.Join(l.reopen(ctx), w.unlock()); err != nil || to == side.Staged {
 			return err
 		}
 	}
@@ -52,7 +51,37 @@ func (w *walk) turn(ctx context.Context, to side.Place) (err error) {
 	if to == side.Discarded && !l.back {
 		w.m.Copied = nil // nothing can go on with it
 	}
-	return l.reopen(ctx)
+	if thawFirst {
+		return nil
+	}
+	return l.reopen(bounded)
+}
+
+// takeBack returns the old store to its place and proves that it holds what was bound.
+func (l leg) takeBack(ctx context.Context) error {
+	w, bound := l.w, l.w.m.Source
+	if l.back {
+		bound = w.m.Rollback.RolledBackFrom
+	}
+	if w.inDoubt { // a COMMIT that is still on its way could fence the store after it was found open
+		if err := side.AwaitServer(ctx, l.from); err != nil {
+			return err
+		}
+	}
+	if err := side.Return(ctx, w.g, w.m, l.from, bound); err != nil || bound.Cursor == 0 || w.m.Phase == manifest.PhasePlanned {
+		return err
+	}
+	// This run proved the history a moment ago. To read it again would make the stall as long as the history.
+	if t := l.from.Traits(); t.Follows && w.timer.expired() || t.Fixed && w.timer != nil {
+		inPlace, err := l.from.Ref(side.OwnPlace, side.AccessUntouched)
+		if err == nil {
+			err = w.g.EndsAsBound(ctx, inPlace, bound)
+		}
+		if err == nil || passing(err) {
+			return err
+		}
+	}
+	return side.GoesOn(ctx, w.g, w.m, l.from, l.fenceID, bound)
 }
 
 // drop takes the new store of a leg out of use that is given up. One that is somebody else's by
@@ -95,7 +124,9 @@ func (l leg) reopen(ctx context.Context) error {
 	if err := publish(); err != nil {
 		return err
 	}
-	return l.from.Open(ctx, l.fenceID)
+	err := l.from.Open(ctx, l.fenceID)
+	l.w.thawed = err == nil
+	return err
 }
 
 // restore puts the selector back that the source had. Without one LoopX goes to the journal, but
@@ -111,6 +142,20 @@ func (l leg) restore(ctx context.Context) error {
 	l.w.facts["selector"] = "names the source: something else is at another store's place"
 	return fence.Select(l.w.f.Place, fence.Selection{Provider: l.w.m.Source.Kind, GoalID: l.w.m.GoalID,
 		StoreIdentity: l.w.m.Source.Identity, TenantID: l.w.m.Source.Tenant})
+}
+
+// giveUp undoes a walk of the whole line that failed, and says what came of both.
+func (w *walk) giveUp(ctx context.Context, failure error) error {
+	w.inDoubt = errors.Is(failure, authority.ErrAmbiguous)
+	why, expired := w.timer.explain(failure), w.timer.expired()
+	err := w.giveBack(ctx, why)
+	switch wait := waitedFor(err); {
+	case wait != nil && !w.thawed && w.leg().closedBy() != "":
+		return writersBlocked("the "+w.request.Command+" was given up, but PostgreSQL could not be opened for writes again", wait)
+	case expired && err != nil:
+		return err // not everything was undone
+	}
+	return errors.Join(why, err)
 }
 
 // giveBack undoes a leg that failed, and closes the command: the old store is live again,

@@ -38,6 +38,14 @@ type walk struct {
 	writer fence.Prober
 	// held are LoopX's locks, nil when they are not held.
 	held *fence.Held
+	// roundTrip is the time of one to the leg's server, zero without a server.
+	roundTrip time.Duration
+	// timer is nil unless this run found the Goal live and walks the whole line.
+	timer *stallTimer
+	// thawed says that an undo has let writers back into the old store.
+	thawed bool
+	// inDoubt says that the walk failed on a COMMIT without an answer.
+	inDoubt bool
 }
 
 func (f *Flow) walk(snap manifest.Snapshot, r Request) *walk {
@@ -190,6 +198,7 @@ func (w *walk) on(ctx context.Context, last string) error {
 			if err := step.do(w.leg(), ctx); err != nil {
 				return err
 			}
+			w.timer.progress()
 		}
 		if step.Name == last {
 			return nil
@@ -234,32 +243,32 @@ func (w *walk) whole(ctx context.Context) error {
 	if accepted(w.m, hold.TargetRewound) {
 		return w.asRetired(ctx)
 	}
-	stop := context.CancelFunc(func() {})
 	watched := ctx
 	if w.reached(ctx) == position.ReachedLive && !ours(fence.ReadSelector(w.f.Place), w.m) {
 		if err := w.ahead(ctx); err != nil {
-			return errors.Join(err, w.giveBack(ctx, err))
+			return w.giveUp(ctx, err)
 		}
-		if w.request.MaxStall != 0 { // one that died behind the fence has exceeded any: to finish it is the shortest way out
-			watched, stop = context.WithTimeout(ctx, w.request.MaxStall)
+		w.timer, watched = startStall(ctx, w.request.MaxStall, w.roundTrip)
+		defer w.timer.stop()
+		w.g.Watch = func(p side.Progress) {
+			w.timer.progress()
+			w.f.Goal().Tell(p)
 		}
 	}
-	defer stop()
 	err := w.refreeze(ctx)
 	if err == nil {
 		err = w.on(watched, StepSelected)
 	}
 	if err == nil {
-		return w.on(ctx, StepSettled)
+		if err := w.timer.opening(ctx, w.leg().open); err != nil {
+			return err
+		}
+		return w.leg().settle(ctx)
 	}
 	if w.m.Intent == nil || w.leg().opened(context.WithoutCancel(ctx)) {
 		return err // it was taken back already, or it is published and there is nothing to take back
 	}
-	if ctx.Err() == nil && watched.Err() != nil {
-		err = hold.Refuse(hold.KindRefused, "stall_exceeded",
-			"the write stall exceeded %d ms; everything was undone", w.request.MaxStall.Milliseconds())
-	}
-	return errors.Join(err, w.giveBack(ctx, err))
+	return w.giveUp(ctx, err)
 }
 
 // refreeze goes on with a run that died behind the fence: whoever looked meanwhile is kept out, and

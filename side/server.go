@@ -95,7 +95,11 @@ func (s server) Taken(ctx context.Context) (string, error) {
 // tail from the importer alone.
 func (s server) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	if s.end == Target {
-		return s.g.CopyInto(ctx, rows, s.ownPlace(AccessUntouched))
+		access := AccessUntouched
+		if len(rows.Proved) == 0 {
+			access = AccessCreate // there is probably no candidate to look for
+		}
+		return s.g.CopyInto(ctx, rows, s.ownPlace(access))
 	}
 	err := s.with(ctx, func(_ History, standing Standing) error { return standing.RecallCandidate(ctx, s.id(), s.bound()) })
 	if err != nil {
@@ -106,7 +110,29 @@ func (s server) Load(ctx context.Context, rows Rows) (authority.Lineage, error) 
 
 // Close engages the fence row.
 func (s server) Close(ctx context.Context, fence string, _ func() error) error {
-	return s.g.engage(ctx, s.ownPlace(AccessWrite), fence)
+	return s.g.With(ctx, s.ownPlace(AccessWrite), func(store History) error {
+		if direct, able := store.(interface {
+			EngageFenceAtHead(ctx context.Context, fenceID string) error
+		}); able {
+			return direct.EngageFenceAtHead(ctx, fence)
+		}
+		return s.g.engage(ctx, s.ownPlace(AccessWrite), fence)
+	})
+}
+
+// AwaitServer takes and releases the locks that a change of the fence needs, and so waits for transactions
+// in flight. It refuses what such a change would be refused for. A store outside a server is not asked.
+func AwaitServer(ctx context.Context, store Store) error {
+	s, is := store.(server)
+	if !is {
+		return nil
+	}
+	return s.g.With(ctx, s.ownPlace(AccessWrite), func(store History) error {
+		if led, able := store.(Led); able {
+			return led.Leads(ctx)
+		}
+		return nil
+	})
 }
 
 // Enter has nothing to move: a candidate stands in its place, and takes no writer before it
@@ -133,12 +159,14 @@ func (s server) Open(ctx context.Context, fence string) error {
 	if s.end == Source && s.m.Rollback != nil {
 		end = s.m.Rollback.RolledBackFrom.Cursor
 	}
-	return s.with(ctx, func(store History, standing Standing) error {
-		head, err := store.Load(ctx)
-		if err != nil {
-			return err
+	return s.with(ctx, func(_ History, standing Standing) error {
+		// Loaded rows have their cursor as their revision. If this one has another, the refusal names it.
+		loaded := authority.Applied{Cursor: end, Revision: authority.Revision(string(s.b.Identity) + ":" + end.String())}
+		err := standing.ReleaseCandidate(ctx, s.id(), loaded)
+		if found, is := errors.AsType[*authority.Error](err); is && found.Reason == authority.ReasonRevisionMismatch && found.Current.Cursor == end {
+			return standing.ReleaseCandidate(ctx, s.id(), found.Current)
 		}
-		return standing.ReleaseCandidate(ctx, s.id(), authority.Applied{Cursor: end, Revision: head.Revision})
+		return err
 	})
 }
 
@@ -154,6 +182,13 @@ func (s server) Leave(ctx context.Context, to Place) error {
 		return s.stop(ctx)
 	}
 	return s.with(ctx, func(store History, standing Standing) error {
+		if s.m.Phase == manifest.PhaseExported && s.m.Intent != nil && s.m.Intent.Command == "rollback" {
+			// Writers wait, and the server checks the fence itself. Only another fence or none needs a closer look.
+			_, err := standing.SetAside(ctx, s.id()+":rollback")
+			if err == nil || !errors.Is(err, authority.ErrMissing) && !strings.Contains(err.Error(), authority.FenceMessage) {
+				return err
+			}
+		}
 		id, engaged, err := standing.Fence(ctx)
 		if err != nil {
 			return err
