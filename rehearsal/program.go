@@ -71,5 +71,3 @@ func (s *session) version(ctx context.Context) (string, error) {
 	release, err := s.Version(ctx)
 	return string(release), unanswered(err)
 }
-
-func awaitEnd(string) error { return nil }
