@@ -29,6 +29,7 @@ func (c Checker) Tries(kind authority.Kind) bool {
 // planned layout. The copy holds the head alone, so that its cost does not
 // grow with the history.
 func (c Checker) trial(ctx context.Context, l loopx.Layout, projection authority.Canonical) (problem *loopx.Problem, err error) {
+	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
 	s, err := loopx.NewSession(c.Path, c.Installation.Timeout, nil)
 	if err != nil {
 		return nil, err
