@@ -98,12 +98,14 @@ func At(home goals.Home, o Options) *Goal {
 // Status reads the Goal's current state. A frozen or blocked Goal is not an error.
 // It records the newest commit that it sees, so that a later loss of commits is noticed.
 func (g *Goal) Status(ctx context.Context) (Status, error) {
-	s, err := g.Flow.Status(ctx)
+	flow, release := g.connect()
+	defer release()
+	s, err := flow.Status(ctx)
 	if err != nil {
 		return s, typed(err)
 	}
 	if newest := s.Position.Newest(); newest.Cursor != 0 {
-		_ = side.Remember(ctx, g.Flow.Goal(), newest) // status must work on a read-only disk
+		_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
 	}
 	return s, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // Plan is the preview of a request.
@@ -57,13 +58,14 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return Result{}, typed(err)
 	}
-	flow := *g.Flow // the server of one request must not outlast it
+	flow, release := g.connect()
+	defer release()
 	flow.Server = cmp.Or(r.To.Server, flow.Server)
 	var warnings []string
 	if r.Command == Cutover || r.Command == Rollback {
 		warnings = sharedgoal.Check(ctx, flow.Goal()).Warnings() // while the Goal is still in PostgreSQL
 	}
-	result, err := g.dispatch(ctx, &flow, r)
+	result, err := g.dispatch(ctx, flow, r)
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
@@ -73,6 +75,18 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 		}
 	}
 	return result, typed(err)
+}
+
+// connect returns a copy of the flow for one command, with a pool of connections that release closes.
+func (g *Goal) connect() (_ *cutover.Flow, release func()) {
+	flow := *g.Flow
+	opener, is := flow.Stores.(store.Opener)
+	if !is {
+		return &flow, func() {}
+	}
+	pooled := opener.Pooled()
+	flow.Stores = pooled
+	return &flow, pooled.Close
 }
 
 // destination is the store that a previewed or finished move ends in.

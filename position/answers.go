@@ -45,6 +45,9 @@ func (p Position) answered(a answer) []Way {
 	}
 	if a.reason == stallTooLong || a.reason == stallExceeded { // the same limit would end it again
 		again.Do.MaxStall = max(4*again.Do.MaxStall, time.Second)
+		if a.request.Command == CommandRollback && a.request.MaxStall == 0 { // it had the default of 30 s without progress
+			again.Do.MaxStall = 10 * time.Minute
+		}
 	}
 	switch {
 	case p.died != "" && (p.died == CommandAbort || a.request.Command != CommandAbort):
@@ -103,7 +106,7 @@ func (p Position) atRest() bool { return p.takes() && !p.open() && p.died == "" 
 func (p Position) achieved(a answer) bool {
 	switch a.request.Command {
 	case CommandResume: // unless it undid the move, which the operator did ask for
-		return !slices.Contains([]string{"cutover_undone", stallTooLong, stallExceeded}, a.reason)
+		return !slices.Contains([]string{"cutover_undone", "rollback_undone", "freeze_undone", stallTooLong, stallExceeded}, a.reason)
 	case CommandCutover, CommandPromote, CommandRollback:
 		return a.reason == ReasonReplayed && p.ends(a.request) == p.leading().Kind
 	}

@@ -36,6 +36,9 @@ var steps = map[string]int{cutover.CommandCutover: 5, cutover.CommandRollback: 5
 
 // Sign words one sign of life.
 func (p *Progress) Sign(s side.Progress) screen.Sign {
+	if s.Act == "loopx" {
+		return screen.Sign{Act: "checking with LoopX " + s.Arm}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sign := screen.Sign{Rows: "rows", Done: s.Done, Total: s.Total}

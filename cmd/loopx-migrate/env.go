@@ -156,6 +156,11 @@ func (e *env) run(ctx context.Context, args []string) int {
 func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
 	app := e.app()
 	program := described(app)
+	if opener, is := e.stores.(store.Opener); is {
+		pooled := opener.Pooled()
+		defer pooled.Close()
+		e.stores = pooled
+	}
 	end := len(args) // what follows -- belongs to another program
 	if i := slices.Index(args, "--"); i >= 0 {
 		end = i
