@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -160,17 +159,9 @@ func Nearest(dir string) string {
 }
 
 // copyFile copies a file to a place that may have no folder yet, durably.
-func copyFile(from, to string) (err error) {
+func copyFile(from, to string) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err
 	}
-	file, err := system.Open(from)
-	if err != nil {
-		return err
-	}
-	defer Closing(file, &err)
-	return atomicfile.ReplaceFrom(to, 0o600, func(w io.Writer) error {
-		_, err := io.Copy(w, file)
-		return err
-	})
+	return atomicfile.Copy(from, to)
 }
