@@ -20,14 +20,14 @@ import (
 func (e *env) pgCommand() *cli.Command {
 	return &cli.Command{
 		Name: "pg", Usage: "PostgreSQL administration, previewed as SQL", ArgsUsage: "install|doctor|goals|trail|rotate-identity|uninstall",
-		Description: "The server is named by --postgres, without a password: PGPASSFILE, a service file\nor PGPASSWORD holds it.",
+		Description: "Name the server with LOOPX_MIGRATE_POSTGRES or --postgres. A password may be part of\nthe URL in the environment or the configuration file, but not on the command line.",
 		Subcommands: []*cli.Command{
-			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, rights", Action: e.changing(e.pgInstall),
+			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.changing(e.pgInstall),
 				Flags: append([]cli.Flag{
-					&cli.StringSliceFlag{Name: "runtime-role", Usage: "a `ROLE` LoopX connects as (may stand more than once)"},
-					&cli.StringSliceFlag{Name: "operator-role", Usage: "a `ROLE` this tool connects as (may stand more than once)"},
-					&cli.GenericFlag{Name: "bind", Value: &bindings{}, Usage: "`ROLE=TENANT`: hold a role to this tenant and others it is bound to (may stand more than once)"},
-					&cli.GenericFlag{Name: "unbind", Value: &bindings{}, Usage: "`ROLE=TENANT`: end that; a role without any binding may name every tenant (may stand more than once)"},
+					&cli.StringSliceFlag{Name: "runtime-role", Usage: "a `ROLE` LoopX connects as (repeatable)"},
+					&cli.StringSliceFlag{Name: "operator-role", Usage: "a `ROLE` this tool connects as (repeatable)"},
+					&cli.GenericFlag{Name: "bind", Value: &bindings{}, Usage: "`ROLE=TENANT`: restrict a role to the tenants it is bound to (repeatable)"},
+					&cli.GenericFlag{Name: "unbind", Value: &bindings{}, Usage: "`ROLE=TENANT`: remove a binding; a role without any binding may name every tenant (repeatable)"},
 					&cli.StringFlag{Name: "identity", Usage: "with --execute: the store `IDENTITY` of the preview"},
 					&cli.BoolFlag{Name: "same-database", Usage: "this is the database that it was, on another server: after pg_upgrade, and not for a copy"},
 				}, executeFlags()...)},
