@@ -132,7 +132,9 @@ func (s State) Over() bool { return s == Held || s == Settled || s.Surprise() }
 
 // Surprise reports whether the rest of the plan has to stop. The database does that in the
 // transaction that stores such a state.
-func (s State) Surprise() bool { return s == Returned || s == Differs || s == Incident }
+func (s State) Surprise() bool {
+	return s == Returned || s == Differs || s == Incident || s == Unhealthy
+}
 
 // Check is what has to be seen of a Goal after its move, before the next wave begins.
 type Check string
@@ -173,6 +175,12 @@ type Progress struct {
 	Began     *time.Time `json:"began_at,omitempty"`
 	Ended     *time.Time `json:"ended_at,omitempty"`
 	Changed   time.Time  `json:"changed_at"` // by the clock of the database
+	// Stalls are the write stalls of all attempts, including those that were undone.
+	Stalls []int64 `json:"stalls_ms,omitempty"`
+	// RollbackHolds are the codes of the holds that a rollback had to accept when it was previewed after the move.
+	RollbackHolds []string `json:"rollback_holds,omitempty"`
+	// Destination is a digest of the PostgreSQL database and tenant that the Goal moves to.
+	Destination string `json:"destination,omitempty"`
 }
 
 // Item is a request with how far it is, and what was accepted for it.
@@ -183,6 +191,9 @@ type Item struct {
 	Seal     string    `json:"seal,omitempty"` // of its evidence, once there is some
 	// OnHost says that the evidence is too large for the database: it is the file EvidenceFile of its agent.
 	OnHost bool `json:"evidence_on_host,omitempty"`
+	// State is the one in lists and counts. Unlike that of Progress it can be Skipped, TakenBack or Unhealthy.
+	State  State  `json:"state,omitempty"`
+	Health Health `json:"health,omitzero"`
 }
 
 // EvidenceFile is the bundle of a request in the state folder of its agent, where that had to stay there.
@@ -213,4 +224,6 @@ type Plan struct {
 	Approved string     `json:"approved_by,omitempty"`
 	Began    *time.Time `json:"began_at,omitempty"`
 	BeganBy  string     `json:"began_by,omitempty"`
+	// Reverts names the plan whose migrations this one rolls back. Its Target is then "source".
+	Reverts string `json:"reverts,omitempty"`
 }

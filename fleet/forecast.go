@@ -2,13 +2,25 @@ package fleet
 
 // Forecast sums up what agents found when they previewed the Goals of a plan.
 type Forecast struct {
-	Goals   int           `json:"goals"`
-	States  map[State]int `json:"states"`
-	Holds   []HoldCount   `json:"holds"`             // the most frequent first
-	Bytes   int64         `json:"bytes"`             // of all stores that are moved
-	Largest int64         `json:"largest_bytes"`     // of them
-	Stall   *int64        `json:"expected_stall_ms"` // the longest, nil where nothing is known
-	Slow    int           `json:"over_limit"`        // Goals whose expected stall is longer than the plan allows
+	Goals    int           `json:"goals"`
+	States   map[State]int `json:"states"`
+	Holds    []HoldCount   `json:"holds"`             // the most frequent first
+	Bytes    int64         `json:"bytes"`             // of all stores that are moved
+	Largest  int64         `json:"largest_bytes"`     // of them
+	Stall    *int64        `json:"expected_stall_ms"` // the longest, nil where nothing is known
+	Slow     int           `json:"over_limit"`        // Goals whose expected stall is longer than the plan allows
+	Accepted []Acceptance  `json:"accepted,omitempty"`
+	// Clashes are Goals that share their id with another Goal bound for the same PostgreSQL tenant.
+	Clashes []Key `json:"clashes,omitempty"`
+}
+
+// Acceptance is one decision to accept holds of a kind.
+type Acceptance struct {
+	Code   string `json:"code"`
+	Goals  int    `json:"goals"`
+	Owner  string `json:"owner"`
+	Reason string `json:"reason"`
+	By     string `json:"accepted_by"` // the database role
 }
 
 // HoldCount is how many Goals cannot be moved for one reason.

@@ -20,8 +20,12 @@ type Limits struct {
 	// Stopped is the author's word that every writer of legacy files is stopped, as --writers-stopped of
 	// loopx-migrate. It counts for Goals in such files alone.
 	Stopped bool `json:"writers_stopped,omitempty"`
-	// Handoff is the handoff mode of Goals that leave legacy files; "" keeps theirs.
+	// Handoff is the handoff mode of Goals that leave legacy files without having chosen one.
 	Handoff string `json:"handoff_mode,omitempty"`
+	// Waves are the wave sizes that an approval covers, such as "1,10,rest"; "" leaves them to whoever starts the plan.
+	Waves string `json:"waves,omitempty"`
+	// Rehearse has the agents rehearse each migration on copies first.
+	Rehearse bool `json:"rehearse,omitempty"`
 }
 
 const day = 24 * 60

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"strings"
 	"time"
 )
@@ -16,22 +17,30 @@ const (
 	GoalElsewhere  Standing = "elsewhere"  // another host or runtime root has it
 	GoalLive       Standing = "live"       // agents can write
 	GoalBlocked    Standing = "blocked"    // they cannot, and no migration is the reason
+	GoalUnknown    Standing = "unknown"    // it was live when its agent stopped reporting
 )
 
 // Standings are all of them, those that need somebody first.
-var Standings = []Standing{GoalFrozen, GoalUnreadable, GoalBlocked, GoalOrphan, GoalElsewhere, GoalLive}
+var Standings = []Standing{GoalFrozen, GoalUnknown, GoalUnreadable, GoalBlocked, GoalOrphan, GoalElsewhere, GoalLive}
 
 // Skipped stands in lists and counts for a request that was closed before it had moved its Goal.
 const Skipped State = "skipped"
 
-// TakenBack stands there for a move whose Goal was asked to go back since.
+// TakenBack stands there for a move whose Goal has been rolled back since.
 const TakenBack State = "taken_back"
 
-// States are those of requests as lists and counts have them, in the order of a move.
-var States = []State{Waiting, Ready, Held, Running, Later, Moved, Settled, Returned, Differs, Incident, TakenBack, Skipped}
+// Unhealthy stands there for a move whose Goal failed its latest health check.
+const Unhealthy State = "unhealthy"
 
-// Word is a state or a standing as people read it, without the underscore that programs read.
-func Word[T ~string](s T) string { return strings.ReplaceAll(string(s), "_", " ") }
+// States are those of requests as lists and counts have them, in the order of a move.
+var States = []State{Waiting, Ready, Held, Running, Later, Moved, Settled, Returned, Differs, Incident, Unhealthy, TakenBack, Skipped}
+
+// Word is a state or a standing as people read it.
+func Word[T ~string](s T) string {
+	return cmp.Or(words[State(s)], strings.ReplaceAll(string(s), "_", " "))
+}
+
+var words = map[State]string{Later: "retrying", Settled: "complete", Returned: "reverted", TakenBack: "rolled back"}
 
 // Entry is a Goal of the fleet's list.
 type Entry struct {
@@ -42,13 +51,14 @@ type Entry struct {
 
 // Move is a request in short.
 type Move struct {
-	Request string `json:"request"`
-	Plan    string `json:"plan"`
-	Verb    Verb   `json:"verb"`
-	Wave    int    `json:"wave,omitempty"`
-	State   State  `json:"state"`
-	Code    string `json:"reason_code,omitempty"`
-	Stall   *int64 `json:"stall_ms,omitempty"`
+	Request  string `json:"request"`
+	Plan     string `json:"plan"`
+	Verb     Verb   `json:"verb"`
+	Wave     int    `json:"wave,omitempty"`
+	State    State  `json:"state"`
+	Code     string `json:"reason_code,omitempty"`
+	Stall    *int64 `json:"stall_ms,omitempty"` // the longest of all attempts of the plan
+	Sentence string `json:"sentence,omitempty"`
 }
 
 // Snapshot is a whole fleet at one moment.
@@ -63,6 +73,10 @@ type Snapshot struct {
 	Stalls  Stalls         `json:"stalls"`
 	Trouble []Trouble      `json:"trouble"`
 	Events  []Event        `json:"events"` // the newest first
+	// Unknown are Goals that were being moved or checked when their agents fell silent, FrozenListed at most.
+	Unknown []Key `json:"unknown,omitempty"`
+	// Paused are the queues that are paused in River.
+	Paused []string `json:"paused_queues,omitempty"`
 }
 
 // Count is how many Goals those counts have that fit.
@@ -99,13 +113,16 @@ type PlanState struct {
 	Waves []Wave `json:"waves"`
 	// Watched is when the last of the Goals had moved that are not checked yet, nil without any.
 	Watched *time.Time `json:"watched_since,omitempty"`
+	Gate    Gate       `json:"gate"`
+	// Released is when each wave began, by its number.
+	Released map[int]time.Time `json:"released_at,omitempty"`
 }
 
-// States counts the Goals of all waves, and not their ways back.
+// States counts the Goals of all waves, and not their rollbacks, unless it is a rollback plan.
 func (p PlanState) States() map[State]int {
 	all := map[State]int{}
 	for _, w := range p.Waves {
-		if w.Verb == Rollback {
+		if w.Verb == Rollback && p.Reverts == "" {
 			continue
 		}
 		for state, n := range w.States {
@@ -178,6 +195,8 @@ type Record struct {
 	Stalls   Stalls    `json:"stalls"`
 	Requests []Item    `json:"requests"` // by wave and Goal
 	Events   []Event   `json:"events"`   // the oldest first
+	// Goals are those of the plan as their agents last saw them, each with its newest request in this plan.
+	Goals []Entry `json:"goals,omitempty"`
 }
 
 // Filter chooses Goals of the list. Empty fields choose all.

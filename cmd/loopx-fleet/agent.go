@@ -27,11 +27,12 @@ func (e *env) agentCommand() *cli.Command {
 		Description: "It runs until it is asked to end (SIGTERM), and then lets what runs come to an end. Where a Goal is\n" +
 			"frozen and nobody works on it, it finishes the migration or gives the Goal back.",
 		Flags: []cli.Flag{
-			&cli.StringSliceFlag{Name: "registry", EnvVars: []string{"LOOPX_FLEET_REGISTRY"}, Usage: "a registry of LoopX and the name that the fleet has for it, `NAME=FILE`; may stand more than once"},
+			&cli.StringSliceFlag{Name: "registry", EnvVars: []string{"LOOPX_FLEET_REGISTRY"}, Usage: "a LoopX registry, global or of one project, and its name in the fleet, `NAME=FILE`; may be repeated"},
 			&cli.StringFlag{Name: "state-dir", EnvVars: []string{"LOOPX_FLEET_STATE_DIR"}, Usage: "where it remembers what it began, a `DIR` on this host"},
 			&cli.StringFlag{Name: "program", EnvVars: []string{"LOOPX_FLEET_PROGRAM"}, Usage: "`PATH` of loopx-migrate; by default the one beside this program, or on PATH"},
 			&cli.StringFlag{Name: "postgres", EnvVars: []string{"LOOPX_FLEET_POSTGRES"}, Usage: "where Goals go that move to PostgreSQL, a `URL` without a password"},
 			&cli.StringFlag{Name: "tenant", EnvVars: []string{"LOOPX_FLEET_TENANT"}, Usage: "their tenant's `ID` there"},
+			&cli.StringFlag{Name: "rehearsal-server", EnvVars: []string{"LOOPX_FLEET_REHEARSAL_SERVER"}, Usage: "`URL` of a disposable PostgreSQL server for rehearsals; by default each starts a private one"},
 			&cli.IntFlag{Name: "slots", Value: 2, Usage: "how many Goals it works on at a time, `N`"},
 			&cli.DurationFlag{Name: "frozen-at-most", Value: 10 * time.Minute, Usage: "free Goals that somebody else froze this `TIME` ago; 0 leaves them alone"},
 		},
@@ -48,13 +49,13 @@ func (e *env) runAgent(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return agent.Run(c.Context, settings, func(ctx context.Context) (*ledger.Ledger, error) { return ledger.Open(ctx, c.String("database")) })
+	return agent.Run(c.Context, settings, func(ctx context.Context) (*ledger.Ledger, error) { return ledger.OpenAgent(ctx, c.String("database")) })
 }
 
 func (e *env) agentSettings(c *cli.Context) (s agent.Settings, err error) {
 	s = agent.Settings{
 		Postgres: c.String("postgres"), Tenant: c.String("tenant"), Slots: c.Int("slots"), FrozenAtMost: c.Duration("frozen-at-most"),
-		Grace: 2 * time.Minute, Version: version(), Log: slog.New(slog.NewTextHandler(e.stderr, nil)),
+		RehearsalServer: c.String("rehearsal-server"), Grace: 2 * time.Minute, Version: version(), Log: slog.New(slog.NewTextHandler(e.stderr, nil)),
 	}
 	switch {
 	case s.Slots < 1 || s.FrozenAtMost < 0:
@@ -63,6 +64,8 @@ func (e *env) agentSettings(c *cli.Context) (s agent.Settings, err error) {
 		return s, hold.Refuse(hold.KindUsage, "flag_without_effect", "--postgres and --tenant go together")
 	case cmdline.HoldsPassword(s.Postgres):
 		return s, seenByAll("--postgres")
+	case cmdline.HoldsPassword(s.RehearsalServer):
+		return s, seenByAll("--rehearsal-server")
 	case c.String("state-dir") == "":
 		return s, hold.Refuse(hold.KindUsage, "state_dir_required", "where may the agent remember what it began? Give --state-dir")
 	}

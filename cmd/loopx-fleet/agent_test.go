@@ -35,7 +35,7 @@ func TestAgentSettings(t *testing.T) {
 		var stdout, stderr bytes.Buffer
 		e := &env{program: "loopx-fleet", stdout: &stdout, stderr: &stderr}
 		exit := e.run(t.Context(), append([]string{"agent"}, args...))
-		if exit == 0 || !strings.Contains(stderr.String(), " "+want+" ") {
+		if exit == 0 || !strings.Contains(stderr.String(), "("+want+")") {
 			t.Errorf("%s: exit %d, %s", want, exit, &stderr)
 		}
 	}

@@ -54,7 +54,7 @@ func (e *env) print(err error, asJSON bool) int {
 	case asJSON:
 		err = e.encode(&out, status, exit, refusal)
 	default:
-		err = e.write(&out, &complaint, status, refusal)
+		err = e.write(&out, &complaint, refusal)
 	}
 	_, failed := e.stdout.Write(out.Bytes())
 	_, deaf := e.stderr.Write(complaint.Bytes())
@@ -84,28 +84,26 @@ func (e *env) encode(out *bytes.Buffer, status string, exit int, refusal *hold.R
 }
 
 // write writes tables, sentence and the lines that lead on; what went wrong goes to stderr.
-func (e *env) write(out, complaint *bytes.Buffer, status string, refusal *hold.Refusal) error {
+func (e *env) write(out, complaint *bytes.Buffer, refusal *hold.Refusal) error {
 	for _, line := range e.answer.first {
 		fmt.Fprintln(out, screen.Clean(line))
 	}
-	for i, t := range e.answer.tables {
-		if i > 0 || e.answer.first != nil {
-			out.WriteByte('\n')
-		}
-		if t.Title != "" {
-			fmt.Fprintln(out, screen.Clean(t.Title))
-		}
-		if err := t.Render(out, screen.Terminal(e.stdout)); err != nil {
-			return err
-		}
+	if e.answer.first != nil && e.answer.tables != nil {
+		out.WriteByte('\n')
+	}
+	if err := screen.Tables(out, e.answer.tables, screen.Terminal(e.stdout), false); err != nil {
+		return err
 	}
 	if refusal != nil {
-		out = complaint
-		fmt.Fprintf(out, "%s %s (exit %d)\n  %s\n", strings.ToUpper(status), refusal.Reason, refusal.Kind, screen.CleanLines(refusal.Sentence, "  "))
+		p := screen.Problem{Action: strings.TrimSpace("loopx-fleet " + e.answer.command), Cause: strings.TrimSuffix(refusal.Sentence, "."), Code: refusal.Reason,
+			Next: e.lines(), Wrap: screen.Terminal(e.stderr)}
 		if refusal.Err != nil {
-			fmt.Fprintf(out, "  %s\n", screen.CleanLines(refusal.Err.Error(), "  "))
+			p.Details = []string{refusal.Err.Error()}
 		}
-	} else if e.answer.sentence != "" {
+		complaint.WriteString(p.Text(false))
+		return nil
+	}
+	if e.answer.sentence != "" {
 		fmt.Fprintf(out, "%s\n", screen.CleanLines(e.answer.sentence, ""))
 	}
 	if lines := e.lines(); len(lines) > 0 {

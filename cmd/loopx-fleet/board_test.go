@@ -26,7 +26,9 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "loopx-fleet" {
 		main()
 	}
-	os.Exit(pgtest.Main(m))
+	status := pgtest.Main(m)
+	_ = os.RemoveAll(builds) // a temporary folder, or none
+	os.Exit(status)
 }
 
 // runs a command line in this process.
@@ -70,7 +72,7 @@ func TestGoals(t *testing.T) {
 	site := ledgertest.New(t, "east", "north")
 	site.Fill(t, 400, "1 second")
 	exit, out, complaint := runs(t.Context(), t, site, ledgertest.Viewer, "goals", "--state", "given_back")
-	if exit != 0 || !strings.Contains(out, "north/harbour/anchor-000099") || !strings.HasSuffix(out, "\n1 Goal.\n") {
+	if exit != 0 || !strings.Contains(out, "north/harbour/anchor-000099") || !strings.Contains(out, "stall_exceeded") || !strings.HasSuffix(out, "\n1 Goal.\n") {
 		t.Error(exit, complaint, out)
 	}
 	exit, out, _ = runs(t.Context(), t, site, ledgertest.Viewer, "goals", "--sort", "size", "--limit", "2")
@@ -209,6 +211,9 @@ func TestMistakes(t *testing.T) {
 		if exit, _, complaint := runs(t.Context(), t, site, ledgertest.Owner, append([]string{"host", "add"}, words...)...); exit != 3 || !strings.Contains(complaint, reason) {
 			t.Error(exit, complaint)
 		}
+	}
+	if exit, _, complaint := runs(t.Context(), t, site, ledgertest.Operator, "host", "add", "west", "nobody"); exit != 3 || !strings.Contains(complaint, "only the owner") {
+		t.Error(exit, complaint)
 	}
 	if exit, out, _ := runs(t.Context(), t, site, ledgertest.Viewer, "host", "list"); exit != 0 || !strings.Contains(out, "has never reported") {
 		t.Error(exit, out)

@@ -3,29 +3,96 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/writer"
 )
 
-// build makes both programs and returns their folder.
+// builds is the folder of both programs, "" until they are built.
+var builds string
+
+var built = sync.OnceValues(func() (out []byte, err error) {
+	if builds, err = os.MkdirTemp("", "fleet-test"); err != nil {
+		return nil, err
+	}
+	return exec.Command("go", "build", "-ldflags=-s -w", "-o", builds, "../loopx-fleet", "../loopx-migrate").CombinedOutput()
+})
+
+// build makes both programs once and returns their folder.
 func build(t *testing.T) string {
 	t.Helper()
-	bin := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", bin, "../loopx-fleet", "../loopx-migrate").CombinedOutput(); err != nil {
+	if out, err := built(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	return bin
+	return builds
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// oneHost is a fleet whose host north has some Goals in journals. Nothing runs yet.
+func oneHost(t *testing.T, goals int) *operator {
+	t.Helper()
+	pgtest.Server(t) // skips when there are no programs
+	site, err := demo.New(t.Context(), filepath.Join(build(t), "loopx-fleet"), "north")
+	t.Cleanup(func() { must(t, site.Close()) })
+	must(t, err)
+	for range goals {
+		must(t, site.Hosts[0].Lay())
+	}
+	return &operator{t: t, site: site, began: time.Now()}
+}
+
+// does runs a command that has to succeed.
+func (o *operator) does(words ...string) facts {
+	o.t.Helper()
+	f := o.run(words...)
+	if f.Exit != 0 {
+		o.t.Fatal(words, f.Sentence)
+	}
+	return f
+}
+
+// reaches waits until the newest plan has a number of Goals in a state.
+func (o *operator) reaches(state fleet.State, goals int) {
+	o.t.Helper()
+	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].States()[state] == goals })
+}
+
+// record writes and verifies the report of a plan, and reads it.
+func (o *operator) record(plan string) (r fleet.Record) {
+	o.t.Helper()
+	folder := o.t.TempDir()
+	o.does("report", plan, "--to", folder)
+	o.does("verify", folder)
+	text, err := os.ReadFile(filepath.Join(folder, "plan.json"))
+	must(o.t, errors.Join(err, json.Unmarshal(text, &r)))
+	return r
+}
+
+func commit(t *testing.T, place authority.Place, id string) {
+	t.Helper()
+	_, err := (writer.Writer{Place: place, Stores: store.Remembering(), LockWait: time.Minute}).Write(t.Context(), id)
+	must(t, err)
 }
 
 // port is a Goal of a test.
@@ -48,15 +115,18 @@ func (o *operator) say(format string, args ...any) {
 }
 
 type facts struct {
-	Reason string `json:"reason_code"`
-	Exit   int
-	Facts  struct {
+	Reason   string `json:"reason_code"`
+	Exit     int
+	Sentence string
+	Facts    struct {
 		Fleet fleet.Snapshot
+		Plan  json.RawMessage
+		Found fleet.Forecast
 		Start struct {
 			Digest string
 			Waves  []struct{ First []string }
 		}
-		Rollback struct{ Digest string }
+		Rollback control.Back
 	}
 }
 
@@ -88,6 +158,9 @@ func (o *operator) until(patience time.Duration, done func(fleet.Snapshot) bool)
 				}
 			}
 			words = append(words, fmt.Sprintf("%s %s %v", p.Name, p.Phase, states))
+		}
+		for _, trouble := range f.Trouble {
+			words = append(words, trouble.Code+": "+trouble.Sentence)
 		}
 		if text := strings.Join(words, "; "); text != o.said {
 			o.say("%s", text)

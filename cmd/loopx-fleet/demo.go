@@ -6,6 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/hold"
 )
 
 func (e *env) demoCommand() *cli.Command {
@@ -15,6 +16,13 @@ func (e *env) demoCommand() *cli.Command {
 		Flags:       []cli.Flag{&cli.IntFlag{Name: "goals", Value: 20, Usage: "how many Goals, `N`"}},
 		Action: func(c *cli.Context) error {
 			e.answer.command = "demo"
+			if c.Int("goals") < 1 {
+				return hold.Refuse(hold.KindUsage, "flag_value", "--goals must be at least 1")
+			}
+			if _, err := migrateProgram(os.Getenv("LOOPX_FLEET_PROGRAM")); err != nil {
+				return hold.Refuse(hold.KindUnreachable, "program_missing",
+					"the demo needs loopx-migrate beside loopx-fleet or on PATH; in a clone, run: go build -o bin/ ./cmd/... && bin/loopx-fleet demo")
+			}
 			program, err := os.Executable()
 			if err != nil {
 				return err

@@ -11,10 +11,11 @@ import (
 
 // The story that a newcomer sees first, with few Goals.
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	pgtest.Server(t) // skips when there are no programs
 	bin := build(t)
-	out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "loopx-fleet"), "demo", "--goals", "5").CombinedOutput()
-	for _, said := range []string{"5 of 5 Goals moved, 5 of them checked", "it is back in its file journal", "Moves with evidence: 6", "All of it is removed"} {
+	out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "loopx-fleet"), "demo", "--goals", "3").CombinedOutput()
+	for _, said := range []string{"3 of 3 Goals moved, 3 of them checked", "it is back in its file journal", "Moves with evidence: 4", "All of it is removed"} {
 		if !strings.Contains(string(out), said) {
 			t.Errorf("it did not say %q", said)
 		}
@@ -24,5 +25,13 @@ func TestDemo(t *testing.T) {
 	}
 	if err != nil || t.Failed() {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestDemoNamesTheMissingProgram(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	var said strings.Builder
+	if exit := (&env{stdout: &said, stderr: &said}).run(t.Context(), []string{"demo"}); exit != 7 || !strings.Contains(said.String(), "go build -o bin/ ./cmd/...") {
+		t.Error(exit, &said)
 	}
 }

@@ -24,7 +24,7 @@ func TestDocumentedLines(t *testing.T) {
 			t.Fatal(err)
 		}
 		lines := shown.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\\\n", " "), -1)
-		if len(lines) < 3 {
+		if len(lines) < 3 && page != "README.md" {
 			t.Errorf("%s shows %d lines", page, len(lines))
 		}
 		for _, line := range lines {

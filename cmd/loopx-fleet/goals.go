@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
 func (e *env) goalsCommand() *cli.Command {
@@ -47,24 +48,33 @@ func (e *env) goals(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 		return hold.Refuse(hold.KindUsage, "flag_value", "--limit must be at least 1")
 	}
 	filter := fleet.Filter{Host: c.String("host"), Registry: c.String("registry"), Authority: c.String("authority"), State: c.String("state"), Hold: c.String("hold"), Plan: c.String("plan")}
+	if kind, known := storename.Parse(filter.Authority); known {
+		filter.Authority = string(kind)
+	}
 	list, total, err := l.Goals(ctx, filter, c.String("sort"), 0, limit)
 	if err != nil {
 		return err
 	}
-	table := screen.Table{Head: []string{"Goal", "store", "state", "plan", "write stall"}}
+	table := screen.Table{Head: []string{"Goal", "store", "state", "plan", "write stall", "reason"}}
 	for _, g := range list {
 		state := string(g.Standing)
 		if g.Standing == fleet.GoalFrozen {
 			state = "FROZEN"
 		}
-		plan, stall := "", ""
+		plan, stall, why := "", "", g.Problem
 		if m := g.Move; m != nil {
 			plan = m.Plan + ": " + fleet.Word(m.State)
+			if m.Verb == fleet.Rollback {
+				plan = m.Plan + ": rollback " + fleet.Word(m.State)
+			}
+			if m.State == fleet.Held || m.State == fleet.Later || m.State.Surprise() {
+				why = m.Code + ": " + m.Sentence
+			}
 			if m.Stall != nil {
 				stall = strconv.FormatInt(*m.Stall, 10) + " ms"
 			}
 		}
-		table.Mark(g.Standing == fleet.GoalFrozen, g.Key.String(), g.Authority, state, plan, stall)
+		table.Mark(g.Standing == fleet.GoalFrozen, g.Key.String(), g.Authority, state, plan, stall, why)
 	}
 	e.answer.fact("goals", list)
 	e.answer.fact("total", total)

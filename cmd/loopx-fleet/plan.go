@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/board"
 	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
@@ -34,9 +36,11 @@ func (e *env) planCommand() *cli.Command {
 			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo a move when writers have to wait for longer than this `TIME`"},
 			&cli.DurationFlag{Name: "soak", Value: 24 * time.Hour, Usage: "watch a moved Goal for this `TIME` when its agents do not write"},
 			&cli.StringFlag{Name: "hours", Usage: "begin moves between these `HOURS` only, in UTC, as 22:00-05:00"},
+			&cli.StringFlag{Name: "waves", Usage: "wave `SIZES`: numbers, percentages or rest; an approval covers them (default " + wave.Default + ")"},
+			&cli.BoolFlag{Name: "rehearse", Usage: "have the agents rehearse each migration on copies first; PostgreSQL asks for it"},
 			&cli.BoolFlag{Name: "second-person", Usage: "somebody else has to approve the plan before it starts"},
 			&cli.BoolFlag{Name: "writers-stopped", Usage: "for Goals in legacy files: you say that no LoopX 0.5.1, editor or script writes to them"},
-			&cli.StringFlag{Name: "handoff-mode", Usage: "for Goals in legacy files: their handoff mode from then on `soft_claim|hard_lease`"},
+			&cli.StringFlag{Name: "handoff-mode", Usage: "for Goals in legacy files that have not chosen a handoff mode `soft_claim|hard_lease`"},
 			&cli.BoolFlag{Name: "again", Usage: "let the agents preview all Goals of the plan again"},
 		},
 		Action: e.withLedger(e.plan),
@@ -46,7 +50,7 @@ func (e *env) planCommand() *cli.Command {
 // chosen are the flags that choose Goals, limited those that say how they move.
 var (
 	chosen  = []string{"host", "registry", "authority", "state", "goal"}
-	limited = []string{"max-stall", "soak", "hours", "second-person", "writers-stopped", "handoff-mode"}
+	limited = []string{"max-stall", "soak", "hours", "waves", "rehearse", "second-person", "writers-stopped", "handoff-mode"}
 )
 
 func (e *env) plan(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
@@ -87,7 +91,16 @@ func limits(c *cli.Context, l fleet.Limits) (fleet.Limits, error) {
 	if c.IsSet("handoff-mode") {
 		l.Handoff = c.String("handoff-mode")
 	}
-	if l.Stall <= 0 || l.Soak < 0 {
+	if c.IsSet("rehearse") {
+		l.Rehearse = c.Bool("rehearse")
+	}
+	if c.IsSet("waves") {
+		l.Waves = c.String("waves")
+	}
+	if l.Second {
+		l.Waves = cmp.Or(l.Waves, wave.Default)
+	}
+	if c.IsSet("max-stall") && l.Stall <= 0 || l.Soak < 0 {
 		return l, hold.Refuse(hold.KindUsage, "flag_value", "--max-stall must be greater than zero, and --soak cannot be less")
 	}
 	if !c.IsSet("hours") {
@@ -151,7 +164,11 @@ func (e *env) look(ctx context.Context, l *ledger.Ledger, name string) error {
 		return strconv.Itoa(n)
 	}
 	facts := screen.Pairs("", "plan", p.Name, "target", p.Target, "phase", strings.TrimSuffix(string(p.Phase)+", "+p.Why, ", "), "made by", p.MadeBy, "approved by", p.Approved,
-		"hours", p.Limits.Hours(), "digest", p.Digest, "Goals left", strconv.Itoa(found.Goals))
+		"digest", p.Digest)
+	for _, term := range board.Terms(p, found.Accepted) {
+		facts.Add(term[0], term[1])
+	}
+	facts.Add("Goals left", strconv.Itoa(found.Goals))
 	for _, state := range fleet.States {
 		if n := count(found.States[state]); n != "" {
 			facts.Add("  "+fleet.Word(state), n)
@@ -161,9 +178,16 @@ func (e *env) look(ctx context.Context, l *ledger.Ledger, name string) error {
 		facts.Add("space", fmt.Sprintf("%s in all, the largest store has %s", board.Size(found.Bytes), board.Size(found.Largest)))
 	}
 	if found.Stall != nil {
-		facts.Add("write stall", fmt.Sprintf("%d ms at most, and the limit is %s", *found.Stall, screen.Flag(p.Limits.Stall)))
+		facts.Add("write stall", fmt.Sprintf("up to %d ms in earlier moves of these Goals", *found.Stall))
 	}
 	e.answer.tables = append(e.answer.tables, facts)
+	if p.Phase == fleet.Draft && p.Limits.Waves != "" {
+		lots, err := control.Waves(ctx, l, name)
+		if err != nil {
+			return err
+		}
+		e.answer.tables = append(e.answer.tables, waveTable(lots))
+	}
 	if len(found.Holds) > 0 {
 		holds := screen.Table{Head: []string{"what holds them", "Goals", "records", "can be accepted", "for example"}}
 		for _, h := range found.Holds {
@@ -184,7 +208,7 @@ func (e *env) look(ctx context.Context, l *ledger.Ledger, name string) error {
 
 // leadOn says what can be done with a plan, and prints the lines for it.
 func (e *env) leadOn(p fleet.Plan, found fleet.Forecast) {
-	waiting := found.States[fleet.Waiting] + found.States[fleet.Later]
+	waiting := found.States[fleet.Waiting]
 	switch {
 	case p.Phase != fleet.Draft && found.States[fleet.Held] > 0:
 		e.answer.sentence = "What is held waits for a person, and the next wave with it."
@@ -194,6 +218,13 @@ func (e *env) leadOn(p fleet.Plan, found fleet.Forecast) {
 	case waiting > 0:
 		e.answer.sentence = fmt.Sprintf("%s must still be seen. Look again in a moment.", fleet.Goals(waiting))
 		e.answer.lead("plan", p.Name)
+	case found.States[fleet.Later] > 0:
+		e.answer.sentence = fmt.Sprintf("The preview of %s failed for the reason above. The agents retry it; after a repair, --again does so at once.", fleet.Goals(found.States[fleet.Later]))
+		e.answer.lead("plan", p.Name, "--again")
+		e.answer.lead("plan", p.Name)
+	case len(found.Clashes) > 0:
+		e.answer.sentence = fmt.Sprintf("%s and %s have the same id, and one PostgreSQL tenant cannot hold both.", found.Clashes[0], found.Clashes[1])
+		e.answer.lead("skip", p.Name, found.Clashes[1].String(), "--reason", "THE REASON")
 	case found.States[fleet.Ready] < found.Goals:
 		e.answer.sentence = "It can start when every Goal is ready. Solve what holds the others, on their hosts or with these lines, or skip them."
 		e.solve(p, found.Holds)
@@ -201,16 +232,16 @@ func (e *env) leadOn(p fleet.Plan, found fleet.Forecast) {
 		e.answer.sentence = fmt.Sprintf("%s would exceed the limit of the write stall, and so undo the move.", fleet.Goals(found.Slow))
 		e.answer.lead("plan", p.Name, "--max-stall", screen.Flag((time.Duration(*found.Stall)*2*time.Millisecond).Round(time.Second)+time.Second))
 	case p.Limits.Second && p.Approved == "":
-		e.answer.sentence = "Every Goal is ready. Somebody else than " + p.MadeBy + " has to approve the plan."
+		e.answer.sentence = "Every Goal is ready. An operator who neither made nor changed the plan has to approve it."
 		e.answer.lead("approve", p.Name, "--digest", p.Digest)
 	default:
 		e.answer.sentence = "Every Goal is ready."
-		e.answer.lead("start", p.Name, "--waves", someWaves)
+		e.answer.lead("start", p.Name, "--waves", cmp.Or(p.Limits.Waves, wave.Default))
 	}
 }
 
 // answers are the flags of a plan that answer what a hold asks.
-var answers = map[string][]string{"handoff_mode_unsaid": {"--handoff-mode", "soft_claim"}, "writers_not_stopped": {"--writers-stopped"}}
+var answers = map[string][]string{"handoff_mode_unsaid": {"--handoff-mode", "soft_claim"}, "writers_not_stopped": {"--writers-stopped"}, hold.RehearsalMissing: {"--rehearse"}}
 
 // solve prints the lines after which fewer Goals are held.
 func (e *env) solve(p fleet.Plan, holds []fleet.HoldCount) {
@@ -264,10 +295,14 @@ func (e *env) acceptCommand() *cli.Command {
 func (e *env) approveCommand() *cli.Command {
 	return &cli.Command{
 		Name: "approve", Usage: "approve what somebody else planned", ArgsUsage: "PLAN",
-		Description: "The digest says what you have seen. If the plan has changed since, it is refused.",
-		Flags:       []cli.Flag{&cli.StringFlag{Name: "digest", Usage: "the `DIGEST` that plan prints"}},
+		Description: "The digest, which plan prints, covers the Goals, waves, limits and accepted holds. Whoever made or changed the plan cannot approve it.",
+		Flags:       []cli.Flag{digestFlag(), planDigestFlag()},
 		Action: e.withLedger(func(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
-			name, digest := c.Args().First(), c.String("digest")
+			name := c.Args().First()
+			digest, err := digestOf(c)
+			if err != nil {
+				return err
+			}
 			if digest == "" {
 				e.answer.lead("plan", name)
 				return hold.Refuse(hold.KindUsage, "flag_required", "what have you seen? Give --digest, as plan prints it")
@@ -276,7 +311,7 @@ func (e *env) approveCommand() *cli.Command {
 				return err
 			}
 			e.answer.sentence = "The plan is approved as it is now."
-			e.answer.lead("start", name, "--waves", someWaves)
+			e.answer.lead("start", name)
 			return nil
 		}),
 	}

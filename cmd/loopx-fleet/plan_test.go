@@ -66,6 +66,7 @@ func (p person) pastes(out string) string {
 }
 
 func TestMistypedPlans(t *testing.T) {
+	t.Parallel()
 	ada, _ := people(t, ledgertest.New(t, "north"))
 	for line, want := range map[string]struct {
 		exit int
@@ -89,6 +90,9 @@ func TestMistypedPlans(t *testing.T) {
 		"rollback spring 0":                          {2, "neither the number of a wave"},
 		"rollback spring 1":                          {3, "plan_unknown"},
 		"rollback spring 1 --execute":                {2, "run rollback without both"},
+		"plan spring --to postgres:":                 {3, "no_goals"},
+		"plan spring --to file --waves some":         {2, "waves_invalid"},
+		"start spring --plan-digest x --execute":     {3, "plan_unknown"},
 		"pause":                                      {2, "argument_missing"},
 		"approve spring":                             {2, "Give --digest"},
 		"pause spring":                               {3, "loopx-fleet status\n"},
@@ -101,6 +105,7 @@ func TestMistypedPlans(t *testing.T) {
 
 // A plan from the first line to the last, with a server that runs and agents that are pretended.
 func TestAWholePlan(t *testing.T) {
+	t.Parallel()
 	site := ledgertest.New(t, "north", "south")
 	ada, bob := people(t, site)
 	agents := site.Agents(t, "north", "south")
@@ -128,7 +133,13 @@ func TestAWholePlan(t *testing.T) {
 	out = ada.types(0, "accept", "spring", "text_over_500", "--owner", "Ada", "--reason", "only notes")
 	agents.Say(t, fleet.Progress{State: fleet.Ready, Bytes: 1e6}, all)
 	out = bob.pastes(out) // bob looks at the plan,
+	for _, term := range []string{"1,10,25%,rest", "stall limit", "24h", "soft_claim", "text_over_500 in 2 Goals, by Ada"} {
+		if !strings.Contains(out, term) {
+			t.Errorf("the approver is not shown %q in\n%s", term, out)
+		}
+	}
 	out = bob.pastes(out) // approves it
+	ada.types(3, "start", "spring", "--waves", "rest")
 	out = ada.pastes(out) // and ada previews the start
 	if out = ada.pastes(out); !strings.Contains(out, "No server runs") {
 		t.Fatal(out)
@@ -151,9 +162,10 @@ func TestAWholePlan(t *testing.T) {
 		select {
 		case err := <-ended:
 			t.Fatal("the server ended by itself:", err, log.String())
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(250 * time.Millisecond):
 		}
 		agents.Say(t, fleet.Progress{State: fleet.Settled}, released)
+		agents.Check(t, fleet.Health{})
 		var answer struct {
 			Facts struct{ Plan fleet.Plan }
 		}

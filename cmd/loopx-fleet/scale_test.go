@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,16 +36,20 @@ import (
 type voyage struct {
 	port
 	from string
-	// closed is for how long nobody could write, the longest time.
-	closed time.Duration
+	// The longest freeze lasted at least closed and at most closedAtMost: the observer sees only samples.
+	closed, closedAtMost time.Duration
+	// stop is called at the first freeze that is seen, if the Goal is to suffer a stopped command.
+	stop func()
 }
 
-// Two hundred Goals on five hosts move in waves while agents are killed, the database is restarted and fails over
-// without its newest rows, and a host is cut off. Writers commit all the time. It needs -timeout 60m.
+// LOOPX_FLEET_GOALS Goals on five hosts move in waves while commands are stopped, Goals damaged and agents killed,
+// the database is restarted and fails over
+// without its newest rows, and a host is cut off. Writers commit all the time. An observer that reads selectors and
+// stores itself has to agree with the reports. It needs -timeout 60m.
 func TestAFleetThroughTrouble(t *testing.T) {
 	goals := 200
 	if n, err := strconv.Atoi(os.Getenv("LOOPX_FLEET_GOALS")); err == nil {
-		goals = n
+		goals = max(n, 15) // each host has one of each kind
 	}
 	ctx := t.Context()
 	bin := build(t)
@@ -84,24 +90,41 @@ func TestAFleetThroughTrouble(t *testing.T) {
 	operator.until(time.Minute*5, func(f fleet.Snapshot) bool { return counted(f) == goals })
 	working, stop := context.WithCancel(ctx)
 	var company sync.WaitGroup
+	var stopped atomic.Int32
+	orphaned := make(chan *demo.Host, goals)
 	for i, p := range ports {
-		company.Go(func() { p.watch(working, i%5 == 0) })
+		if i%4 == 1 {
+			p.stop = sync.OnceFunc(func() {
+				if p.stopCommand() && stopped.Add(1)%2 == 1 {
+					orphaned <- p.host
+				}
+			})
+		}
+		company.Go(func() { p.observe(working) })
+		if i%5 == 0 && p.from != "legacy" {
+			company.Go(func() { p.write(working) })
+		}
 	}
 	operator.plans()
-	company.Go(func() { trouble(working, operator, cut) })
+	company.Go(func() { trouble(working, operator, cut, orphaned) })
+	damage := &damage{ports: ports}
 	operator.until(time.Minute*40, func(f fleet.Snapshot) bool {
-		operator.lead(f)
+		damage.inflict(operator, f)
+		operator.lead(f, damage)
 		return !slices.ContainsFunc(f.Plans, func(p fleet.PlanState) bool { return p.Phase != fleet.Done })
 	})
 	stop()
 	company.Wait()
-	check(t, ports, filepath.Join(bin, "loopx-migrate"), site)
-	for _, plan := range []string{"files", "databases"} {
-		folder := filepath.Join(t.TempDir(), plan)
-		if written, checked := operator.run("report", plan, "--to", folder), operator.run("verify", folder); written.Exit != 0 || checked.Exit != 0 {
-			t.Errorf("the report of %s: %s, %s", plan, written.Reason, checked.Reason)
-		}
+	if stopped.Load() == 0 || damage.lost == nil {
+		t.Fatalf("%d commands were stopped; a Goal stays damaged: %v", stopped.Load(), damage.lost != nil)
 	}
+	operator.until(5*time.Minute, func(f fleet.Snapshot) bool {
+		return f.Count(func(c fleet.GoalCount) bool { return c.Standing == fleet.GoalLive }) == goals-1
+	})
+	agree(t, ports, append(operator.record("files").Goals, operator.record("databases").Goals...))
+	must(t, os.Rename(damage.lost.place.Database()+".away", damage.lost.place.Database()))
+	check(t, ports, filepath.Join(bin, "loopx-migrate"))
+	t.Logf("%d commands were stopped", stopped.Load())
 }
 
 // plans makes two and starts them: from files and journals into SQLite, from SQLite into PostgreSQL.
@@ -131,9 +154,9 @@ func (o *operator) plans() {
 }
 
 // lead tries again what was held or went wrong.
-func (o *operator) lead(f fleet.Snapshot) {
+func (o *operator) lead(f fleet.Snapshot, d *damage) {
 	for _, p := range f.Plans {
-		if p.Phase == fleet.Stopped && strings.Contains(p.Why, "a standby took over") {
+		if p.Phase == fleet.Stopped && !slices.ContainsFunc(f.Trouble, func(t fleet.Trouble) bool { return t.Plan == p.Name && t.State.Surprise() }) {
 			o.run("continue", p.Name)
 		}
 	}
@@ -142,20 +165,25 @@ func (o *operator) lead(f fleet.Snapshot) {
 			continue
 		}
 		o.say("%s of %s: %s (%s)", trouble.State, trouble.Goal, trouble.Sentence, trouble.Code)
-		for _, p := range f.Plans {
-			if o.run("retry", p.Name, trouble.Goal.String()).Exit == 0 && p.Phase == fleet.Stopped {
-				o.run("continue", p.Name)
-			}
+		if trouble.State == fleet.Unhealthy && !d.repair(o.t, trouble) {
+			o.run("skip", trouble.Plan, trouble.Goal.String(), "--reason", "its store is lost")
+		} else if !slices.ContainsFunc(f.Plans, func(p fleet.PlanState) bool {
+			return p.Name == trouble.Plan && trouble.State == fleet.Unhealthy && p.Gate.Failed == 0
+		}) {
+			o.run("retry", trouble.Plan, trouble.Goal.String())
 		}
 	}
 }
 
 // trouble kills agents at random, restarts the server, has it fail over without its newest rows, and cuts off a host.
-func trouble(ctx context.Context, o *operator, cut *network) {
+func trouble(ctx context.Context, o *operator, cut *network, orphaned <-chan *demo.Host) {
+	var victim *demo.Host // whose command is stopped, and is to lose its agent too
 	rest := func(d time.Duration) bool {
 		select {
 		case <-ctx.Done():
 			return false
+		case victim = <-orphaned:
+			return true
 		case <-time.After(d):
 			return true
 		}
@@ -175,11 +203,12 @@ func trouble(ctx context.Context, o *operator, cut *network) {
 		case 9:
 			failover(o)
 		default:
-			victim := o.site.Hosts[rand.IntN(len(o.site.Hosts))]
-			o.say("the agent of %s is killed", victim.Name)
-			victim.Kill()
-			rest(3 * time.Second)
-			if err := victim.Start(); err != nil {
+			host := cmp.Or(victim, o.site.Hosts[rand.IntN(len(o.site.Hosts))])
+			victim = nil
+			o.say("the agent of %s is killed", host.Name)
+			host.Kill()
+			time.Sleep(3 * time.Second)
+			if err := host.Start(); err != nil {
 				o.t.Error(err)
 			}
 		}
@@ -326,7 +355,7 @@ func (p *voyage) lay(t *testing.T, id string) {
 
 // move brings the Goal into SQLite by hand.
 func (p *voyage) move(t *testing.T, program string) {
-	preview := p.ask(t, program, "cutover", "--to", "sqlite:")
+	preview := p.ask(t, program, "cutover", "--to", "sqlite:", "--max-stall", "1m")
 	if preview.Exit != 0 {
 		t.Fatal(p.place.GoalID(), preview.Code)
 	}
@@ -335,25 +364,9 @@ func (p *voyage) move(t *testing.T, program string) {
 	}
 }
 
-// watch looks every 100 ms whether the selector is frozen. A writer commits every second or so besides, where
-// LoopX's model of one can: in a journal or SQLite.
-func (p *voyage) watch(ctx context.Context, writes bool) {
-	var since, next time.Time
-	for n := 0; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-		selector, _ := os.ReadFile(p.place.Selector())
-		switch frozen := strings.Contains(string(selector), "frozen"); {
-		case !frozen:
-			since = time.Time{}
-		case since.IsZero():
-			since = time.Now()
-		}
-		if !since.IsZero() {
-			p.closed = max(p.closed, time.Since(since))
-		}
-		if !writes || p.from == "legacy" || time.Now().Before(next) {
-			continue
-		}
-		next = time.Now().Add(time.Second + rand.N(time.Second))
+// write commits every second or so, where the simulated writer can: in a journal or SQLite.
+func (p *voyage) write(ctx context.Context) {
+	for n := 0; ctx.Err() == nil; time.Sleep(time.Second + rand.N(time.Second)) {
 		n++
 		id := fmt.Sprintf("written-%04d", n)
 		if _, err := (writer.Writer{Place: p.place, Stores: store.Remembering(), LockWait: 10 * time.Second}).Write(context.Background(), id); err == nil {
@@ -363,7 +376,7 @@ func (p *voyage) watch(ctx context.Context, writes bool) {
 }
 
 // check asks loopx-migrate about each Goal, and its store about each acknowledged operation.
-func check(t *testing.T, ports []*voyage, program string, site *demo.Site) {
+func check(t *testing.T, ports []*voyage, program string) {
 	want := map[string]string{"legacy": "sqlite", "file": "sqlite", "sqlite": "postgresql"}
 	var longest time.Duration
 	acked := 0
@@ -394,7 +407,7 @@ func (p *voyage) ask(t *testing.T, program string, words ...string) (answer stru
 	}
 }) {
 	t.Helper()
-	args := append([]string{"--output=json", "--registry=" + filepath.Join(p.host.Dir(), "registry.json"), "--goal-id=" + p.place.GoalID()}, words...)
+	args := append([]string{"--output=json", "--loopx=none", "--registry=" + filepath.Join(p.host.Dir(), "registry.json"), "--goal-id=" + p.place.GoalID()}, words...)
 	out, err := exec.Command(program, args...).Output()
 	if failed := json.Unmarshal(out, &answer); failed != nil {
 		t.Errorf("%v: %v %s", words, err, out)

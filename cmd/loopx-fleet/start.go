@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,21 +14,35 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/board"
 	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// someWaves begin with one Goal, and then take ever more.
-const someWaves = "1,10,25%,rest"
+func executeFlag() cli.Flag { return &cli.BoolFlag{Name: "execute", Usage: "do what the preview says"} }
 
-var (
-	executeFlag = &cli.BoolFlag{Name: "execute", Usage: "do what the preview says"}
-	digestFlag  = &cli.StringFlag{Name: "digest", Usage: "the `DIGEST` of what was previewed"}
-)
+func digestFlag() cli.Flag {
+	return &cli.StringFlag{Name: "digest", Usage: "the `DIGEST` of what was previewed"}
+}
+
+func planDigestFlag() cli.Flag {
+	return &cli.StringFlag{Name: "plan-digest", Usage: "the same as --digest, a `DIGEST`"}
+}
+
+// digestOf is the digest under either of its names.
+func digestOf(c *cli.Context) (string, error) {
+	if c.IsSet("digest") && c.IsSet("plan-digest") {
+		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --plan-digest are the same flag: give one of them")
+	}
+	return cmp.Or(c.String("digest"), c.String("plan-digest")), nil
+}
 
 // previewed is the digest of what is to be executed, "" for a preview.
 func previewed(c *cli.Context) (string, error) {
-	digest := c.String("digest")
+	digest, err := digestOf(c)
+	if err != nil {
+		return "", err
+	}
 	if c.Bool("execute") != (digest != "") {
 		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --execute go together: run %s without both, and paste the line that it prints", c.Command.Name)
 	}
@@ -39,8 +54,8 @@ func (e *env) startCommand() *cli.Command {
 		Name: "start", Usage: "start a plan, wave after wave", ArgsUsage: "PLAN",
 		Description: "Without --execute it shows the waves. A wave begins when every Goal before it has moved and passed its checks. The first surprise stops the plan.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "waves", Value: someWaves, Usage: "how many Goals each wave has: numbers, percentages or rest, as `SIZES`"},
-			digestFlag, executeFlag,
+			&cli.StringFlag{Name: "waves", Usage: "wave `SIZES`: numbers, percentages or rest (default: those of the plan, or " + wave.Default + ")"},
+			digestFlag(), planDigestFlag(), executeFlag(),
 		},
 		Action: e.withLedger(e.start),
 	}
@@ -59,7 +74,7 @@ func (e *env) start(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 		}
 		e.waves(s)
 		e.answer.sentence = "This was a preview. Nothing was changed."
-		e.answer.lead("start", name, "--waves", waves, "--digest", s.Digest, "--execute")
+		e.answer.lead("start", name, "--waves", s.Layout, "--digest", s.Digest, "--execute")
 		return nil
 	}
 	s, err := control.Execute(ctx, l, name, waves, digest)
@@ -88,15 +103,19 @@ func (e *env) unready(ctx context.Context, l *ledger.Ledger, name string, refuse
 
 func (e *env) waves(s control.Start) {
 	e.answer.fact("start", s)
+	e.answer.tables = append(e.answer.tables, waveTable(s.Waves))
+}
+
+func waveTable(lots []fleet.Lot) screen.Table {
 	table := screen.Table{Head: []string{"wave", "Goals", "hosts", "size", "first of them"}}
-	for _, w := range s.Waves {
+	for _, w := range lots {
 		first := strings.Join(w.First, ", ")
 		if len(w.First) < w.Goals {
 			first += ", …"
 		}
 		table.Add(strconv.Itoa(w.Wave), strconv.Itoa(w.Goals), strconv.Itoa(w.Hosts), board.Size(w.Bytes), first)
 	}
-	e.answer.tables = append(e.answer.tables, table)
+	return table
 }
 
 // turnCommand is a command that gives a whole plan another phase.
@@ -149,7 +168,7 @@ func (e *env) retry(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	if err != nil {
 		return err
 	}
-	e.answer.sentence = goal.String() + " is tried again once its plan runs. A way back waits for nothing."
+	e.answer.sentence = goal.String() + " is retried: a health check at once, a migration once its plan runs."
 	return control.Retry(ctx, l, name, goal)
 }
 
@@ -187,60 +206,4 @@ func (e *env) skip(ctx context.Context, c *cli.Context, l *ledger.Ledger) error 
 		e.answer.lead("skip", name, what, "--reason", reason, "--execute")
 	}
 	return err
-}
-
-func (e *env) rollbackCommand() *cli.Command {
-	return &cli.Command{
-		Name: "rollback", Usage: "move a wave or a Goal back, with all that was committed since", ArgsUsage: "PLAN WAVE-OR-GOAL",
-		Description: "Without --execute it shows which Goals. A plan that runs is stopped. Goals that have not moved stay as they are.",
-		Flags:       []cli.Flag{digestFlag, executeFlag},
-		Action:      e.withLedger(e.rollback),
-	}
-}
-
-func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
-	name := c.Args().First()
-	part, err := control.ParsePart(c.Args().Get(1))
-	if err != nil {
-		return err
-	}
-	digest, err := previewed(c)
-	if err != nil {
-		return err
-	}
-	var back control.Back
-	if digest == "" {
-		back, err = control.LookBack(ctx, l, name, part)
-	} else {
-		back, err = control.Rollback(ctx, l, name, part, digest)
-	}
-	if err != nil {
-		for _, other := range back.Waiting {
-			e.answer.lead("skip", other.Plan, other.Key.String(), "--reason", "THE REASON")
-		}
-		if len(back.Goals) > 0 {
-			e.answer.lead("rollback", name, part.String())
-		}
-		return err
-	}
-	e.answer.fact("rollback", back)
-	goals := screen.Table{Head: []string{"Goals to move back"}}
-	for _, key := range back.Goals {
-		goals.Add(key.String())
-	}
-	e.answer.tables = append(e.answer.tables, goals)
-	e.answer.sentence = "Each goes back to the store that it came from, with all that was committed since. "
-	for _, state := range fleet.States {
-		if n := back.Stay[state]; n > 0 {
-			e.answer.sentence += fmt.Sprintf("Left as they are: %s of the wave (%s). ", fleet.Goals(n), fleet.Word(state))
-		}
-	}
-	if digest != "" {
-		e.answer.sentence += "Their agents move them back now."
-		e.answer.lead("status", name)
-		return nil
-	}
-	e.answer.sentence += "This was a preview. Nothing was changed."
-	e.answer.lead("rollback", name, part.String(), "--digest", back.Digest, "--execute")
-	return nil
 }

@@ -20,9 +20,10 @@ import (
 func (e *env) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "what needs somebody now, and how far the plans are", ArgsUsage: "[PLAN]",
-		Description: "It ends with exit status 6 where a Goal has been frozen for more than a minute, or could be neither moved nor given back.",
-		Flags:       []cli.Flag{&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"}},
-		Action:      e.withLedger(e.status),
+		Description: "It exits with status 6 if a Goal has been frozen for over a minute, failed a health check, could be neither moved nor reverted, " +
+			"or was being moved or checked when its agent stopped reporting.",
+		Flags:  []cli.Flag{&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"}},
+		Action: e.withLedger(e.status),
 	}
 }
 
@@ -43,7 +44,7 @@ func (e *env) watch(ctx context.Context, l *ledger.Ledger, plan string) error {
 	err := e.statusOnce(ctx, l, plan)
 	for ticks := time.Tick(2 * time.Second); len(e.answer.first) > 0; {
 		var text bytes.Buffer
-		if failed := e.write(&text, &text, "", nil); failed != nil {
+		if failed := e.write(&text, &text, nil); failed != nil {
 			return failed
 		}
 		if failed := follower.Show(strings.Split(strings.TrimRight(text.String(), "\n"), "\n")); failed != nil {
@@ -85,17 +86,17 @@ func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) err
 		a.next = append(a.next, n.Next...)
 	}
 	if len(s.Plans) > 0 {
-		a.tables = append(a.tables, planTable(s.Plans, plan != ""))
+		a.tables = append(a.tables, planTable(s, plan != ""))
 	}
 	if len(s.Trouble) > 0 {
-		trouble := screen.Table{Head: []string{"what stands in the way", "state", "Goals", "one of them"}}
+		trouble := screen.Table{Head: []string{"problem", "state", "Goals", "one of them"}}
 		for _, t := range s.Trouble {
 			trouble.Add(t.Code, fleet.Word(t.State), strconv.Itoa(t.Goals), t.Goal.String())
 		}
 		a.tables = append(a.tables, trouble)
 	}
 	if n := s.Stalls.Total(); n > 0 {
-		a.sentence = fmt.Sprintf("Write stalls of %s: half within %d ms, 95 of 100 within %d ms, the longest %d ms.", fleet.Goals(n), s.Stalls.Median, s.Stalls.P95, s.Stalls.Longest)
+		a.sentence = fmt.Sprintf("Write stalls: %d. Median %d ms, 95th percentile %d ms, longest %d ms.", n, s.Stalls.Median, s.Stalls.P95, s.Stalls.Longest)
 		if s.Stalls.Over > 0 {
 			a.sentence += fmt.Sprintf(" %d took longer than the plan allows, as that of %s.", s.Stalls.Over, s.Stalls.One)
 		}
@@ -116,20 +117,25 @@ func seen(f fleet.Filter) []string {
 }
 
 // planTable has a row for each plan, or for each wave.
-func planTable(plans []fleet.PlanState, waves bool) screen.Table {
-	table := screen.Table{Head: []string{"plan", "phase", "Goals", "how far"}}
-	for _, p := range plans {
+func planTable(s fleet.Snapshot, waves bool) screen.Table {
+	table := screen.Table{Head: []string{"plan", "phase", "Goals", "progress"}}
+	for _, p := range s.Plans {
 		if !waves {
 			all := fleet.Wave{States: p.States()}
 			table.Add(p.Name, string(p.Phase), strconv.Itoa(all.Goals()), board.Summary(all.States))
+			for _, w := range p.Waves {
+				if w.Verb == fleet.Rollback && p.Reverts == "" {
+					table.Add(p.Name, board.WaveName(w), strconv.Itoa(w.Goals()), board.Summary(w.States))
+				}
+			}
 			continue
 		}
 		for _, w := range p.Waves {
-			table.Add(p.Name, board.WaveName(w), strconv.Itoa(w.Goals()), board.Summary(w.States))
+			table.Add(p.Name, board.WaveName(w), strconv.Itoa(w.Goals()), board.Summary(w.States), board.Gate(p, w, s.At))
 		}
 	}
 	if waves {
-		table.Head[1] = "wave"
+		table.Head = []string{"plan", "wave", "Goals", "progress", "gate"}
 	}
 	return table
 }

@@ -12,8 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 // A loopx-migrate that finds different stores for one Goal, named in the file beside it.
@@ -28,6 +26,7 @@ exec -a "$0" "${0%/*}/loopx-migrate" "$@"
 // A Goal whose stores differ stops its wave, and those of the next wave are not touched. The first wave goes back with
 // what was committed there meanwhile.
 func TestADifferenceStopsTheRest(t *testing.T) {
+	t.Parallel()
 	pgtest.Server(t) // skips when there are no programs
 	bin := build(t)
 	program := filepath.Join(bin, "liar")
@@ -60,7 +59,7 @@ func TestADifferenceStopsTheRest(t *testing.T) {
 	}
 	o := &operator{t: t, site: site, began: time.Now()}
 	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 4 })
-	o.run("plan", "spring", "--to", "sqlite", "--soak", "1s", "--max-stall", "1m")
+	o.run("plan", "spring", "--to", "sqlite", "--soak", "0s", "--max-stall", "1m")
 	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Waves[0].States[fleet.Ready] == 4 })
 	waves := o.run("start", "spring", "--waves", "1,1,rest").Facts.Start
 	first, victim := at(t, site, waves.Waves[0].First[0]), at(t, site, waves.Waves[1].First[0])
@@ -79,9 +78,7 @@ func TestADifferenceStopsTheRest(t *testing.T) {
 	wave := &port{place: first}
 	for n := range 3 {
 		id := fmt.Sprintf("written-%d", n)
-		if _, err := (writer.Writer{Place: first, Stores: store.Remembering(), LockWait: 10 * time.Second}).Write(t.Context(), id); err != nil {
-			t.Fatal(err)
-		}
+		commit(t, first, id)
 		wave.acked = append(wave.acked, id)
 	}
 	wave.holdsAll(t, authority.KindSQLite)

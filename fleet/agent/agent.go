@@ -17,6 +17,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
+	"github.com/loopx-project/loopx-migrate/fleet/internal/jobs"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
@@ -36,6 +37,8 @@ type Settings struct {
 	Grace   time.Duration
 	Version string // of this release
 	Log     *slog.Logger
+	// RehearsalServer is a disposable PostgreSQL server for rehearsals. Without one each starts a private server.
+	RehearsalServer string
 }
 
 type agent struct {
@@ -49,14 +52,9 @@ type agent struct {
 	pause   func(context.Context, time.Duration)
 	until   context.Context // ends when the agent is asked to end
 	work    context.Context // of commands, which go on for a while then
-	slots   chan struct{}
-	busy    sync.Map // *sync.Mutex by fleet.Key: one thing at a time happens to a Goal
-	visits  struct {
-		sync.Mutex
-		sync.WaitGroup
-		all map[string]*visit // by request
-	}
-	seen *inventory
+	busy    sync.Map        // *sync.Mutex by fleet.Key: one thing at a time happens to a Goal
+	working sync.Map        // the requests that a job works on
+	seen    *inventory
 }
 
 // Run works until the context ends, and then lets what runs come to an end. Open connects to the fleet's
@@ -82,8 +80,7 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 	})()
 	requests := shelf(filepath.Join(s.Folder, "requests"))
 	a := &agent{Settings: s, program: child.Program{Path: s.Program, Env: environment(s)}, shelf: requests, started: time.Now(), now: time.Now, pause: wait,
-		work: work, slots: make(chan struct{}, s.Slots), seen: newInventory(requests.stalls())}
-	a.visits.all = map[string]*visit{}
+		work: work, seen: newInventory(requests.stalls())}
 	if answer := a.program.Run(work, "version"); answer.Exit != 0 { // each Goal would say so later
 		return hold.Refuse(hold.KindUnreachable, answer.Code, "%s is not the loopx-migrate that this release needs: %s", s.Program, answer.Sentence)
 	}
@@ -98,7 +95,7 @@ func environment(s Settings) []string {
 		name, _, _ := strings.Cut(variable, "=")
 		switch name {
 		case "PGPASSWORD":
-			return s.Postgres == ""
+			return s.Postgres == "" && s.RehearsalServer == ""
 		case "LOOPX_MIGRATE_RUNTIME_ROOT", "LOOPX_MIGRATE_REGISTRY", "LOOPX_MIGRATE_GOAL_ID", "LOOPX_MIGRATE_STATE_FILE":
 			return true
 		}
@@ -113,9 +110,11 @@ func (a *agent) run(ctx context.Context, open func(context.Context) (*ledger.Led
 	var others sync.WaitGroup
 	defer others.Wait()
 	defer cancel()
+	orphans := a.orphans()
 	// Goals are freed before anything new begins: by the agent that speaks for this host, or while nobody can say
 	// which one does.
 	look := sync.OnceFunc(func() {
+		others.Go(func() { a.guardOrphans(ctx, orphans) })
 		took := a.survey(a.work, true)
 		others.Go(func() { a.watch(ctx, took) })
 	})
@@ -143,23 +142,19 @@ func (a *agent) run(ctx context.Context, open func(context.Context) (*ledger.Led
 		}
 	})
 	workers := river.NewWorkers()
-	river.AddWorker(workers, &worker{agent: a, enough: jobTime - time.Minute})
+	river.AddWorker(workers, &worker{agent: a})
 	client, err := l.Client(river.Config{
 		Queues: map[string]river.QueueConfig{fleet.Queue(a.host): {MaxWorkers: a.Slots}}, Workers: workers,
-		LeaderElectionDisabled: true, JobTimeout: jobTime, SoftStopTimeout: a.Grace, Logger: database.log,
+		LeaderElectionDisabled: true, JobTimeout: jobs.Timeout, RetryPolicy: &jobs.Backoff{}, SoftStopTimeout: a.Grace, Logger: database.log,
 	})
 	if err != nil {
 		return err
-	}
-	if err := l.Retake(ctx, a.host); err != nil {
-		a.Log.Warn("the jobs of the last agent are taken later", "error", err)
 	}
 	if err := client.Start(ctx); err != nil {
 		return err
 	}
 	a.Log.Info("ready", "host", a.host, "slots", a.Slots)
 	<-client.Stopped()
-	a.visits.Wait()
 	a.Log.Info("ended", "host", a.host)
 	return refusal(ctx)
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -31,6 +32,9 @@ func TestMain(m *testing.M) {
 	case os.Getenv(agentURL) != "":
 		os.Exit(alone())
 	}
+	if err := errors.Join(os.Setenv("LOOPX_MIGRATE_CONFIG", "off"), os.Setenv("LOOPX_MIGRATE_LOOPX", "none")); err != nil {
+		panic(err)
+	}
 	status := pgtest.Main(m)
 	if builds != "" {
 		_ = os.RemoveAll(builds) // a temporary folder
@@ -58,23 +62,22 @@ var built = sync.OnceValues(func() (string, error) {
 
 // site is a fleet with one host, whose only registry is named harbour.
 type site struct {
-	t               *testing.T
-	owner           *ledger.Ledger
-	operator, north *ledger.Ledger
-	url             string // of the database, for the agent
-	settings        Settings
+	t        *testing.T
+	owner    *ledger.Ledger
+	operator *ledger.Ledger
+	url      string // of the database, for the agent
+	settings Settings
 }
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	t.Setenv("LOOPX_MIGRATE_CONFIG", "off")
 	program, err := built()
 	if err != nil {
 		t.Fatal(err)
 	}
 	db := ledgertest.New(t, "north")
-	s := &site{t: t, owner: db.As(t, ledgertest.Owner), operator: db.As(t, ledgertest.Operator), north: db.As(t, "north"), url: db.URL("north"), settings: Settings{
-		Registries: map[string]string{"harbour": filepath.Join(fixture.Copy(t, "goal-file-v0"), "project", ".loopx", "registry.json")},
+	s := &site{t: t, owner: db.As(t, ledgertest.Owner), operator: db.As(t, ledgertest.Operator), url: db.URL("north"), settings: Settings{
+		Registries: map[string]string{"harbour": filepath.Join(fixture.Copy(t, "goal-file-v1"), "project", ".loopx", "registry.json")},
 		Program:    program, Slots: 2, Folder: t.TempDir(), FrozenAtMost: time.Minute, Grace: time.Minute, Version: "test",
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}}
@@ -101,7 +104,7 @@ func (s *site) agent() (stop func() error) {
 }
 
 func opening(url string) func(context.Context) (*ledger.Ledger, error) {
-	return func(ctx context.Context) (*ledger.Ledger, error) { return ledger.Open(ctx, url) }
+	return func(ctx context.Context) (*ledger.Ledger, error) { return ledger.OpenAgent(ctx, url) }
 }
 
 // ask makes a plan for the Goal.
@@ -122,17 +125,17 @@ func (s *site) ask(plan fleet.Plan) (request string) {
 func (s *site) await(request string, want fleet.State) fleet.Progress {
 	s.t.Helper()
 	for {
-		item, _, err := s.north.Item(s.t.Context(), request)
+		item, _, err := s.operator.Item(s.t.Context(), request)
 		if err != nil {
 			s.t.Fatal(err)
 		}
 		if item.Progress.State == want {
 			return item.Progress
 		}
-		if item.Progress.State.Over() {
-			s.t.Fatalf("%+v", item.Progress)
+		if item.Progress.State.Over() || item.Health.Failed {
+			s.t.Fatalf("%+v", item)
 		}
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond)
 	}
 }
 
@@ -174,6 +177,7 @@ func there(path string) bool {
 }
 
 func TestAGoalMovesAndComesBack(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	stop := s.agent()
 	plan := fleet.Plan{Name: "spring", Target: "sqlite", Limits: fleet.Limits{Stall: time.Minute}}
@@ -190,8 +194,12 @@ func TestAGoalMovesAndComesBack(t *testing.T) {
 		t.Errorf("%+v, and the Goal is in %s", p, s.authority())
 	}
 	again := s.ask(fleet.Plan{Name: "autumn", Target: "sqlite"})
-	if q := s.await(again, fleet.Ready); q.Expected == nil || *q.Expected != stall || shelf(filepath.Join(s.settings.Folder, "requests")).stalls()["sqlite"] != stall {
+	if q := s.await(again, fleet.Ready); q.Expected == nil || *q.Expected != stall || shelf(filepath.Join(s.settings.Folder, "requests")).stalls()["sqlite harbour/"+fixture.HistoryGoal] != stall {
 		t.Errorf("%+v, after a move with a write stall of %d ms", q, stall)
+	}
+	var connections int
+	if err := s.owner.Pool.QueryRow(t.Context(), `SELECT count(*) FROM pg_stat_activity a JOIN loopx_fleet.host h ON h.role = a.usename`).Scan(&connections); err != nil || connections != 2 {
+		t.Errorf("the agent holds %d connections, %v", connections, err)
 	}
 	var bundles int
 	if err := s.operator.Pool.QueryRow(t.Context(), "SELECT count(*) FROM loopx_fleet.evidence WHERE length(seal) = 64").Scan(&bundles); err != nil || bundles != 2 {
@@ -278,6 +286,7 @@ func until(path string) {
 // A copy of a host waits while the agent of the host runs, and is refused afterwards, until somebody says that
 // the host has moved.
 func TestACopyOfAHost(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	stop := s.agent()
 	request := s.ask(fleet.Plan{Name: "spring", Target: "sqlite"})
@@ -317,11 +326,12 @@ func TestACopyOfAHost(t *testing.T) {
 
 // An agent that was upgraded before the database waits for it. One of this release works with the tables of the next.
 func TestAnUpgradeInTheMiddle(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	var said lines
 	s.settings.Log = slog.New(slog.NewTextHandler(&said, nil))
 	stop := func() error { return nil }
-	for version, word := range []string{"loopx-fleet install", "", "ready"} {
+	for version, word := range []string{"loopx-fleet install", "", "", "ready"} {
 		if _, err := s.owner.Pool.Exec(t.Context(), "UPDATE loopx_fleet.version SET version = $1", version); err != nil {
 			t.Fatal(err)
 		}
@@ -339,6 +349,7 @@ func TestAnUpgradeInTheMiddle(t *testing.T) {
 
 // A disk that is full does not end an agent that works.
 func TestAFullDisk(t *testing.T) {
+	t.Parallel()
 	folder := t.TempDir()
 	v := &voice{ledger: ledgertest.New(t, "north").As(t, "north"), host: "north", folder: folder, process: word(), note: func(err error) error { return err },
 		end: func(err error) { t.Error("it ends:", err) }}

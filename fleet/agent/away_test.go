@@ -17,6 +17,7 @@ import (
 
 // A lost connection is one line, however often River and the agent meet it, and so is its return.
 func TestALostConnection(t *testing.T) {
+	t.Parallel()
 	site := ledgertest.New(t, "north")
 	var said lines
 	l := newLink(t.Context(), site.As(t, "north"), slog.New(slog.NewTextHandler(&said, nil)))
@@ -37,10 +38,11 @@ func TestALostConnection(t *testing.T) {
 
 // What was stopped while a Goal was previewed holds for it too.
 func TestStoppedDuringThePreview(t *testing.T) {
+	t.Parallel()
 	a, p, script := pretend(t, "cutover 0 preview, status 0 live")
 	p.said = func(fleet.Progress) { p.plan.Phase = fleet.Stopped }
 	for _, want := range []time.Duration{soon, never} {
-		if again := a.look(t.Context(), "r1"); again != want {
+		if again := a.look(t.Context(), "r1", 1); again != want {
 			t.Fatalf("again after %s, want %s", again, want)
 		}
 	}
@@ -52,6 +54,7 @@ func TestStoppedDuringThePreview(t *testing.T) {
 // A Goal whose reading was killed is read again. In legacy files it had been taken for an entry without a store, which no
 // plan takes.
 func TestAReadingThatFailed(t *testing.T) {
+	t.Parallel()
 	a, _, _ := pretend(t, "inspect 9 killed")
 	one := fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "crane"}, Authority: "legacy", Live: true}
 	a.seen.set(map[fleet.Key]fleet.Goal{one.Key: one}, "")
@@ -64,9 +67,10 @@ func TestAReadingThatFailed(t *testing.T) {
 
 // A frozen Goal is worked on while the database is away.
 func TestAFrozenGoalDoesNotWait(t *testing.T) {
+	t.Parallel()
 	const stuck = "resume 6 unproved, status 6 frozen, abort 6 unproved, status 6 frozen, "
 	a, p, script := pretend(t, "cutover 0 preview, cutover! 7 busy, status 6 running, status 6 frozen, cutover! 6 unproved, status 6 frozen, "+stuck+stuck+stuck)
-	a.look(t.Context(), "r1")
+	a.look(t.Context(), "r1", 1)
 	p.away = 1
 	g, _ := a.goal("harbour", "crane")
 	left := false // to the surveys
@@ -76,7 +80,7 @@ func TestAFrozenGoalDoesNotWait(t *testing.T) {
 			g.busy.Unlock()
 		}
 	}
-	a.look(t.Context(), "r1")
+	a.look(t.Context(), "r1", 1)
 	if rest, err := os.ReadFile(script); err != nil || len(rest) > 0 || !left || p.item.Progress.State != fleet.Incident {
 		t.Errorf("%s, left to the surveys: %v; the script has left %q, %v", p.item.Progress.State, left, rest, err)
 	}
@@ -85,6 +89,7 @@ func TestAFrozenGoalDoesNotWait(t *testing.T) {
 // What cannot be seen is no surprise: an agent that ends while it frees a Goal would stop the plan, and so would a
 // store that is away.
 func TestWhatCannotBeSeen(t *testing.T) {
+	t.Parallel()
 	const failed = "cutover 0 preview, cutover! 6 unproved, "
 	for name, script := range map[string]string{
 		"the agent ends":     failed + "status 6 frozen, resume 6 unproved, status 6 frozen, abort 6 unproved, status 6 frozen",
@@ -95,7 +100,7 @@ func TestWhatCannotBeSeen(t *testing.T) {
 			a, p, file := pretend(t, script)
 			ctx, cancel := context.WithCancel(t.Context())
 			a.pause = func(context.Context, time.Duration) { cancel() }
-			again := a.look(ctx, "r1")
+			again := a.look(ctx, "r1", 1)
 			if left, err := os.ReadFile(file); err != nil || len(left) > 0 || again == never || p.item.Progress.State != fleet.Running {
 				t.Errorf("%s, again after %s; the script has left %q, %v", p.item.Progress.State, again, left, err)
 			}
@@ -107,9 +112,10 @@ func TestWhatCannotBeSeen(t *testing.T) {
 // Nothing begins that is not on record. What ended while the database was away is told when it is back, and
 // is not done again.
 func TestTheDatabaseIsAway(t *testing.T) {
+	t.Parallel()
 	a, p, script := pretend(t, "cutover 0 preview, status 0 live, cutover! 0 done")
 	p.away = 1
-	if again := a.look(t.Context(), "r1"); again != soon || !slices.Equal(p.told, []fleet.State{fleet.Running}) {
+	if again := a.look(t.Context(), "r1", 1); again != soon || !slices.Equal(p.told, []fleet.State{fleet.Running}) {
 		t.Fatalf("it told %v, again after %s", p.told, again)
 	}
 	p.told = nil
@@ -121,7 +127,7 @@ func TestTheDatabaseIsAway(t *testing.T) {
 		}
 	}
 	a.pause = func(context.Context, time.Duration) { cancel() } // the agent is asked to end while it waits
-	a.look(t.Context(), "r1")
+	a.look(t.Context(), "r1", 1)
 	a.until = t.Context()
 	if left, err := os.ReadFile(script); err != nil || len(left) > 0 || !slices.Equal(p.told, []fleet.State{fleet.Running}) {
 		t.Fatalf("it told %v; the script has left %q, %v", p.told, left, err)
@@ -130,13 +136,14 @@ func TestTheDatabaseIsAway(t *testing.T) {
 	if err := os.WriteFile(script, []byte("status 0 live\nreport 3 private"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if a.look(t.Context(), "r1"); p.item.Progress.State != fleet.Moved || p.item.Progress.Code != "private" || *p.item.Progress.Stall != 58 {
+	if a.look(t.Context(), "r1", 1); p.item.Progress.State != fleet.Moved || p.item.Progress.Code != "private" || *p.item.Progress.Stall != 58 {
 		t.Errorf("%+v", p.item.Progress)
 	}
 }
 
 // What was saved of a request goes when that was closed and nobody has needed it for a month.
 func TestTidying(t *testing.T) {
+	t.Parallel()
 	a, p, _ := pretend(t, "")
 	closed, path := a.now(), a.shelf.path("r1")
 	for _, c := range []struct {

@@ -11,15 +11,16 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/rivertype"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/riverqueue/river"
 )
 
 // fakeScript names the file with the commands that this binary expects as loopx-migrate, one a line, each
@@ -28,20 +29,23 @@ const fakeScript = "AGENT_TEST_SCRIPT"
 
 // facts are those of a status, and of refusals, by the word that a script has for them.
 var facts = map[string]string{
-	"live":    `{"state": "none", "live": true}`,
-	"frozen":  `{"state": "frozen", "live": false, "authority": {"reason_code": "migration_frozen"}}`,
-	"running": `{"state": "unfinished", "live": false, "running": {"command": "cutover", "process": 7}}`,
-	"moved":   `{"state": "promoted", "live": true, "migration": {"phase": "promoted", "promotion": {"operation_id": "fleet-r1-1"}}}`,
-	"back":    `{"state": "rolled_back", "live": true, "migration": {"phase": "rolled_back"}}`,
-	"hold":    `{"holds": [{"code": "text_over_500", "record": "todo_a", "acceptable": true}, {"code": "no_space", "record": "disk"}]}`,
-	"behind":  `{"live": true, "display": {"committed": 231, "shown": 230, "pending": true}}`,
-	"file":    `{"live": true, "authority": {"kind": "file"}}`,
-	"plan":    `{"plan": {"source": {"kind": "file", "cursor": 231}}}`,
-	"unused":  `{"live": true, "cursor": "231"}`,
-	"used":    `{"live": true, "cursor": "232"}`,
-	"lease":   `{"holds": [{"code": "lease_active", "record": "todo_a"}, {"code": "legacy_read_only_in_loopx_2_1", "record": "crane", "acceptable": true}]}`,
-	"lost":    `{"holds": [{"code": "commits_lost", "record": "231", "acceptable": true}]}`,
-	"done":    `{"result": {"cursor": "231", "outage_ms": "58"}}`,
+	"live":        `{"state": "none", "live": true}`,
+	"frozen":      `{"state": "frozen", "live": false, "authority": {"reason_code": "migration_frozen"}}`,
+	"running":     `{"state": "unfinished", "live": false, "running": {"command": "cutover", "process": 7}}`,
+	"moved":       `{"state": "promoted", "live": true, "migration": {"phase": "promoted", "promotion": {"operation_id": "fleet-r1-1"}}}`,
+	"back":        `{"state": "rolled_back", "live": true, "migration": {"phase": "rolled_back"}}`,
+	"hold":        `{"holds": [{"code": "text_over_500", "record": "todo_a", "acceptable": true}, {"code": "no_space", "record": "disk"}]}`,
+	"behind":      `{"live": true, "display": {"committed": 231, "shown": 230, "pending": true}}`,
+	"file":        `{"live": true, "authority": {"kind": "file"}}`,
+	"plan":        `{"plan": {"source": {"kind": "file", "cursor": 231}}}`,
+	"unused":      `{"live": true, "cursor": "231"}`,
+	"used":        `{"live": true, "cursor": "232"}`,
+	"lease":       `{"holds": [{"code": "lease_active", "record": "todo_a"}, {"code": "legacy_read_only_in_loopx_2_1", "record": "crane", "acceptable": true}]}`,
+	"lost":        `{"holds": [{"code": "commits_lost", "record": "231", "acceptable": true}]}`,
+	"unrehearsed": `{"holds": [{"code": "rehearsal_missing", "record": "postgresql", "acceptable": true}]}`,
+	"outdated":    `{"holds": [{"code": "rehearsal_outdated", "record": "too_old"}]}`,
+	"checked":     `{"state": "promoted", "live": true, "loopx": {"status": "checked", "version": "2.1.1"}}`,
+	"done":        `{"result": {"cursor": "231", "outage_ms": "58"}}`,
 }
 
 // fake answers as the script says, and returns the exit status.
@@ -143,6 +147,11 @@ func (p *paper) Say(_ context.Context, _ string, said fleet.Progress) error {
 	return nil
 }
 
+func (p *paper) ReportHealth(_ context.Context, _ string, h fleet.Health) error {
+	p.item.Health = h
+	return nil
+}
+
 func (*paper) Unseen(context.Context, string) ([]string, error) { return nil, nil }
 
 func (*paper) Now() time.Time { return noon }
@@ -172,20 +181,20 @@ func pretend(t *testing.T, script string) (*agent, *paper, string) {
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(script, ", ", "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv(fakeScript, file)
 	now := noon.Add(time.Hour)
 	p := &paper{plan: fleet.Plan{Name: "spring", Target: "sqlite", Phase: fleet.Moving}}
 	p.item.Request = fleet.Request{ID: "r1", Plan: "spring", Verb: fleet.Cutover, Key: fleet.Key{Host: "north", Registry: "harbour", Goal: "crane"}, Wave: 1, Released: &now}
 	p.item.Progress.State = fleet.Ready
 	return &agent{
 		Settings: Settings{Registries: map[string]string{"harbour": "registry.json"}, Slots: 1, Folder: dir, Log: slog.New(slog.NewTextHandler(t.Output(), nil))},
-		program:  child.Program{Path: self}, shelf: shelf(dir), ledger: p, host: "north", seen: newInventory(map[string]int64{}),
-		now: func() time.Time { return now }, until: t.Context(), slots: make(chan struct{}, 1), pause: func(context.Context, time.Duration) {},
+		program:  child.Program{Path: self, Env: []string{fakeScript + "=" + file}}, shelf: shelf(dir), ledger: p, host: "north", seen: newInventory(map[string]int64{}),
+		now: func() time.Time { return now }, until: t.Context(), work: t.Context(), pause: func(context.Context, time.Duration) {},
 	}, p, file
 }
 
 // What each end of a command means for its request, and what the agent does about it.
 func TestEachExitStatus(t *testing.T) {
+	t.Parallel()
 	const begun = "cutover 0 preview, "
 	for name, c := range map[string]struct {
 		script string
@@ -218,7 +227,7 @@ func TestEachExitStatus(t *testing.T) {
 			a, p, script := pretend(t, c.script)
 			looks := 0
 			for again := time.Duration(0); again != never && p.item.Progress.State != fleet.Moved && looks < 10; looks++ {
-				again = a.look(t.Context(), "r1")
+				again = a.look(t.Context(), "r1", 1)
 			}
 			left, err := os.ReadFile(script)
 			if err != nil || len(left) > 0 || looks != c.looks || !slices.Equal(p.told, c.told) {
@@ -230,6 +239,7 @@ func TestEachExitStatus(t *testing.T) {
 
 // When a request may begin, and what is done about one that may not.
 func TestWhenARequestBegins(t *testing.T) {
+	t.Parallel()
 	const moves = "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away"
 	for name, c := range map[string]struct {
 		script string
@@ -237,25 +247,26 @@ func TestWhenARequestBegins(t *testing.T) {
 		again  time.Duration
 		told   []fleet.State
 	}{
-		"not released":          {"cutover 0 preview", func(p *paper) { p.item.Released = nil }, never, []fleet.State{fleet.Ready}},
-		"not released, held":    {"cutover 3 hold", func(p *paper) { p.item.Released = nil }, never, []fleet.State{fleet.Held}},
-		"not released, away":    {"cutover 7 away", func(p *paper) { p.item.Released = nil }, patient, []fleet.State{fleet.Later}},
-		"not released, frozen":  {"cutover 3 wrong_phase, status 6 frozen", func(p *paper) { p.item.Released = nil }, patient, []fleet.State{fleet.Later}},
-		"paused":                {"", func(p *paper) { p.plan.Phase = fleet.Paused }, patient, nil},
-		"stopped":               {"", func(p *paper) { p.plan.Phase = fleet.Stopped }, never, nil},
-		"held, stopped":         {"", func(p *paper) { p.plan.Phase, p.item.Progress.State = fleet.Stopped, fleet.Held }, longest, nil},
-		"a way back, stopped":   {"rollback 0 preview, rollback! 0 done", func(p *paper) { p.plan.Phase, p.item.Verb = fleet.Stopped, fleet.Rollback }, soon, []fleet.State{fleet.Running, fleet.Moved}},
-		"five minutes too soon": {"", func(p *paper) { p.plan.Limits.From, p.plan.Limits.Until = 12*60+5, 13*60 }, 5 * time.Minute, nil},
-		"within its hours":      {moves, func(p *paper) { p.plan.Limits.From, p.plan.Limits.Until = 11*60, 13*60 }, soon, []fleet.State{fleet.Running, fleet.Moved, fleet.Moved}},
-		"closed":                {"", func(p *paper) { p.item.Closed = &noon }, never, nil},
-		"given back before":     {"", func(p *paper) { p.item.Progress.State = fleet.Returned }, never, nil},
-		"no such registry":      {"", func(p *paper) { p.item.Registry = "quay" }, never, []fleet.State{fleet.Held}},
-		"no server for Goals":   {"", func(p *paper) { p.plan.Target = "postgresql" }, never, []fleet.State{fleet.Held}},
+		"not released":            {"cutover 0 preview", func(p *paper) { p.item.Released = nil }, never, []fleet.State{fleet.Ready}},
+		"not released, held":      {"cutover 3 hold", func(p *paper) { p.item.Released = nil }, never, []fleet.State{fleet.Held}},
+		"not released, away":      {"cutover 7 away", func(p *paper) { p.item.Released = nil }, retry, []fleet.State{fleet.Later}},
+		"not released, frozen":    {"cutover 3 wrong_phase, status 6 frozen", func(p *paper) { p.item.Released = nil }, patient, []fleet.State{fleet.Later}},
+		"paused":                  {"", func(p *paper) { p.plan.Phase = fleet.Paused }, patient, nil},
+		"stopped":                 {"", func(p *paper) { p.plan.Phase = fleet.Stopped }, never, nil},
+		"held, stopped":           {"", func(p *paper) { p.plan.Phase, p.item.Progress.State = fleet.Stopped, fleet.Held }, longest, nil},
+		"a way back, stopped":     {"rollback 0 preview, rollback! 0 done", func(p *paper) { p.plan.Phase, p.item.Verb = fleet.Stopped, fleet.Rollback }, soon, []fleet.State{fleet.Running, fleet.Moved}},
+		"a rollback plan, paused": {"", func(p *paper) { p.plan.Phase, p.plan.Reverts, p.item.Verb = fleet.Paused, "winter", fleet.Rollback }, patient, nil},
+		"five minutes too soon":   {"", func(p *paper) { p.plan.Limits.From, p.plan.Limits.Until = 12*60+5, 13*60 }, 5 * time.Minute, nil},
+		"within its hours":        {moves, func(p *paper) { p.plan.Limits.From, p.plan.Limits.Until = 11*60, 13*60 }, soon, []fleet.State{fleet.Running, fleet.Moved, fleet.Moved}},
+		"closed":                  {"", func(p *paper) { p.item.Closed = &noon }, never, nil},
+		"given back before":       {"", func(p *paper) { p.item.Progress.State = fleet.Returned }, never, nil},
+		"no such registry":        {"", func(p *paper) { p.item.Registry = "quay" }, never, []fleet.State{fleet.Held}},
+		"no server for Goals":     {"", func(p *paper) { p.plan.Target = "postgresql" }, never, []fleet.State{fleet.Held}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, p, script := pretend(t, c.script)
 			c.change(p)
-			again := a.look(t.Context(), "r1")
+			again := a.look(t.Context(), "r1", 1)
 			if left, err := os.ReadFile(script); err != nil || len(left) > 0 || again != c.again || !slices.Equal(p.told, c.told) {
 				t.Errorf("it looks again after %s and told %v; the script has left %q, %v", again, p.told, left, err)
 			}
@@ -263,13 +274,16 @@ func TestWhenARequestBegins(t *testing.T) {
 	}
 }
 
-// What a busy machine did is tried again by itself, with growing pauses, before a person has to look.
+// What a busy machine did is left to River to retry, before a person has to look.
 func TestABusyMachine(t *testing.T) {
+	t.Parallel()
 	const once = "cutover 0 preview, cutover! 3 stall_exceeded, status 0 live, "
 	a, p, script := pretend(t, strings.Repeat(once, 5)+"cutover 3 database_open")
-	for _, want := range []time.Duration{30 * time.Second, time.Minute, 2 * time.Minute, 4 * time.Minute, 8 * time.Minute, 5 * time.Minute} {
-		if again := a.look(t.Context(), "r1"); again != want {
-			t.Fatalf("%s, again after %s and not %s", p.item.Progress.State, again, want)
+	for attempt := 1; attempt <= 6; attempt++ {
+		err := (&worker{agent: a}).Work(t.Context(), job(attempt))
+		snooze, snoozed := errors.AsType[*river.JobSnoozeError](err)
+		if attempt < 6 && !strings.HasPrefix(fmt.Sprint(err), "stall_exceeded") || attempt == 6 && (!snoozed || snooze.Duration != 5*time.Minute) {
+			t.Fatalf("attempt %d: %s, %v", attempt, p.item.Progress.State, err)
 		}
 	}
 	if left, err := os.ReadFile(script); err != nil || len(left) > 0 || p.item.Progress.State != fleet.Held {
@@ -279,10 +293,11 @@ func TestABusyMachine(t *testing.T) {
 
 // A command that ended before it changed anything does not run any more when its plan was stopped.
 func TestStoppedBeforeAnythingHappened(t *testing.T) {
+	t.Parallel()
 	a, p, script := pretend(t, "cutover 0 preview, cutover! 130 interrupted, status 0 live, status 0 live")
-	a.look(t.Context(), "r1")
+	a.look(t.Context(), "r1", 1)
 	p.plan.Phase = fleet.Stopped
-	again := a.look(t.Context(), "r1")
+	again := a.look(t.Context(), "r1", 1)
 	if left, err := os.ReadFile(script); err != nil || len(left) > 0 || again != never || p.item.Progress.State != fleet.Ready {
 		t.Errorf("%s, again after %s; the script has left %q, %v", p.item.Progress.State, again, left, err)
 	}
@@ -290,6 +305,7 @@ func TestStoppedBeforeAnythingHappened(t *testing.T) {
 
 // A Goal that can be neither finished nor given back is tried again until it can.
 func TestAnIncidentIsNotLeftAlone(t *testing.T) {
+	t.Parallel()
 	const stuck = "resume 6 unproved, status 6 frozen, abort 6 unproved, status 6 frozen, "
 	a, p, script := pretend(t, "cutover 0 preview, cutover! 6 unproved, status 6 frozen, "+stuck+stuck+stuck+
 		"status 6 frozen, "+stuck+"resume 6 unproved, status 6 frozen, abort 0 preview, abort! 0 done, status 0 live, status 0 live")
@@ -297,7 +313,7 @@ func TestAnIncidentIsNotLeftAlone(t *testing.T) {
 		again time.Duration
 		state fleet.State
 	}{{patient, fleet.Incident}, {never, fleet.Returned}} {
-		if again := a.look(t.Context(), "r1"); again != want.again || p.item.Progress.State != want.state {
+		if again := a.look(t.Context(), "r1", 1); again != want.again || p.item.Progress.State != want.state {
 			t.Fatalf("%s, again after %s", p.item.Progress.State, again)
 		}
 	}
@@ -308,11 +324,12 @@ func TestAnIncidentIsNotLeftAlone(t *testing.T) {
 
 // What was accepted is said to the program, and not where its hold is gone.
 func TestWhatWasAccepted(t *testing.T) {
+	t.Parallel()
 	a, p, script := pretend(t, "cutover 2 acceptance_without_hold, cutover 3 hold, cutover 0 preview, cutover! 0 done, status 0 live, report 7 away")
 	p.item.Accepted = []fleet.Finding{
 		{Code: "text_over_500", Record: "todo_a", Owner: "ada", Reason: "known"}, {Code: "text_over_500", Record: "gone", Owner: "bob", Reason: "known"},
 	}
-	a.look(t.Context(), "r1")
+	a.look(t.Context(), "r1", 1)
 	if left, err := os.ReadFile(script); err != nil || len(left) > 0 {
 		t.Fatalf("the script has left %q, %v", left, err)
 	}
@@ -331,6 +348,7 @@ func TestWhatWasAccepted(t *testing.T) {
 
 // A moved Goal is settled when every check has passed, and what passed is not looked at again.
 func TestSettling(t *testing.T) {
+	t.Parallel()
 	all := checks(fleet.Cutover)
 	a, p, script := pretend(t, "")
 	ended := a.now().Add(-time.Minute)
@@ -355,12 +373,17 @@ func TestSettling(t *testing.T) {
 		if err := os.WriteFile(script, []byte(strings.ReplaceAll(c.script, ", ", "\n")), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		again := a.look(t.Context(), "r1")
+		again := a.look(t.Context(), "r1", 1)
 		left, err := os.ReadFile(script)
 		now := p.item.Progress
-		if err != nil || len(left) > 0 || now.Code != c.code || !slices.Equal(now.Missing, c.left) || (again == never) != (c.left == nil) {
+		failed := !slices.Contains([]string{"away", "not_used_yet", "done"}, c.code)
+		if err != nil || len(left) > 0 || now.Code != c.code || !slices.Equal(now.Missing, c.left) || (again == never) != (c.left == nil || failed) || p.item.Health.Failed != failed {
 			t.Fatalf("after %q: %s, missing %v, again after %s; the script has left %q, %v", c.script, now.Code, now.Missing, again, left, err)
 		}
+		p.item.Health = fleet.Health{} // an operator has repaired it
+	}
+	if holds := p.item.Progress.RollbackHolds; !slices.Equal(holds, []string{"legacy_read_only_in_loopx_2_1"}) {
+		t.Error("holds of its rollback:", holds)
 	}
 	if told := []fleet.State{fleet.Moved, fleet.Moved, fleet.Moved, fleet.Moved, fleet.Moved, fleet.Moved, fleet.Moved, fleet.Settled}; !slices.Equal(p.told, told) {
 		t.Errorf("it told %v", p.told)
@@ -369,37 +392,32 @@ func TestSettling(t *testing.T) {
 
 // Evidence that is too large for the database stays on its host, and keeps no Goal from being settled.
 func TestLargeEvidence(t *testing.T) {
+	t.Parallel()
 	a, p, _ := pretend(t, "status 0 live, report 0 large")
 	ended := a.now()
 	p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Ended: &ended}
-	a.look(t.Context(), "r1")
+	a.look(t.Context(), "r1", 1)
 	if p.item.Progress.State != fleet.Settled || !p.kept || p.bundle != nil || !there(filepath.Join(a.Folder, "r1.evidence.zip")) {
 		t.Errorf("%+v; kept: %v, with %d bytes", p.item.Progress, p.kept, len(p.bundle))
 	}
 }
 
-// A move that takes longer than a job may goes on while its job is put off, and is not begun again.
+func job(attempt int) *river.Job[ledger.Job] {
+	return &river.Job[ledger.Job]{JobRow: &rivertype.JobRow{Attempt: attempt}, Args: ledger.Job{Request: "r1"}}
+}
+
+// A second job for a request that is being worked on waits, and does not begin it again.
 func TestALongMove(t *testing.T) {
+	t.Parallel()
 	a, p, _ := pretend(t, "")
-	a.visits.all = map[string]*visit{}
-	a.work = t.Context()
-	var looks atomic.Int32
-	ready := make(chan struct{})
-	p.asked = func() { looks.Add(1); <-ready }
 	p.plan.Phase = fleet.Stopped
-	job := &river.Job[ledger.Job]{Args: ledger.Job{Request: "r1"}}
-	var off *river.JobSnoozeError
-	for range 2 {
-		if err := (&worker{agent: a, enough: time.Millisecond}).Work(t.Context(), job); !errors.As(err, &off) || off.Duration != soon {
-			t.Fatal(err)
-		}
+	var second error
+	p.asked = func() {
+		p.asked = func() { t.Error("it was begun twice") }
+		second = (&worker{agent: a}).Work(t.Context(), job(1))
 	}
-	if looks.Load() > 1 {
-		t.Error("it was begun twice")
-	}
-	close(ready)
-	if err := (&worker{agent: a, enough: time.Hour}).Work(t.Context(), job); err != nil {
-		t.Fatal(err)
+	if err := (&worker{agent: a}).Work(t.Context(), job(1)); err != nil || !errors.Is(second, &river.JobSnoozeError{}) {
+		t.Error(err, second)
 	}
 }
 
@@ -407,12 +425,12 @@ func TestALongMove(t *testing.T) {
 func TestALongStall(t *testing.T) {
 	a, p, _ := pretend(t, "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away")
 	p.plan.Limits.Stall = 50 * time.Millisecond
-	a.look(t.Context(), "r1")
+	a.look(t.Context(), "r1", 1)
 	want := fleet.Finding{Code: "stall_over_limit", Record: "58ms", Detail: "agents could not write for 58ms, and the limit was 50ms"}
 	if found := p.item.Progress.Findings; !slices.Equal(found, []fleet.Finding{want}) {
 		t.Errorf("%+v", found)
 	}
-	if next, saved := a.seen.expected("sqlite"), a.shelf.stalls(); next != nil || len(saved) > 0 { // no later plan could start
+	if next, saved := a.seen.expected("sqlite harbour/crane"), a.shelf.stalls(); next != nil || len(saved) > 0 { // no later plan could start
 		t.Error("the next move is expected to take as long, after a restart:", saved)
 	}
 	t.Setenv("PGPASSWORD", "secret")

@@ -40,7 +40,7 @@ func (a *agent) free(ctx context.Context, g goal, request string) bool {
 		for _, command := range []string{"resume", "abort"} {
 			answer, line := g.Preview(ctx, command, "--operation-id", operations+cmp.Or(request, "agent")+"-"+word())
 			if line != nil {
-				answer = g.Execute(ctx, line)
+				answer = a.guarded(g, request, recovery<<round).Execute(ctx, line)
 			}
 			a.Log.Info("a command ended", "goal", g.name(), "command", command, "exit", answer.Exit, "reason", answer.Code)
 			status := g.Run(ctx, "status")

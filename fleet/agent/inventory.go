@@ -28,6 +28,8 @@ type inventory struct {
 	read        map[fleet.Key]reading
 	loopx, node string // versions that the last reading found
 	stalls      map[string]int64
+	freezes     map[string][]span         // that guards saw, by request
+	updated     map[fleet.Key]fleet.Goal  // since the running survey began
 	unused      map[fleet.Key]fs.FileInfo // journals, as they were when their Goals had not been used since a move
 	moved, news chan struct{}             // a Goal moved; a survey saw them all
 }
@@ -43,6 +45,7 @@ type reading struct {
 
 func newInventory(stalls map[string]int64) *inventory {
 	return &inventory{read: map[fleet.Key]reading{}, lost: map[string][]fleet.Goal{}, stalls: stalls, unused: map[fleet.Key]fs.FileInfo{},
+		freezes: map[string][]span{}, updated: map[fleet.Key]fleet.Goal{},
 		moved: make(chan struct{}, 1), news: make(chan struct{}, 1)}
 }
 
@@ -63,23 +66,23 @@ func await(ctx context.Context, longest time.Duration, signal <-chan struct{}) {
 	}
 }
 
-// expected is the longest write stall that a move to this kind of store had here, in milliseconds, nil
+// expected is the longest write stall that a move on this route had, in milliseconds, nil
 // before the first one.
-func (i *inventory) expected(target string) *int64 {
+func (i *inventory) expected(route string) *int64 {
 	i.Lock()
 	defer i.Unlock()
-	if ms, known := i.stalls[target]; known {
+	if ms, known := i.stalls[route]; known {
 		return &ms
 	}
 	return nil
 }
 
 // stalled notes the write stall of a move.
-func (i *inventory) stalled(target string, ms *int64) {
+func (i *inventory) stalled(route string, ms *int64) {
 	i.Lock()
 	defer i.Unlock()
-	if target != "" && ms != nil {
-		i.stalls[target] = max(i.stalls[target], *ms)
+	if ms != nil {
+		i.stalls[route] = max(i.stalls[route], *ms)
 	}
 }
 
@@ -88,8 +91,31 @@ func at(g fleet.Goal) string { return g.Authority + " " + g.Phase }
 func (i *inventory) set(goals map[fleet.Key]fleet.Goal, problem string) {
 	i.Lock()
 	defer i.Unlock()
+	maps.Copy(goals, i.updated)
 	i.goals, i.problem = goals, problem
 	signal(i.news)
+}
+
+// update notes a Goal's status between surveys, so that the inventory is never older than a check.
+func (i *inventory) update(key fleet.Key, status child.Answer) {
+	i.Lock()
+	defer i.Unlock()
+	old, listed := i.goals[key]
+	if !listed || !status.Seen() {
+		return
+	}
+	one := described(fleet.Goal{Key: key, Elsewhere: old.Elsewhere}, status)
+	i.goals[key], i.updated[key] = one, one
+	if at(old) != at(one) || old.Live != one.Live || old.Problem != one.Problem {
+		signal(i.news)
+	}
+}
+
+// surveying forgets the updates that a survey is about to see for itself.
+func (i *inventory) surveying() {
+	i.Lock()
+	defer i.Unlock()
+	clear(i.updated)
 }
 
 // of are the Goals of a registry as the last survey saw them.
@@ -157,7 +183,7 @@ func (i *inventory) all() (all []fleet.Goal) {
 	for key, one := range i.goals {
 		read := i.read[key]
 		one.Bytes, one.Transactions, one.Holds = read.bytes, read.count, read.holds
-		if read.empty && one.Orphan == "" {
+		if read.empty && read.at == at(one) && one.Orphan == "" {
 			one.Orphan = fleet.OrphanEntry
 		}
 		all = append(all, one)
@@ -196,12 +222,13 @@ func (a *agent) report(ctx context.Context) {
 		if unseen, err := a.ledger.Unseen(ctx, a.host); err == nil && len(unseen) > 0 && me.Problem == "" {
 			me.Problem = fmt.Sprintf("Goals of open requests are not there any more: %d, the first is %s; was a --registry forgotten?", len(unseen), unseen[0])
 		}
-		next := reportEvery
+		next, began := reportEvery, time.Now()
 		if err := a.ledger.Report(ctx, me, a.seen.all()); away(err) {
 			next = soon
 		} else if err != nil && ctx.Err() == nil {
 			a.Log.Warn("the database takes no inventory", "cause", cause(err))
 		}
+		wait(ctx, min(4*time.Since(began), soon)) // a host with many Goals has news all the time
 		await(ctx, next, a.seen.news)
 	}
 }
@@ -234,7 +261,7 @@ func (a *agent) inspect(ctx context.Context, one fleet.Goal) {
 	for _, s := range answer.Facts.Stores {
 		if s.Authority {
 			found.bytes, found.count = s.Bytes, s.Transactions
-			if file, err := readRegister(a.Registries[one.Registry]); err == nil && file.Root != "" && one.Authority == "file" {
+			if file, err := a.register(one.Registry); err == nil && file.Root != "" && one.Authority == "file" {
 				found.journal = filepath.Join(file.Root, s.Where)
 			}
 		}
@@ -242,7 +269,8 @@ func (a *agent) inspect(ctx context.Context, one fleet.Goal) {
 	for _, h := range answer.Standing() {
 		found.holds[h.Code]++
 	}
-	found.empty = one.Authority == "legacy" && (answer.Facts.Legacy == nil || found.holds["state_file_missing"] > 0)
+	// It may have moved to a store since the survey.
+	found.empty = one.Authority == "legacy" && found.count == 0 && (answer.Facts.Legacy == nil || found.holds["state_file_missing"] > 0)
 	a.seen.Lock()
 	defer a.seen.Unlock()
 	a.seen.read[one.Key] = found

@@ -17,6 +17,7 @@ type database interface {
 	Item(ctx context.Context, id string) (fleet.Item, fleet.Plan, error)
 	Say(ctx context.Context, host string, p fleet.Progress) error
 	Keep(ctx context.Context, host, request, seal string, bundle []byte) error
+	ReportHealth(ctx context.Context, request string, h fleet.Health) error
 	Kept(ctx context.Context, request string) (bool, error)
 	Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) error
 	Unseen(ctx context.Context, host string) ([]string, error)
@@ -56,6 +57,13 @@ func (l *link) Say(ctx context.Context, host string, p fleet.Progress) error {
 	return l.note(l.Ledger.Say(ctx, host, p))
 }
 
+// ReportHealth is like Item.
+func (l *link) ReportHealth(ctx context.Context, request string, h fleet.Health) error {
+	ctx, cancel := context.WithTimeout(ctx, patient)
+	defer cancel()
+	return l.note(l.Ledger.ReportHealth(ctx, request, h))
+}
+
 // Report is like Item.
 func (l *link) Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) error {
 	ctx, cancel := context.WithTimeout(ctx, patient)
@@ -65,7 +73,7 @@ func (l *link) Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) er
 
 // Keep is like Item, with more time for more bytes.
 func (l *link) Keep(ctx context.Context, host, request, seal string, bundle []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, jobTime)
+	ctx, cancel := context.WithTimeout(ctx, longest/2)
 	defer cancel()
 	return l.note(l.Ledger.Keep(ctx, host, request, seal, bundle))
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// look brings a request as far as it comes now. It returns after which pause to look again.
-func (a *agent) look(ctx context.Context, id string) time.Duration {
+// look brings a request as far as it comes now. It returns after which pause to look again. Try counts the
+// attempts of its job, from 1.
+func (a *agent) look(ctx context.Context, id string, try int) time.Duration {
 	if a.ledger.speaks(a.until) != nil {
 		return soon // the next agent goes on
 	}
 	item, plan, err := a.ledger.Item(ctx, id)
-	for ; away(err) && a.until.Err() == nil; item, plan, err = a.ledger.Item(ctx, id) {
+	for ; away(err) && a.until.Err() == nil && ctx.Err() == nil; item, plan, err = a.ledger.Item(ctx, id) {
 		a.pause(ctx, soon) // River gives up a job that it cannot put off
 	}
 	switch {
@@ -24,7 +25,9 @@ func (a *agent) look(ctx context.Context, id string) time.Duration {
 	case err != nil:
 		a.Log.Warn("a request cannot be read", "request", id, "cause", cause(err))
 		return never
-	case item.Closed != nil:
+	case item.Health.Pending:
+		return a.observe(ctx, item, plan)
+	case item.Closed != nil || item.Health.Failed:
 		return never
 	}
 	s, err := a.shelf.load(item)
@@ -32,9 +35,10 @@ func (a *agent) look(ctx context.Context, id string) time.Duration {
 		a.Log.Error("the state folder cannot be read", "error", err)
 		return patient
 	}
+	s.try, s.destination = try, a.destination(item, plan)
 	g, known := a.goal(item.Registry, item.Goal)
 	if !known {
-		p := said(s, fleet.Held, child.Answer{Exit: int(hold.KindRefused), Code: "registry_unknown", Sentence: "the agent of this host has no registry of this name"})
+		p := said(s, fleet.Held, noRegistry)
 		return a.tell(ctx, &p, never)
 	}
 	g.busy.Lock()
@@ -46,7 +50,11 @@ func (a *agent) look(ctx context.Context, id string) time.Duration {
 	if !s.begun() && item.Progress.State != fleet.Moved {
 		s.Bytes = a.seen.size(g.key)
 		if item.Verb == fleet.Cutover {
-			s.Target, s.Expected, s.Limit = plan.Target, a.seen.expected(plan.Target), plan.Limits.Stall
+			s.Target = plan.Target
+			s.Expected = a.seen.expected(s.route())
+		}
+		if !immediate(item, plan) {
+			s.Limit = plan.Limits.Stall
 		}
 	}
 	if item.Released == nil {
@@ -54,6 +62,8 @@ func (a *agent) look(ctx context.Context, id string) time.Duration {
 	}
 	return a.advance(ctx, g, s, item, plan)
 }
+
+var noRegistry = child.Answer{Exit: int(hold.KindRefused), Code: "registry_unknown", Sentence: "the agent of this host has no registry of this name"}
 
 // heard reports whether the database has an outcome, or what came after it.
 func heard(known, outcome fleet.Progress) bool {
@@ -84,7 +94,7 @@ func (a *agent) advance(ctx context.Context, g goal, s *saved, item fleet.Item, 
 	begun := false // what was begun is finished, whatever the plan says now
 	if s.begun() {
 		status := g.Run(ctx, "status")
-		if status.Facts.Running != nil { // a command outlived its agent, and the saved line will print its outcome
+		if status.Facts.Running != nil || ctx.Err() != nil { // a command outlived its agent, and the saved line will print its outcome
 			return soon
 		}
 		begun = status.Frozen() || s.moved(status)
@@ -145,16 +155,22 @@ func (a *agent) rescue(ctx context.Context, g goal, s *saved, p fleet.Progress) 
 		done, pause := a.conclude(ctx, g, s)
 		return a.tell(ctx, done, pause)
 	}
-	p.State, s.Outcome = fleet.Returned, &p
+	a.account(s)
+	p.State, p.Stalls, s.Outcome = fleet.Returned, s.stalls(), &p
 	a.keep(s)
 	return a.tell(ctx, &p, never)
 }
 
-// opens is how long a released request has to wait for its plan, 0 where it may begin. A way back waits
-// for nothing.
+// immediate reports whether a request is a rollback without a plan of its own. It has no limits and waits for nothing,
+// since it is asked for when something is wrong.
+func immediate(item fleet.Item, plan fleet.Plan) bool {
+	return item.Verb == fleet.Rollback && plan.Reverts == ""
+}
+
+// opens is how long a released request has to wait for its plan, 0 where it may begin.
 func opens(item fleet.Item, plan fleet.Plan, now time.Time) time.Duration {
 	switch {
-	case item.Verb == fleet.Rollback:
+	case immediate(item, plan):
 		return 0
 	case plan.Phase == fleet.Paused:
 		return patient

@@ -1,8 +1,12 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"net"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,11 +15,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // Pauses before the next look at a request.
 const (
 	never   = time.Duration(-1) // a new job brings it back
+	retry   = time.Duration(-2) // the job fails, and River's backoff decides
 	soon    = 2 * time.Second   // a command ends, or a lock is free again
 	patient = 30 * time.Second  // a person or a plan has to go on first
 	longest = 10 * time.Minute  // between two tries
@@ -51,21 +57,50 @@ const tries = 3
 
 // asked is the command that a request asks for, and the program with the global flags that it takes.
 func (a *agent) asked(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Program, []string, error) {
-	if item.Verb == fleet.Rollback { // it has no limit: it is taken when something is wrong
-		return g.Program, []string{string(fleet.Rollback)}, nil
+	var limit []string
+	if plan.Limits.Stall > 0 && !immediate(item, plan) {
+		limit = []string{"--max-stall", plan.Limits.Stall.String()}
+	}
+	if item.Verb == fleet.Rollback {
+		return g.Program, append([]string{string(fleet.Rollback)}, limit...), nil
 	}
 	to, err := a.target(plan.Target)
 	if err != nil {
 		return g.Program, nil, err
 	}
-	words := []string{string(fleet.Cutover), "--to", to}
-	if plan.Limits.Stall > 0 {
-		words = append(words, "--max-stall", plan.Limits.Stall.String())
-	}
+	program, words := g.Program, append([]string{string(fleet.Cutover), "--to", to}, limit...)
 	if to == a.Postgres {
-		return g.With("--tenant=" + a.Tenant), append(words, g.leaving(ctx, plan.Limits)...), nil
+		program = g.With("--tenant=" + a.Tenant)
 	}
-	return g.Program, append(words, g.leaving(ctx, plan.Limits)...), nil
+	// Only a Goal in LoopX's legacy files takes these flags.
+	if !plan.Limits.Stopped && plan.Limits.Handoff == "" || g.Run(ctx, "status").Facts.Authority.Kind != "legacy" {
+		return program, words, nil
+	}
+	if plan.Limits.Stopped {
+		words = append(words, "--writers-stopped")
+	}
+	if plan.Limits.Handoff != "" && stands(program.Run(ctx, words...), hold.ModeUnsaid) { // a Goal keeps the mode that it chose
+		words = append(words, "--handoff-mode", plan.Limits.Handoff)
+	}
+	return program, words, nil
+}
+
+// stands reports whether a preview has a hold that nobody accepted.
+func stands(answer child.Answer, code string) bool {
+	return slices.ContainsFunc(answer.Standing(), func(h hold.Hold) bool { return h.Code == code })
+}
+
+// destination is a digest of the database and tenant that a Goal moves to, "" for a store on its host.
+func (a *agent) destination(item fleet.Item, plan fleet.Plan) string {
+	server, err := url.Parse(a.Postgres)
+	if err != nil || item.Verb != fleet.Cutover || plan.Target != "postgresql" || a.Postgres == "" {
+		return ""
+	}
+	host := cmp.Or(server.Query().Get("host"), server.Hostname())
+	if host == "" || host == "localhost" || strings.HasPrefix(host, "/") || net.ParseIP(host).IsLoopback() {
+		host += " on " + system.Host()
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, host, cmp.Or(server.Query().Get("port"), server.Port(), "5432"), server.Path, a.Tenant)))
 }
 
 func (a *agent) target(kind string) (string, error) {
@@ -99,29 +134,29 @@ func accepting(accepted []fleet.Finding) (words []string) {
 	return words
 }
 
-// leaving are the flags for a Goal that is still in LoopX's legacy files. Any other one refuses them.
-func (g goal) leaving(ctx context.Context, limits fleet.Limits) (words []string) {
-	if !limits.Stopped && limits.Handoff == "" || g.Run(ctx, "status").Facts.Authority.Kind != "legacy" {
-		return nil
-	}
-	if limits.Stopped {
-		words = append(words, "--writers-stopped")
-	}
-	if limits.Handoff != "" {
-		words = append(words, "--handoff-mode", limits.Handoff)
-	}
-	return words
-}
-
-// preview previews what a request asks for. What was accepted and is no longer in the way is left out,
-// since a command takes no acceptance without its hold.
+// preview previews what a request asks for.
 func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, more ...string) (child.Answer, []string) {
 	program, words, err := a.asked(ctx, g, item, plan)
 	if err != nil {
 		refusal := hold.AsRefusal(err)
 		return child.Answer{Exit: int(refusal.Kind), Code: refusal.Reason, Sentence: refusal.Sentence}, nil
 	}
-	words = append(words, more...)
+	preview := func(flags ...string) (child.Answer, []string) {
+		answer, line := previewAccepted(ctx, program, slices.Concat(words, more, flags), item)
+		if answer.Exit == int(hold.KindUnreachable) && a.destination(item, plan) != "" {
+			answer.Sentence += "; check the target with loopx-migrate pg doctor: a new database needs loopx-migrate pg install"
+		}
+		return answer, line
+	}
+	if plan.Limits.Rehearse && item.Verb == fleet.Cutover {
+		return a.rehearsed(ctx, g, plan.Target, preview)
+	}
+	return preview()
+}
+
+// previewAccepted leaves out what was accepted and is no longer in the way, since a command takes no acceptance
+// without its hold.
+func previewAccepted(ctx context.Context, program child.Program, words []string, item fleet.Item) (child.Answer, []string) {
 	answer, line := program.Preview(ctx, slices.Concat(words, accepting(item.Accepted))...)
 	if answer.Code != "acceptance_without_hold" {
 		return answer, line
@@ -135,11 +170,15 @@ func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet
 // said is an answer as progress of a request.
 func said(s *saved, state fleet.State, answer child.Answer) fleet.Progress {
 	p := fleet.Progress{Request: s.Request, State: state, Attempt: s.Attempt, Operation: s.Operation,
-		Exit: answer.Exit, Code: answer.Code, Sentence: answer.Sentence, Bytes: s.Bytes, Expected: s.Expected}
+		Exit: answer.Exit, Code: answer.Code, Sentence: answer.Sentence, Bytes: s.Bytes, Expected: s.Expected,
+		Stalls: s.stalls(), Destination: s.destination}
 	if !s.Began.IsZero() {
 		p.Began = &s.Began
 	}
 	for i, h := range answer.Standing() {
+		if h.Code == hold.RehearsalMissing {
+			h.Detail = "this migration has no rehearsal; plan --rehearse has the agents run one"
+		}
 		if i == 0 { // it says more than that there are holds
 			p.Sentence = h.Detail
 		}
@@ -200,14 +239,13 @@ func (a *agent) outlook(ctx context.Context, g goal, s *saved, answer child.Answ
 	case hold.KindInterrupted, child.Killed:
 		return fleet.Later, soon
 	case hold.KindUnproved, hold.KindUnreachable, hold.KindConflict:
-		return fleet.Later, patient
+		return fleet.Later, retry
 	}
 	if answer.Code == "wrong_phase" && g.Run(ctx, "status").Frozen() { // somebody is between two steps
 		return fleet.Later, patient
 	}
-	if pause := s.waits(answer); pause != 0 {
-		a.keep(s)
-		return fleet.Later, pause
+	if s.retries(answer) {
+		return fleet.Later, retry
 	}
 	return fleet.Held, held(answer)
 }
@@ -218,10 +256,13 @@ func (a *agent) conclude(ctx context.Context, g goal, s *saved) (*fleet.Progress
 	s.Line[0] = g.Path // the agent may have been upgraded since
 	var answer child.Answer
 	for range tries {
-		answer = g.Execute(ctx, s.Line)
+		answer = a.guarded(g, s.Request, cmp.Or(s.Limit, recovery)).Execute(ctx, s.Line)
 		a.Log.Info("a command ended", "goal", g.name(), "command", s.Verb, "operation", s.Operation, "exit", answer.Exit, "reason", answer.Code)
-		if answer.Exit == 0 {
+		if answer.Exit == 0 || answer.Code == "loopx_check_failed" { // it has moved, and its first check asks LoopX again
 			return a.end(s, fleet.Moved, answer), soon
+		}
+		if cancelled(ctx) { // the Goal must not stay frozen for that
+			ctx, answer = a.work, child.Answer{Exit: int(hold.KindRefused), Code: "job_cancelled", Sentence: "its job was cancelled in the queue"}
 		}
 		status := g.Run(ctx, "status")
 		switch {
@@ -257,11 +298,11 @@ func (a *agent) conclude(ctx context.Context, g goal, s *saved) (*fleet.Progress
 func (a *agent) judge(s *saved, answer child.Answer) (*fleet.Progress, time.Duration) {
 	switch kind := hold.Kind(answer.Exit); kind {
 	case hold.KindRefused:
-		if pause := s.waits(answer); pause != 0 {
+		if s.retries(answer) {
 			s.Line = nil // its outcome is stored, so that the next try needs a new one
 			p := a.unknown(s, answer)
 			p.State = fleet.Later
-			return p, pause
+			return p, retry
 		}
 		return a.end(s, fleet.Held, answer), held(answer)
 	case hold.KindDiffers:
@@ -277,10 +318,9 @@ func (a *agent) judge(s *saved, answer child.Answer) (*fleet.Progress, time.Dura
 		s.Line = nil // the next look makes a new preview
 		return a.unknown(s, answer), time.Millisecond
 	case hold.KindUnreachable:
-		s.Tries++
 		p := a.unknown(s, answer)
 		p.State = fleet.Later
-		return p, min(soon<<min(s.Tries, 10), longest)
+		return p, retry
 	case hold.KindInterrupted, child.Killed:
 		if s.Tries++; s.Tries < tries {
 			return a.unknown(s, answer), soon
@@ -291,17 +331,18 @@ func (a *agent) judge(s *saved, answer child.Answer) (*fleet.Progress, time.Dura
 
 // end saves the outcome of a line.
 func (a *agent) end(s *saved, state fleet.State, answer child.Answer) *fleet.Progress {
+	a.account(s)
 	p, ended := said(s, state, answer), a.now()
 	p.Ended = &ended
 	if state == fleet.Moved {
 		p.Missing = checks(s.Verb)
-		if limit := s.Limit.Milliseconds(); p.Stall != nil && limit > 0 && *p.Stall > limit {
-			// A command that was killed while the Goal was frozen, and finished later.
-			took := time.Duration(*p.Stall) * time.Millisecond
+		if limit, stall := s.Limit.Milliseconds(), p.LongestStall(); stall != nil && limit > 0 && *stall > limit {
+			// A command that was killed while the Goal was frozen, and finished later, or an attempt that was undone.
+			took := time.Duration(*stall) * time.Millisecond
 			p.Findings = append(p.Findings, fleet.Finding{Code: "stall_over_limit", Record: took.String(),
 				Detail: fmt.Sprintf("agents could not write for %s, and the limit was %s", took, s.Limit)})
 		}
-		a.seen.stalled(s.Target, s.usual(&p))
+		a.seen.stalled(s.route(), s.usual(&p))
 		signal(a.seen.moved)
 	}
 	s.Outcome, s.Conflicts = &p, 0
@@ -311,6 +352,7 @@ func (a *agent) end(s *saved, state fleet.State, answer child.Answer) *fleet.Pro
 
 // unknown says that a line has no outcome yet.
 func (a *agent) unknown(s *saved, answer child.Answer) *fleet.Progress {
+	a.account(s)
 	p := said(s, fleet.Running, answer)
 	a.keep(s)
 	return &p

@@ -39,9 +39,10 @@ type voice struct {
 
 // place is what the state folder knows of the last turn.
 type place struct {
-	Host string `json:"host"`
-	Turn int64  `json:"turn"`
-	Step string `json:"step,omitempty"` // of a turn that is being taken
+	Version int    `json:"version"`
+	Host    string `json:"host"`
+	Turn    int64  `json:"turn"`
+	Step    string `json:"step,omitempty"` // of a turn that is being taken
 }
 
 // speaks makes sure that this agent speaks for its host, and no other one. It waits for another agent to end,
@@ -87,6 +88,9 @@ func (v *voice) speak(ctx context.Context) (err error) {
 		return nil
 	}
 	err = v.turn(ctx)
+	if err == nil && v.turned.IsZero() {
+		err = v.ledger.Retake(ctx, v.host)
+	}
 	if err != nil && !v.turned.IsZero() && hold.AsRefusal(err).Reason == "state_folder" {
 		return nil // its disk is full: the right lasts, and the next look tries again
 	}
@@ -102,14 +106,14 @@ func (v *voice) speak(ctx context.Context) (err error) {
 // turn takes the next turn. Its step is on disk before the database has it, so that an agent that died in
 // between is told from a clone.
 func (v *voice) turn(ctx context.Context) error {
-	machine, err := machine(v.folder)
+	digest, err := machine(v.folder, system.Host())
 	if err != nil {
 		return err
 	}
 	path, now := filepath.Join(v.folder, "turn.json"), place{}
 	text, err := system.ReadFile(path)
 	if err == nil {
-		err = json.Unmarshal(text, &now)
+		err = decode(path, text, &now)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return folderBroken(err)
@@ -123,7 +127,12 @@ func (v *voice) turn(ctx context.Context) error {
 	if err := now.keep(path); err != nil {
 		return err
 	}
-	next, err := v.claim.Speak(ctx, machine, now.Turn, now.Step)
+	next, err := v.claim.Speak(ctx, digest, now.Turn, now.Step)
+	if err != nil && hold.AsRefusal(err).Reason == "host_copied" && system.FormerHost() != system.Host() { // a Mac that an earlier release enrolled
+		if digest, err = machine(v.folder, system.FormerHost()); err == nil {
+			next, err = v.claim.Speak(ctx, digest, now.Turn, now.Step)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -131,6 +140,7 @@ func (v *voice) turn(ctx context.Context) error {
 }
 
 func (p place) keep(path string) error {
+	p.Version = stateVersion
 	text, err := json.Marshal(p)
 	if err == nil {
 		err = atomicfile.Replace(path, 0o600, text)
@@ -140,15 +150,15 @@ func (p place) keep(path string) error {
 
 // folderBroken ends an agent: without its state folder it cannot tell what it began.
 func folderBroken(err error) error {
-	if err == nil {
-		return nil
+	if _, named := errors.AsType[*hold.Refusal](err); err == nil || named {
+		return err
 	}
 	return &hold.Refusal{Kind: hold.KindOther, Reason: "state_folder", Sentence: "the state folder cannot be used", Err: err}
 }
 
 // machine is a digest of what tells this state folder from a copy of it: a file that is never written
 // again, by its inode and birth, and the name of the machine.
-func machine(folder string) (string, error) {
+func machine(folder, name string) (string, error) {
 	marker := filepath.Join(folder, "place")
 	err := atomicfile.Create(marker, 0o600, nil)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
@@ -158,7 +168,7 @@ func machine(folder string) (string, error) {
 	if err != nil {
 		return "", folderBroken(err)
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "loopx-fleet machine\n%d\n%d\n%s", inode, born, system.Host()))
+	sum := sha256.Sum256(fmt.Appendf(nil, "loopx-fleet machine\n%d\n%d\n%s", inode, born, name))
 	return hex.EncodeToString(sum[:]), nil
 }
 

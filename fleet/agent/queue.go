@@ -1,66 +1,45 @@
 package agent
 
 import (
+	"cmp"
 	"context"
-	"time"
+	"errors"
+	"fmt"
 
 	"github.com/riverqueue/river"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 )
 
-// jobTime is how long a job may run. The leader takes one that runs for longer for lost.
-const jobTime = 5 * time.Minute
-
-// worker takes River's jobs. A move may last longer than a job may, so it goes on by itself, and the job
-// comes back to it.
+// worker runs River's jobs. River limits how many run at once, times them out, cancels and retries them.
 type worker struct {
 	river.WorkerDefaults[ledger.Job]
-	agent  *agent
-	enough time.Duration // after which a job is put off
+	agent *agent
 }
 
-// visit is one look at a request.
-type visit struct {
-	done  chan struct{}
-	again time.Duration // set when done is closed
-}
-
-// Work waits for a look at the request of a job. It never fails: what went wrong is said in the request.
+// Work takes a request as far as it can go now. A temporary failure is an error, and waiting is a snooze.
 func (w *worker) Work(ctx context.Context, job *river.Job[ledger.Job]) error {
-	v := w.agent.visit(job.Args.Request)
-	enough := time.NewTimer(w.enough)
-	defer enough.Stop()
-	select {
-	case <-v.done:
-	case <-enough.C:
+	a, id := w.agent, job.Args.Request
+	if _, taken := a.working.LoadOrStore(id, true); taken { // a request can have several jobs: see ledger.Job
 		return river.JobSnooze(soon)
-	case <-ctx.Done():
-		return river.JobSnooze(0)
 	}
-	if v.again == never {
+	defer a.working.Delete(id)
+	switch again := a.look(ctx, id, job.Attempt); {
+	case again == never:
 		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case again != retry:
+		return river.JobSnooze(again)
 	}
-	return river.JobSnooze(v.again)
+	item, _, err := a.ledger.Item(ctx, id)
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%s: %s", cmp.Or(item.Health.Code, item.Progress.Code), cmp.Or(item.Health.Sentence, item.Progress.Sentence))
 }
 
-// visit returns the look at a request that is under way, or begins one.
-func (a *agent) visit(id string) *visit {
-	a.visits.Lock()
-	defer a.visits.Unlock()
-	if v := a.visits.all[id]; v != nil {
-		return v
-	}
-	v := &visit{done: make(chan struct{})}
-	a.visits.all[id] = v
-	a.visits.Go(func() {
-		a.slots <- struct{}{}
-		v.again = a.look(a.work, id)
-		<-a.slots
-		a.visits.Lock()
-		delete(a.visits.all, id)
-		a.visits.Unlock()
-		close(v.done)
-	})
-	return v
+// cancelled reports whether an operator cancelled the job.
+func cancelled(ctx context.Context) bool {
+	return errors.Is(context.Cause(ctx), river.ErrJobCancelledRemotely)
 }

@@ -23,6 +23,7 @@ import (
 // saved is what a host keeps of a request in a file, so that it can finish what it began while the
 // database is away, and never begins it twice.
 type saved struct {
+	Version  int        `json:"version"`
 	Request  string     `json:"request"`
 	Verb     fleet.Verb `json:"verb"`
 	Registry string     `json:"registry"`
@@ -37,7 +38,6 @@ type saved struct {
 	// outdated when they ran.
 	Tries     int    `json:"tries,omitempty"`
 	Conflicts int    `json:"conflicts,omitempty"`
-	Waits     int    `json:"waits,omitempty"`  // for a machine that was busy
 	Target    string `json:"target,omitempty"` // kind of store, of a cutover
 	// Bytes and Expected are what was known before: the size of the store and the write stall.
 	Bytes    int64  `json:"bytes,omitempty"`
@@ -46,22 +46,39 @@ type saved struct {
 	Limit time.Duration `json:"max_stall_ns,omitempty"`
 	// Outcome is what became of the line, nil until that is known.
 	Outcome *fleet.Progress `json:"outcome,omitempty"`
+	// Freezes are the times in which any attempt kept writers out.
+	Freezes []span `json:"freezes,omitempty"`
+
+	try         int    // River's count of the job's attempts
+	destination string // as in fleet.Progress
+}
+
+// stateVersion is that of the files in the state folder. Those without one have the same format.
+const stateVersion = 1
+
+// decode reads a file of the state folder, unless a newer release wrote it.
+func decode(path string, text []byte, into any) error {
+	var head struct {
+		Version int `json:"version"`
+	}
+	if json.Unmarshal(text, &head) == nil && head.Version > stateVersion {
+		return hold.Refuse(hold.KindRefused, "agent_state_newer", "%s in the state folder has version %d, and this release reads up to %d; upgrade loopx-fleet",
+			filepath.Base(path), head.Version, stateVersion)
+	}
+	return json.Unmarshal(text, into)
 }
 
 // begun reports whether a line was saved whose outcome is not known.
 func (s *saved) begun() bool { return len(s.Line) > 0 && s.Outcome == nil }
 
-// waits is how long to wait where a refusal comes of a busy machine, growing from time to time, and 0 where
-// it does not or where that was tried often enough.
-func (s *saved) waits(answer child.Answer) time.Duration {
+// retries reports whether a refusal comes of a busy machine and has not been retried too often.
+func (s *saved) retries(answer child.Answer) bool {
 	others := slices.ContainsFunc(answer.Standing(), func(h hold.Hold) bool { return !slices.Contains(busy, h.Code) })
-	if others || !slices.Contains(busy, answer.Code) || s.Waits == patience {
-		s.Waits = 0
-		return 0
-	}
-	s.Waits++
-	return patient << (s.Waits - 1)
+	return !others && slices.Contains(busy, answer.Code) && s.try <= patience
 }
+
+// route names a Goal and its target. Only an earlier move on the same route says how long the next one stalls.
+func (s *saved) route() string { return s.Target + " " + s.Registry + "/" + s.Goal }
 
 // shelf is the folder of the saved requests.
 type shelf string
@@ -83,7 +100,10 @@ func (s shelf) read(path string) (*saved, error) {
 		return nil, err
 	}
 	var found saved
-	if err := json.Unmarshal(text, &found); err != nil || s.path(found.Request) != path {
+	if err := decode(path, text, &found); err != nil {
+		return nil, fmt.Errorf("reading %s: %w", filepath.Base(path), err)
+	}
+	if s.path(found.Request) != path {
 		return nil, fmt.Errorf("the state folder has a file that this release did not write: %s", filepath.Base(path))
 	}
 	return &found, nil
@@ -91,6 +111,7 @@ func (s shelf) read(path string) (*saved, error) {
 
 // keep makes it durable.
 func (s shelf) keep(one *saved) error {
+	one.Version = stateVersion
 	text, err := json.Marshal(one)
 	if err != nil {
 		return err
@@ -130,13 +151,13 @@ func (s shelf) files() []string {
 	return paths
 }
 
-// stalls are the longest write stalls of moves to each kind of store, in milliseconds.
+// stalls are the longest write stalls on each route, in milliseconds.
 func (s shelf) stalls() map[string]int64 {
 	longest := map[string]int64{}
 	for _, path := range s.files() {
 		if one, err := s.read(path); err == nil && one.Target != "" && one.Outcome != nil {
 			if ms := one.usual(one.Outcome); ms != nil {
-				longest[one.Target] = max(longest[one.Target], *ms)
+				longest[one.route()] = max(longest[one.route()], *ms)
 			}
 		}
 	}

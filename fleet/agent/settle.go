@@ -6,6 +6,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -27,29 +28,33 @@ func checks(verb fleet.Verb) []fleet.Check {
 }
 
 // settle uploads the evidence of a move and makes the checks that have not passed. What passed is not
-// looked at again: a verification reads both stores.
+// looked at again until the next gate: a verification reads both stores.
 func (a *agent) settle(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) time.Duration {
 	p := item.Progress
 	if _, idle := a.seen.journal(g.key); idle && p.Code == unused && !watched(p, plan, a.now()) {
 		return pauseAfter(p, a.now())
 	}
 	before := len(p.Missing)
-	if answer := g.elsewhere(ctx, item, plan); answer.Exit != 0 {
-		return a.missed(ctx, &p, answer)
+	var flags []string
+	if slices.Contains(p.Missing, fleet.CheckRecord) {
+		flags = []string{checkLoopX}
+	}
+	if answer := a.live(ctx, g, item, plan, flags...); answer.Exit != 0 {
+		return a.missed(ctx, item.Health.Round, &p, answer)
 	}
 	if kept, err := a.ledger.Kept(ctx, p.Request); err != nil {
 		return a.tell(ctx, &p, soon)
 	} else if !kept {
 		if answer := a.evidence(ctx, g, p.Request); answer.Exit != 0 {
-			return a.missed(ctx, &p, answer)
+			return a.missed(ctx, item.Health.Round, &p, answer)
 		}
 	}
 	for len(p.Missing) > 0 {
-		if answer := a.check(ctx, g, p, plan); answer.Exit != 0 {
-			if len(p.Missing) == before && p.Code == answer.Code {
+		if answer := a.check(ctx, g, &p, plan); answer.Exit != 0 {
+			if len(p.Missing) == before && p.Code == answer.Code && inconclusive(answer) {
 				return pauseAfter(p, a.now()) // nothing new to say
 			}
-			return a.missed(ctx, &p, answer)
+			return a.missed(ctx, item.Health.Round, &p, answer)
 		}
 		p.Missing = p.Missing[1:]
 	}
@@ -57,23 +62,15 @@ func (a *agent) settle(ctx context.Context, g goal, item fleet.Item, plan fleet.
 	return a.tell(ctx, &p, never)
 }
 
-// elsewhere refuses a moved Goal that is in another store now, as after a rollback that a restored database
-// does not know.
-func (g goal) elsewhere(ctx context.Context, item fleet.Item, plan fleet.Plan) child.Answer {
-	status := g.Run(ctx, "status")
-	kind := status.Facts.Authority.Kind
-	if item.Verb == fleet.Rollback || !status.Facts.Live || kind == "" || kind == plan.Target {
-		return child.Answer{}
-	}
-	return child.Answer{Exit: int(hold.KindRefused), Code: "moved_elsewhere", Sentence: "the Goal is in " + kind + " now, and not in " + plan.Target}
-}
-
-// missed says why a moved Goal is not settled yet.
-func (a *agent) missed(ctx context.Context, p *fleet.Progress, answer child.Answer) time.Duration {
+// missed says why a moved Goal is not settled yet. A check that failed stops the plan and waits for an operator.
+func (a *agent) missed(ctx context.Context, round int, p *fleet.Progress, answer child.Answer) time.Duration {
 	if ctx.Err() != nil {
 		return soon
 	}
 	p.Exit, p.Code, p.Sentence = answer.Exit, answer.Code, answer.Sentence
+	if !inconclusive(answer) && a.ledger.ReportHealth(ctx, p.Request, fleet.Health{Round: round, Failed: true, Code: p.Code, Sentence: p.Sentence}) == nil {
+		return a.tell(ctx, p, never)
+	}
 	return a.tell(ctx, p, pauseAfter(*p, a.now()))
 }
 
@@ -86,16 +83,16 @@ func pauseAfter(p fleet.Progress, now time.Time) time.Duration {
 }
 
 // check makes the first check that is missing. It passes with exit status 0.
-func (a *agent) check(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan) child.Answer {
+func (a *agent) check(ctx context.Context, g goal, p *fleet.Progress, plan fleet.Plan) child.Answer {
 	switch p.Missing[0] {
 	case fleet.CheckRecord:
 		return g.Run(ctx, "manifest", "verify")
 	case fleet.CheckDisplay:
 		return g.display(ctx)
 	case fleet.CheckWayBack:
-		return g.wayBack(ctx)
+		return g.wayBack(ctx, p)
 	default:
-		return a.use(ctx, g, p, plan)
+		return a.use(ctx, g, *p, plan)
 	}
 }
 
@@ -113,13 +110,17 @@ func (g goal) display(ctx context.Context) child.Answer {
 }
 
 // wayBack previews a rollback. A hold that a person may accept, or that ends with somebody's work, does
-// not close the way.
-func (g goal) wayBack(ctx context.Context) child.Answer {
+// not close the way; the former are noted for whoever previews the rollback of a wave.
+func (g goal) wayBack(ctx context.Context, p *fleet.Progress) child.Answer {
+	p.RollbackHolds = nil
 	answer, line := g.Preview(ctx, string(fleet.Rollback))
 	if holds := answer.Standing(); line == nil && len(holds) > 0 {
 		for _, h := range holds {
 			if !passable(h) {
 				return answer
+			}
+			if h.Acceptable && !slices.Contains(p.RollbackHolds, h.Code) {
+				p.RollbackHolds = append(p.RollbackHolds, h.Code)
 			}
 		}
 		return child.Answer{}

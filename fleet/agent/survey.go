@@ -1,8 +1,8 @@
 package agent
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 const (
@@ -39,18 +38,22 @@ func (a *agent) watch(ctx context.Context, took time.Duration) {
 // survey looks at every Goal of the registries, and frees those that a migration keeps from their agents.
 // It returns how long the look took.
 func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
+	a.seen.surveying()
 	began, problem := time.Now(), ""
 	goals := map[fleet.Key]fleet.Goal{}
 	var stuck []goal
 	for _, registry := range slices.Sorted(maps.Keys(a.Registries)) {
-		file, err := readRegister(a.Registries[registry])
+		file, err := a.register(registry)
 		if err != nil {
 			problem = "the registry " + registry + " cannot be read"
 			a.Log.Warn(problem, "cause", cause(err))
-			maps.Copy(goals, a.seen.of(registry)) // they are where they were
+			for key, one := range a.seen.of(registry) { // they stay listed, but not as live
+				one.Problem = cmp.Or(one.Problem, "registry_unreadable")
+				goals[key] = one
+			}
 			continue
 		}
-		listed, trouble := a.list(ctx, registry, file)
+		listed, trouble := a.list(ctx, registry, file.IDs)
 		if trouble != "" {
 			problem = trouble
 		}
@@ -63,7 +66,7 @@ func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
 			}
 		}
 		if strays {
-			a.seen.setStrays(registry, a.strays(ctx, registry, file, listed))
+			a.seen.setStrays(registry, a.strays(ctx, registry, file.Root, listed))
 		}
 	}
 	if ctx.Err() != nil {
@@ -75,32 +78,16 @@ func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
 	return took
 }
 
-// register is what an agent reads of a registry itself.
-type register struct {
-	Root  string `json:"common_runtime_root"`
-	Goals []struct {
-		ID string `json:"id"`
-	} `json:"goals"`
-}
-
-func readRegister(path string) (r register, err error) {
-	text, err := system.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
-	}
-	return r, err
-}
-
 // list returns the Goals of a registry. One that cannot be looked at hides them all from the list, so each
 // is then looked at by itself. Trouble is why the program gave no answer at all.
-func (a *agent) list(ctx context.Context, registry string, file register) (all []child.Goal, trouble string) {
+func (a *agent) list(ctx context.Context, registry string, ids []string) (all []child.Goal, trouble string) {
 	answer := a.program.With("--registry="+a.Registries[registry], inTime).Run(ctx, "goals")
 	if answer.Exit == 0 || answer.Code == "goals_not_live" || ctx.Err() != nil {
 		return answer.Facts.Goals, ""
 	}
 	a.Log.Warn("a registry cannot be listed", "registry", registry, "reason", answer.Code)
-	for _, one := range file.Goals {
-		all = append(all, child.Goal{ID: one.ID, Position: "unknown"})
+	for _, id := range ids {
+		all = append(all, child.Goal{ID: id, Position: "unknown"})
 	}
 	if answer.Schema == "" {
 		trouble = answer.Sentence
@@ -112,7 +99,7 @@ func (a *agent) list(ctx context.Context, registry string, file register) (all [
 func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool) {
 	one := fleet.Goal{Key: g.key, Authority: found.Authority, Phase: found.State, Live: found.Live}
 	switch {
-	case slices.Contains(elsewhere, found.Position):
+	case slices.Contains(elsewhere, found.PositionID):
 		one.Elsewhere = found.Position
 	case found.Position == "":
 		one.Orphan = fleet.OrphanEntry
@@ -122,6 +109,11 @@ func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool)
 		return one, false
 	}
 	status := g.With(inTime).Run(ctx, "status")
+	return described(one, status), status.Frozen()
+}
+
+// described completes a Goal from its status.
+func described(one fleet.Goal, status child.Answer) fleet.Goal {
 	one.Live, one.Authority, one.Phase = status.Facts.Live, status.Facts.Authority.Kind, status.Facts.State
 	if status.Facts.FrozenFor != nil {
 		one.Frozen = &status.Facts.Since
@@ -129,24 +121,21 @@ func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool)
 	if status.Exit != 0 {
 		one.Problem = status.Code
 	}
-	if status.Code == "authority_missing" {
+	if status.Code == "authority_missing" && status.Facts.Running == nil {
 		one.Orphan = fleet.OrphanEntry
 	}
-	return one, status.Frozen()
+	return one
 }
 
-// elsewhere are the positions of a Goal that another runtime root has (docs/positions.md).
-var elsewhere = []string{
-	"this runtime root is a copy", "taken out of the server from another root", "this host left a Goal that was taken out of its server",
-	"live in a server, led from another root",
-}
+// elsewhere are the states of a Goal that another runtime root has (docs/states.md).
+var elsewhere = []string{"root_copied", "moved_by_owner", "host_left", "owned_elsewhere"}
 
 // strays are stores in the runtime root of a registry that has no entry for them.
-func (a *agent) strays(ctx context.Context, registry string, file register, registered []child.Goal) (strays []fleet.Goal) {
-	if file.Root == "" {
+func (a *agent) strays(ctx context.Context, registry, root string, registered []child.Goal) (strays []fleet.Goal) {
+	if root == "" {
 		return nil
 	}
-	for _, found := range a.program.With("--runtime-root="+file.Root, inTime).Run(ctx, "goals").Facts.Goals {
+	for _, found := range a.program.With("--runtime-root="+root, inTime).Run(ctx, "goals").Facts.Goals {
 		entered := slices.ContainsFunc(registered, func(g child.Goal) bool { return g.ID == found.ID })
 		if entered || found.Position == "" || found.Authority == "legacy" {
 			continue

@@ -20,6 +20,7 @@ import (
 // Goals without a store and stores without an entry are named. What a person froze is left to them for a
 // time, and then given back.
 func TestSurvey(t *testing.T) {
+	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json"), "empty": filepath.Join(folder, "empty.json")}
 	enter(t, a.Registries["harbour"], a.Registries["harbour"], "ghost")
@@ -66,6 +67,7 @@ func TestSurvey(t *testing.T) {
 
 // One entry that cannot be looked at hides no other Goal, nor does a registry that is being written.
 func TestSurveyOfABrokenRegistry(t *testing.T) {
+	t.Parallel()
 	a, folder := surveyor(t)
 	file := filepath.Join(folder, "registry.json")
 	a.Registries = map[string]string{"harbour": file}
@@ -94,6 +96,7 @@ func TestSurveyOfABrokenRegistry(t *testing.T) {
 
 // Goals are freed while the database is away, and not by an agent that the database refuses.
 func TestWhoFreesGoals(t *testing.T) {
+	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json")}
 	a.Program, a.FrozenAtMost = a.program.Path, time.Nanosecond
@@ -138,6 +141,7 @@ func TestADiskThatHangs(t *testing.T) {
 
 // A journal that nobody has written to is not read again while its Goal is watched after a move.
 func TestAnIdleJournal(t *testing.T) {
+	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json")}
 	key := fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}
@@ -150,14 +154,14 @@ func TestAnIdleJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	script := filepath.Join(a.Folder, "script")
-	t.Setenv(fakeScript, script)
+	a.program.Env = []string{fakeScript + "=" + script}
 	a.program.Path = self
 	const reading = "status 0 file\nstatus 0 file\ncutover 0 plan"
 	for i, commands := range []string{reading, "", reading} {
 		if err := os.WriteFile(script, []byte(commands), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		a.look(t.Context(), "r1")
+		a.look(t.Context(), "r1", 1)
 		if left, err := os.ReadFile(script); err != nil || len(left) > 0 || p.item.Progress.Code != "not_used_yet" {
 			t.Fatalf("look %d: %+v; the script has left %q, %v", i, p.item.Progress, left, err)
 		}
@@ -172,15 +176,13 @@ func TestAnIdleJournal(t *testing.T) {
 // surveyor is an agent with the real program and the folder of a registry.
 func surveyor(t *testing.T) (*agent, string) {
 	t.Helper()
-	t.Setenv("LOOPX_MIGRATE_CONFIG", "off")
 	program, err := built()
 	if err != nil {
 		t.Fatal(err)
 	}
 	a, _, _ := pretend(t, "")
-	t.Setenv(fakeScript, "")
 	a.program = child.Program{Path: program}
-	return a, filepath.Join(fixture.Copy(t, "goal-file-v0"), "project", ".loopx")
+	return a, filepath.Join(fixture.Copy(t, "goal-file-v1"), "project", ".loopx")
 }
 
 // enter writes a registry again under a name: with one more Goal, or without any.

@@ -1,5 +1,5 @@
 // Package board shows a fleet to people and programs: a page that stays up to date, the queue's own page,
-// and metrics. It changes nothing but the queue, where an operator asks River's page for that.
+// and metrics. Operators steer plans from the page, under their own database roles.
 package board
 
 import (
@@ -60,6 +60,8 @@ func New(ctx context.Context, l *ledger.Ledger, log *slog.Logger, secure bool) (
 	mux.HandleFunc("GET /metrics", b.metrics)
 	mux.HandleFunc("GET /{$}", b.signed(b.fleet))
 	mux.HandleFunc("GET /goal", b.signed(b.history))
+	mux.HandleFunc("GET /plans/{plan}/{action}", b.signed(b.preview))
+	mux.HandleFunc("POST /plans/{plan}/{action}", b.signed(b.execute))
 	mux.HandleFunc("GET /evidence.zip", b.signed(b.evidence))
 	mux.HandleFunc("GET /evidence.html", b.signed(b.evidencePage))
 	mux.HandleFunc("/river/", b.signed(func(w http.ResponseWriter, r *http.Request, p ledger.Person) {
@@ -139,6 +141,8 @@ func statusOf(r *hold.Refusal) int {
 		return http.StatusForbidden
 	case r.Kind == hold.KindUsage:
 		return http.StatusBadRequest
+	case r.Kind == hold.KindConflict:
+		return http.StatusConflict
 	case r.Kind == hold.KindRefused:
 		return http.StatusNotFound
 	}
@@ -181,7 +185,7 @@ func (b *Board) fleet(w http.ResponseWriter, r *http.Request, p ledger.Person) {
 		return
 	}
 	b.render(w, http.StatusOK, "fleet", fleetPage{
-		sheet: sheet{"Fleet", &p}, Snapshot: s, Notices: Notices(s), Plan: f.Plan, Plans: planViews(s.Plans), StallRows: stallRows(s.Stalls), Hosts: hostViews(s),
+		sheet: sheet{"Fleet", &p}, Snapshot: s, Notices: Notices(s), Plan: f.Plan, Plans: planViews(s.Plans, s.At), StallRows: stallRows(s.Stalls), Hosts: hostViews(s),
 		FrozenGoals: frozenGoals(s),
 		Filter:      f, Choices: choicesOf(s, f, order), listView: listed(list, total, offset, query),
 	})

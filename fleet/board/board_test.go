@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/browsertest"
@@ -133,6 +134,7 @@ func (f *frameable) WriteHeader(status int) {
 }
 
 func TestInChromium(t *testing.T) {
+	t.Parallel()
 	program := browsertest.Program(t)
 	w := newWorld(t)
 	w.Fill(t, 500, "4 minutes")
@@ -176,6 +178,7 @@ document.querySelector('iframe').addEventListener('load', async e => {
 
 // The page follows the fleet and leaves alone what somebody is doing.
 func TestPageRefreshes(t *testing.T) {
+	t.Parallel()
 	program := browsertest.Program(t)
 	w := newWorld(t)
 	w.Fill(t, 100, "73 hours")
@@ -198,6 +201,7 @@ func TestPageRefreshes(t *testing.T) {
 }
 
 func TestSigningIn(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.Fill(t, 20, "1 second")
 	stranger := w.visitor(t)
@@ -254,6 +258,7 @@ func TestADatabaseThatHangs(t *testing.T) {
 
 // The evidence of a Goal can be taken away whole, and read in a frame that can do nothing.
 func TestEvidence(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.Fill(t, 20, "1 second")
 	var packed bytes.Buffer
@@ -297,6 +302,7 @@ func TestEvidence(t *testing.T) {
 }
 
 func TestGuessingIsSlow(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	now := time.Now()
 	d := newDoor(w.ledger, false)
@@ -377,6 +383,7 @@ func TestSessions(t *testing.T) {
 
 // A new password ends the sessions that began with the old one. A database that is away ends none.
 func TestANewPasswordEndsASession(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	now, role := time.Now(), w.Role(ledgertest.Viewer)
 	d := newDoor(w.ledger, false)
@@ -416,6 +423,7 @@ func TestSignInLeadsHere(t *testing.T) {
 
 // What agents and people wrote is text and nothing else, wherever it stands.
 func TestHostileTexts(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	const hostile = `"><script>alert(1)</script><img src=x onerror=alert(1)>`
 	w.Fill(t, 20, "5 minutes")

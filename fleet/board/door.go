@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"crypto/sha3"
 	"crypto/subtle"
+	"fmt"
 	"maps"
 	"net"
 	"net/http"
@@ -176,6 +177,29 @@ func (d *door) session(cookie string) (s *session, last time.Time) {
 		last, s.seen = s.seen, now
 	}
 	return s, last
+}
+
+// formToken proves that a form came from a page of this session. It backs up the checks of origin and SameSite,
+// on which an old browser cannot be trusted.
+func formToken(r *http.Request) string {
+	cookie, err := r.Cookie(cookieName)
+	if err != nil {
+		return rand.Text()
+	}
+	return fmt.Sprintf("%x", sha256.Sum256([]byte("form "+cookie.Value)))
+}
+
+// connect opens the database as the person who is signed in.
+func (d *door) connect(r *http.Request) (*ledger.Ledger, error) {
+	if cookie, err := r.Cookie(cookieName); err == nil {
+		d.mu.Lock()
+		s := d.sessions[sha256.Sum256([]byte(cookie.Value))]
+		d.mu.Unlock()
+		if s != nil {
+			return d.ledger.As(r.Context(), s.name, string(veiled(s.password, cookie.Value)))
+		}
+	}
+	return nil, hold.Refuse(hold.KindRefused, "sign_in_refused", "The session has ended")
 }
 
 func (d *door) leave(r *http.Request) {

@@ -81,6 +81,14 @@ func writeMetrics(out *bytes.Buffer, s fleet.Snapshot) {
 		g.add(float64(c.Goals), "host", c.Host, "authority", c.Authority, "state", string(c.Standing))
 	}
 	gauge(out, "frozen_goals", "Goals to which nobody can write because of a migration.").add(float64(frozenGoals(s)))
+	gauge(out, "unknown_goals", "Goals whose agents have stopped reporting. They may be frozen.").add(float64(unknownGoals(s)))
+	alarm := 0.0
+	if Alarm(s) != nil {
+		alarm = 1
+	}
+	gauge(out, "alarm", "1 while loopx-fleet status exits with status 6.").add(alarm)
+	gauge(out, "paused_queues", "Queues that are paused in River.").add(float64(len(s.Paused)))
+	gauge(out, "write_stall_longest_seconds", "The longest write stall of any attempt.").add(float64(s.Stalls.Longest) / 1000)
 	longest := 0.0
 	if len(s.Frozen) > 0 {
 		longest = since(s.At, *s.Frozen[0].Frozen).Seconds()

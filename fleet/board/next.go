@@ -16,6 +16,9 @@ const (
 
 // state is that of a request as lists have it.
 func state(i fleet.Item) fleet.State {
+	if i.State != "" { // the record of an earlier release has none
+		return i.State
+	}
 	if s := i.Progress.State; i.Closed == nil || s == fleet.Moved || s == fleet.Settled {
 		return s
 	}
@@ -23,15 +26,16 @@ func state(i fleet.Item) fleet.State {
 }
 
 var outcomes = map[fleet.State]string{
-	fleet.Waiting:  "The agent has not looked at it yet.",
-	fleet.Ready:    "Its preview passes.",
-	fleet.Held:     "It waits: somebody has to do or accept something first.",
-	fleet.Running:  "A command works on it now.",
-	fleet.Later:    "A store or a lock was not free. The agent tries again by itself.",
-	fleet.Settled:  "It is done and checked.",
-	fleet.Returned: "It failed and was undone. Agents work in the old store, and no commit is lost.",
-	fleet.Differs:  "The stores differ. Agents work in the old one.",
-	fleet.Incident: "It could be neither finished nor undone. Somebody has to look at it on the host: loopx-migrate status",
+	fleet.Waiting:   "The agent has not looked at it yet.",
+	fleet.Ready:     "Its preview passes.",
+	fleet.Held:      "It waits: somebody has to do or accept something first.",
+	fleet.Running:   "A command works on it now.",
+	fleet.Later:     "A store or a lock was not free. The agent tries again by itself.",
+	fleet.Settled:   "It moved, and passed the checks after its move.",
+	fleet.Returned:  "It failed and was undone. Agents work in the old store, and no commit is lost.",
+	fleet.Differs:   "The stores differ. Agents work in the old one.",
+	fleet.TakenBack: "It moved, and was rolled back later.",
+	fleet.Incident:  "It could be neither finished nor undone. Somebody has to look at it on the host: loopx-migrate status",
 }
 
 var checks = map[fleet.Check]string{
@@ -50,6 +54,24 @@ func Outcome(i fleet.Item) string {
 			text += ": " + i.Why
 		}
 		return text + "."
+	case s == fleet.TakenBack:
+		return outcomes[s]
+	case s == fleet.Unhealthy:
+		text := fmt.Sprintf("It moved, and failed its health check: %s (%s).", strings.TrimSuffix(i.Health.Sentence, "."), i.Health.Code)
+		if i.Health.Waived != "" {
+			text += " It was skipped: " + i.Health.Waived + "."
+		}
+		return text
+	case i.Health.Waived != "":
+		return "It moved, and its remaining checks were skipped: " + i.Health.Waived + "."
+	case i.Health.Pending:
+		return "It moved. Its health is unknown until its agent answers."
+	case s == fleet.Settled && !i.Health.At.IsZero():
+		with := "not checked with LoopX"
+		if i.Health.LoopX != "" {
+			with = "checked with LoopX " + i.Health.LoopX
+		}
+		return fmt.Sprintf("It is complete. Live and verified on %s; %s.", day(i.Health.At), with)
 	case s == fleet.Moved:
 		var missing []string
 		for _, c := range i.Progress.Missing {
@@ -58,7 +80,7 @@ func Outcome(i fleet.Item) string {
 		if len(missing) == 0 {
 			return "It is done."
 		}
-		return fmt.Sprintf("It is done. Still to be seen: %s.", strings.Join(missing, ", "))
+		return fmt.Sprintf("It moved. Still to be checked: %s.", strings.Join(missing, ", "))
 	default:
 		return outcomes[s]
 	}
@@ -77,8 +99,8 @@ func Next(i fleet.Item) (lines [][]string) {
 			}
 		}
 		return append(lines, []string{"skip", i.Plan, key, "--reason", reasonToFill})
-	case s.Surprise():
-		return [][]string{{"retry", i.Plan, key}, {"skip", i.Plan, key, "--reason", reasonToFill}}
+	case s.Surprise() && i.Health.Waived == "":
+		return decide(i.Plan, i.Key)
 	case i.Verb == fleet.Cutover && (s == fleet.Moved || s == fleet.Settled):
 		return [][]string{{"rollback", i.Plan, key}}
 	}

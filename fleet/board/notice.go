@@ -7,18 +7,13 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/internal/jobs"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-const (
-	// silence is how long an agent may say nothing.
-	silence = 2 * time.Minute
-	// doubt is how long it may where Goals were moving. It reports every 30 seconds.
-	doubt = 45 * time.Second
-	// patience is how long a Goal may be frozen before somebody has to know. A move takes less than a second.
-	patience = time.Minute
-)
+// patience is how long a Goal may be frozen before somebody has to know. A move takes less than a second.
+const patience = time.Minute
 
 // Notice is one thing that somebody has to know of a fleet.
 type Notice struct {
@@ -27,22 +22,40 @@ type Notice struct {
 	Wrong bool          // it does not pass by itself
 	See   *fleet.Filter // the Goals that it is about
 	Next  [][]string    // commands that lead on, without the program's name
+	Alarm string        // the reason code with which status fails, "" if this can wait
 }
 
 // Notices says what matters, the most pressing first. There is always one.
 func Notices(s fleet.Snapshot) []Notice {
-	all := []Notice{frozenNotice(s)}
+	all := frozenNotices(s)
 	for _, t := range s.Trouble {
-		if t.State == fleet.Incident {
-			all = append(all, Notice{Title: goals(t.Goals, "is in an incident", "are in incidents"), Wrong: true, See: &fleet.Filter{State: string(fleet.Incident)},
-				Text: fmt.Sprintf("%s could be neither moved nor given back: %s. Run loopx-migrate status there.", t.Goal, t.Sentence)})
+		n := Notice{Wrong: true, See: &fleet.Filter{Plan: t.Plan, State: string(t.State)}}
+		switch t.State {
+		case fleet.Incident:
+			n.Title, n.Alarm = goals(t.Goals, "is in an incident", "are in incidents"), "incident_open"
+			n.Text = fmt.Sprintf("%s could be neither moved nor reverted: %s. Run loopx-migrate status there.", t.Goal, t.Sentence)
+		case fleet.Unhealthy:
+			n.Title, n.Alarm = goals(t.Goals, "failed its health check", "failed their health checks"), "goal_unhealthy"
+			n.Text = fmt.Sprintf("%s: %s (%s). Repair it on its host and retry, or skip it.", t.Goal, strings.TrimSuffix(t.Sentence, "."), t.Code)
+			n.Next = decide(t.Plan, t.Goal)
+		default:
+			continue
 		}
+		all = append(all, n)
+	}
+	for _, queue := range s.Paused {
+		n := Notice{Title: "The queue " + queue + " is paused", Text: "Its host starts no migration, rollback or check.", Wrong: true}
+		if queue == jobs.Control {
+			n.Text = "No wave begins."
+		}
+		n.Text += " Resume it on the server's page, under Queue."
+		all = append(all, n)
 	}
 	for _, p := range s.Plans {
 		if p.Phase == fleet.Stopped || p.Phase == fleet.Paused {
 			all = append(all, haltNotice(s, p))
-		} else if n, waits := waitNotice(p, s.At); p.Phase == fleet.Moving && waits {
-			all = append(all, n)
+		} else if p.Phase == fleet.Moving && p.States()[fleet.Running] == 0 {
+			all = append(all, waitNotice(p, s.At))
 		}
 	}
 	if moves := slices.ContainsFunc(s.Plans, func(p fleet.PlanState) bool { return p.Phase == fleet.Moving }); moves && !s.Served {
@@ -65,36 +78,26 @@ func Notices(s fleet.Snapshot) []Notice {
 
 // Alarm is the refusal with which `status` ends where nobody may wait any longer, nil where all can.
 func Alarm(s fleet.Snapshot) error {
-	if n := frozenNotice(s); n.Wrong {
-		return hold.Refuse(hold.KindUnproved, "goal_frozen", "%s. %s", n.Title, n.Text)
-	}
-	for _, t := range s.Trouble {
-		if t.State == fleet.Incident {
-			return hold.Refuse(hold.KindUnproved, "incident_open", "%s could be neither moved nor given back", t.Goal)
+	for _, n := range Notices(s) {
+		if n.Alarm != "" {
+			return hold.Refuse(hold.KindUnproved, n.Alarm, "%s. %s", n.Title, n.Text)
 		}
 	}
 	return nil
 }
 
-// waitNotice says for what a running plan waits while none of its Goals moves, and when it goes on.
-func waitNotice(p fleet.PlanState, now time.Time) (n Notice, waits bool) {
-	states, opens := p.States(), p.Limits.Opens(now)
-	n.Title = "The plan " + p.Name + " waits"
-	switch {
-	case states[fleet.Running]+states[fleet.Later] > 0:
-		return n, false
-	case states[fleet.Held] > 0 && p.Began != nil:
-		n.Text = goals(states[fleet.Held], "is", "are") + " held: somebody has to do or accept something first."
+// decide are the commands between which an operator chooses after a failure.
+func decide(plan string, goal fleet.Key) [][]string {
+	return [][]string{{"retry", plan, goal.String()}, {"skip", plan, goal.String(), "--reason", reasonToFill}}
+}
+
+// waitNotice says for what a running plan waits while none of its Goals moves.
+func waitNotice(p fleet.PlanState, now time.Time) Notice {
+	n := Notice{Title: "The plan " + p.Name + " is running", Text: "It waits for " + awaited(p, now) + "."}
+	if p.States()[fleet.Held] > 0 {
 		n.See, n.Next = &fleet.Filter{Plan: p.Name, State: string(fleet.Held)}, [][]string{{"retry", p.Name, "held"}}
-	case states[fleet.Moved] > 0 && p.Watched != nil:
-		n.Text = fmt.Sprintf("%s watched until agents write there again, or until %s UTC.", goals(states[fleet.Moved], "has moved and is", "have moved and are"),
-			p.Watched.Add(p.Limits.Soak).UTC().Format("2 Jan 15:04"))
-	case opens > 0:
-		n.Text = fmt.Sprintf("It moves Goals at %s UTC. It goes on in %s.", p.Limits.Hours(), screen.Span(opens))
-	default:
-		return n, false
 	}
-	return n, true
+	return n
 }
 
 // haltNotice says why nothing of a plan begins to move. Where a surprise is the reason, somebody has to decide what
@@ -107,18 +110,46 @@ func haltNotice(s fleet.Snapshot, p fleet.PlanState) Notice {
 	for _, t := range s.Trouble {
 		if t.Plan == p.Name && t.State.Surprise() {
 			n.Wrong, n.See = true, &fleet.Filter{Plan: p.Name, State: string(t.State)}
-			n.Next = [][]string{{"retry", p.Name, t.Goal.String()}, {"skip", p.Name, t.Goal.String(), "--reason", reasonToFill}}
+			n.Next = decide(p.Name, t.Goal)
+			if t.State == fleet.Unhealthy { // its own notice has them
+				n.See, n.Next = nil, nil
+			}
 			break
 		}
 	}
 	return n
 }
 
+// frozenNotices say which Goals are frozen, or may be. That none is, is said only while every agent reports.
+func frozenNotices(s fleet.Snapshot) (all []Notice) {
+	if len(s.Frozen) > 0 {
+		all = append(all, frozenNotice(s))
+	}
+	n := Notice{Wrong: true, See: &fleet.Filter{State: string(fleet.GoalUnknown)}, Text: "Their agents have stopped reporting."}
+	if unknown := max(unknownGoals(s), len(s.Unknown)); unknown > 0 {
+		n.Title = "The state of " + fleet.Goals(unknown) + " is unknown"
+		if len(s.Unknown) > 0 {
+			var names []string
+			for _, key := range s.Unknown[:min(len(s.Unknown), 10)] {
+				names = append(names, key.String())
+			}
+			n.Alarm = "goal_state_unknown"
+			n.Text += " Among those that were being moved or checked, and may be frozen: " + strings.Join(names, ", ") + ". Start the agents again."
+		}
+		all = append(all, n)
+	}
+	if len(all) == 0 {
+		return []Notice{{Title: "No Goal is frozen"}}
+	}
+	return all
+}
+
+func unknownGoals(s fleet.Snapshot) int {
+	return s.Count(func(c fleet.GoalCount) bool { return c.Standing == fleet.GoalUnknown })
+}
+
 func frozenNotice(s fleet.Snapshot) Notice {
 	n := frozenGoals(s)
-	if n == 0 || len(s.Frozen) == 0 {
-		return Notice{Title: "No Goal is frozen"}
-	}
 	first := s.Frozen[0]
 	long := since(s.At, *first.Frozen)
 	if long < patience {
@@ -140,7 +171,7 @@ func frozenNotice(s fleet.Snapshot) Notice {
 			text += fmt.Sprintf(" In %s the agent of %s gives it back.", screen.Span(left), h.Host)
 		}
 	}
-	return Notice{Title: goals(n, "is FROZEN", "are FROZEN") + " for " + screen.Span(long), Text: text, Wrong: true, See: &fleet.Filter{State: string(fleet.GoalFrozen)}}
+	return Notice{Title: goals(n, "is FROZEN", "are FROZEN") + " for " + screen.Span(long), Text: text, Wrong: true, Alarm: "goal_frozen", See: &fleet.Filter{State: string(fleet.GoalFrozen)}}
 }
 
 // agentNotice is about all agents that do not work.
@@ -174,7 +205,7 @@ func HostProblem(h fleet.HostState, now time.Time) string {
 	switch {
 	case h.Seen.IsZero():
 		return "has never reported"
-	case now.Sub(h.Seen) > silence || h.Moving > 0 && now.Sub(h.Seen) > doubt:
+	case h.Silent(now):
 		return "has been silent for " + screen.Span(now.Sub(h.Seen))
 	case h.Problem != "":
 		return "reports a problem: " + h.Problem

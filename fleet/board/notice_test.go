@@ -26,7 +26,7 @@ func TestNotices(t *testing.T) {
 	}
 	waiting := func(states map[fleet.State]int) fleet.Snapshot {
 		limits := fleet.Limits{Soak: 24 * time.Hour, From: 4*60 + 30, Until: 5 * 60}
-		return fleet.Snapshot{Served: true, Plans: []fleet.PlanState{{Plan: fleet.Plan{Name: "spring", Phase: fleet.Moving, Limits: limits, Began: &now}, Watched: ago(time.Hour),
+		return fleet.Snapshot{Served: true, Plans: []fleet.PlanState{{Plan: fleet.Plan{Name: "spring", Phase: fleet.Moving, Limits: limits, Began: &now}, Watched: ago(time.Hour), Released: map[int]time.Time{1: now},
 			Waves: []fleet.Wave{{Verb: fleet.Cutover, Number: 1, States: states}}}}}
 	}
 	unserved := waiting(map[fleet.State]int{fleet.Running: 1})
@@ -56,12 +56,13 @@ func TestNotices(t *testing.T) {
 		"by a move":   {freed(fleet.Running, ""), "goal_frozen", []string{longest}},
 		"agents": {fleet.Snapshot{Hosts: []fleet.HostState{host("a", now, ""), host("b", time.Time{}, ""), host("c", now, "no LoopX is installed")}}, "",
 			[]string{"!2 agents do not work. The agent of b has never reported. The agent of c reports a problem: no LoopX is installed.", "No Goal is frozen"}},
-		"dead in the middle": {fleet.Snapshot{Hosts: []fleet.HostState{{Agent: fleet.Agent{Host: "north", Seen: *ago(time.Minute)}, Moving: 2}}}, "",
-			[]string{"!The agent of north has been silent for 1 min, and 2 Goals were moving there, which may be frozen.", "No Goal is frozen"}},
+		"dead in the middle": {fleet.Snapshot{Hosts: []fleet.HostState{{Agent: fleet.Agent{Host: "north", Seen: *ago(time.Minute)}, Moving: 2}}, Unknown: []fleet.Key{crane}}, "goal_state_unknown",
+			[]string{"!The state of 1 Goal is unknown", "!The agent of north has been silent for 1 min, and 2 Goals were moving there, which may be frozen."}},
+		"paused queue":        {fleet.Snapshot{Paused: []string{"host_north"}}, "", []string{"!The queue host_north is paused", "No Goal is frozen"}},
 		"no server":           {unserved, "", []string{"!No server runs", "No Goal is frozen"}},
-		"watched":             {waiting(map[fleet.State]int{fleet.Moved: 1}), "", []string{"No Goal is frozen", "The plan spring waits. 1 Goal has moved and is watched until agents write there again, or until 2 Sep 02:00 UTC."}},
-		"held":                {waiting(map[fleet.State]int{fleet.Held: 2, fleet.Moved: 1}), "", []string{"No Goal is frozen", "The plan spring waits. 2 Goals are held: somebody has to do or accept something first. [retry spring held]"}},
-		"hours":               {waiting(map[fleet.State]int{fleet.Ready: 1}), "", []string{"No Goal is frozen", "The plan spring waits. It moves Goals at 04:30-05:00 UTC. It goes on in 1 h 30 min."}},
+		"watched":             {waiting(map[fleet.State]int{fleet.Moved: 1}), "", []string{"No Goal is frozen", "The plan spring is running. It waits for a write to 1 Goal, or the end of the soak at 2 Sep 02:00 UTC."}},
+		"held":                {waiting(map[fleet.State]int{fleet.Held: 2, fleet.Moved: 1}), "", []string{"No Goal is frozen", "The plan spring is running. It waits for an operator: 2 Goals are held. [retry spring held]"}},
+		"hours":               {waiting(map[fleet.State]int{fleet.Settled: 1}), "", []string{"No Goal is frozen", "The plan spring is running. It waits for its hours, 04:30-05:00 UTC, which begin in 1 h 30 min."}},
 		"stopped by a person": {plan(fleet.Stopped), "", []string{"No Goal is frozen", "The plan spring is stopped. anna wants it so. Nothing of it begins to move. [continue spring]"}},
 		"surprise": {plan(fleet.Stopped, fleet.Trouble{Plan: "spring", State: fleet.Differs, Goals: 1, Goal: crane}), "",
 			[]string{"!The plan spring is stopped. anna wants it so. Nothing of it begins to move. [retry spring north/harbour/crane]", "No Goal is frozen"}},
@@ -108,5 +109,15 @@ func TestJobsThatWait(t *testing.T) {
 	s := fleet.Snapshot{Hosts: []fleet.HostState{{Jobs: map[string]int{"available": 3, "running": 2, "scheduled": 1}}}}
 	if got := hostViews(s)[0].Waiting; got != 4 {
 		t.Errorf("%d jobs wait, want 4", got)
+	}
+}
+
+func TestTheReportLeavesOutReplacedPreviews(t *testing.T) {
+	page, err := Report(fleet.Record{Requests: []fleet.Item{
+		{Request: fleet.Request{Key: fleet.Key{Goal: "only-previewed"}, Next: "b"}},
+		{Request: fleet.Request{Key: fleet.Key{Goal: "was-attempted"}, Next: "c"}, Progress: fleet.Progress{Operation: "fleet-b-1", Stalls: []int64{660_000}}},
+	}}, nil)
+	if text := string(page); err != nil || strings.Contains(text, "only-previewed") || !strings.Contains(text, "was-attempted") || !strings.Contains(text, "660 s") {
+		t.Errorf("%v\n%s", err, page)
 	}
 }

@@ -33,6 +33,7 @@ var (
 // A template passes what a pointer points to where a function takes that.
 var templates = template.Must(template.New("page").Funcs(template.FuncMap{
 	"ago": ago, "clock": clock, "day": day, "ms": millis, "bytes": Size, "count": thousands, "word": fleet.Word[fleet.State], "sentence": sentence,
+	"terms":   Terms,
 	"listOf":  listOf,
 	"file":    fleet.EvidenceFile,
 	"line":    func(words []string) string { return screen.Shell(append([]string{"loopx-fleet"}, words...)) },
@@ -64,11 +65,15 @@ type fleetPage struct {
 type planView struct {
 	fleet.PlanState
 	tally
-	Waves []waveView
+	Waves  []waveView
+	Held   bool
+	Folded bool // it is finished, and nothing of it needs anybody
 }
 
 type waveView struct {
-	Name string
+	Name, Gate string
+	Number     int
+	Reversible bool // it has Goals that can be rolled back
 	tally
 }
 
@@ -86,7 +91,7 @@ type segment struct {
 }
 
 // told are the states in the order in which people read them: what is done comes first.
-var told = []fleet.State{fleet.Settled, fleet.Moved, fleet.Running, fleet.Later, fleet.Held, fleet.Returned, fleet.Differs, fleet.Incident, fleet.Ready, fleet.Waiting, fleet.TakenBack, fleet.Skipped}
+var told = []fleet.State{fleet.Settled, fleet.Moved, fleet.Running, fleet.Later, fleet.Held, fleet.Returned, fleet.Differs, fleet.Incident, fleet.Unhealthy, fleet.Ready, fleet.Waiting, fleet.TakenBack, fleet.Skipped}
 
 func tallied(states map[fleet.State]int) tally {
 	t := tally{Done: states[fleet.Settled] + states[fleet.Moved], Summary: Summary(states)}
@@ -123,20 +128,25 @@ func Summary(states map[fleet.State]int) string {
 // WaveName is what people call a wave.
 func WaveName(w fleet.Wave) string {
 	switch {
-	case w.Verb == fleet.Rollback:
-		return "way back"
 	case w.Number == 0:
 		return "no wave yet"
+	case w.Verb == fleet.Rollback:
+		return "rollback " + strconv.Itoa(w.Number)
 	}
 	return "wave " + strconv.Itoa(w.Number)
 }
 
-func planViews(plans []fleet.PlanState) []planView {
+func planViews(plans []fleet.PlanState, now time.Time) []planView {
 	views := make([]planView, len(plans))
 	for i, p := range plans {
-		views[i].PlanState = p
+		views[i].PlanState, views[i].Folded = p, p.Phase == fleet.Done
 		for _, w := range p.Waves {
-			views[i].Waves = append(views[i].Waves, waveView{WaveName(w), tallied(w.States)})
+			views[i].Held = views[i].Held || w.States[fleet.Held] > 0
+			t := tallied(w.States)
+			views[i].Waves = append(views[i].Waves, waveView{WaveName(w), Gate(p, w, now), w.Number, w.Verb == fleet.Cutover && t.Done+w.States[fleet.Unhealthy] > 0, t})
+			if t.Done+w.States[fleet.TakenBack]+w.States[fleet.Skipped] < t.Goals {
+				views[i].Folded = false
+			}
 		}
 		views[i].tally = tallied(p.States())
 	}
@@ -292,17 +302,7 @@ func millis(ms int64) string {
 }
 
 // Size prints bytes in powers of ten.
-func Size(n int64) string {
-	switch {
-	case n < 1000:
-		return fmt.Sprintf("%d B", n)
-	case n < 1_000_000:
-		return fmt.Sprintf("%.1f kB", float64(n)/1000)
-	case n < 1_000_000_000:
-		return fmt.Sprintf("%.1f MB", float64(n)/1_000_000)
-	}
-	return fmt.Sprintf("%.1f GB", float64(n)/1_000_000_000)
-}
+func Size(n int64) string { return screen.Size(n) }
 
 func thousands(n any) string {
 	switch n := n.(type) {

@@ -4,18 +4,24 @@
 
 const every = 2000;
 const stale = document.getElementById('stale');
+/** @type {Map<string, string>} */
 const shown = new Map(); // what the server last sent of each part, by its id
 
+/** @param {Element} part */
 function busy(part) {
   const focus = document.activeElement, marked = document.getSelection();
   return part.contains(focus) && focus.matches('input, select, textarea') || !marked.isCollapsed && marked.containsNode(part, true);
 }
 
+/**
+ * @param {Element} old
+ * @param {Element} fresh
+ */
 function replace(old, fresh) {
   const focus = old.contains(document.activeElement) && document.activeElement.getAttribute('href');
-  const open = [...old.querySelectorAll('details')].map(d => d.open);
+  const open = new Map([...old.querySelectorAll('details')].map(d => [d.id, d.open]));
   old.replaceChildren(...fresh.childNodes);
-  old.querySelectorAll('details').forEach((d, i) => { d.open = open[i] ?? d.open; });
+  old.querySelectorAll('details').forEach(d => { d.open = open.get(d.id) ?? d.open; });
   if (focus) [...old.querySelectorAll('a')].find(a => a.getAttribute('href') === focus)?.focus({preventScroll: true});
   copies(old);
 }
@@ -42,7 +48,10 @@ async function refresh() {
   setTimeout(refresh, Math.max(every, 10 * (performance.now() - began))); // a slow answer is asked for less often
 }
 
-// copies puts a button beside each command.
+/**
+ * Puts a button beside each command.
+ * @param {ParentNode} part
+ */
 function copies(part) {
   if (!navigator.clipboard) return;
   for (const line of part.querySelectorAll('.line')) {
@@ -59,4 +68,4 @@ function copies(part) {
 document.querySelectorAll('[data-live]').forEach(part => shown.set(part.id, part.innerHTML));
 document.querySelectorAll('.filter select').forEach(s => s.addEventListener('change', () => s.form.requestSubmit()));
 copies(document);
-if (stale) setTimeout(refresh, every);
+if (stale && shown.size) setTimeout(refresh, every);

@@ -17,15 +17,25 @@ type reportPage struct {
 type reportRow struct {
 	fleet.Item
 	Outcome string
-	Page    string // of its evidence, beside the report
+	Page    string       // of its evidence, beside the report
+	Now     *fleet.Entry // its Goal, in the row of the last request
 }
 
 // Report makes the page of a whole plan: one file without a script. pages has the address of the evidence
 // of a request, by its id.
 func Report(r fleet.Record, pages map[string]string) ([]byte, error) {
-	p := reportPage{Record: r, Style: template.CSS(pageStyle), Waves: planViews([]fleet.PlanState{r.Plan})[0].Waves} // #nosec G203 -- this package's own
+	p := reportPage{Record: r, Style: template.CSS(pageStyle), Waves: planViews([]fleet.PlanState{r.Plan}, r.At)[0].Waves} // #nosec G203 -- this package's own
+	now := map[string]*fleet.Entry{}
+	for _, g := range r.Goals {
+		if g.Move != nil {
+			now[g.Move.Request] = &g
+		}
+	}
 	for _, i := range r.Requests {
-		p.Requests = append(p.Requests, reportRow{i, Outcome(i), pages[i.ID]})
+		if i.Next != "" && i.Progress.Operation == "" { // a preview that a later one replaced
+			continue
+		}
+		p.Requests = append(p.Requests, reportRow{i, Outcome(i), pages[i.ID], now[i.ID]})
 	}
 	var text bytes.Buffer
 	err := templates.ExecuteTemplate(&text, "report", p)

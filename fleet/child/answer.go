@@ -50,6 +50,10 @@ type Facts struct {
 		Pending bool `json:"pending"`
 	} `json:"display"`
 	Running *struct{} `json:"running"` // a command works on the Goal
+	LoopX   struct {
+		Status  string `json:"status"`
+		Version string `json:"version"`
+	} `json:"loopx"`
 
 	Goals    []Goal    `json:"goals"`          // of goals
 	Stores   []Store   `json:"stores"`         // of inspect
@@ -78,11 +82,12 @@ func (m *Migration) Moved(operation string) bool {
 
 // Goal is one of a registry or a runtime root.
 type Goal struct {
-	ID        string `json:"goal_id"`
-	Authority string `json:"authority"`
-	State     string `json:"state"`
-	Live      bool   `json:"live"`
-	Position  string `json:"position"`
+	ID         string `json:"goal_id"`
+	Authority  string `json:"authority"`
+	State      string `json:"state"`
+	Live       bool   `json:"live"`
+	Position   string `json:"position"`
+	PositionID string `json:"position_id"`
 }
 
 // Local is a program that is installed beside it.

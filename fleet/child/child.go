@@ -31,6 +31,8 @@ type Program struct {
 	Path    string   // absolute: the lines that it prints begin with it
 	Globals []string // as --flag=value
 	Env     []string // as NAME=VALUE; nil is that of this process
+	// Started, if set, is called with the id of each process. What it returns is called when that has ended.
+	Started func(pid int) (ended func())
 }
 
 // With returns the program with more global flags.
@@ -57,7 +59,13 @@ func (p Program) Execute(ctx context.Context, line []string) Answer {
 	system.Group(cmd)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = patience
-	err := cmd.Run()
+	err := cmd.Start()
+	if err == nil {
+		if p.Started != nil {
+			defer p.Started(cmd.Process.Pid)()
+		}
+		err = cmd.Wait()
+	}
 	switch {
 	case cmd.ProcessState == nil && ctx.Err() != nil:
 		return failed(hold.KindInterrupted, "interrupted", "the command was not begun")

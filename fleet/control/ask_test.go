@@ -13,6 +13,7 @@ import (
 )
 
 func TestWhichGoalsAPlanTakes(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, 1)
 	ctx := t.Context()
 	draft := func(name string, f fleet.Filter, named ...fleet.Key) (Drafted, error) {
@@ -43,6 +44,7 @@ func TestWhichGoalsAPlanTakes(t *testing.T) {
 func second[T any](_ T, err error) error { return err }
 
 func TestWhatHoldsAPlanIsAccepted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, 1)
 	ctx := t.Context()
 	_, err := Draft(ctx, w.operator, fleet.Plan{Name: "spring", Target: "sqlite"}, fleet.Filter{}, nil)
@@ -101,6 +103,7 @@ func TestWhatHoldsAPlanIsAccepted(t *testing.T) {
 }
 
 func TestASecondPersonApproves(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx, other := t.Context(), w.site.As(t, ledgertest.Second)
 	_, err := Draft(ctx, w.operator, fleet.Plan{Name: "spring", Target: "sqlite", Limits: fleet.Limits{Second: true}}, fleet.Filter{}, nil)
@@ -142,6 +145,7 @@ func TestASecondPersonApproves(t *testing.T) {
 }
 
 func TestStartRefuses(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx := t.Context()
 	for _, name := range []string{"spring", "summer"} { // both plans were drafted before either was seen
@@ -177,6 +181,7 @@ func TestStartRefuses(t *testing.T) {
 
 // Goals that were skipped before the plan had waves are of no wave, also where one Goal goes back by itself.
 func TestRollbackOfOneGoal(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx, one := t.Context(), goal("north", 1)
 	w.must(w.operator.Draft(ctx, fleet.Plan{Name: "spring", Target: "sqlite"}, []fleet.Key{one, goal("north", 2)}))
@@ -192,6 +197,7 @@ func TestRollbackOfOneGoal(t *testing.T) {
 }
 
 func TestRollbackOfAWave(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 2)
 	ctx := t.Context()
 	w.started("spring", "3,rest")
@@ -232,7 +238,7 @@ func TestRollbackOfAWave(t *testing.T) {
 	// A way back that was held and skipped has moved nothing, and can be asked for again.
 	w.say(fleet.Progress{State: fleet.Held}, is("south", 1))
 	w.must(Skip(ctx, w.operator, "spring", goal("south", 1), "not now"))
-	if s, err := w.operator.Snapshot(ctx, "spring"); err != nil || s.Plans[0].States()[fleet.TakenBack] != 1 {
+	if s, err := w.operator.Snapshot(ctx, "spring"); err != nil || s.Plans[0].States()[fleet.TakenBack] != 0 { // neither is back yet
 		t.Errorf("taken back: %+v, %v", s.Plans, err)
 	}
 	one := goal("south", 1)
@@ -257,6 +263,7 @@ func TestRollbackOfAWave(t *testing.T) {
 
 // A Goal cannot move back while another plan is about to move it on: the refusal says which one.
 func TestRollbackOfAGoalInAnotherPlan(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx := t.Context()
 	w.started("spring", "rest")
@@ -279,6 +286,7 @@ func TestRollbackOfAGoalInAnotherPlan(t *testing.T) {
 }
 
 func TestServersRunUntilTheyAreToldTo(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 1)
 	w.must(w.operator.Draft(t.Context(), fleet.Plan{Name: "spring", Target: "sqlite"}, []fleet.Key{goal("north", 1)}))
 	w.say(fleet.Progress{State: fleet.Ready}, all)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -54,6 +55,10 @@ type Back struct {
 	Stay map[fleet.State]int `json:"stay,omitempty"`
 	// Waiting are requests of other plans that wait to move some of the Goals. With any of them nothing moves back.
 	Waiting []fleet.Item `json:"waiting,omitempty"`
+	// Holds counts the Goals for each hold that their agents found when they last previewed a rollback.
+	Holds map[string]int `json:"holds,omitempty"`
+	// Plan is an unused name for DraftRollback.
+	Plan string `json:"plan,omitempty"`
 }
 
 // LookBack says which Goals a rollback would move back: those that moved, and that no other plan has touched since.
@@ -76,7 +81,7 @@ func Rollback(ctx context.Context, l *ledger.Ledger, name string, part Part, dig
 			return err
 		}
 		if c.Phase == fleet.Moving || c.Phase == fleet.Paused {
-			if err := become(ctx, c, fleet.Stopped, fmt.Sprintf("%s moves %s back", c.Me, part.words())); err != nil {
+			if err := become(ctx, c, fleet.Stopped, fmt.Sprintf("%s rolls back %s", c.Me, part.words())); err != nil {
 				return err
 			}
 		}
@@ -86,6 +91,52 @@ func Rollback(ctx context.Context, l *ledger.Ledger, name string, part Part, dig
 		return c.Note(ctx, "rollback of %s: %s", part.words(), fleet.Goals(len(requests)))
 	})
 	return b, err
+}
+
+// DraftRollback makes a new plan that rolls back a part of another one, which is stopped if it runs. The new plan is
+// previewed, approved and started like any other, and needs a second person if the other one did.
+func DraftRollback(ctx context.Context, l *ledger.Ledger, name string, part Part, as string) (b Back, err error) {
+	plan := fleet.Plan{Name: as, Target: "source", Reverts: name, Limits: fleet.Limits{Waves: "rest"}}
+	if err := valid(plan); err != nil {
+		return b, err
+	}
+	err = l.Change(ctx, name, func(c *ledger.Change) error {
+		requests, err := b.find(ctx, &c.View, part)
+		if err != nil {
+			return err
+		}
+		b.Plan, plan.Limits.Second = as, c.Limits.Second
+		if err := c.DraftRollback(ctx, plan, requests, b.Goals); err != nil {
+			return err
+		}
+		why := fmt.Sprintf("%s planned the rollback of %s as %s", c.Me, part.words(), as)
+		if c.Phase == fleet.Moving || c.Phase == fleet.Paused {
+			return become(ctx, c, fleet.Stopped, why)
+		}
+		return c.Note(ctx, "%s", why)
+	})
+	return b, err
+}
+
+// holds counts the Goals by the holds of their rollbacks. A rollback that was tried knows better than an old preview.
+func holds(moved, held []fleet.Item) map[string]int {
+	found := map[fleet.Key][]string{}
+	for _, item := range held {
+		for _, f := range item.Progress.Findings {
+			found[item.Key] = append(found[item.Key], f.Code)
+		}
+	}
+	counts := map[string]int{}
+	for _, item := range moved {
+		codes, tried := found[item.Key]
+		if !tried {
+			codes = item.Progress.RollbackHolds
+		}
+		for _, code := range slices.Compact(slices.Sorted(slices.Values(codes))) {
+			counts[code]++
+		}
+	}
+	return counts
 }
 
 func (b *Back) find(ctx context.Context, v *ledger.View, part Part) (requests []string, err error) {
@@ -107,6 +158,14 @@ func (b *Back) find(ctx context.Context, v *ledger.View, part Part) (requests []
 		first := b.Waiting[0]
 		return nil, hold.Refuse(hold.KindRefused, "goal_in_other_plan", "%s waits in plan %s, which would move it on: skip it there first. Others like it: %d; nothing was changed",
 			first.Key, first.Plan, len(b.Waiting)-1)
+	}
+	held, err := v.Open(ctx, nil, fleet.Held)
+	if err != nil {
+		return nil, err
+	}
+	b.Holds = holds(items, held)
+	if b.Plan, err = v.RollbackName(ctx); err != nil {
+		return nil, err
 	}
 	b.Stay, err = v.Staying(ctx, part.Wave, requests)
 	return requests, err

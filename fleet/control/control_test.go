@@ -81,11 +81,18 @@ func is(host string, n int) func(fleet.Item) bool {
 // tick looks at the plans as two servers do at once.
 func (w *world) tick() {
 	w.Helper()
-	other := w.site.As(w, ledgertest.Operator)
 	done := make(chan error)
-	go func() { done <- tick(w.Context(), other, time.Now()) }()
+	go func() { done <- tick(w.Context(), w.operator, time.Now()) }()
 	w.must(tick(w.Context(), w.operator, time.Now()))
 	w.must(<-done)
+}
+
+// pass lets a gate ask for its checks, and all of them pass.
+func (w *world) pass() {
+	w.Helper()
+	w.tick()
+	w.agents.Check(w, fleet.Health{})
+	w.tick()
 }
 
 // begun are the Goals that may move.
@@ -118,11 +125,12 @@ func (w *world) phase(name string) fleet.Phase {
 
 func (w *world) count(sql string, args ...any) (n int) {
 	w.Helper()
-	w.must(w.site.As(w, ledgertest.Owner).Pool.QueryRow(w.Context(), "SELECT count(*) FROM "+sql, args...).Scan(&n))
+	w.must(w.operator.Pool.QueryRow(w.Context(), "SELECT count(*) FROM "+sql, args...).Scan(&n))
 	return n
 }
 
 func TestWavesOfAPlan(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, 2)
 	w.started("spring", "1,3,rest")
 	for _, want := range [][]string{
@@ -139,7 +147,7 @@ func TestWavesOfAPlan(t *testing.T) {
 			t.Fatalf("before all is settled: %v, want %v", got, want)
 		}
 		w.say(fleet.Progress{State: fleet.Settled}, released)
-		w.tick()
+		w.pass()
 	}
 	if got := w.phase("spring"); got != fleet.Done || len(w.open()) > 0 {
 		t.Error(got, w.open())
@@ -152,6 +160,7 @@ func TestWavesOfAPlan(t *testing.T) {
 }
 
 func TestNothingBeginsAfterASurprise(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 2)
 	ctx := t.Context()
 	w.started("spring", "2,rest")
@@ -186,7 +195,7 @@ func TestNothingBeginsAfterASurprise(t *testing.T) {
 	if _, err = Continue(ctx, w.operator, "spring"); err != nil {
 		t.Fatal(err)
 	}
-	w.tick()
+	w.pass()
 	if want := []string{"north/harbour/g2", "south/harbour/g2"}; !slices.Equal(w.begun(), want) {
 		t.Fatal(w.begun(), want)
 	}
@@ -194,6 +203,7 @@ func TestNothingBeginsAfterASurprise(t *testing.T) {
 
 // A standby that takes over can lack the newest jobs, and River gives some up.
 func TestLostJobsAreMadeAnew(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 1)
 	w.started("spring", "2,rest")
 	jobs := func() int { return w.count("loopx_fleet_river.river_job WHERE state = 'available'") }
@@ -219,6 +229,7 @@ func TestLostJobsAreMadeAnew(t *testing.T) {
 
 // The previews of a plan that has not started get new jobs too, until an agent has answered.
 func TestLostPreviewsAreMadeAnew(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 4, 0)
 	w.must(second(Draft(t.Context(), w.operator, fleet.Plan{Name: "spring", Target: "sqlite"}, fleet.Filter{}, nil)))
 	w.say(fleet.Progress{State: fleet.Ready}, is("north", 1))

@@ -55,7 +55,7 @@ func same(given, today, what string) error {
 	return hold.Refuse(hold.KindConflict, "plan_changed", "%s is not what it was: its digest is %s today; look at it again, nothing was changed", what, today)
 }
 
-// Approve records that the session user approves a plan as it is. The author cannot.
+// Approve records that the session user approves a plan as it is. Neither its author nor anyone who changed it can.
 func Approve(ctx context.Context, l *ledger.Ledger, name, digest string) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
 		if err := drafted(c.Plan); err != nil {
@@ -63,6 +63,11 @@ func Approve(ctx context.Context, l *ledger.Ledger, name, digest string) error {
 		}
 		if c.MadeBy == c.Me {
 			return hold.Refuse(hold.KindRefused, "author_cannot_approve", "%s made this plan, so somebody else has to approve it", c.Me)
+		}
+		if edited, err := c.Edited(ctx); err != nil {
+			return err
+		} else if edited {
+			return hold.Refuse(hold.KindRefused, "editor_cannot_approve", "%s changed this plan's limits or waves or accepted its holds, so somebody else has to approve it", c.Me)
 		}
 		today, err := current(ctx, c, digest)
 		if err != nil {

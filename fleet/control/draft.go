@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
@@ -24,8 +25,8 @@ type Drafted struct {
 // Draft makes a plan for the Goals that a filter chooses, or for those that are named. Their agents
 // preview each one, and nothing moves.
 func Draft(ctx context.Context, l *ledger.Ledger, plan fleet.Plan, filter fleet.Filter, named []fleet.Key) (Drafted, error) {
-	if !fleet.Name(plan.Name) {
-		return Drafted{}, hold.Refuse(hold.KindUsage, "argument_value", "%q cannot name a plan: write up to 60 lower-case letters and digits, with single dots and hyphens between them", plan.Name)
+	if err := valid(plan); err != nil {
+		return Drafted{}, err
 	}
 	candidates, err := l.Candidates(ctx, filter, named)
 	if err != nil {
@@ -58,6 +59,17 @@ func Draft(ctx context.Context, l *ledger.Ledger, plan fleet.Plan, filter fleet.
 		return d, hold.Refuse(hold.KindRefused, "no_goals", "no Goal is left for this plan%s; nothing was planned", d.Without())
 	}
 	return d, l.Draft(ctx, plan, goals)
+}
+
+// valid refuses a name or waves that cannot be read.
+func valid(plan fleet.Plan) error {
+	if !fleet.Name(plan.Name) {
+		return hold.Refuse(hold.KindUsage, "argument_value", "%q cannot name a plan: write up to 60 lower-case letters and digits, with single dots and hyphens between them", plan.Name)
+	}
+	if _, err := wave.Sizes(cmp.Or(plan.Limits.Waves, wave.Default), 1); err != nil {
+		return hold.Refuse(hold.KindUsage, "waves_invalid", "--waves: %v", err)
+	}
+	return nil
 }
 
 // unfit says why a Goal cannot be in a plan, "" where it can.
@@ -141,6 +153,12 @@ func Limit(ctx context.Context, l *ledger.Ledger, name string, change func(fleet
 		if err != nil {
 			return err
 		}
+		if err := valid(fleet.Plan{Name: name, Limits: limits}); err != nil {
+			return err
+		}
+		if c.Reverts != "" && (limits.Stopped || limits.Rehearse || limits.Handoff != "") {
+			return hold.Refuse(hold.KindUsage, "flag_without_effect", "--writers-stopped, --handoff-mode and --rehearse do not apply to a rollback plan")
+		}
 		if c.Limits.Second && !limits.Second {
 			return hold.Refuse(hold.KindRefused, "second_person_stays", "plan %s was made with --second-person, and that cannot be taken back", name)
 		}
@@ -170,7 +188,7 @@ type Accepted struct {
 
 // Accept accepts holds of some kinds for a plan: exactly those that its agents listed. They preview these Goals again.
 func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, owner, reason string) (a Accepted, err error) {
-	if owner == "" || reason == "" {
+	if strings.TrimSpace(owner) == "" || strings.TrimSpace(reason) == "" {
 		return a, hold.Refuse(hold.KindUsage, "acceptance_incomplete", "--accept needs --owner and --reason: both go on record")
 	}
 	if err := shareable(owner, reason); err != nil {
@@ -184,7 +202,7 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 	}
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
 		if c.Phase != fleet.Draft && c.Limits.Second {
-			return hold.Refuse(hold.KindRefused, "plan_approved", "plan %s was approved as it is: skip the Goal, and plan it anew", name)
+			return hold.Refuse(hold.KindRefused, "plan_approved", "plan %s was approved as it is: skip the Goal and plan it again; for a held rollback, run rollback with --as", name)
 		}
 		if err := acceptable(ctx, c, codes); err != nil {
 			return err
@@ -212,7 +230,7 @@ func acceptable(ctx context.Context, c *ledger.Change, codes []string) error {
 		may, known := listed[code]
 		switch {
 		case known && !may:
-			return hold.Refuse(hold.KindRefused, "hold_not_acceptable", "the hold %s cannot be accepted; docs/holds.md says what to do", code)
+			return hold.Refuse(hold.KindRefused, "hold_not_acceptable", "the hold %s cannot be accepted; see loopx-migrate explain %[1]s", code)
 		case !known && waiting > 0:
 			return hold.Refuse(hold.KindRefused, "not_seen_yet", "no Goal is known to be held by %s, and %s must still be seen; try again then", code, fleet.Goals(waiting))
 		case !known:
@@ -224,6 +242,11 @@ func acceptable(ctx context.Context, c *ledger.Change, codes []string) error {
 
 // shareable refuses what no evidence may hold: agents pass it on to loopx-migrate, which would refuse it there.
 func shareable(labels ...string) error {
+	for _, label := range labels {
+		if slices.Contains([]string{"YOUR NAME", "THE REASON"}, strings.ToUpper(strings.TrimSpace(label))) {
+			return hold.Refuse(hold.KindUsage, "placeholder_unfilled", "%q is a placeholder: replace it, because it goes on record; nothing was changed", label)
+		}
+	}
 	text, err := json.Marshal(labels)
 	if err != nil {
 		return err

@@ -16,12 +16,13 @@ import (
 
 // A plan ran when the database was dumped, and was stopped later. Restored, it must not run again by itself.
 func TestARestoredPlanIsStopped(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 0)
 	if _, err := os.Stat(w.site.DB.Program("psql")); errors.Is(err, fs.ErrNotExist) {
 		t.Skip("this server has no psql and no pg_dump")
 	}
 	w.started("spring", "1,rest")
-	_, err := w.operator.Pool.Exec(t.Context(), "UPDATE loopx_fleet_river.river_job SET state = 'running', attempted_at = now() + interval '1 hour'")
+	_, err := w.operator.Pool.Exec(t.Context(), "UPDATE loopx_fleet_river.river_job SET state = 'running', attempted_at = now()")
 	w.must(err)
 	restored := w.site.DB.Cluster.Database(t)
 	dump := exec.CommandContext(t.Context(), w.site.DB.Program("pg_dump"), w.site.DB.DSN(pgtest.Admin))
@@ -46,14 +47,19 @@ func TestARestoredPlanIsStopped(t *testing.T) {
 		t.Error("the plan that was dumped is", got)
 	}
 	w.operator = open(ledgertest.Operator)
+	w.must(open("north").Retake(t.Context(), "north"))
 	w.must(tick(t.Context(), w.operator, time.Now()))
 	var events, jobs int
 	w.must(w.operator.Pool.QueryRow(t.Context(), `SELECT (SELECT count(*) FROM loopx_fleet.event WHERE what LIKE 'stopped: the database was restored%'),
 		(SELECT count(*) FROM loopx_fleet_river.river_job WHERE state = 'available')`).Scan(&events, &jobs))
-	if events != 1 || jobs != 2 {
-		t.Errorf("%d events, want 1; %d jobs given back, want 2", events, jobs)
+	if events != 1 || jobs != 0 {
+		t.Errorf("%d events, want 1; %d jobs for a stopped plan", events, jobs)
 	}
 	w.must(second(Continue(t.Context(), w.operator, "spring")))
+	w.tick()
+	if n := w.count("loopx_fleet_river.river_job WHERE state = 'available'"); n != 1 {
+		t.Errorf("%d jobs replace the one that was running for the released Goal", n)
+	}
 	if got := w.phase("spring"); got != fleet.Moving {
 		t.Error("after continue it is", got)
 	}

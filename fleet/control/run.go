@@ -7,18 +7,51 @@ import (
 	"time"
 
 	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/rivertype"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/internal/jobs"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/wave"
 )
 
-const (
-	pause = 2 * time.Second // between two looks at the plans, and ten times as long as a look took
-	// longest is how long an agent may work on a job without a word. Its job is given to the next agent of
-	// that host a minute later. A look at the plans that takes longer is given up: its connection may be dead.
-	longest = 5 * time.Minute
-)
+// advanceJob is the periodic job that takes the next step of every plan.
+type advanceJob struct{}
+
+// Kind is its name in River's tables.
+func (advanceJob) Kind() string { return "loopx_fleet_advance" }
+
+// InsertOpts keeps such jobs from piling up. They are unique within a period only, so that one whose server was
+// killed does not keep out the others until it is rescued.
+func (advanceJob) InsertOpts() river.InsertOpts {
+	return river.InsertOpts{Queue: jobs.Control, MaxAttempts: 1, UniqueOpts: river.UniqueOpts{ByPeriod: 15 * time.Second, ByState: []rivertype.JobState{
+		rivertype.JobStateAvailable, rivertype.JobStatePending, rivertype.JobStateRunning, rivertype.JobStateScheduled,
+	}}}
+}
+
+type advancer struct {
+	river.WorkerDefaults[advanceJob]
+	ledger *ledger.Ledger
+	log    *slog.Logger
+	next   time.Time // its queue has one worker
+}
+
+// Timeout gives up on a dead connection.
+func (*advancer) Timeout(*river.Job[advanceJob]) time.Duration { return 5 * time.Minute }
+
+// Work skips turns in a large fleet, so that it takes at most a fifth of the database's time.
+func (a *advancer) Work(ctx context.Context, _ *river.Job[advanceJob]) error {
+	began := time.Now()
+	if began.Before(a.next) {
+		return nil
+	}
+	err := tick(ctx, a.ledger, a.ledger.Now())
+	a.next = began.Add(min(5*time.Since(began), time.Minute/2))
+	if err != nil && ctx.Err() == nil {
+		a.log.Warn("plans cannot be advanced", "error", err)
+	}
+	return err
+}
 
 // agents stands for the workers of the hosts, which are elsewhere: River's leader throws away what nobody
 // seems to work on.
@@ -33,17 +66,18 @@ func (agents) Work(context.Context, *river.Job[ledger.Job]) error {
 
 // Run releases wave after wave, until its context ends. Several servers may do it at once: each plan is
 // locked while its next step is taken. One of them leads River.
-//
-// The looks at the plans are no jobs of River: each would leave a row, and one that was killed in the
-// middle would keep the next ones out until River gives it up.
 func Run(ctx context.Context, l *ledger.Ledger, log *slog.Logger) error {
 	workers := river.NewWorkers()
 	river.AddWorker(workers, agents{})
+	river.AddWorker(workers, &advancer{ledger: l, log: log})
 	client, err := l.Client(river.Config{
-		Queues: map[string]river.QueueConfig{"control": {MaxWorkers: 1}}, Workers: workers, // River leads only with a queue of its own
-		JobTimeout: longest, RescueStuckJobsAfter: longest + time.Minute,
-		ReindexerSchedule: river.NeverSchedule(), // only the owner of the tables may
-		Logger:            log,
+		Queues: map[string]river.QueueConfig{jobs.Control: {MaxWorkers: 1}}, Workers: workers, FetchPollInterval: time.Second / 4,
+		PeriodicJobs: []*river.PeriodicJob{river.NewPeriodicJob(river.PeriodicInterval(time.Second),
+			func() (river.JobArgs, *river.InsertOpts) { return advanceJob{}, nil }, &river.PeriodicJobOpts{RunOnStart: true})},
+		JobTimeout: jobs.Timeout, RescueStuckJobsAfter: jobs.Timeout + 15*time.Minute, RetryPolicy: &jobs.Backoff{},
+		CompletedJobRetentionPeriod: time.Hour,
+		ReindexerSchedule:           river.NeverSchedule(), // only the owner of the tables may
+		Logger:                      log,
 	})
 	if err != nil {
 		return err
@@ -54,30 +88,12 @@ func Run(ctx context.Context, l *ledger.Ledger, log *slog.Logger) error {
 		}
 		return err
 	}
-	for failed := false; ctx.Err() == nil; {
-		began := time.Now()
-		err := tick(ctx, l, began)
-		switch {
-		case ctx.Err() != nil:
-		case err != nil && !failed:
-			log.Warn("the plans cannot be looked at, and nothing more begins", "error", err)
-		case err == nil && failed:
-			log.Info("the plans can be looked at again")
-		}
-		failed = err != nil
-		select {
-		case <-ctx.Done():
-		case <-time.After(max(pause, 10*time.Since(began))):
-		}
-	}
 	<-client.Stopped()
 	return nil
 }
 
 // tick does for each plan what comes next.
 func tick(ctx context.Context, l *ledger.Ledger, now time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, longest)
-	defer cancel()
 	err := l.Sweep(ctx)
 	running, other := l.Running(ctx)
 	err = errors.Join(err, other)
@@ -90,9 +106,19 @@ func tick(ctx context.Context, l *ledger.Ledger, now time.Time) error {
 // advance takes the next step of a plan. It looks first without a lock, for which agents that report a surprise would have to wait.
 func advance(ctx context.Context, l *ledger.Ledger, name string, now time.Time) error {
 	var next wave.Step
+	var gate fleet.Gate
 	look := func(v *ledger.View) error {
 		begun, waiting, err := v.Begun(ctx)
 		next = wave.Next(v.Plan, begun, waiting, now)
+		if err != nil || next.Act != wave.Release && next.Act != wave.Finish {
+			return err
+		}
+		switch gate, err = v.Gate(ctx); {
+		case gate.Failed > 0:
+			next = wave.Step{Act: wave.Stop, Why: gate.Blocker + " failed its health check"}
+		case gate.Pending > 0:
+			next.Act = wave.Wait
+		}
 		return err
 	}
 	if err := l.View(ctx, name, look); err != nil || next.Act == wave.Wait {
@@ -102,6 +128,14 @@ func advance(ctx context.Context, l *ledger.Ledger, name string, now time.Time) 
 		if err := look(&c.View); err != nil {
 			return err
 		}
+		if (next.Act == wave.Release || next.Act == wave.Finish) && gate.Goals > 0 {
+			if gate.Passed < gate.Goals || gate.Stale {
+				return c.CheckAll(ctx)
+			}
+			if err := c.Note(ctx, "gate passed: %s checked", fleet.Goals(gate.Goals)); err != nil {
+				return err
+			}
+		}
 		switch next.Act {
 		case wave.Release:
 			goals, err := c.Release(ctx, next.Wave)
@@ -110,7 +144,7 @@ func advance(ctx context.Context, l *ledger.Ledger, name string, now time.Time) 
 			}
 			return c.Note(ctx, "released wave %d: %s", next.Wave, fleet.Goals(goals))
 		case wave.Finish:
-			return become(ctx, c, fleet.Done, "every Goal is settled or skipped")
+			return become(ctx, c, fleet.Done, "every Goal is complete or skipped")
 		case wave.Stop:
 			return become(ctx, c, fleet.Stopped, next.Why)
 		}

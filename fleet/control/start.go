@@ -1,7 +1,9 @@
 package control
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
@@ -14,10 +16,11 @@ type Start struct {
 	Digest string      `json:"digest"`
 	Waves  []fleet.Lot `json:"waves"`
 	Served bool        `json:"served"` // a server runs, which releases waves
+	Layout string      `json:"layout"` // the wave sizes, as --waves takes them
 	sizes  []int
 }
 
-// Preview says how a plan would start, and refuses one that cannot.
+// Preview says how a plan would start, and refuses one that cannot. Empty waves are those of the plan.
 func Preview(ctx context.Context, l *ledger.Ledger, name, waves string) (s Start, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) (err error) {
 		if s.Digest, err = digest(ctx, v); err != nil {
@@ -26,6 +29,19 @@ func Preview(ctx context.Context, l *ledger.Ledger, name, waves string) (s Start
 		return s.check(ctx, v, waves)
 	})
 	return s, err
+}
+
+// Waves lays out the waves of a draft for its approver, whether or not it can start yet.
+func Waves(ctx context.Context, l *ledger.Ledger, name string) (lots []fleet.Lot, err error) {
+	err = l.View(ctx, name, func(v *ledger.View) error {
+		var s Start
+		if _, err := s.size(ctx, v, ""); err != nil {
+			return err
+		}
+		lots, err = v.Lots(ctx, s.sizes)
+		return err
+	})
+	return lots, err
 }
 
 // Execute starts a plan that has this digest. Its first wave begins by itself.
@@ -40,25 +56,39 @@ func Execute(ctx context.Context, l *ledger.Ledger, name, waves, digest string) 
 		if err := c.Begin(ctx, s.sizes, s.Digest); err != nil {
 			return err
 		}
-		return c.Note(ctx, "started in waves %s", waves)
+		return c.Note(ctx, "started in waves %s", s.Layout)
 	})
 	return s, err
 }
 
+// size works out how many Goals each wave of a draft has.
+func (s *Start) size(ctx context.Context, v *ledger.View, waves string) (found fleet.Forecast, err error) {
+	if err := drafted(v.Plan); err != nil {
+		return found, err
+	}
+	if found, err = v.Forecast(ctx); err != nil {
+		return found, err
+	}
+	s.Layout = cmp.Or(waves, v.Limits.Waves, wave.Default)
+	if s.sizes, err = wave.Sizes(s.Layout, found.Goals); err != nil {
+		return found, hold.Refuse(hold.KindUsage, "waves_invalid", "--waves: %v", err)
+	}
+	return found, nil
+}
+
 // check refuses a plan that cannot start, and lays out its waves.
 func (s *Start) check(ctx context.Context, v *ledger.View, waves string) error {
-	if err := drafted(v.Plan); err != nil {
-		return err
-	}
-	found, err := v.Forecast(ctx)
+	found, err := s.size(ctx, v, waves)
 	if err != nil {
 		return err
 	}
-	if s.sizes, err = wave.Sizes(waves, found.Goals); err != nil {
-		return hold.Refuse(hold.KindUsage, "waves_invalid", "--waves: %v", err)
-	}
 	if err := unready(found); err != nil {
 		return err
+	}
+	if moved, err := v.Overtaken(ctx); err != nil {
+		return err
+	} else if len(moved) > 0 {
+		return hold.Refuse(hold.KindRefused, "goal_unfit", "%s has moved since this rollback was planned (%s in all): skip it; nothing was changed", moved[0], fleet.Goals(len(moved)))
 	}
 	plans, err := v.Rivals(ctx)
 	if err != nil {
@@ -76,6 +106,11 @@ func (s *Start) check(ctx context.Context, v *ledger.View, waves string) error {
 	case v.Limits.Second && v.Digest != s.Digest:
 		return hold.Refuse(hold.KindRefused, "approval_outdated", "plan %s has changed since %s approved it; nothing was changed", v.Name, v.Approved)
 	}
+	if v.Approved != "" && v.Digest == s.Digest && v.Limits.Waves != "" {
+		if approved, err := wave.Sizes(v.Limits.Waves, found.Goals); err != nil || !slices.Equal(approved, s.sizes) {
+			return hold.Refuse(hold.KindRefused, "waves_not_approved", "%s approved the waves %s, not %s; other waves need plan --waves and a new approval", v.Approved, v.Limits.Waves, s.Layout)
+		}
+	}
 	if s.Served, err = v.Served(ctx); err != nil {
 		return err
 	}
@@ -87,6 +122,9 @@ func (s *Start) check(ctx context.Context, v *ledger.View, waves string) error {
 func unready(found fleet.Forecast) error {
 	missing := found.Goals - found.States[fleet.Ready]
 	switch {
+	case len(found.Clashes) > 0:
+		return hold.Refuse(hold.KindRefused, "goal_id_clash", "%s and %s have the same id and would move to the same PostgreSQL tenant; skip one, or give its agent another --tenant",
+			found.Clashes[0], found.Clashes[1])
 	case missing == 0 && found.Slow > 0:
 		return hold.Refuse(hold.KindRefused, "stall_over_limit", "%s would keep writers waiting for longer than the plan allows, and so undo the move; "+
 			"skip what is slow, and plan it with a longer --max-stall", fleet.Goals(found.Slow))

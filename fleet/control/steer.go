@@ -1,7 +1,10 @@
 package control
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
@@ -48,10 +51,15 @@ func Continue(ctx context.Context, l *ledger.Ledger, name string) (first *fleet.
 		if err != nil {
 			return err
 		}
+		unchecked, err := c.Unchecked(ctx)
+		if err != nil {
+			return err
+		}
+		surprises = append(surprises, slices.DeleteFunc(unchecked, func(i fleet.Item) bool { return i.Health.Pending })...)
 		if len(surprises) > 0 {
 			first = &surprises[0]
 			return hold.Refuse(hold.KindRefused, "surprise_open", "%s (%s): %s. Find out why, then retry it or skip it. Others like it: %d",
-				first.Key, fleet.Word(first.Progress.State), first.Progress.Sentence, len(surprises)-1)
+				first.Key, fleet.Word(first.State), cmp.Or(first.Health.Sentence, first.Progress.Sentence), len(surprises)-1)
 		}
 		if err := c.Become(ctx, fleet.Moving, ""); err != nil {
 			return err
@@ -62,11 +70,18 @@ func Continue(ctx context.Context, l *ledger.Ledger, name string) (first *fleet.
 }
 
 // Retry asks the same again for a Goal that was held or ended in a surprise. It begins once its plan runs.
+// A Goal that failed its health check is checked again at once.
 func Retry(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
 		item, err := open(ctx, c, goal)
 		if err != nil {
 			return err
+		}
+		if item.Health.Failed || item.Health.Pending {
+			if err := c.Check(ctx, item.ID); err != nil {
+				return err
+			}
+			return c.Note(ctx, "requested a new health check of %s", goal)
 		}
 		if state := item.Progress.State; state != fleet.Held && !state.Surprise() {
 			return hold.Refuse(hold.KindRefused, "nothing_to_retry", "%s is %s: only what is held or went wrong can be retried; nothing was changed", goal, state)
@@ -125,11 +140,16 @@ func skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, re
 		case state == fleet.Running && !anyway:
 			return hold.Refuse(hold.KindRefused, "agent_silent",
 				"the agent of %s fell silent while %s moved: it may be in either store, or frozen until the agent is back; nothing was changed", goal.Host, goal)
-		case state == fleet.Moved && !anyway:
+		case (state == fleet.Moved || item.Health.Pending) && !item.Health.Failed && !anyway:
 			return hold.Refuse(hold.KindRefused, "goal_moved", "%s has moved, and is still being checked: the next wave may begin without the rest of that, and %s stays moved; nothing was changed", goal, goal.Goal)
 		}
 		if err := c.Skip(ctx, reason, item.ID); err != nil {
 			return err
+		}
+		if state := item.Progress.State; state == fleet.Moved || state == fleet.Settled {
+			if err := c.Waive(ctx, item.ID, reason); err != nil {
+				return err
+			}
 		}
 		return skipped(ctx, c, goal.String(), reason)
 	})
@@ -187,7 +207,7 @@ func held(ctx context.Context, c *ledger.Change) ([]string, error) {
 }
 
 func reasoned(reason string) error {
-	if reason == "" {
+	if strings.TrimSpace(reason) == "" {
 		return hold.Refuse(hold.KindUsage, "reason_missing", "--reason is needed: it goes on record")
 	}
 	return shareable(reason)
@@ -200,12 +220,20 @@ func skipped(ctx context.Context, c *ledger.Change, what, reason string) error {
 	if left, err := c.Left(ctx); err != nil || left || c.Phase == fleet.Done {
 		return err
 	}
+	// A running plan ends through its last gate, and no plan ends while a check is open.
+	if gate, err := c.Gate(ctx); err != nil || gate.Failed+gate.Pending > 0 || gate.Goals > 0 && c.Phase == fleet.Moving {
+		return err
+	}
 	return become(ctx, c, fleet.Done, "no Goal is left")
 }
 
-// open is the open request of a plan for a Goal.
+// open is the open request of a plan for a Goal, or else the one whose health check has not passed.
 func open(ctx context.Context, c *ledger.Change, goal fleet.Key) (fleet.Item, error) {
 	items, err := c.Open(ctx, &goal)
+	if err == nil && len(items) == 0 {
+		items, err = c.Unchecked(ctx)
+		items = slices.DeleteFunc(items, func(i fleet.Item) bool { return i.Key != goal })
+	}
 	if err != nil {
 		return fleet.Item{}, err
 	}

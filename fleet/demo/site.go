@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	migration "github.com/loopx-project/loopx-migrate/demo"
@@ -168,7 +169,8 @@ func (s *Site) Serve() (page string, err error) {
 // command is loopx-fleet with the server's password.
 func (s *Site) command(ctx context.Context, args ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, s.Program, args...)
-	command.Env = append(os.Environ(), "PGPASSWORD="+s.Server.Password)
+	// The disposable Goals do not depend on the LoopX that happens to be installed.
+	command.Env = slices.Concat([]string{"LOOPX_MIGRATE_LOOPX=none"}, os.Environ(), []string{"PGPASSWORD=" + s.Server.Password})
 	command.Stderr = s.Log
 	return command
 }

@@ -103,7 +103,7 @@ func (s *Story) plan(ctx context.Context) error {
 	if _, err := s.run(ctx, "plan", planName, "--to", "sqlite", "--soak", "1s", "--max-stall", "1m"); err != nil {
 		return err
 	}
-	if err := s.untilAll(ctx, fleet.Ready); err != nil {
+	if err := s.untilReady(ctx); err != nil {
 		return err
 	}
 	return s.execute(ctx, "start", planName, "--waves", waves)
@@ -143,13 +143,13 @@ func (s *Story) move(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-time.After(3 * time.Second):
+	case <-time.After(time.Second):
 	}
 	if err := victim.Start(); err != nil {
 		return err
 	}
 	s.say("It was started again, and first ends what its predecessor began.")
-	return s.untilAll(ctx, fleet.Settled)
+	return s.until(ctx, 3*time.Minute, func(f fleet.Snapshot) (string, bool) { return told(f), f.Plans[0].Phase == fleet.Done })
 }
 
 // back takes the first wave back.
@@ -183,11 +183,11 @@ func (s *Story) report(ctx context.Context) error {
 	return nil
 }
 
-// untilAll waits until every request of the plan has a state.
-func (s *Story) untilAll(ctx context.Context, state fleet.State) error {
+// untilReady waits until every preview has passed.
+func (s *Story) untilReady(ctx context.Context) error {
 	return s.until(ctx, 3*time.Minute, func(f fleet.Snapshot) (string, bool) {
 		for _, w := range f.Plans[0].Waves {
-			if w.States[state] < w.Goals() {
+			if w.States[fleet.Ready] < w.Goals() {
 				return told(f), false
 			}
 		}

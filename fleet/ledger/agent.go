@@ -37,9 +37,8 @@ func (l *Ledger) Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) 
 	}
 	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `INSERT INTO loopx_fleet.agent (host, version, program, loopx, node, slots, problem, frozen_at_most_ns, started_at)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (host) DO UPDATE SET (version, program, loopx, node, slots, problem, frozen_at_most_ns, started_at, seen_at, since) =
-			(excluded.version, excluded.program, excluded.loopx, excluded.node, excluded.slots, excluded.problem, excluded.frozen_at_most_ns, excluded.started_at, now(),
-			CASE WHEN loopx_fleet.agent.started_at = excluded.started_at THEN loopx_fleet.agent.since ELSE now() END)`,
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (host) DO UPDATE SET (version, program, loopx, node, slots, problem, frozen_at_most_ns, started_at, seen_at) =
+			(excluded.version, excluded.program, excluded.loopx, excluded.node, excluded.slots, excluded.problem, excluded.frozen_at_most_ns, excluded.started_at, now())`,
 			a.Host, a.Version, a.Program, a.LoopX, a.Node, a.Slots, a.Problem, a.FrozenAtMost, a.Started); err != nil {
 			return err
 		}
@@ -70,6 +69,9 @@ const reportGoals = `INSERT INTO loopx_fleet.goal AS g
 // item is a request with its progress and what was accepted, as fleet.Item has it.
 const item = `SELECT to_jsonb(r) || jsonb_build_object(
 		'progress', coalesce(p.said, '{}') || jsonb_build_object('state', coalesce(p.state, 'waiting'), 'changed_at', coalesce(p.changed_at, r.asked_at)),
+		'state', ` + state + `,
+		'health', (SELECT to_jsonb(h) || jsonb_build_object('pending', h.pending AND NOT ` + movedSince + `)
+			FROM loopx_fleet.health h WHERE h.request = r.id),
 		'seal', (SELECT e.seal FROM loopx_fleet.evidence e WHERE e.request = r.id),
 		'evidence_on_host', (SELECT e.bundle IS NULL FROM loopx_fleet.evidence e WHERE e.request = r.id),
 		'accepted', (SELECT jsonb_agg(to_jsonb(a) ORDER BY code, record) FROM loopx_fleet.accepted a WHERE a.request = r.id))
@@ -88,11 +90,9 @@ func (l *Ledger) Item(ctx context.Context, id string) (fleet.Item, fleet.Plan, e
 	return items[0], plan, err
 }
 
-// Retake makes the jobs available again that the last agent of a host had when it died. River's leader does
-// that too, minutes later.
+// Retake announces that a host's agent has a new session. Sweep then replaces the jobs that were running before.
 func (l *Ledger) Retake(ctx context.Context, host string) error {
-	_, err := l.Pool.Exec(ctx, `UPDATE loopx_fleet_river.river_job SET state = 'available', scheduled_at = now(), attempt = greatest(attempt - 1, 0)
-		WHERE queue = $1 AND state = 'running'`, fleet.Queue(host))
+	_, err := l.Pool.Exec(ctx, "UPDATE loopx_fleet.agent SET since = now() WHERE host = $1", host)
 	return refused(err)
 }
 

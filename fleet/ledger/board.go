@@ -14,21 +14,48 @@ import (
 )
 
 // state is that of a request in lists and counts: package fleet, States.
-const state = `CASE WHEN r.verb = 'cutover' AND p.state IN ('moved', 'settled') AND (r.plan, r.host, r.registry, r.goal_id) IN (
-		SELECT b.plan, b.host, b.registry, b.goal_id FROM loopx_fleet.request b WHERE b.verb = 'rollback' AND (b.closed_at IS NULL
-			OR EXISTS (SELECT FROM loopx_fleet.progress q WHERE q.request = b.id AND q.state IN ('running', 'moved', 'settled')))) THEN 'taken_back'
-	WHEN r.closed_at IS NULL OR p.state IN ('moved', 'settled') THEN coalesce(p.state, 'waiting') ELSE 'skipped' END`
+const state = `CASE WHEN p.state IN ('moved', 'settled') THEN CASE
+		WHEN r.verb = 'cutover' AND EXISTS (SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id JOIN loopx_fleet.plan o ON o.name = b.plan
+			WHERE b.verb = 'rollback' AND q.state IN ('moved', 'settled')
+				AND (coalesce(o.reverts, b.plan), b.host, b.registry, b.goal_id) = (r.plan, r.host, r.registry, r.goal_id)) THEN 'taken_back'
+		WHEN EXISTS (SELECT FROM loopx_fleet.health f WHERE f.request = r.id AND f.failed) THEN 'unhealthy' ELSE p.state END
+	WHEN r.closed_at IS NULL THEN coalesce(p.state, 'waiting') ELSE 'skipped' END`
+
+// silent are the hosts for which fleet.HostState.Silent is true.
+const silent = `(SELECT a.host FROM loopx_fleet.agent a WHERE a.seen_at < now() - interval '2 minutes' OR a.seen_at < now() - interval '45 seconds' AND EXISTS (
+	SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id
+	WHERE b.host = a.host AND b.closed_at IS NULL AND b.released_at IS NOT NULL AND q.state = 'running'))`
+
+// standing is that of Goal g now. Old bad news still stands, old good news does not.
+const standing = "CASE WHEN g.standing = 'live' AND g.host IN " + silent + " THEN 'unknown' ELSE g.standing END"
+
+// stalls are the write stalls of all attempts in progress p, as column ms. Earlier agents report only the last one.
+const stalls = `LATERAL (SELECT value::bigint AS ms FROM jsonb_array_elements_text(coalesce(p.said->'stalls_ms', jsonb_build_array(p.said->'stall_ms')))) s`
 
 // entries are Goals with their newest request in short, as fleet.Entry has them. They are chosen before their
 // requests are looked at: of a long list only the page that is shown.
 func entries(where, order string, offset, limit int) string {
-	return fmt.Sprintf(`SELECT to_jsonb(g) || jsonb_build_object('move', to_jsonb(m))
-		FROM (SELECT * FROM loopx_fleet.goal g %[1]s ORDER BY %[2]s LIMIT %[4]d OFFSET %[3]d) g LEFT JOIN LATERAL (
-			SELECT r.id AS request, r.plan, r.verb, r.wave, %[5]s AS state, p.said->'reason_code' AS reason_code, p.said->'stall_ms' AS stall_ms
-			FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id
-			WHERE r.host = g.host AND r.registry = g.registry AND r.goal_id = g.goal_id ORDER BY r.asked_at DESC LIMIT 1) m ON true
-		ORDER BY %[2]s`, where, order, offset, limit, state)
+	return withMoves(fmt.Sprintf("SELECT * FROM loopx_fleet.goal g %s ORDER BY %s LIMIT %d OFFSET %d", where, order, limit, offset), "", order)
 }
+
+// withMoves adds to each of some Goals the newest of its requests r that meets a condition.
+func withMoves(goals, condition, order string) string {
+	return `SELECT to_jsonb(g) || jsonb_build_object('standing', coalesce(` + standing + `, 'unknown'), 'move', to_jsonb(m))
+		FROM (` + goals + `) g LEFT JOIN LATERAL (
+			SELECT r.id AS request, r.plan, r.verb, r.wave, ` + state + ` AS state,
+				coalesce(h.reason_code, p.said->>'reason_code') AS reason_code, coalesce(h.sentence, p.said->>'sentence') AS sentence,
+				(SELECT max(ms) FROM loopx_fleet.request t JOIN loopx_fleet.progress p ON p.request = t.id, ` + stalls + `
+					WHERE (t.host, t.registry, t.goal_id, t.plan) = (r.host, r.registry, r.goal_id, r.plan)) AS stall_ms
+			FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id LEFT JOIN loopx_fleet.health h ON h.request = r.id AND h.failed
+			WHERE r.host = g.host AND r.registry = g.registry AND r.goal_id = g.goal_id ` + condition + ` ORDER BY r.asked_at DESC LIMIT 1) m ON true
+		ORDER BY ` + order
+}
+
+// unknown are the Goals of Snapshot.Unknown, those that may be frozen first.
+const unknown = `SELECT to_jsonb(r) FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
+	WHERE r.plan = ANY($1) AND r.host IN ` + silent + ` AND (r.closed_at IS NULL AND p.state IN ('running', 'moved')
+		OR r.id IN (SELECT request FROM loopx_fleet.health WHERE pending))
+	ORDER BY p.state <> 'running', r.host, r.registry, r.goal_id LIMIT $2`
 
 // byKey ends each order, so that pages do not overlap.
 const byKey = "g.host, g.registry, g.goal_id"
@@ -50,6 +77,9 @@ func (l *Ledger) Snapshot(ctx context.Context, plan string) (fleet.Snapshot, err
 		if err = tx.QueryRow(ctx, "SELECT now(), "+served).Scan(&s.At, &s.Served); err != nil {
 			return err
 		}
+		if s.Paused, err = l.paused(ctx, tx); err != nil {
+			return err
+		}
 		if s.Plans, err = plansOf(ctx, tx, plan); err != nil {
 			return err
 		}
@@ -62,8 +92,9 @@ func (l *Ledger) Snapshot(ctx context.Context, plan string) (fleet.Snapshot, err
 			return err
 		}
 		return errors.Join(
-			all(ctx, tx, &s.Goals, `SELECT to_jsonb(c) FROM (SELECT host, authority, standing, count(*) AS goals FROM loopx_fleet.goal GROUP BY 1, 2, 3 ORDER BY 1, 2, 3) c`),
+			all(ctx, tx, &s.Goals, `SELECT to_jsonb(c) FROM (SELECT host, authority, `+standing+` AS standing, count(*) AS goals FROM loopx_fleet.goal g GROUP BY 1, 2, 3 ORDER BY 1, 2, 3) c`),
 			all(ctx, tx, &s.Frozen, entries("WHERE g.standing = 'frozen'", "g.frozen_since, "+byKey, 0, fleet.FrozenListed)),
+			all(ctx, tx, &s.Unknown, unknown, names, fleet.FrozenListed),
 			all(ctx, tx, &s.Hosts, hosts),
 			all(ctx, tx, &s.Trouble, trouble, names),
 			all(ctx, tx, &s.Events, "SELECT to_jsonb(e) FROM loopx_fleet.event e WHERE plan = ANY($1) ORDER BY id DESC LIMIT 20", names),
@@ -78,6 +109,7 @@ func all[T any](ctx context.Context, tx pgx.Tx, list *[]T, sql string, args ...a
 	return err
 }
 
+// hosts reads River's table, because River's API lists jobs and cannot count them.
 const hosts = `SELECT coalesce(to_jsonb(a), '{}') || jsonb_build_object('host', h.name, 'jobs', j.jobs, 'moving', coalesce(m.moving, 0))
 	FROM loopx_fleet.host h LEFT JOIN loopx_fleet.agent a ON a.host = h.name
 	LEFT JOIN (SELECT queue, jsonb_object_agg(state, n) AS jobs FROM (SELECT queue, state, count(*) AS n FROM loopx_fleet_river.river_job
@@ -89,19 +121,27 @@ const hosts = `SELECT coalesce(to_jsonb(a), '{}') || jsonb_build_object('host', 
 // trouble has the requests that did not end as asked for, or wait for somebody.
 const trouble = `SELECT jsonb_build_object('plan', plan, 'state', state, 'reason_code', code, 'goals', goals,
 		'goal', jsonb_build_object('host', one[1], 'registry', one[2], 'goal_id', one[3]), 'sentence', one[4])
-	FROM (SELECT r.plan, p.state, coalesce(p.said->>'reason_code', '') AS code, count(*) AS goals,
-			min(ARRAY[r.host, r.registry, r.goal_id, coalesce(p.said->>'sentence', '')]) AS one
+	FROM (SELECT plan, state, code, count(*) AS goals, min(ARRAY[host, registry, goal_id, sentence]) AS one FROM (
+		SELECT r.*, p.state, coalesce(p.said->>'reason_code', '') AS code, coalesce(p.said->>'sentence', '') AS sentence
 		FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
-		WHERE r.plan = ANY($1) AND r.closed_at IS NULL AND p.state IN ('held', 'later', 'given_back', 'differs', 'incident') GROUP BY 1, 2, 3) c
-	ORDER BY array_position(ARRAY['incident', 'differs', 'given_back', 'held', 'later'], state), goals DESC, plan, code`
+		WHERE r.plan = ANY($1) AND r.closed_at IS NULL AND (p.state IN ('held', 'later', 'given_back', 'differs', 'incident')
+			OR p.state = 'moved' AND p.said->>'exit' <> '0' AND p.said->>'reason_code' NOT IN ('not_used_yet', 'already_authority', 'wrong_phase')
+				AND NOT EXISTS (SELECT FROM loopx_fleet.health h WHERE h.request = r.id AND h.failed))
+		UNION ALL
+		SELECT r.*, 'unhealthy', h.reason_code, h.sentence ` + gated + `AND h.failed AND r.plan = ANY($1)) t GROUP BY 1, 2, 3) c
+	ORDER BY array_position(ARRAY['incident', 'unhealthy', 'differs', 'given_back', 'held', 'later'], state), goals DESC, plan, code`
 
 // plansOf are the plans of a snapshot with their waves, the newest first.
 func plansOf(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, error) {
-	plans, err := read[fleet.PlanState](ctx, tx, `SELECT loopx_fleet.shown(p) || jsonb_build_object('watched_since', (
+	plans, err := read[fleet.PlanState](ctx, tx, `SELECT loopx_fleet.shown(plan) || jsonb_build_object('gate', CASE WHEN phase <> 'done' THEN `+gate+` END,
+			'released_at', (SELECT jsonb_object_agg(wave, at) FROM (SELECT wave, min(released_at) AS at FROM loopx_fleet.request r
+				WHERE r.plan = plan.name AND released_at IS NOT NULL GROUP BY 1) w),
+			'watched_since', (
 			SELECT max((d.said->>'ended_at')::timestamptz) FROM loopx_fleet.request r JOIN loopx_fleet.progress d ON d.request = r.id
-			WHERE r.plan = p.name AND r.closed_at IS NULL AND d.state = 'moved'))
-		FROM loopx_fleet.plan p WHERE CASE WHEN $1 <> '' THEN name = $1 ELSE phase <> 'done'
-		OR EXISTS (SELECT FROM loopx_fleet.request r WHERE r.plan = p.name AND r.verb = 'rollback' AND r.closed_at IS NULL)
+			WHERE r.plan = plan.name AND r.closed_at IS NULL AND d.state = 'moved'))
+		FROM loopx_fleet.plan WHERE CASE WHEN $1 <> '' THEN name = $1 ELSE phase <> 'done'
+		OR EXISTS (SELECT FROM loopx_fleet.request r WHERE r.plan = plan.name AND r.verb = 'rollback' AND r.closed_at IS NULL)
+		OR name IN (SELECT r.plan `+gated+`AND h.failed)
 		OR name IN (SELECT name FROM loopx_fleet.plan WHERE phase = 'done' ORDER BY made_at DESC LIMIT $2) END ORDER BY made_at DESC, name`, name, donePlans)
 	if err != nil {
 		return nil, err
@@ -128,9 +168,9 @@ func plansOf(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, er
 
 func stallsOf(ctx context.Context, tx pgx.Tx, s *fleet.Stalls, plans []string) error {
 	s.Counts = make([]int, len(fleet.StallBounds)+1)
-	rows, err := tx.Query(ctx, `WITH stall AS MATERIALIZED (SELECT ms, CASE WHEN ms * 1000000 > (n.limits->>'stall_ns')::bigint THEN ARRAY[r.host, r.registry, r.goal_id] END AS over
-			FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id JOIN loopx_fleet.plan n ON n.name = r.plan, LATERAL (SELECT (p.said->>'stall_ms')::bigint AS ms) s
-			WHERE r.plan = ANY($1) AND r.replaced_by IS NULL AND ms IS NOT NULL)
+	rows, err := tx.Query(ctx, `WITH stall AS MATERIALIZED (SELECT ms, CASE WHEN ms * 1000000 > nullif((n.limits->>'stall_ns')::bigint, 0) THEN ARRAY[r.host, r.registry, r.goal_id] END AS over
+			FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id JOIN loopx_fleet.plan n ON n.name = r.plan, `+stalls+`
+			WHERE r.plan = ANY($1) AND ms IS NOT NULL)
 		SELECT width_bucket(ms - 1, $2::bigint[]), count(*), sum(ms)::bigint, count(over), min(over),
 			(SELECT percentile_disc(ARRAY[0.5, 0.95, 1]) WITHIN GROUP (ORDER BY ms) FROM stall) FROM stall GROUP BY 1 ORDER BY 1`, plans, fleet.StallBounds)
 	if err != nil {
@@ -199,10 +239,15 @@ func conditions(f fleet.Filter) (where string, args []any, err error) {
 	add(&where, strings.ToLower(f.Text), "strpos(lower(g.host || '/' || g.registry || '/' || g.goal_id), $%d) > 0")
 	requests := ""
 	add(&requests, f.Plan, "r.plan = $%d")
+	for _, s := range fleet.States { // as it is printed, too
+		if fleet.Word(s) == fleet.Word(f.State) {
+			f.State = string(s)
+		}
+	}
 	switch {
 	case f.State == "":
 	case slices.Contains(fleet.Standings, fleet.Standing(f.State)):
-		add(&where, f.State, "g.standing = $%d")
+		add(&where, f.State, standing+" = $%d")
 	case slices.Contains(fleet.States, fleet.State(f.State)):
 		add(&requests, f.State, state+" = $%d")
 	default:
@@ -257,6 +302,8 @@ func (l *Ledger) Record(ctx context.Context, plan string) (r fleet.Record, err e
 		r.Plan = plans[0]
 		return errors.Join(
 			stallsOf(ctx, tx, &r.Stalls, []string{plan}),
+			all(ctx, tx, &r.Goals, withMoves(`SELECT * FROM (SELECT DISTINCT host, registry, goal_id FROM loopx_fleet.request WHERE plan = $1) k
+				LEFT JOIN loopx_fleet.goal USING (host, registry, goal_id)`, "AND r.plan = $1", byKey), plan),
 			all(ctx, tx, &r.Requests, item+"WHERE r.plan = $1 ORDER BY r.wave, r.host, r.registry, r.goal_id, r.asked_at, r.id", plan),
 			all(ctx, tx, &r.Events, "SELECT to_jsonb(e) FROM loopx_fleet.event e WHERE plan = $1 ORDER BY id", plan))
 	})

@@ -66,6 +66,7 @@ func seen(t *testing.T) *ledger.Ledger {
 }
 
 func TestSnapshot(t *testing.T) {
+	t.Parallel()
 	operator := seen(t)
 	got, err := operator.Snapshot(t.Context(), "")
 	if err != nil {
@@ -85,7 +86,7 @@ func TestSnapshot(t *testing.T) {
 		t.Errorf("hosts: %+v", got.Hosts)
 	}
 	waves := fmt.Sprint(got.Plans[0].Waves)
-	if want := "[{cutover 0 map[skipped:1]} {cutover 1 map[held:1 moved:1 running:1 settled:1 taken_back:1]} {cutover 2 map[incident:1 skipped:1 waiting:2]} {rollback 1 map[waiting:1]}]"; waves != want {
+	if want := "[{cutover 0 map[skipped:1]} {cutover 1 map[held:1 moved:1 running:1 settled:2]} {cutover 2 map[incident:1 skipped:1 waiting:2]} {rollback 1 map[waiting:1]}]"; waves != want {
 		t.Errorf("waves: %s\nwant   %s", waves, want)
 	}
 	stalls := fmt.Sprint(got.Stalls)
@@ -106,6 +107,7 @@ func TestSnapshot(t *testing.T) {
 
 // A way back that goes wrong is seen, however old its plan is.
 func TestAWayBackOutOfAnOldPlan(t *testing.T) {
+	t.Parallel()
 	site := ledgertest.New(t, "north")
 	site.DB.Exec(t, `INSERT INTO loopx_fleet.plan (name, target, limits, phase, made_at) SELECT 'plan-' || i, 'sqlite', '{}', 'done', now() - i * interval '1 day' FROM generate_series(1, 8) i`,
 		`INSERT INTO loopx_fleet.request (plan, verb, host, registry, goal_id, wave, released_at) VALUES ('plan-8', 'rollback', 'north', 'harbour', 'crane', 1, now())`,
@@ -117,6 +119,7 @@ func TestAWayBackOutOfAnOldPlan(t *testing.T) {
 }
 
 func TestListOfGoals(t *testing.T) {
+	t.Parallel()
 	operator := seen(t)
 	for _, c := range []struct {
 		filter fleet.Filter
@@ -157,6 +160,7 @@ func TestListOfGoals(t *testing.T) {
 
 // Only a password that the database has asked for proves who somebody is.
 func TestSignIn(t *testing.T) {
+	t.Parallel()
 	site := ledgertest.New(t)
 	ctx := t.Context()
 	db := site.DB
@@ -191,6 +195,7 @@ func TestSignIn(t *testing.T) {
 
 // One agent cannot keep everybody from seeing the others.
 func TestAnAgentBlindsNobody(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	site := ledgertest.New(t, "north")
 	operator, north := site.As(t, ledgertest.Operator), site.As(t, "north")
@@ -210,6 +215,7 @@ func TestAnAgentBlindsNobody(t *testing.T) {
 	}
 	for said, taken := range map[string]bool{
 		`[]`: false, `{"stall_ms": "x"}`: false, `{"stall_ms": 9223372036854775807}`: false, `{"bytes": 1e30}`: false, `{"ended_at": "infinity"}`: false,
+		`{"stalls_ms": [-1]}`: false, `{"stalls_ms": [[1]]}`: false, `{"stalls_ms": [null]}`: false,
 		`{"findings": {}}`: false, `{"STALL_MS": "x", "bytes": "7", "sentence": [1], "findings": null, "missing": ["use"]}`: true,
 	} {
 		_, err := north.Pool.Exec(ctx, `INSERT INTO loopx_fleet.progress (request, host, state, said) SELECT id, 'north', 'moved', $1 FROM loopx_fleet.request

@@ -35,6 +35,10 @@ func (l *Ledger) Change(ctx context.Context, name string, change func(*Change) e
 
 // Draft makes a plan for some Goals. Their agents preview each one.
 func (l *Ledger) Draft(ctx context.Context, plan fleet.Plan, goals []fleet.Key) error {
+	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error { return l.draft(ctx, tx, plan, goals) }))
+}
+
+func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []fleet.Key) error {
 	limits, err := json.Marshal(plan.Limits)
 	if err != nil {
 		return err
@@ -43,27 +47,30 @@ func (l *Ledger) Draft(ctx context.Context, plan fleet.Plan, goals []fleet.Key) 
 	if err != nil {
 		return err
 	}
-	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
-		made, err := tx.Exec(ctx, "INSERT INTO loopx_fleet.plan (name, target, limits) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING", plan.Name, plan.Target, limits)
-		if err != nil {
-			return err
-		}
-		if made.RowsAffected() == 0 {
-			return hold.Refuse(hold.KindRefused, "plan_exists", "there is a plan %q already; choose another name", plan.Name)
-		}
-		c := &Change{View: View{plan, tx}, ledger: l}
-		if err := c.ask(ctx, `INSERT INTO loopx_fleet.request AS r (plan, verb, host, registry, goal_id)
-			SELECT $1, 'cutover', host, registry, goal_id FROM jsonb_to_recordset($2::jsonb) AS k(host text, registry text, goal_id text)
-			RETURNING to_jsonb(r)`, plan.Name, keys); err != nil {
-			return err
-		}
-		return c.Note(ctx, "planned to move %s to %s", fleet.Goals(len(goals)), plan.Target)
-	}))
+	made, err := tx.Exec(ctx, "INSERT INTO loopx_fleet.plan (name, target, limits, reverts) VALUES ($1, $2, $3, nullif($4, '')) ON CONFLICT DO NOTHING",
+		plan.Name, plan.Target, limits, plan.Reverts)
+	if err != nil {
+		return err
+	}
+	if made.RowsAffected() == 0 {
+		return hold.Refuse(hold.KindRefused, "plan_exists", "there is a plan %q already; choose another name", plan.Name)
+	}
+	c := &Change{View: View{plan, tx}, ledger: l}
+	verb, what := fleet.Cutover, "move "+fleet.Goals(len(goals))+" to "+plan.Target
+	if plan.Reverts != "" {
+		verb, what = fleet.Rollback, "roll back "+fleet.Goals(len(goals))+" of plan "+plan.Reverts
+	}
+	if err := c.ask(ctx, `INSERT INTO loopx_fleet.request AS r (plan, verb, host, registry, goal_id)
+			SELECT $1, $3, host, registry, goal_id FROM jsonb_to_recordset($2::jsonb) AS k(host text, registry text, goal_id text)
+			RETURNING to_jsonb(r)`, plan.Name, keys, verb); err != nil {
+		return err
+	}
+	return c.Note(ctx, "planned to %s", what)
 }
 
 // ask makes jobs for the requests that a statement returns.
 func (c *Change) ask(ctx context.Context, sql string, args ...any) error {
-	requests, err := read[fleet.Request](ctx, c.tx, sql, args...)
+	requests, err := read[task](ctx, c.tx, sql, args...)
 	if err != nil {
 		return err
 	}
@@ -79,7 +86,7 @@ func (c *Change) Note(ctx context.Context, format string, args ...any) error {
 // Become gives the plan a phase, and says why.
 func (c *Change) Become(ctx context.Context, phase fleet.Phase, why string) error {
 	c.Phase, c.Why = phase, why
-	_, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET phase = $2, why = $3 WHERE name = $1", c.Name, phase, why)
+	_, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET phase = $2, why = $3, gate_at = NULL WHERE name = $1", c.Name, phase, why)
 	return err
 }
 
@@ -91,6 +98,12 @@ func (c *Change) Limit(ctx context.Context, limits fleet.Limits) error {
 	}
 	_, err = c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET limits = $2 WHERE name = $1", c.Name, text)
 	return err
+}
+
+// Edited reports whether the session user changed the plan's limits or waves, or accepted one of its holds.
+func (c *Change) Edited(ctx context.Context) (edited bool, err error) {
+	err = c.tx.QueryRow(ctx, "SELECT session_user = ANY (loopx_fleet.editors(p)) FROM loopx_fleet.plan p WHERE name = $1", c.Name).Scan(&edited)
+	return edited, err
 }
 
 // Approve records that the session user approves this digest of the plan.

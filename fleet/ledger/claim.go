@@ -24,13 +24,22 @@ const lockKey = "hashtextextended('loopx_fleet host ' || $1, 0)"
 func (l *Ledger) Claim(ctx context.Context, host, process string) (*Claim, error) {
 	config := l.Pool.Config().ConnConfig
 	config.RuntimeParams["application_name"] = "loopx-fleet agent " + process
-	// A host that lost its power does not say so: its server has to notice within half a minute.
-	config.RuntimeParams["tcp_keepalives_idle"], config.RuntimeParams["tcp_keepalives_interval"], config.RuntimeParams["tcp_keepalives_count"] = "15", "5", "3"
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, refused(err)
 	}
 	c := &Claim{conn, host}
+	// A pooler in transaction mode hands out the session that was used last, and would lose the lock with it.
+	var own, other int
+	if err := errors.Join(conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&own), l.Pool.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&other)); err != nil {
+		return nil, errors.Join(refused(err), c.Close())
+	} else if own == other {
+		return nil, errors.Join(errShared, c.Close())
+	}
+	// A host that lost its power does not say so: its server has to notice within half a minute.
+	if _, err := conn.Exec(ctx, "SET tcp_keepalives_idle = 15; SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 3"); err != nil {
+		return nil, errors.Join(refused(err), c.Close())
+	}
 	var mine bool
 	if err := conn.QueryRow(ctx, "SELECT pg_try_advisory_lock("+lockKey+")", host).Scan(&mine); err != nil {
 		return nil, errors.Join(refused(err), c.Close())

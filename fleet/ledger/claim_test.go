@@ -11,6 +11,7 @@ import (
 
 // One agent speaks for a host at a time, on the machine that the database knows.
 func TestWhoSpeaksForAHost(t *testing.T) {
+	t.Parallel()
 	s := ledgertest.New(t, "north", "south")
 	ctx := t.Context()
 	north, operator := s.As(t, "north"), s.As(t, ledgertest.Operator)
@@ -78,5 +79,16 @@ func TestWhoSpeaksForAHost(t *testing.T) {
 	}
 	if err := operator.MoveHost(ctx, "east"); ledgertest.Reason(err) != "host_unknown" {
 		t.Error(err)
+	}
+}
+
+// PgBouncer refuses startup parameters that it does not know.
+func TestSettingsAreNoStartupParameters(t *testing.T) {
+	t.Parallel()
+	var startup, timeout string
+	err := ledgertest.New(t).As(t, ledgertest.Viewer).Pool.QueryRow(t.Context(),
+		"SELECT string_agg(name, ' '), current_setting('lock_timeout') FROM pg_settings WHERE source = 'client'").Scan(&startup, &timeout)
+	if err != nil || startup != "application_name" || timeout != "5s" {
+		t.Error(startup, timeout, err)
 	}
 }

@@ -20,24 +20,32 @@ const riverSchema = "loopx_fleet_river"
 //go:embed schema.sql
 var schema string
 
+//go:embed schema2.sql
+var schema2 string
+
 // scripts make the tables, and bring them from each version to the next. Programs of the releases before go on
 // meanwhile and afterwards. A script that takes something away from them sets loopx_fleet.version.oldest.
-var scripts = []string{schema}
+var scripts = []string{schema, schema2}
 
 // Install makes the tables, or brings them to the version of this release, as the owner of the database, who may
 // make roles. It returns both versions, and 0 where there were no tables. One that was interrupted can run again:
 // River's tables come first, since an enum of theirs grows in a transaction of its own.
 func Install(ctx context.Context, url string) (from, to int, err error) {
-	l, err := connect(ctx, url)
+	settings, err := config(url)
+	if err != nil {
+		return 0, 0, err
+	}
+	l, err := connect(ctx, settings)
 	if err != nil {
 		return 0, 0, err
 	}
 	defer l.Close()
 	from, err = l.known(ctx)
-	if refusal, is := errors.AsType[*hold.Refusal](err); !is || refusal.Reason != "fleet_not_installed" && refusal.Reason != "fleet_older" {
+	if refusal, is := errors.AsType[*hold.Refusal](err); err != nil && (!is || refusal.Reason != "fleet_not_installed" && refusal.Reason != "fleet_older") {
 		return from, from, err
 	}
-	if err := l.installRiver(ctx); err != nil {
+	// River has versions of its own, and can need a migration when the fleet does not.
+	if err := l.installRiver(ctx, from); err != nil || from >= len(scripts) {
 		return from, from, refused(err)
 	}
 	err = pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
@@ -57,22 +65,34 @@ func Install(ctx context.Context, url string) (from, to int, err error) {
 	return from, len(scripts), refused(err)
 }
 
-func (l *Ledger) installRiver(ctx context.Context) error {
-	if _, err := l.Pool.Exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+riverSchema); err != nil {
+func (l *Ledger) installRiver(ctx context.Context, from int) error {
+	if from == 0 {
+		if _, err := l.Pool.Exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+riverSchema); err != nil {
+			return err
+		}
+	} else if _, err := l.Pool.Exec(ctx, riverGrants); err != nil {
 		return err
 	}
-	river, err := rivermigrate.New(riverpgxv5.New(l.Pool), &rivermigrate.Config{Schema: riverSchema})
+	migrator, err := rivermigrate.New(riverpgxv5.New(l.Pool), &rivermigrate.Config{Schema: riverSchema})
 	if err != nil {
 		return err
 	}
-	_, err = river.Migrate(ctx, rivermigrate.DirectionUp, nil)
+	_, err = migrator.Migrate(ctx, rivermigrate.DirectionUp, nil)
 	return err
 }
+
+// riverGrants gives the tables that a migration of River adds the privileges that schema.sql gave the first ones.
+const riverGrants = `ALTER DEFAULT PRIVILEGES IN SCHEMA loopx_fleet_river GRANT SELECT ON TABLES TO loopx_fleet_viewer;
+	ALTER DEFAULT PRIVILEGES IN SCHEMA loopx_fleet_river GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO loopx_fleet_operator;
+	ALTER DEFAULT PRIVILEGES IN SCHEMA loopx_fleet_river GRANT USAGE ON SEQUENCES TO loopx_fleet_operator`
 
 // AddHost binds a host to the role of its agent. Only the owner of the tables can.
 func (l *Ledger) AddHost(ctx context.Context, host, role string) error {
 	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
 		added, err := tx.Exec(ctx, "INSERT INTO loopx_fleet.host (name, role) VALUES ($1, $2) ON CONFLICT DO NOTHING", host, role)
+		if server, is := errors.AsType[*pgconn.PgError](err); is && server.Code == "42501" {
+			return hold.Refuse(hold.KindRefused, "permission_denied", "only the owner of the fleet's tables, the role that ran install, can add a host; nothing was changed")
+		}
 		if err != nil {
 			return err
 		}
@@ -90,6 +110,11 @@ func passing(code string) bool {
 	return slices.Contains([]string{"08", "53", "57"}, code[:2]) || code == "25006"
 }
 
+var errShared = hold.Refuse(hold.KindRefused, "fleet_needs_session", "a connection pooler shares sessions of the fleet's database between clients; set pool_mode = session")
+
+// sessionLost reports whether a prepared statement exists already or is missing, as when a pooler swaps sessions.
+func sessionLost(code string) bool { return code == "42P05" || code == "26000" }
+
 // refused puts an error of the server into words. The text of a server holds no secrets of ours.
 func refused(err error) error {
 	var server *pgconn.PgError
@@ -101,6 +126,8 @@ func refused(err error) error {
 		return away(err)
 	case server.Code == "55P03":
 		return hold.Unreachable("lock_timeout", "somebody else changes the same in the database of the fleet", err)
+	case sessionLost(server.Code):
+		return errShared
 	case passing(server.Code):
 		return away(err)
 	case server.Code == "42501":

@@ -29,7 +29,32 @@ type Ledger struct {
 // without a password: PGPASSFILE, PGPASSWORD and service files count. Several hosts may be named, with
 // target_session_attrs=read-write, for a server that fails over.
 func Open(ctx context.Context, url string) (*Ledger, error) {
-	l, err := connect(ctx, url)
+	settings, err := config(url)
+	if err != nil {
+		return nil, err
+	}
+	return open(ctx, settings)
+}
+
+// OpenAgent is Open with a single connection. With that of its Claim an agent holds two.
+func OpenAgent(ctx context.Context, url string) (*Ledger, error) {
+	settings, err := config(url)
+	if err != nil {
+		return nil, err
+	}
+	settings.MaxConns = 1
+	return open(ctx, settings)
+}
+
+// As opens the same database as another role, so that the database checks and records what that person does.
+func (l *Ledger) As(ctx context.Context, name, password string) (*Ledger, error) {
+	settings := l.Pool.Config()
+	authenticate(settings.ConnConfig, name, password)
+	return open(ctx, settings)
+}
+
+func open(ctx context.Context, settings *pgxpool.Config) (*Ledger, error) {
+	l, err := connect(ctx, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -56,16 +81,18 @@ func config(url string) (*pgxpool.Config, error) {
 	}
 	settings.ConnConfig.RuntimeParams["application_name"] = "loopx-fleet"
 	// Whoever leaves a transaction open, as a stolen role can, keeps nobody waiting for ever; nor do we.
-	settings.ConnConfig.RuntimeParams["lock_timeout"] = cmp.Or(settings.ConnConfig.RuntimeParams["lock_timeout"], "5s")
-	settings.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "1min"
+	// The settings are sent as a statement, because PgBouncer refuses them as startup parameters.
+	lockTimeout := cmp.Or(settings.ConnConfig.RuntimeParams["lock_timeout"], "5s")
+	delete(settings.ConnConfig.RuntimeParams, "lock_timeout")
+	settings.ConnConfig.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		return conn.ExecParams(ctx, "SELECT set_config('lock_timeout', $1, false), set_config('idle_in_transaction_session_timeout', '1min', false), "+
+			"set_config('jit', 'off', false)", // compiling these queries takes longer than running them
+			[][]byte{[]byte(lockTimeout)}, nil, nil, nil).Read().Err
+	}
 	return settings, nil
 }
 
-func connect(ctx context.Context, url string) (*Ledger, error) {
-	settings, err := config(url)
-	if err != nil {
-		return nil, err
-	}
+func connect(ctx context.Context, settings *pgxpool.Config) (_ *Ledger, err error) {
 	l := &Ledger{}
 	settings.AfterConnect = l.compare
 	if l.Pool, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
@@ -89,13 +116,6 @@ var now = time.Now
 
 // Now is the time by the clock of the database.
 func (l *Ledger) Now() time.Time { return now().Add(-time.Duration(l.ahead.Load())) }
-
-// clock is that of the database, for River, which writes down by its own one when a job may run. One that is an hour
-// ahead would hold up each job for an hour.
-type clock struct{ *Ledger }
-
-// NowOrNil leaves to the database what it can say itself.
-func (clock) NowOrNil() *time.Time { return nil }
 
 // correct brings what a host says into the time of the database, where it stands.
 func (l *Ledger) correct(a *fleet.Agent, goals []fleet.Goal) {
@@ -127,6 +147,8 @@ func usable(found, oldest int, err error) error {
 		return hold.Refuse(hold.KindRefused, "permission_denied", "this role has no part in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator, or run: loopx-fleet host add")
 	case errors.As(err, &server) && server.Code[:2] == "28":
 		return hold.Refuse(hold.KindRefused, "sign_in_refused", "the database does not let you in: %s", server.Message)
+	case errors.As(err, &server) && sessionLost(server.Code):
+		return refused(err)
 	case err != nil:
 		return away(err)
 	case oldest > len(scripts):

@@ -81,6 +81,7 @@ func TestAnAgentWorksOnItsQueue(t *testing.T) {
 
 // What somebody can do who stole the credential of an agent.
 func TestAnAgentCannot(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	site := ledgertest.New(t, "north", "south")
 	operator, north := site.As(t, ledgertest.Operator), site.As(t, "north")
@@ -124,6 +125,7 @@ func TestAnAgentCannot(t *testing.T) {
 // A trigger function with the owner's rights, on a table of somebody else, would run the casts of its types
 // with these rights.
 func TestNobodyBorrowsTheOwnersRights(t *testing.T) {
+	t.Parallel()
 	site := ledgertest.New(t, "north")
 	for _, who := range []string{"north", ledgertest.Viewer, ledgertest.Operator} {
 		for _, function := range []string{"stop_at_surprise", "of_own_request"} {
@@ -138,6 +140,7 @@ func TestNobodyBorrowsTheOwnersRights(t *testing.T) {
 
 // River's leader and the makers of plans work for all hosts. One agent cannot stop them with a job of its own.
 func TestAnAgentLeavesTheQueueUsable(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	site := ledgertest.New(t, "north")
 	operator, north := site.As(t, ledgertest.Operator), site.As(t, "north")
@@ -161,6 +164,7 @@ func TestAnAgentLeavesTheQueueUsable(t *testing.T) {
 
 // A Goal that is skipped at the moment at which its agent begins does not move.
 func TestSkippedWhileItBegins(t *testing.T) {
+	t.Parallel()
 	s := ledgertest.New(t, "north")
 	ctx, north, operator, owner := t.Context(), s.As(t, "north"), s.As(t, ledgertest.Operator), s.As(t, ledgertest.Owner)
 	if err := operator.Draft(ctx, fleet.Plan{Name: "spring", Target: "sqlite"}, []fleet.Key{{Host: "north", Registry: "harbour", Goal: "quay"}}); err != nil {
@@ -190,6 +194,7 @@ func TestSkippedWhileItBegins(t *testing.T) {
 // More findings than the database takes are told in parts, and larger evidence stays on its host. A long stall becomes an
 // event, a Goal that is no longer reported is named, and a closed request stays as it was.
 func TestWhatAnAgentSays(t *testing.T) {
+	t.Parallel()
 	s := ledgertest.New(t, "north")
 	ctx, north, operator := t.Context(), s.As(t, "north"), s.As(t, ledgertest.Operator)
 	if err := operator.Draft(ctx, fleet.Plan{Name: "spring", Target: "sqlite"}, []fleet.Key{{Host: "north", Registry: "harbour", Goal: "quay"}}); err != nil {

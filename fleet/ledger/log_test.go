@@ -32,6 +32,7 @@ func (s *shared) String() string {
 
 // While the database is away there is one line, whoever complains, and one when it is back.
 func TestQuietLog(t *testing.T) {
+	t.Parallel()
 	site := ledgertest.New(t)
 	l := site.As(t, ledgertest.Operator)
 	out := new(shared)

@@ -29,12 +29,11 @@ func (l *Ledger) SignIn(ctx context.Context, name, password string) (Person, err
 		return Person{}, wrong
 	}
 	config := l.Pool.Config().ConnConfig
-	config.Database = cmp.Or(config.Database, config.User)
-	config.User, config.Password, config.RequireAuth = name, password, "scram-sha-256,md5,password"
+	authenticate(config, name, password)
 	conn, err := pgx.ConnectConfig(ctx, config)
 	var server *pgconn.PgError
 	switch {
-	case errors.As(err, &server) && server.Code[:2] == "28": // wrong, or no such role: the same answer
+	case errors.As(err, &server) && (server.Code[:2] == "28" || server.Code == "08P01"): // wrong, or no such role; PgBouncer answers 08P01
 		return Person{}, wrong
 	case err != nil && strings.Contains(err.Error(), "require_auth"):
 		return Person{}, hold.Refuse(hold.KindRefused, "sign_in_impossible",
@@ -46,6 +45,11 @@ func (l *Ledger) SignIn(ctx context.Context, name, password string) (Person, err
 		return Person{}, away(err)
 	}
 	return l.Person(ctx, name)
+}
+
+func authenticate(config *pgx.ConnConfig, name, password string) {
+	config.Database = cmp.Or(config.Database, config.User)
+	config.User, config.Password, config.RequireAuth = name, password, "scram-sha-256,md5,password"
 }
 
 // Me is who uses the ledger.

@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
@@ -65,7 +66,8 @@ func (v *View) Lots(ctx context.Context, sizes []int) ([]fleet.Lot, error) {
 		FROM (`+laid+`) l GROUP BY wave ORDER BY wave`, v.Name, ends(sizes))
 }
 
-// served is whether a server of the fleet runs: one that was killed counts for some seconds more.
+// served is whether a server of the fleet runs: one that was killed counts for some seconds more. River has
+// no stable API that names its leader.
 const served = "EXISTS (SELECT FROM loopx_fleet_river.river_leader WHERE expires_at > now())"
 
 // Served reports whether a server of the fleet runs.
@@ -83,7 +85,7 @@ func (v *View) Rivals(ctx context.Context) (map[string]int, error) {
 	rivals, err := read[rival](ctx, v.tx, `SELECT jsonb_build_object('plan', o.plan, 'goals', count(*)) FROM loopx_fleet.request r
 		JOIN loopx_fleet.request o ON (o.host, o.registry, o.goal_id) = (r.host, r.registry, r.goal_id) AND o.plan <> r.plan
 			AND o.closed_at IS NULL AND (o.wave > 0 OR o.released_at IS NOT NULL)
-		WHERE r.plan = $1 AND r.closed_at IS NULL GROUP BY o.plan`, v.Name)
+		WHERE r.plan = $1 AND r.closed_at IS NULL AND (o.plan, o.verb) <> ($2, 'cutover') GROUP BY o.plan`, v.Name, v.Reverts)
 	goals := map[string]int{}
 	for _, r := range rivals {
 		goals[r.Plan] = r.Goals
@@ -93,6 +95,10 @@ func (v *View) Rivals(ctx context.Context) (map[string]int, error) {
 
 // Begin lays out the waves of a plan and starts it. The digest is that of what starts.
 func (c *Change) Begin(ctx context.Context, sizes []int, digest string) error {
+	// Goals that are still being watched pass from their plan to the one that rolls them back.
+	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.request r SET closed_at = now(), closed_why = 'moved back' WHERE r.closed_at IS NULL AND "+reverted, c.Name, c.Reverts); err != nil {
+		return err
+	}
 	if _, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.request r SET wave = l.wave FROM (`+laid+`) l WHERE l.id = r.id`, c.Name, ends(sizes)); err != nil {
 		return err
 	}
@@ -103,7 +109,7 @@ func (c *Change) Begin(ctx context.Context, sizes []int, digest string) error {
 }
 
 // Returning are the newest requests that moved a Goal, of a wave or of one Goal, where nothing has
-// moved it since, or is about to.
+// moved it since, or is about to. An immediate rollback that is held does not count: a new one replaces it.
 func (v *View) Returning(ctx context.Context, wave int, goal *fleet.Key) ([]fleet.Item, error) {
 	where, args := "AND r.wave = $2", []any{v.Name, wave}
 	if goal != nil {
@@ -112,7 +118,7 @@ func (v *View) Returning(ctx context.Context, wave int, goal *fleet.Key) ([]flee
 	return read[fleet.Item](ctx, v.tx, item+`WHERE r.plan = $1 AND r.verb = 'cutover' AND p.state IN ('moved', 'settled') AND r.replaced_by IS NULL `+where+`
 		AND NOT EXISTS (SELECT FROM loopx_fleet.request n LEFT JOIN loopx_fleet.progress q ON q.request = n.id
 			WHERE (n.host, n.registry, n.goal_id) = (r.host, r.registry, r.goal_id) AND n.id <> r.id AND n.released_at > r.released_at
-			AND (n.closed_at IS NULL OR q.state IN ('running', 'moved', 'settled'))) ORDER BY r.host, r.registry, r.goal_id`, args...)
+			AND (n.closed_at IS NULL AND (n.plan = r.plan AND q.state = 'held') IS NOT TRUE OR q.state IN ('running', 'moved', 'settled'))) ORDER BY r.host, r.registry, r.goal_id`, args...)
 }
 
 // Waiting are the requests of other plans that wait for their wave to move the Goals of these.
@@ -129,9 +135,40 @@ func (v *View) Staying(ctx context.Context, wave int, but []string) (map[fleet.S
 
 // Return asks for Goals to be moved back, at once.
 func (c *Change) Return(ctx context.Context, requests []string) error {
-	if err := c.Skip(ctx, "moved back", requests...); err != nil {
+	if err := errors.Join(c.Skip(ctx, "moved back", requests...), c.dropHeld(ctx, requests, "requested again")); err != nil {
 		return err
 	}
 	return c.ask(ctx, `INSERT INTO loopx_fleet.request AS n (plan, verb, host, registry, goal_id, wave, released_at)
 		SELECT plan, 'rollback', host, registry, goal_id, wave, now() FROM loopx_fleet.request WHERE id = ANY ($1::uuid[]) RETURNING to_jsonb(n)`, requests)
+}
+
+// dropHeld closes the plan's held rollbacks of the Goals of some requests.
+func (c *Change) dropHeld(ctx context.Context, requests []string, why string) error {
+	_, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.request SET closed_at = now(), closed_why = $3 WHERE plan = $1 AND verb = 'rollback' AND closed_at IS NULL
+		AND (host, registry, goal_id) IN (SELECT host, registry, goal_id FROM loopx_fleet.request WHERE id = ANY ($2::uuid[]))`, c.Name, requests, why)
+	return err
+}
+
+// DraftRollback makes a plan that rolls back the Goals of some requests of this one.
+func (c *Change) DraftRollback(ctx context.Context, plan fleet.Plan, requests []string, goals []fleet.Key) error {
+	if err := c.dropHeld(ctx, requests, "taken over by plan "+plan.Name); err != nil {
+		return err
+	}
+	return c.ledger.draft(ctx, c.tx, plan, goals)
+}
+
+// RollbackName is an unused name for a plan that rolls back a part of this one.
+func (v *View) RollbackName(ctx context.Context) (name string, err error) {
+	err = v.tx.QueryRow(ctx, `SELECT free FROM generate_series(1, (SELECT count(*) FROM loopx_fleet.plan)) i, concat(rtrim(left($1, 44), '.-'), '-rollback-', i) free
+		WHERE free NOT IN (SELECT name FROM loopx_fleet.plan) ORDER BY i LIMIT 1`, v.Name).Scan(&name)
+	return name, err
+}
+
+// reverted narrows requests r to the migrations that rollback plan $1 undoes in plan $2.
+const reverted = `r.plan = $2 AND r.verb = 'cutover' AND r.replaced_by IS NULL AND (r.host, r.registry, r.goal_id) IN (
+	SELECT host, registry, goal_id FROM loopx_fleet.request WHERE plan = $1 AND closed_at IS NULL)`
+
+// Overtaken are the Goals of a rollback plan that have moved since it was drafted.
+func (v *View) Overtaken(ctx context.Context) ([]fleet.Key, error) {
+	return read[fleet.Key](ctx, v.tx, "SELECT to_jsonb(r) FROM loopx_fleet.request r WHERE "+reverted+" AND "+movedSince+" ORDER BY host, registry, goal_id", v.Name, v.Reverts)
 }

@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -15,24 +16,29 @@ func (l *Ledger) Running(ctx context.Context) ([]string, error) {
 	return names, refused(err)
 }
 
-// Sweep stops plans that ran in an earlier life of the database, gives back the jobs that no agent works on any
-// more, closes the requests that are settled, and makes jobs for those that an agent should work on and that have
-// none: the queue can lose some, as when a standby takes over that lacks the newest commits.
+// Sweep stops plans that ran in an earlier life of the database, closes the requests that are settled, and has moved
+// Goals checked that their agents report as broken. It then makes jobs for requests that need one and have none,
+// as after a failover, unless an operator cancelled the last one.
 // Each of that is done by itself: a role that keeps a lock must not hold up the rest.
 func (l *Ledger) Sweep(ctx context.Context) error {
 	var errs []error
-	run := func(sql string, args ...any) (rows int64) {
-		done, err := l.Pool.Exec(ctx, sql, args...)
+	run := func(sql string, args ...any) {
+		_, err := l.Pool.Exec(ctx, sql, args...)
 		errs = append(errs, refused(err))
-		return done.RowsAffected()
 	}
-	stopped := run(outlived)
-	run(stale, stopped > 0)
+	run(outlived)
 	run(settled)
-	requests, err := read[fleet.Request](ctx, l.Pool, lost)
+	run(superseded)
+	requests, err := read[task](ctx, l.Pool, lost)
 	errs = append(errs, refused(err))
-	hosts := map[string][]fleet.Request{}
-	for _, r := range requests {
+	checks, err := read[task](ctx, l.Pool, recheck(broken))
+	errs = append(errs, refused(err))
+	hosts := map[string][]task{}
+	for _, r := range slices.Concat(requests, checks) {
+		if r.Cancelled {
+			run("SELECT loopx_fleet.job_cancelled($1)", r.ID)
+			continue
+		}
 		hosts[r.Host] = append(hosts[r.Host], r)
 	}
 	for _, requests := range hosts {
@@ -50,24 +56,29 @@ const settled = `UPDATE loopx_fleet.request SET closed_at = now(), closed_why = 
 	SELECT r.id FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
 	WHERE p.state = 'settled' AND r.closed_at IS NULL AND r.released_at IS NOT NULL FOR NO KEY UPDATE OF r SKIP LOCKED)`
 
-// stale gives back the jobs on which agents worked that have started anew since, or all of an earlier life of the
-// database. River would do so after minutes. An agent that still works on one takes it as the same work.
-const stale = `UPDATE loopx_fleet_river.river_job SET state = 'available' WHERE id IN (
-	SELECT j.id FROM loopx_fleet_river.river_job j JOIN loopx_fleet.agent a ON j.queue = 'host_' || replace(a.host, '.', '_')
-	WHERE j.state = 'running' AND ($1 OR j.attempted_at < a.since) FOR UPDATE OF j SKIP LOCKED)`
-
-// In a plan that was stopped these are the Goals that move back, and those that have moved or are stuck: agents
-// begin nothing else there, and would end each job at once. In a draft they are those that no preview has answered for.
-// Jobs are found by the index river_job_of_request, which has the same conditions: River keeps those that are over for a day.
-const lost = `SELECT to_jsonb(r) FROM (
-		SELECT r.* FROM loopx_fleet.request r JOIN loopx_fleet.plan n ON n.name = r.plan LEFT JOIN loopx_fleet.progress p ON p.request = r.id
-		WHERE r.closed_at IS NULL AND r.released_at IS NOT NULL AND (coalesce(p.state, 'waiting') IN ('moved', 'incident')
-			OR coalesce(p.state, 'waiting') IN ('waiting', 'ready', 'running', 'later') AND (n.phase IN ('running', 'paused') OR r.verb = 'rollback'))
+// lost are the requests that need a job and have none. In a stopped plan these are immediate rollbacks and Goals that
+// have begun to move: agents begin nothing else there. In a draft they are those that no preview has answered for.
+//
+// It reads River's table, because River's API cannot list the jobs that are missing. A job that was running before its
+// agent's session began counts as missing: River rescues it only after the job timeout, which has to outlast the
+// longest migration. A cancellation does not apply to a Goal that may be frozen.
+const lost = `SELECT to_jsonb(r) || jsonb_build_object('run', 'session ' || extract(epoch FROM a.since),
+		'cancelled', r.state NOT IN ('running', 'incident') AND (SELECT j.state = 'cancelled' FROM loopx_fleet_river.river_job j
+			WHERE j.args->>'request' = r.id::text AND j.kind = 'loopx_fleet_request' ORDER BY j.id DESC LIMIT 1))
+	FROM (
+		SELECT r.*, coalesce(p.state, 'waiting') AS state
+		FROM loopx_fleet.request r JOIN loopx_fleet.plan n ON n.name = r.plan LEFT JOIN loopx_fleet.progress p ON p.request = r.id
+		WHERE r.closed_at IS NULL AND r.released_at IS NOT NULL AND (p.state IN ('running', 'moved', 'incident')
+				OR coalesce(p.state, 'ready') IN ('ready', 'later') AND (n.phase IN ('running', 'paused') OR r.verb = 'rollback' AND n.reverts IS NULL))
+			AND NOT EXISTS (SELECT FROM loopx_fleet.health h WHERE h.request = r.id AND (h.failed OR h.pending))
 		UNION ALL
-		SELECT r.* FROM loopx_fleet.request r JOIN loopx_fleet.plan n ON n.name = r.plan LEFT JOIN loopx_fleet.progress p ON p.request = r.id
-		WHERE r.closed_at IS NULL AND r.released_at IS NULL AND n.phase = 'draft' AND coalesce(p.state, 'later') = 'later') r
+		SELECT r.*, 'waiting' FROM loopx_fleet.request r JOIN loopx_fleet.plan n ON n.name = r.plan LEFT JOIN loopx_fleet.progress p ON p.request = r.id
+		WHERE r.closed_at IS NULL AND r.released_at IS NULL AND n.phase = 'draft' AND coalesce(p.state, 'later') = 'later'
+		UNION ALL
+		SELECT r.*, 'moved' FROM loopx_fleet.request r JOIN loopx_fleet.health h ON h.request = r.id WHERE h.pending) r
+	LEFT JOIN loopx_fleet.agent a ON a.host = r.host
 	WHERE NOT EXISTS (SELECT FROM loopx_fleet_river.river_job j WHERE j.args->>'request' = r.id::text AND j.kind = 'loopx_fleet_request'
-			AND j.state IN ('available', 'pending', 'retryable', 'running', 'scheduled'))
+			AND j.state IN ('available', 'pending', 'retryable', 'running', 'scheduled') AND (j.state = 'running' AND j.attempted_at < a.since) IS NOT TRUE)
 	ORDER BY r.id` // two servers that make the same jobs in different orders would wait for each other
 
 // Begun are the open requests of all waves that were released, by state; waiting is the first wave that
@@ -89,7 +100,10 @@ func (v *View) Left(ctx context.Context) (left bool, err error) {
 
 // Release lets the Goals of a wave move, and returns how many they are.
 func (c *Change) Release(ctx context.Context, wave int) (int, error) {
-	requests, err := read[fleet.Request](ctx, c.tx, `UPDATE loopx_fleet.request r SET released_at = now()
+	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET gate_at = NULL WHERE name = $1", c.Name); err != nil {
+		return 0, err
+	}
+	requests, err := read[task](ctx, c.tx, `UPDATE loopx_fleet.request r SET released_at = now()
 		WHERE plan = $1 AND wave = $2 AND closed_at IS NULL AND released_at IS NULL RETURNING to_jsonb(r)`, c.Name, wave)
 	if err != nil {
 		return 0, err

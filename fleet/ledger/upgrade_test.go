@@ -3,6 +3,9 @@ package ledger_test
 import (
 	"testing"
 
+	"github.com/riverqueue/river/riverdriver/riverpgxv5"
+	"github.com/riverqueue/river/rivermigrate"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
@@ -23,8 +26,8 @@ func TestUpgrade(t *testing.T) {
 	if reason := opens(); reason != "fleet_older" {
 		t.Error("the next release opens the old tables:", reason)
 	}
-	for _, want := range []int{1, 2} {
-		if from, to, err := ledger.Install(ctx, site.URL(ledgertest.Owner)); err != nil || from != want || to != 2 {
+	for _, want := range []int{2, 3} {
+		if from, to, err := ledger.Install(ctx, site.URL(ledgertest.Owner)); err != nil || from != want || to != 3 {
 			t.Fatalf("from %d to %d, %v", from, to, err)
 		}
 	}
@@ -37,10 +40,28 @@ func TestUpgrade(t *testing.T) {
 			t.Error("an agent of the release before:", err)
 		}
 	}
-	if _, err := site.As(t, ledgertest.Owner).Pool.Exec(ctx, "UPDATE loopx_fleet.version SET oldest = 2"); err != nil {
+	if _, err := site.As(t, ledgertest.Owner).Pool.Exec(ctx, "UPDATE loopx_fleet.version SET oldest = 3"); err != nil {
 		t.Fatal(err)
 	}
 	if reason := opens(); reason != "fleet_newer" {
 		t.Error("tables that a release cannot use:", reason)
+	}
+}
+
+// River's tables are migrated also when those of the fleet are up to date.
+func TestInstallMigratesRiver(t *testing.T) {
+	t.Parallel()
+	ctx, site := t.Context(), ledgertest.New(t)
+	migrator, err := rivermigrate.New(riverpgxv5.New(site.As(t, ledgertest.Owner).Pool), &rivermigrate.Config{Schema: "loopx_fleet_river"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const version = "SELECT max(version)::text FROM loopx_fleet_river.river_migration"
+	want := site.DB.Text(t, version)
+	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionDown, nil); err != nil || site.DB.Text(t, version) == want {
+		t.Fatal(err)
+	}
+	if _, _, err := ledger.Install(ctx, site.URL(ledgertest.Owner)); err != nil || site.DB.Text(t, version) != want {
+		t.Error("River was not migrated:", err)
 	}
 }

@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 
@@ -52,9 +53,15 @@ func (v *View) Forecast(ctx context.Context) (f fleet.Forecast, err error) {
 	if f.States, err = v.states(ctx, ""); err != nil {
 		return f, err
 	}
-	f.Holds, err = read[fleet.HoldCount](ctx, v.tx, holdCounts, v.Name)
+	err = errors.Join(all(ctx, v.tx, &f.Holds, holdCounts, v.Name), all(ctx, v.tx, &f.Accepted, acceptances, v.Name), all(ctx, v.tx, &f.Clashes, clashes, v.Name))
 	return f, err
 }
+
+const acceptances = `SELECT to_jsonb(c) FROM (SELECT code, owner, reason, accepted_by, count(DISTINCT r.id) AS goals
+	FROM loopx_fleet.accepted a JOIN loopx_fleet.request r ON r.id = a.request WHERE r.plan = $1 AND r.closed_at IS NULL GROUP BY 1, 2, 3, 4 ORDER BY 1, 2, 3, 4) c`
+
+const clashes = `SELECT to_jsonb(c) FROM (SELECT r.host, r.registry, r.goal_id, count(*) OVER (PARTITION BY r.goal_id, p.said->>'destination') AS n
+	` + openOf + `AND p.said ? 'destination') c WHERE n > 1 ORDER BY goal_id, host, registry`
 
 // holdCounts has a row for each hold that agents found, and for each other reason not to be ready.
 const holdCounts = `SELECT jsonb_build_object('code', code, 'acceptable', acceptable, 'goals', count(DISTINCT id), 'records', count(record), 'sentence', min(sentence))

@@ -221,9 +221,19 @@ func redact(r *fleet.Record) {
 	for i := range r.Events {
 		r.Events[i].What = cleared(r.Events[i].What)
 	}
+	r.Plan.Gate.Sentence = cleared(r.Plan.Gate.Sentence)
+	for _, g := range r.Goals {
+		if g.Move != nil {
+			g.Move.Sentence = cleared(g.Move.Sentence)
+		}
+	}
 	for i := range r.Requests {
 		item := &r.Requests[i]
 		item.Why, item.Progress.Sentence = cleared(item.Why), cleared(item.Progress.Sentence)
+		item.Health.Sentence, item.Health.Waived = cleared(item.Health.Sentence), cleared(item.Health.Waived)
+		for n, f := range item.Progress.Findings {
+			item.Progress.Findings[n].Detail = cleared(f.Detail)
+		}
 		for n := range item.Accepted {
 			item.Accepted[n].Reason = cleared(item.Accepted[n].Reason)
 		}

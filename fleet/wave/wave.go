@@ -11,6 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 )
 
+// Default begins with one Goal and then takes more and more.
+const Default = "1,10,25%,rest"
+
 // Sizes reads waves such as "1,10,25%,rest" for a number of Goals, and returns how many each wave has.
 // A percentage is of all Goals, rounded up. Waves for which no Goal is left are left out.
 func Sizes(text string, goals int) ([]int, error) {

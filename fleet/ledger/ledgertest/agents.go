@@ -72,3 +72,22 @@ func (a Agents) Say(t testing.TB, p fleet.Progress, which func(fleet.Item) bool)
 		}
 	}
 }
+
+// Check gives the same answer to all pending health checks, and returns how many there were.
+func (a Agents) Check(t testing.TB, h fleet.Health) (checks int) {
+	t.Helper()
+	for _, l := range a {
+		var rounds map[string]int
+		if err := l.Pool.QueryRow(t.Context(), "SELECT jsonb_object_agg(request, round) FROM loopx_fleet.health WHERE pending").Scan(&rounds); err != nil {
+			t.Fatal(err)
+		}
+		for request, round := range rounds {
+			h.Round = round
+			if err := l.ReportHealth(t.Context(), request, h); err != nil {
+				t.Fatal(err)
+			}
+		}
+		checks += len(rounds)
+	}
+	return checks
+}

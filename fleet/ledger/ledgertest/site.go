@@ -4,6 +4,7 @@ package ledgertest
 
 import (
 	"errors"
+	"sync"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
@@ -25,12 +26,18 @@ type Site struct {
 	roles map[string]string // name of the role by who
 }
 
+// installing keeps parallel tests from creating the server's roles at the same time.
+var installing sync.Mutex
+
 // New installs one with these hosts.
 func New(t testing.TB, hosts ...string) *Site {
 	t.Helper()
 	db := pgtest.New(t)
 	s := &Site{db, map[string]string{Owner: pgtest.Admin}}
-	if from, _, err := ledger.Install(t.Context(), s.URL(Owner)); err != nil || from != 0 {
+	installing.Lock()
+	from, _, err := ledger.Install(t.Context(), s.URL(Owner))
+	installing.Unlock()
+	if err != nil || from != 0 {
 		t.Fatal(from, err)
 	}
 	for who, group := range map[string]string{Operator: "loopx_fleet_operator", Second: "loopx_fleet_operator", Viewer: "loopx_fleet_viewer"} {

@@ -1,0 +1,145 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/child"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+const (
+	// overrun is how long a command may exceed its stall limit, to undo its work, before it is killed.
+	overrun = 5 * time.Second
+	// recovery is the limit of commands that have none of their own: rollback, resume and abort.
+	recovery = 2 * time.Minute
+)
+
+// command is a running child that may freeze a Goal. It is noted in the state folder, because it outlives an agent
+// that is killed.
+type command struct {
+	Version int           `json:"version"`
+	PID     int           `json:"pid"`
+	Goal    fleet.Key     `json:"goal"`
+	Request string        `json:"request"`
+	Limit   time.Duration `json:"limit_ns"`
+}
+
+func (a *agent) noteOf(c command) string {
+	return filepath.Join(a.Folder, fmt.Sprintf("command-%d.json", c.PID))
+}
+
+// guarded is the Goal's program, killed if it keeps writers out for longer than a limit. River's timeout cannot do
+// that: it runs from the start of the job, and the copy before the freeze can take hours.
+func (a *agent) guarded(g goal, request string, limit time.Duration) child.Program {
+	place, err := a.locate(g.key)
+	if err != nil {
+		return g.Program // it cannot find the Goal either
+	}
+	g.Started = func(pid int) func() {
+		c := command{stateVersion, pid, g.key, request, limit}
+		text, err := json.Marshal(c)
+		if err == nil {
+			err = atomicfile.Replace(a.noteOf(c), 0o600, text)
+		}
+		if err != nil {
+			a.Log.Error("the state folder cannot be written", "error", err)
+		}
+		ctx, stop := context.WithCancel(context.Background())
+		var guard sync.WaitGroup
+		guard.Go(func() { a.guard(ctx, c, place, func() bool { return ctx.Err() == nil }) })
+		return func() {
+			stop()
+			guard.Wait()
+			_ = atomicfile.Remove(a.noteOf(c)) // the next agent tries again
+		}
+	}
+	return g.Program
+}
+
+// guard measures how long a command keeps writers out, and kills it when it is overdue. It reads the selector and the
+// lock itself, because a command that hangs reports nothing. Same says that the process id is still the command's.
+func (a *agent) guard(ctx context.Context, c command, place authority.Place, same func() bool) {
+	var since time.Time
+	for ; ctx.Err() == nil && same(); wait(ctx, 100*time.Millisecond) {
+		now := time.Now()
+		selector, err := os.Stat(place.Selector())
+		frozen := fence.ReadSelector(place).State == fence.SelectorFrozen
+		if !frozen && lockfile.Running(place.TodoWriterLock()).PID != c.PID {
+			since = time.Time{}
+			continue
+		}
+		since = cmp.Or(since, now)
+		a.seen.froze(c.Request, span{since, now})
+		if again, gone := os.Stat(place.Selector()); frozen && err == nil && gone == nil && os.SameFile(selector, again) {
+			a.seen.froze(c.Request, span{selector.ModTime(), now}) // an earlier command may have frozen it
+		}
+		if now.Sub(since) > c.Limit+overrun && same() {
+			process, err := os.FindProcess(c.PID)
+			if err == nil {
+				err = process.Kill()
+			}
+			a.Log.Warn("killed a command that exceeded the stall limit", "goal", c.Goal.Registry+"/"+c.Goal.Goal, "pid", c.PID, "limit", c.Limit, "error", err)
+			signal(a.seen.moved)
+			return
+		}
+	}
+}
+
+// orphans are the commands that the previous agent left running.
+func (a *agent) orphans() (all []command) {
+	names, _ := fs.Glob(os.DirFS(a.Folder), "command-*.json") // it fails for a malformed pattern alone
+	for _, name := range names {
+		var c command
+		text, err := system.ReadFile(filepath.Join(a.Folder, name))
+		if err == nil && decode(name, text, &c) == nil && c.PID > 0 {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// guardOrphans guards them while they hold their Goals' operator locks, which shows that no other process has got
+// their ids.
+func (a *agent) guardOrphans(ctx context.Context, orphans []command) {
+	var guards sync.WaitGroup
+	defer guards.Wait()
+	for _, c := range orphans {
+		guards.Go(func() {
+			if place, err := a.locate(c.Goal); err == nil {
+				a.guard(ctx, c, place, func() bool { return lockfile.Running(manifest.Open(place).OperatorLock()).PID == c.PID })
+			}
+			if ctx.Err() == nil {
+				_ = atomicfile.Remove(a.noteOf(c)) // the next agent tries again
+			}
+		})
+	}
+}
+
+// locate finds a Goal's files as loopx-migrate does.
+func (a *agent) locate(key fleet.Key) (authority.Place, error) {
+	set, err := a.register(key.Registry)
+	if err != nil {
+		return authority.Place{}, err
+	}
+	home, err := set.Home(key.Goal)
+	return home.Place, err
+}
+
+func (a *agent) register(name string) (*goals.Set, error) {
+	return goals.Open(goals.Choice{Registry: a.Registries[name]}, goals.Environment)
+}

@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/child"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// checkLoopX has status ask the installed LoopX to read the Goal.
+const checkLoopX = "--check-loopx"
+
+// observe answers a request for a health check from what the Goal is like now.
+func (a *agent) observe(ctx context.Context, item fleet.Item, plan fleet.Plan) time.Duration {
+	began := time.Now()
+	status := noRegistry
+	g, known := a.goal(item.Registry, item.Goal)
+	if known {
+		if !g.busy.TryLock() { // another request may move it, and then this check is withdrawn
+			return soon
+		}
+		defer g.busy.Unlock()
+		status = a.live(ctx, g, item, plan, checkLoopX)
+	}
+	answer := status
+	if answer.Exit == 0 {
+		answer = g.Run(ctx, "manifest", "verify")
+	}
+	h := fleet.Health{Round: item.Health.Round, Took: time.Since(began).Milliseconds()}
+	if status.Facts.LoopX.Status == "checked" {
+		h.LoopX = status.Facts.LoopX.Version
+	}
+	if answer.Exit != 0 {
+		h.Pending, h.Failed, h.Code, h.Sentence = inconclusive(answer), !inconclusive(answer), answer.Code, answer.Sentence
+	}
+	if a.ledger.ReportHealth(ctx, item.ID, h) != nil || h.Pending {
+		return retry
+	}
+	return never // the server makes a new job if the request has more to do
+}
+
+// live is the status of a moved Goal. Its exit status is 0 only if agents can work on it in the plan's target.
+func (a *agent) live(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, flags ...string) child.Answer {
+	status := g.With(inTime).Run(ctx, append([]string{"status"}, flags...)...)
+	a.seen.update(g.key, status)
+	switch f := status.Facts; {
+	case f.Running != nil && status.Exit != 0:
+		return child.Answer{Exit: int(hold.KindUnreachable), Code: "goal_running", Sentence: "another command is working on the Goal"}
+	case status.Exit != 0:
+	case !f.Live:
+		return child.Answer{Exit: int(hold.KindUnproved), Code: "goals_not_live", Sentence: "agents cannot work on the Goal"}
+	case item.Verb == fleet.Cutover && f.Authority.Kind != "" && f.Authority.Kind != plan.Target:
+		// As after a rollback by hand, or one that a restored database does not know.
+		return child.Answer{Exit: int(hold.KindRefused), Code: "moved_elsewhere", Sentence: "the Goal is in " + f.Authority.Kind + " now, and not in " + plan.Target}
+	}
+	return status
+}
+
+// inconclusive reports whether a command failed for a reason that says nothing about the Goal. A flag is unknown to a
+// loopx-migrate that is older than its agent.
+func inconclusive(answer child.Answer) bool {
+	switch hold.Kind(answer.Exit) {
+	case hold.KindUnreachable, hold.KindConflict, hold.KindInterrupted, child.Killed:
+		return true
+	}
+	return slices.Contains(solved, answer.Code) || slices.Contains([]string{unused, "state_folder", "fleet_error", "unknown_flag"}, answer.Code)
+}

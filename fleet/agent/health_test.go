@@ -1,0 +1,117 @@
+package agent
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// A gate's check looks at the Goal again, also when its request was closed long ago.
+func TestHealthChecks(t *testing.T) {
+	t.Parallel()
+	for script, want := range map[string]fleet.Health{
+		"status 0 checked, manifest 0 done":             {LoopX: "2.1.1"},
+		"status 6 selected_store_missing":               {Failed: true, Code: "selected_store_missing"},
+		"status 6 loopx_check_failed":                   {Failed: true, Code: "loopx_check_failed"},
+		"status 6 frozen":                               {Failed: true, Code: "frozen"},
+		"status 0 file":                                 {Failed: true, Code: "moved_elsewhere"},
+		"status 0 live, manifest 4 manifest_not_proved": {Failed: true, Code: "manifest_not_proved"},
+		"status 6 running":                              {Pending: true, Code: "goal_running"},
+		"status 7 away":                                 {Pending: true, Code: "away"},
+		"status 0 live, manifest 9 killed":              {Pending: true, Code: "killed"},
+	} {
+		a, p, _ := pretend(t, script)
+		p.item.Closed, p.item.Progress.State, p.item.Health = &noon, fleet.Settled, fleet.Health{Round: 3, Pending: true}
+		again := a.look(t.Context(), "r1", 1)
+		got := p.item.Health
+		if want.Round, got.Took, got.Sentence = 3, 0, ""; got != want || (again == retry) != want.Pending {
+			t.Errorf("%s: %+v, again after %s", script, got, again)
+		}
+	}
+}
+
+func TestAGoalKeepsItsHandoffMode(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]bool{"small": true, "soft": false} {
+		a, _ := surveyor(t)
+		a.Registries["harbour"] = filepath.Join(fixture.Copy(t, "legacy/"+name), "project", ".loopx", "registry.json")
+		g, _ := a.goal("harbour", "demo-"+name)
+		_, words, err := a.asked(t.Context(), g, a.ledger.(*paper).item, fleet.Plan{Target: "sqlite", Limits: fleet.Limits{Handoff: "hard_lease", Stopped: true}})
+		if err != nil || !slices.Contains(words, "--writers-stopped") || slices.Contains(words, "hard_lease") != want {
+			t.Errorf("%s: %v, %v", name, words, err)
+		}
+	}
+}
+
+func TestRehearsals(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		script  string
+		earlier bool
+		want    fleet.State
+	}{
+		{"cutover 3 unrehearsed, rehearse 0 done, cutover 0 preview", false, fleet.Ready},
+		{"cutover 3 unrehearsed, rehearse 4 differs", false, fleet.Held},
+		{"cutover 3 hold", false, fleet.Held},
+		{"cutover 0 preview", true, fleet.Ready},
+		{"cutover 3 outdated, cutover 3 unrehearsed, rehearse 0 done, cutover 0 preview", true, fleet.Ready},
+	} {
+		a, p, script := pretend(t, c.script)
+		p.item.Released, p.plan.Limits.Rehearse = nil, true
+		if g, _ := a.goal("harbour", "crane"); c.earlier {
+			must(t, os.WriteFile(a.rehearsal(g), nil, 0o600))
+		}
+		a.look(t.Context(), "r1", 1)
+		if left, err := os.ReadFile(script); err != nil || len(left) > 0 || !slices.Equal(p.told, []fleet.State{c.want}) {
+			t.Errorf("%s: told %v; the script has left %q, %v", c.script, p.told, left, err)
+		}
+	}
+}
+
+func TestAnotherGoalsStallIsNoForecast(t *testing.T) {
+	t.Parallel()
+	a, p, _ := pretend(t, "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away, cutover 0 preview")
+	a.look(t.Context(), "r1", 1)
+	p.item.ID, p.item.Goal, p.item.Released, p.item.Progress = "r2", "quay", nil, fleet.Progress{}
+	if a.look(t.Context(), "r2", 1); p.item.Progress.State != fleet.Ready || p.item.Progress.Expected != nil {
+		t.Errorf("%+v", p.item.Progress)
+	}
+}
+
+// A Goal that left its legacy files between the survey and the reading is no orphan.
+func TestAMovedGoalIsNoOrphan(t *testing.T) {
+	t.Parallel()
+	a, folder := surveyor(t)
+	a.Registries["harbour"] = filepath.Join(folder, "registry.json")
+	one := fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}, Authority: "legacy", Live: true}
+	a.seen.set(map[fleet.Key]fleet.Goal{one.Key: one}, "")
+	if a.inspect(t.Context(), one); a.seen.all()[0].Orphan != "" {
+		t.Errorf("%+v", a.seen.all())
+	}
+}
+
+func TestVersionsOfTheStateFolder(t *testing.T) {
+	folder := shelf(t.TempDir())
+	for version, want := range map[string]string{``: "", `"version": 1,`: "", `"version": 2, "line": 7,`: "agent_state_newer"} {
+		must(t, os.WriteFile(folder.path("r1"), []byte(`{`+version+`"request": "r1", "attempt": 2, "waits": 1}`), 0o600))
+		if s, err := folder.read(folder.path("r1")); ledgertest.Reason(err) != want || want == "" && s.Attempt != 2 {
+			t.Errorf("%s: %+v, %v", version, s, err)
+		}
+	}
+	must(t, os.WriteFile(folder.path("turn"), []byte(`{"version": 2}`), 0o600))
+	if err := (&voice{folder: string(folder)}).turn(t.Context()); ledgertest.Reason(err) != "agent_state_newer" {
+		t.Error(err)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,56 @@
+package agent
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/fleet/child"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+)
+
+// rehearsal is the file with the result of a Goal's latest rehearsal.
+func (a *agent) rehearsal(g goal) string {
+	return filepath.Join(a.Folder, fmt.Sprintf("rehearsal-%x.json", sha256.Sum256([]byte(g.name()))))
+}
+
+// rehearse runs a migration and its rollback on disposable copies, and keeps the result if it passes.
+func (a *agent) rehearse(ctx context.Context, g goal, target string) child.Answer {
+	if err := atomicfile.Remove(a.rehearsal(g)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return broken("state_folder", err)
+	}
+	words := []string{"rehearse", "--arms", target, "--out", a.rehearsal(g)}
+	if target == "postgresql" && a.RehearsalServer != "" {
+		words = append(words, "--server", a.RehearsalServer, "--production", a.Postgres)
+	}
+	answer := g.Run(ctx, words...)
+	a.Log.Info("a command ended", "goal", g.name(), "command", "rehearse", "exit", answer.Exit, "reason", answer.Code)
+	if answer.Exit != 0 {
+		answer.Sentence = "the rehearsal failed: " + answer.Sentence
+	}
+	return answer
+}
+
+// rehearsed previews a migration with a rehearsal. It makes one if there is none, or if loopx-migrate refuses the last.
+func (a *agent) rehearsed(ctx context.Context, g goal, target string, preview func(...string) (child.Answer, []string)) (child.Answer, []string) {
+	if _, err := os.Stat(a.rehearsal(g)); err == nil {
+		if answer, line := preview("--rehearsal", a.rehearsal(g)); !stands(answer, hold.RehearsalOutdated) && answer.Code != "rehearsal_invalid" {
+			return answer, line
+		}
+	}
+	// A rehearsal is expensive, and would hide the other holds.
+	if answer, line := preview(); line == nil && (len(answer.Standing()) != 1 || !stands(answer, hold.RehearsalMissing)) {
+		answer.Facts.Holds = slices.DeleteFunc(answer.Standing(), func(h hold.Hold) bool { return h.Code == hold.RehearsalMissing })
+		return answer, nil
+	}
+	if answer := a.rehearse(ctx, g, target); answer.Exit != 0 {
+		return answer, nil
+	}
+	return preview("--rehearsal", a.rehearsal(g))
+}

@@ -1,0 +1,197 @@
+package board
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/control"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+)
+
+// steering is the preview of an action on a plan, with the form that executes it.
+type steering struct {
+	sheet
+	Plan, Effect, Button string
+	Terms                [][2]string
+	Waves                []fleet.Lot
+	Goals                []fleet.Key
+	Holds                []fleet.HoldCount
+	Fields               map[string]string // hidden ones, which bind the action to what is shown
+	Reason               bool              // it asks for one
+	Problem              string            // why it cannot be done
+}
+
+// steer returns the empty preview for a request, and refuses a viewer.
+func (b *Board) steer(w http.ResponseWriter, r *http.Request, p ledger.Person) (*steering, bool) {
+	if !p.Operator {
+		b.refuse(w, &p, hold.Refuse(hold.KindRefused, "permission_denied", "Only operators can change a plan"))
+		return nil, false
+	}
+	plan := r.PathValue("plan")
+	return &steering{sheet: sheet{"Plan " + plan, &p}, Plan: plan, Fields: map[string]string{"token": formToken(r)}}, true
+}
+
+// show renders a preview, or why the action was refused.
+func (b *Board) show(w http.ResponseWriter, s *steering, err error) {
+	status := http.StatusOK
+	if err != nil {
+		refusal := hold.AsRefusal(err)
+		if s.Problem, status = refusal.Sentence, statusOf(refusal); status == http.StatusNotFound && refusal.Reason != "plan_unknown" {
+			status = http.StatusConflict
+		}
+	}
+	b.render(w, status, "steer", s)
+}
+
+var noAction = hold.Refuse(hold.KindUsage, "argument_value", "there is no such action")
+
+// preview shows what an action would do.
+func (b *Board) preview(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	if s, may := b.steer(w, r, p); may {
+		b.show(w, s, s.describe(r.Context(), b.ledger, r.PathValue("action"), r.URL.Query()))
+	}
+}
+
+func (s *steering) describe(ctx context.Context, l *ledger.Ledger, action string, query url.Values) error {
+	plan, found, err := control.Look(ctx, l, s.Plan)
+	if err != nil {
+		return err
+	}
+	s.Terms = slices.Concat([][2]string{{"target", plan.Target}, {"Goals left", cmp.Or(Summary(found.States), "none")}}, Terms(plan, found.Accepted))
+	s.Fields["digest"] = plan.Digest
+	switch action {
+	case "pause":
+		s.Button, s.Effect = "Pause", "No further Goal starts to move. Migrations in progress finish."
+	case "continue":
+		s.Button, s.Effect = "Continue", "Released Goals start to move. The next wave begins when all earlier Goals pass a new health check."
+	case "retry":
+		s.Button, s.Effect = "Retry", "If this Goal failed a health check, it is checked again now. Otherwise it is tried again once the plan runs."
+		key, err := goalOf(query)
+		s.Goals = []fleet.Key{key}
+		return err
+	case "accept":
+		s.Button, s.Effect, s.Reason = "Accept", "These holds are accepted in your name. You cannot approve the plan afterwards.", true
+		s.Holds = slices.DeleteFunc(found.Holds, func(h fleet.HoldCount) bool { return !h.Acceptable || hold.ByRecord(h.Code) })
+		if len(s.Holds) == 0 {
+			return hold.Refuse(hold.KindRefused, "nothing_held", "the plan has no hold that can be accepted here")
+		}
+	case "approve":
+		s.Button, s.Effect, s.Holds = "Approve", "You approve these Goals, waves, limits and accepted holds. Any change needs a new approval.", found.Holds
+		if plan.Limits.Waves != "" {
+			s.Waves, err = control.Waves(ctx, l, s.Plan)
+		}
+	case "start":
+		s.Button, s.Effect = "Start", "The first wave begins. The others follow as their gates open."
+		start, err := control.Preview(ctx, l, s.Plan, "")
+		s.Waves = start.Waves
+		return err
+	case "rollback":
+		return s.describeRollback(ctx, l, query.Get("part"))
+	default:
+		return noAction
+	}
+	return err
+}
+
+func (s *steering) describeRollback(ctx context.Context, l *ledger.Ledger, text string) error {
+	part, err := control.ParsePart(text)
+	if err != nil {
+		return err
+	}
+	back, err := control.LookBack(ctx, l, s.Plan, part)
+	s.Terms, s.Goals, s.Fields["digest"] = nil, back.Goals, back.Digest
+	s.Button, s.Effect = "Roll back", "These Goals return to their previous stores now, with all later commits. The plan stops."
+	for _, code := range slices.Sorted(maps.Keys(back.Holds)) {
+		s.Holds = append(s.Holds, fleet.HoldCount{Code: code, Goals: back.Holds[code], Sentence: meaning(code)})
+	}
+	if len(s.Holds) > 0 {
+		s.Fields["as"] = back.Plan
+		s.Button, s.Effect = "Plan the rollback", "This rollback has holds, so it becomes the new plan "+back.Plan+", in which they can be accepted. This plan stops, and nothing moves yet."
+	}
+	return err
+}
+
+func meaning(code string) string {
+	entry, _ := reason.Lookup(code) // an agent may be newer than its server
+	return entry.Meaning
+}
+
+func goalOf(values url.Values) (fleet.Key, error) {
+	key, err := fleet.ParseKey(values.Get("goal"))
+	if err != nil {
+		return key, hold.Refuse(hold.KindUsage, "argument_value", "%v", err)
+	}
+	return key, nil
+}
+
+// execute does what a preview showed, on a connection of the person's own role.
+func (b *Board) execute(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	s, may := b.steer(w, r, p)
+	if !may {
+		return
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, 10_000)
+	if subtle.ConstantTimeCompare([]byte(r.PostFormValue("token")), []byte(formToken(r))) != 1 {
+		b.show(w, s, hold.Refuse(hold.KindRefused, "permission_denied", "this form is not from your session; open the preview again"))
+		return
+	}
+	l, err := b.door.connect(r)
+	if err == nil {
+		defer l.Close()
+		err = s.apply(r.Context(), l, r.PathValue("action"), r.Form)
+	}
+	if err != nil {
+		b.show(w, s, err)
+		return
+	}
+	b.mu.Lock()
+	clear(b.looks) // the next page shows the change
+	b.mu.Unlock()
+	http.Redirect(w, r, "/?"+url.Values{"plan": {cmp.Or(r.Form.Get("as"), s.Plan)}}.Encode(), http.StatusSeeOther)
+}
+
+func (s *steering) apply(ctx context.Context, l *ledger.Ledger, action string, form url.Values) (err error) {
+	switch action {
+	case "pause":
+		err = control.Pause(ctx, l, s.Plan)
+	case "continue":
+		_, err = control.Continue(ctx, l, s.Plan)
+	case "retry":
+		key, err := goalOf(form)
+		if err != nil {
+			return err
+		}
+		return control.Retry(ctx, l, s.Plan, key)
+	case "accept":
+		if len(form["code"]) == 0 {
+			return hold.Refuse(hold.KindUsage, "argument_missing", "choose the holds to accept")
+		}
+		_, err = control.Accept(ctx, l, s.Plan, form["code"], s.Person.Name, form.Get("reason"))
+	case "approve":
+		err = control.Approve(ctx, l, s.Plan, form.Get("digest"))
+	case "start":
+		_, err = control.Execute(ctx, l, s.Plan, "", form.Get("digest"))
+	case "rollback":
+		part, err := control.ParsePart(form.Get("part"))
+		if err != nil {
+			return err
+		}
+		if form.Has("as") {
+			_, err = control.DraftRollback(ctx, l, s.Plan, part, form.Get("as"))
+		} else {
+			_, err = control.Rollback(ctx, l, s.Plan, part, form.Get("digest"))
+		}
+		return err
+	default:
+		return noAction
+	}
+	return err
+}

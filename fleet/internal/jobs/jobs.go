@@ -1,0 +1,23 @@
+// Package jobs has the settings of River on which the server and the agents must agree.
+package jobs
+
+import (
+	"time"
+
+	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/rivertype"
+)
+
+// Control is the queue of the server's own jobs.
+const Control = "control"
+
+// Timeout is how long an agent may work on one request. It has to outlast the copy of the largest Goal.
+const Timeout = 2 * time.Hour
+
+// Backoff is River's retry policy, limited to ten minutes between attempts.
+type Backoff struct{ river.DefaultClientRetryPolicy }
+
+// NextRetry is when a failed job runs again.
+func (b *Backoff) NextRetry(job *rivertype.JobRow) time.Time {
+	return time.Now().Add(min(time.Until(b.DefaultClientRetryPolicy.NextRetry(job)), 10*time.Minute))
+}

@@ -1,0 +1,103 @@
+//go:build scale
+
+package ledger_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/riverqueue/river"
+
+	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+)
+
+// bouncer starts a real PgBouncer with default settings in front of a site, and returns its port.
+func bouncer(t *testing.T, site *ledgertest.Site, mode string) int {
+	t.Helper()
+	program, err := exec.LookPath("pgbouncer")
+	if err != nil {
+		if program, err = exec.LookPath("/usr/sbin/pgbouncer"); err != nil {
+			t.Skip("PgBouncer is not installed")
+		}
+	}
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	port, dir, users := free.Addr().(*net.TCPAddr).Port, t.TempDir(), ""
+	for _, who := range []string{"north", ledgertest.Operator, ledgertest.Viewer} {
+		users += fmt.Sprintf("%q %q\n", site.Role(who), site.DB.Password())
+	}
+	ini := fmt.Sprintf("[databases]\n* = host=127.0.0.1 port=%d\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\n"+
+		"auth_type = scram-sha-256\nauth_file = users\npool_mode = %s\n", site.DB.Port(), port, mode)
+	if os.Getuid() == 0 {
+		ini += "user = nobody\n"
+	}
+	command := exec.CommandContext(t.Context(), program, "ini")
+	command.Dir = dir
+	if err := errors.Join(free.Close(), os.Chmod(dir, 0o755), os.WriteFile(filepath.Join(dir, "users"), []byte(users), 0o644),
+		os.WriteFile(filepath.Join(dir, "ini"), []byte(ini), 0o644), command.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = command.Wait() }) // it is killed
+	for range 600 {
+		if conn, err := net.Dial("tcp", free.Addr().String()); err == nil && conn.Close() == nil {
+			return port
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+	t.Fatal("PgBouncer did not start")
+	return 0
+}
+
+func TestBehindPgBouncer(t *testing.T) {
+	ctx, site := t.Context(), ledgertest.New(t, "north")
+	port := bouncer(t, site, "session")
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	operator, err := ledger.Open(ctx, site.DB.URL(site.Role(ledgertest.Operator), port))
+	must(nil, err)
+	defer operator.Close()
+	north, err := ledger.OpenAgent(ctx, site.DB.URL(site.Role("north"), port))
+	must(nil, err)
+	defer north.Close()
+	claim, err := north.Claim(ctx, "north", "first")
+	must(nil, err)
+	must(claim.Speak(ctx, "machine", 0, "step"))
+	if _, err := north.Claim(ctx, "north", "second"); ledgertest.Reason(err) != "host_taken" {
+		t.Error("a second agent:", err)
+	}
+	must(nil, claim.Close())
+	must(nil, operator.Draft(ctx, fleet.Plan{Name: "spring", Target: "sqlite"}, []fleet.Key{{Host: "north", Registry: "harbour", Goal: "crane"}}))
+	did, workers := make(chan string, 1), river.NewWorkers()
+	river.AddWorker(workers, &worker{did: did})
+	client, err := north.Client(river.Config{Queues: map[string]river.QueueConfig{fleet.Queue("north"): {MaxWorkers: 1}}, Workers: workers, LeaderElectionDisabled: true})
+	must(nil, err)
+	must(nil, client.Start(ctx))
+	must(nil, north.Say(ctx, "north", fleet.Progress{Request: <-did, State: fleet.Ready}))
+	must(nil, client.Stop(ctx))
+	must(operator.Snapshot(ctx, ""))
+	must(operator.SignIn(ctx, site.Role(ledgertest.Viewer), site.DB.Password()))
+	if _, err := operator.SignIn(ctx, site.Role(ledgertest.Viewer), "wrong"); ledgertest.Reason(err) != "sign_in_refused" {
+		t.Error("a wrong password:", err)
+	}
+
+	shared, err := ledger.OpenAgent(ctx, site.DB.URL(site.Role("north"), bouncer(t, site, "transaction")))
+	must(nil, err)
+	defer shared.Close()
+	if _, err := shared.Claim(ctx, "north", "third"); ledgertest.Reason(err) != "fleet_needs_session" {
+		t.Error("in transaction mode:", err)
+	}
+}
