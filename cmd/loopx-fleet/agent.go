@@ -24,17 +24,17 @@ import (
 func (e *env) agentCommand() *cli.Command {
 	return &cli.Command{
 		Name: "agent", Usage: "move the Goals of this host when the fleet asks for it",
-		Description: "It runs until it is asked to end (SIGTERM), and then lets what runs come to an end. Where a Goal is\n" +
-			"frozen and nobody works on it, it finishes the migration or gives the Goal back.",
+		Description: "It runs until SIGTERM, and then lets running migrations finish. If a Goal is\n" +
+			"frozen by a command that died or is overdue, it finishes or reverts the migration.",
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "registry", EnvVars: []string{"LOOPX_FLEET_REGISTRY"}, Usage: "a LoopX registry, global or of one project, and its name in the fleet, `NAME=FILE`; may be repeated"},
-			&cli.StringFlag{Name: "state-dir", EnvVars: []string{"LOOPX_FLEET_STATE_DIR"}, Usage: "where it remembers what it began, a `DIR` on this host"},
+			&cli.StringFlag{Name: "state-dir", EnvVars: []string{"LOOPX_FLEET_STATE_DIR"}, Usage: "a local `DIR` for the state of migrations in progress"},
 			&cli.StringFlag{Name: "program", EnvVars: []string{"LOOPX_FLEET_PROGRAM"}, Usage: "`PATH` of loopx-migrate; by default the one beside this program, or on PATH"},
-			&cli.StringFlag{Name: "postgres", EnvVars: []string{"LOOPX_FLEET_POSTGRES"}, Usage: "where Goals go that move to PostgreSQL, a `URL` without a password"},
+			&cli.StringFlag{Name: "postgres", EnvVars: []string{"LOOPX_FLEET_POSTGRES"}, Usage: "`URL` of the target of migrations to PostgreSQL, without a password; it needs loopx-migrate pg install"},
 			&cli.StringFlag{Name: "tenant", EnvVars: []string{"LOOPX_FLEET_TENANT"}, Usage: "their tenant's `ID` there"},
 			&cli.StringFlag{Name: "rehearsal-server", EnvVars: []string{"LOOPX_FLEET_REHEARSAL_SERVER"}, Usage: "`URL` of a disposable PostgreSQL server for rehearsals; by default each starts a private one"},
 			&cli.IntFlag{Name: "slots", Value: 2, Usage: "how many Goals it works on at a time, `N`"},
-			&cli.DurationFlag{Name: "frozen-at-most", Value: 10 * time.Minute, Usage: "free Goals that somebody else froze this `TIME` ago; 0 leaves them alone"},
+			&cli.DurationFlag{Name: "frozen-at-most", Value: 10 * time.Minute, Usage: "unfreeze Goals that somebody else froze this `TIME` ago; 0 leaves them alone"},
 		},
 		Action: e.runAgent,
 	}
@@ -67,7 +67,7 @@ func (e *env) agentSettings(c *cli.Context) (s agent.Settings, err error) {
 	case cmdline.HoldsPassword(s.RehearsalServer):
 		return s, seenByAll("--rehearsal-server")
 	case c.String("state-dir") == "":
-		return s, hold.Refuse(hold.KindUsage, "state_dir_required", "where may the agent remember what it began? Give --state-dir")
+		return s, hold.Refuse(hold.KindUsage, "state_dir_required", "the agent needs a directory for its state: give --state-dir")
 	}
 	if s.Folder, err = filepath.Abs(c.String("state-dir")); err != nil {
 		return s, err

@@ -11,8 +11,8 @@ import (
 
 func (e *env) demoCommand() *cli.Command {
 	return &cli.Command{
-		Name: "demo", Usage: "move disposable Goals on three pretended hosts",
-		Description: "An agent is killed in the middle, and a wave goes back. It needs PostgreSQL's server programs, and removes all that it made.",
+		Name: "demo", Usage: "move disposable Goals on three simulated hosts",
+		Description: "An agent is killed in the middle, and a wave is rolled back. It needs loopx-migrate and PostgreSQL's server programs, and removes all that it made.",
 		Flags:       []cli.Flag{&cli.IntFlag{Name: "goals", Value: 20, Usage: "how many Goals, `N`"}},
 		Action: func(c *cli.Context) error {
 			e.answer.command = "demo"

@@ -28,7 +28,7 @@ func (e *env) app() *cli.App {
 		Name:  "loopx-fleet",
 		Usage: "Move many LoopX Goals on many hosts, in waves.",
 		Description: "An agent on each host moves its Goals. A PostgreSQL database has the plans.\n" +
-			"loopx-fleet demo shows it on this machine.",
+			"loopx-fleet demo shows it. For one machine, use loopx-migrate cutover --all.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "database", EnvVars: []string{"LOOPX_FLEET_DATABASE"}, Usage: "the fleet's PostgreSQL database, a `URL`, also as LOOPX_FLEET_DATABASE; the password comes from PGPASSFILE, a service file or PGPASSWORD"},
 			&cli.StringFlag{Name: "output", Value: "table", Usage: "for people, or one object for programs `table|json`"},
@@ -61,8 +61,8 @@ var tasks = []cmdline.Task{
 	{Title: "On each host", Example: "agent --registry NAME=FILE --state-dir DIR", Commands: []string{"agent"}},
 	{Title: "Move Goals", Example: "plan PLAN --to sqlite", Commands: []string{"plan", "accept", "approve", "start"}},
 	{Title: "Steer a move", Example: "pause PLAN", Commands: []string{"pause", "continue", "stop", "skip", "retry", "rollback"}},
-	{Title: "See how it goes", Example: "status", Commands: []string{"status", "goals", "serve"}},
-	{Title: "Prove how it went", Example: "report PLAN --to DIR", Commands: []string{"report", "verify"}},
+	{Title: "Monitor", Example: "status", Commands: []string{"status", "goals", "serve"}},
+	{Title: "Keep evidence", Example: "report PLAN --to DIR", Commands: []string{"report", "verify"}},
 	{Title: "This program", Commands: []string{"demo", "version"}, Brief: true},
 }
 

@@ -17,7 +17,7 @@ import (
 
 func (e *env) goalsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "goals", Usage: "the Goals of all hosts: where each lies, and how far it is",
+		Name: "goals", Usage: "list the Goals of all hosts, with store and progress",
 		Description: "The agents report them. The state is what the agent sees of a Goal (" + joined(fleet.Standings) +
 			") or how far the newest request for it is (" + joined(fleet.States) + ").",
 		Flags: []cli.Flag{

@@ -13,17 +13,17 @@ import (
 
 func (e *env) installCommand() *cli.Command {
 	return &cli.Command{
-		Name: "install", Usage: "make the fleet's tables in a database, or bring them to this release",
-		Description: "Run it as the owner of the database, who may make roles. Agents go on meanwhile. Where the tables are those of\n" +
+		Name: "install", Usage: "create or upgrade the fleet's tables",
+		Description: "Run it as the owner of the database, with the CREATEROLE privilege. Agents keep running. If the tables are those of\n" +
 			"this release, it changes nothing.",
 		Action: func(c *cli.Context) error {
 			e.answer.command = "install"
 			from, to, err := ledger.Install(c.Context, c.String("database"))
 			switch from {
 			case 0:
-				e.answer.sentence = "The tables are made. Next, give each host a role: loopx-fleet host add HOST ROLE"
+				e.answer.sentence = "The tables are created. Next, give each host a role: loopx-fleet host add HOST ROLE"
 			case to:
-				e.answer.sentence = "The tables are there already. Nothing was changed."
+				e.answer.sentence = "The tables are up to date."
 			default:
 				e.answer.sentence = fmt.Sprintf("The tables had version %d, and have version %d now.", from, to)
 			}
@@ -36,11 +36,11 @@ func (e *env) hostCommand() *cli.Command {
 	return &cli.Command{Name: "host", Usage: "the hosts of the fleet", ArgsUsage: "list|add|moved", Subcommands: []*cli.Command{{
 		Name: "list", Usage: "each host, and whether its agent works", Action: e.withLedger(e.hosts),
 	}, {
-		Name: "add", Usage: "let a role of the database speak for a host", ArgsUsage: "HOST ROLE",
-		Description: "The agent of the host connects as this role. It can work for no other host.",
+		Name: "add", Usage: "register a host and its agent's database role", ArgsUsage: "HOST ROLE",
+		Description: "Run it as the role that ran install. The agent of the host connects as this role. It can work for no other host.",
 		Action:      e.withLedger(e.addHost),
 	}, {
-		Name: "moved", Usage: "say that a host is another machine now", ArgsUsage: "HOST",
+		Name: "moved", Usage: "move a host's name to another machine", ArgsUsage: "HOST",
 		Description: "The database knows the machine that speaks for a host, and refuses a copy of it. After this it takes\n" +
 			"the next one that connects.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "execute", Usage: "do it"}},
@@ -68,6 +68,6 @@ func (e *env) addHost(ctx context.Context, c *cli.Context, l *ledger.Ledger) err
 	if !fleet.Name(host) || role == "" {
 		return hold.Refuse(hold.KindUsage, "argument_value", "write loopx-fleet host add HOST ROLE; a host has lower-case letters, digits, dots and hyphens")
 	}
-	e.answer.sentence = fmt.Sprintf("%s speaks for %s.", role, host)
+	e.answer.sentence = fmt.Sprintf("%s is the agent's role for %s.", role, host)
 	return l.AddHost(ctx, host, role)
 }

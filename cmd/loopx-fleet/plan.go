@@ -216,7 +216,7 @@ func (e *env) leadOn(p fleet.Plan, found fleet.Forecast) {
 	case p.Phase != fleet.Draft:
 		e.answer.lead("status", p.Name)
 	case waiting > 0:
-		e.answer.sentence = fmt.Sprintf("%s must still be seen. Look again in a moment.", fleet.Goals(waiting))
+		e.answer.sentence = fmt.Sprintf("%s must still be previewed. Look again in a moment.", fleet.Goals(waiting))
 		e.answer.lead("plan", p.Name)
 	case found.States[fleet.Later] > 0:
 		e.answer.sentence = fmt.Sprintf("The preview of %s failed for the reason above. The agents retry it; after a repair, --again does so at once.", fleet.Goals(found.States[fleet.Later]))
@@ -226,7 +226,7 @@ func (e *env) leadOn(p fleet.Plan, found fleet.Forecast) {
 		e.answer.sentence = fmt.Sprintf("%s and %s have the same id, and one PostgreSQL tenant cannot hold both.", found.Clashes[0], found.Clashes[1])
 		e.answer.lead("skip", p.Name, found.Clashes[1].String(), "--reason", "THE REASON")
 	case found.States[fleet.Ready] < found.Goals:
-		e.answer.sentence = "It can start when every Goal is ready. Solve what holds the others, on their hosts or with these lines, or skip them."
+		e.answer.sentence = "It can start when every Goal is ready. Resolve what holds the others, on their hosts or with these commands, or skip them."
 		e.solve(p, found.Holds)
 	case found.Slow > 0:
 		e.answer.sentence = fmt.Sprintf("%s would exceed the limit of the write stall, and so undo the move.", fleet.Goals(found.Slow))

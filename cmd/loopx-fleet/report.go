@@ -34,7 +34,7 @@ func (e *env) report(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 		return err
 	}
 	e.answer.fact("report", w)
-	e.answer.sentence = fmt.Sprintf("The report has %s. Open %s, and keep its seal elsewhere: %s", fleet.Goals(w.Goals), filepath.Join(dir, "report.html"), w.Index.Seal)
+	e.answer.sentence = fmt.Sprintf("The report has %s. Open %s, and keep its checksum elsewhere: %s", fleet.Goals(w.Goals), filepath.Join(dir, "report.html"), w.Index.Seal)
 	e.answer.lead("verify", dir, "--seal", w.Index.Seal)
 	if len(w.Missing) > 0 {
 		table := screen.Table{Head: []string{"without evidence", "command", "why"}}
@@ -61,7 +61,7 @@ func (e *env) verify(c *cli.Context) error {
 		return err
 	}
 	if want := strings.TrimPrefix(c.String("seal"), "sha256:"); want != "" && want != checked.Index.Seal && len(altered) == 0 {
-		return hold.Refuse(hold.KindDiffers, "report_other", "this is another report: its seal is %s", checked.Index.Seal)
+		return hold.Refuse(hold.KindDiffers, "report_other", "this is another report: its checksum is %s", checked.Index.Seal)
 	}
 	e.answer.fact("checked", checked)
 	if len(altered) > 0 {
@@ -74,10 +74,10 @@ func (e *env) verify(c *cli.Context) error {
 		e.answer.fact("altered", names)
 		return hold.Refuse(hold.KindDiffers, "report_altered", "the report is not as it was written: %s", altered[0])
 	}
-	e.answer.sentence = fmt.Sprintf("The report is as it was written on %s. Files: %d. Moves with evidence: %d. Its seal is %s",
+	e.answer.sentence = fmt.Sprintf("The report is as it was written on %s. Files: %d. Moves with evidence: %d. Its checksum is %s",
 		checked.Index.MadeAt.Format(screen.TimeLayout), len(checked.Index.Parts)-checked.Evidence, checked.Evidence, checked.Index.Seal)
 	if len(checked.Unproved) > 0 {
-		table := screen.Table{Head: []string{"page not proved"}}
+		table := screen.Table{Head: []string{"page not verified"}}
 		for _, name := range checked.Unproved {
 			table.Mark(true, name)
 		}

@@ -19,7 +19,7 @@ import (
 
 func (e *env) rollbackCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rollback", Usage: "move a wave or a Goal back, with all that was committed since", ArgsUsage: "PLAN WAVE-OR-GOAL",
+		Name: "rollback", Usage: "roll back a wave or a Goal, keeping later commits", ArgsUsage: "PLAN WAVE-OR-GOAL",
 		Description: "Without --execute it shows the Goals and their holds. A rollback with holds needs a plan of its own (--as), in which they are accepted and approved. A plan that runs is stopped. Goals that have not moved stay as they are.",
 		Flags:       []cli.Flag{&cli.StringFlag{Name: "as", Usage: "draft the rollback as a new plan with this `NAME`; nothing moves until that starts"}, digestFlag(), planDigestFlag(), executeFlag()},
 		Action:      e.withLedger(e.rollback),
@@ -57,7 +57,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 		return err
 	}
 	e.answer.fact("rollback", back)
-	goals := screen.Table{Head: []string{"Goals to move back"}}
+	goals := screen.Table{Head: []string{"Goals to roll back"}}
 	for _, key := range back.Goals {
 		goals.Add(key.String())
 	}
@@ -70,7 +70,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 		}
 		e.answer.tables = append(e.answer.tables, holds)
 	}
-	e.answer.sentence = "Each goes back to the store that it came from, with all that was committed since. "
+	e.answer.sentence = "Each returns to its previous store, with all later commits. "
 	for _, state := range fleet.States {
 		if n := back.Stay[state]; n > 0 {
 			e.answer.sentence += fmt.Sprintf("Left as they are: %s of the wave (%s). ", fleet.Goals(n), fleet.Word(state))
@@ -82,7 +82,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 		return nil
 	}
 	if digest != "" {
-		e.answer.sentence += "Their agents move them back now."
+		e.answer.sentence += "Their agents roll them back now."
 		e.answer.lead("status", name)
 		return nil
 	}

@@ -20,7 +20,7 @@ import (
 
 func (e *env) serveCommand() *cli.Command {
 	return &cli.Command{
-		Name: "serve", Usage: "let the waves begin, and show the fleet on a page",
+		Name: "serve", Usage: "release waves and serve the web page",
 		Description: "Run it as an operator. People sign in to the page with their own roles of the database, which has to ask for their passwords: " +
 			"give --database a host name. Several servers may run at once. Without one, no wave begins.",
 		Flags: []cli.Flag{

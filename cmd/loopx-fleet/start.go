@@ -44,7 +44,7 @@ func previewed(c *cli.Context) (string, error) {
 		return "", err
 	}
 	if c.Bool("execute") != (digest != "") {
-		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --execute go together: run %s without both, and paste the line that it prints", c.Command.Name)
+		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --execute go together: run %s without both, and then the command that it prints", c.Command.Name)
 	}
 	return digest, nil
 }
@@ -52,7 +52,7 @@ func previewed(c *cli.Context) (string, error) {
 func (e *env) startCommand() *cli.Command {
 	return &cli.Command{
 		Name: "start", Usage: "start a plan, wave after wave", ArgsUsage: "PLAN",
-		Description: "Without --execute it shows the waves. A wave begins when every Goal before it has moved and passed its checks. The first surprise stops the plan.",
+		Description: "Without --execute it shows the waves. A wave begins when every Goal before it has moved and passed a new health check. The first failure stops the plan.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "waves", Usage: "wave `SIZES`: numbers, percentages or rest (default: those of the plan, or " + wave.Default + ")"},
 			digestFlag(), planDigestFlag(), executeFlag(),
@@ -129,15 +129,15 @@ func (e *env) turnCommand(name, usage, text, sentence string, turn func(context.
 }
 
 func (e *env) pauseCommand() *cli.Command {
-	return e.turnCommand("pause", "let no other Goal of a plan begin", "Goals that move right now go on.", "Nothing more begins. What moves right now goes on.", control.Pause)
+	return e.turnCommand("pause", "start no further Goal of a plan", "Migrations in progress finish.", "Nothing more begins. Migrations in progress finish.", control.Pause)
 }
 
 func (e *env) stopCommand() *cli.Command {
-	return e.turnCommand("stop", "stop a plan, as a surprise does", "Goals that move right now go on. Nothing is taken back: rollback does that.", "The plan is stopped. What moves right now goes on.", control.Stop)
+	return e.turnCommand("stop", "stop a plan, as a failure does", "Migrations in progress finish. Nothing is rolled back.", "The plan is stopped. Migrations in progress finish.", control.Stop)
 }
 
 func (e *env) continueCommand() *cli.Command {
-	return e.turnCommand("continue", "let a plan go on that is paused or stopped", "After a surprise each Goal that it names has to be retried or skipped first.", "The plan goes on.",
+	return e.turnCommand("continue", "resume a paused or stopped plan", "Each Goal that failed has to be retried or skipped first.", "The plan continues.",
 		func(ctx context.Context, l *ledger.Ledger, name string) error {
 			first, err := control.Continue(ctx, l, name)
 			if first != nil {
@@ -150,7 +150,7 @@ func (e *env) continueCommand() *cli.Command {
 
 func (e *env) retryCommand() *cli.Command {
 	return &cli.Command{
-		Name: "retry", Usage: "try a Goal again that was held or went wrong", ArgsUsage: "PLAN GOAL",
+		Name: "retry", Usage: "retry a Goal that is held or failed", ArgsUsage: "PLAN GOAL",
 		Description: "It begins once its plan runs. With held in place of a Goal it tries all again that are held.",
 		Action:      e.withLedger(e.retry),
 	}
@@ -175,7 +175,7 @@ func (e *env) retry(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 func (e *env) skipCommand() *cli.Command {
 	return &cli.Command{
 		Name: "skip", Usage: "take a Goal out of its plan", ArgsUsage: "PLAN GOAL",
-		Description: "The Goal stays as it is. In place of a Goal, held takes out all that are held, and rest all that have not begun to move.",
+		Description: "The Goal stays as it is. In place of a Goal, held takes out all that are held, and rest all that have not begun to move; that also discards a draft.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "reason", Usage: "why, in a few `WORDS`; it goes on record"},
 			&cli.BoolFlag{Name: "execute", Usage: "also where the Goal has moved and is still being checked, or its agent fell silent while it moved"},

@@ -19,7 +19,7 @@ import (
 
 func (e *env) statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "what needs somebody now, and how far the plans are", ArgsUsage: "[PLAN]",
+		Name: "status", Usage: "show problems and the progress of plans", ArgsUsage: "[PLAN]",
 		Description: "It exits with status 6 if a Goal has been frozen for over a minute, failed a health check, could be neither moved nor reverted, " +
 			"or was being moved or checked when its agent stopped reporting.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"}},
@@ -98,7 +98,7 @@ func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) err
 	if n := s.Stalls.Total(); n > 0 {
 		a.sentence = fmt.Sprintf("Write stalls: %d. Median %d ms, 95th percentile %d ms, longest %d ms.", n, s.Stalls.Median, s.Stalls.P95, s.Stalls.Longest)
 		if s.Stalls.Over > 0 {
-			a.sentence += fmt.Sprintf(" %d took longer than the plan allows, as that of %s.", s.Stalls.Over, s.Stalls.One)
+			a.sentence += fmt.Sprintf(" %d exceeded the plan's limit, for example %s.", s.Stalls.Over, s.Stalls.One)
 		}
 	}
 	return board.Alarm(s)

@@ -75,7 +75,7 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 	work, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	defer context.AfterFunc(ctx, func() {
-		s.Log.Info("it ends when what runs has come to an end", "at_most", s.Grace)
+		s.Log.Info("stopping after running commands finish", "at_most", s.Grace)
 		time.AfterFunc(s.Grace, end)
 	})()
 	requests := shelf(filepath.Join(s.Folder, "requests"))

@@ -110,7 +110,7 @@ func (a *agent) target(kind string) (string, error) {
 	case kind == "postgresql" && a.Postgres != "":
 		return a.Postgres, nil
 	case kind == "postgresql":
-		return "", hold.Refuse(hold.KindRefused, "no_server", "this host's agent knows no server for Goals; start it with --postgres and --tenant")
+		return "", hold.Refuse(hold.KindRefused, "no_server", "this host's agent has no PostgreSQL target; start it with --postgres and --tenant")
 	}
 	return "", hold.Refuse(hold.KindRefused, "target_unknown", "this release moves no Goal to %q", kind)
 }

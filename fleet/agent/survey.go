@@ -187,6 +187,6 @@ func (a *agent) tendOne(ctx context.Context, g goal) {
 	// anew.
 	status = g.With(inTime).Run(ctx, "status")
 	if s, err := a.shelf.read(a.shelf.path(own)); err == nil && s.begun() && status.Seen() && !s.moved(status) {
-		a.end(s, fleet.Returned, child.Answer{Exit: int(hold.KindUnproved), Code: "step_unfinished", Sentence: "the command died, and the Goal was given back"})
+		a.end(s, fleet.Returned, child.Answer{Exit: int(hold.KindUnproved), Code: "step_unfinished", Sentence: "the command was interrupted, and the move was reverted"})
 	}
 }

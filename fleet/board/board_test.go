@@ -291,7 +291,7 @@ func TestEvidence(t *testing.T) {
 		t.Fatal(err)
 	}
 	goal := w.DB.Text(t, "SELECT goal_id FROM loopx_fleet.request WHERE id = '"+id+"'")
-	if _, text := viewer.get("/goal?host=east&registry=harbour&goal=" + goal); !strings.Contains(text, "It lies on east, in the state folder of the agent: "+id+".evidence.zip") || strings.Contains(text, "/evidence.zip") {
+	if _, text := viewer.get("/goal?host=east&registry=harbour&goal=" + goal); !strings.Contains(text, "It is on east, in the state folder of the agent: "+id+".evidence.zip") || strings.Contains(text, "/evidence.zip") {
 		t.Error("the page does not say that the evidence is on its host")
 	}
 	for _, path := range []string{"/evidence.zip?request=" + id, "/evidence.zip?request=" + uuid.NewString(), "/evidence.html?request=x", "/evidence.zip"} {

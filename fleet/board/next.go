@@ -28,9 +28,9 @@ func state(i fleet.Item) fleet.State {
 var outcomes = map[fleet.State]string{
 	fleet.Waiting:   "The agent has not looked at it yet.",
 	fleet.Ready:     "Its preview passes.",
-	fleet.Held:      "It waits: somebody has to do or accept something first.",
+	fleet.Held:      "It is held: an operator has to resolve or accept something first.",
 	fleet.Running:   "A command works on it now.",
-	fleet.Later:     "A store or a lock was not free. The agent tries again by itself.",
+	fleet.Later:     "A store or a lock was unavailable. The agent retries.",
 	fleet.Settled:   "It moved, and passed the checks after its move.",
 	fleet.Returned:  "It failed and was undone. Agents work in the old store, and no commit is lost.",
 	fleet.Differs:   "The stores differ. Agents work in the old one.",
@@ -39,15 +39,15 @@ var outcomes = map[fleet.State]string{
 }
 
 var checks = map[fleet.Check]string{
-	fleet.CheckRecord: "both stores are as they were bound", fleet.CheckDisplay: "the state file shows the newest commits",
-	fleet.CheckWayBack: "the way back is open", fleet.CheckUse: "its agents write again",
+	fleet.CheckRecord: "both stores match the manifest", fleet.CheckDisplay: "the state file shows the newest commits",
+	fleet.CheckWayBack: "a rollback is possible", fleet.CheckUse: "its agents write again",
 }
 
 // Outcome says in plain words how far a request is.
 func Outcome(i fleet.Item) string {
 	switch s := state(i); {
 	case i.Next != "":
-		return "It was asked for again: " + i.Why + "."
+		return "It was requested again: " + i.Why + "."
 	case s == fleet.Skipped:
 		text := "It was taken out of the plan"
 		if i.Why != "" {

@@ -103,7 +103,7 @@ func waitNotice(p fleet.PlanState, now time.Time) Notice {
 // haltNotice says why nothing of a plan begins to move. Where a surprise is the reason, somebody has to decide what
 // becomes of that Goal before the plan can go on.
 func haltNotice(s fleet.Snapshot, p fleet.PlanState) Notice {
-	n := Notice{Title: fmt.Sprintf("The plan %s is %s", p.Name, p.Phase), Text: "Nothing of it begins to move.", Next: [][]string{{"continue", p.Name}}}
+	n := Notice{Title: fmt.Sprintf("The plan %s is %s", p.Name, p.Phase), Text: "No further Goal starts to move.", Next: [][]string{{"continue", p.Name}}}
 	if p.Why != "" {
 		n.Text = p.Why + ". " + n.Text
 	}
@@ -159,16 +159,16 @@ func frozenNotice(s fleet.Snapshot) Notice {
 	if n > 1 {
 		text = fmt.Sprintf("Nobody can write there. The longest is %s.", first.Key)
 	}
-	text += fmt.Sprintf(" On %s, loopx-migrate status prints the lines that lead out.", first.Host)
+	text += fmt.Sprintf(" On %s, loopx-migrate status prints the recovery commands.", first.Host)
 	moves := first.Move != nil && (first.Move.State == fleet.Running || first.Move.State == fleet.Incident) // its agent is at it
 	for _, h := range s.Hosts {
 		h.Problem = "" // an agent that reports one runs
 		switch left := h.FrozenAtMost - long; {
 		case h.Host != first.Host:
 		case HostProblem(h, s.At) != "":
-			text += fmt.Sprintf(" Start the agent of %s: it finishes the move or gives the Goal back.", h.Host)
+			text += fmt.Sprintf(" Start the agent of %s: it finishes or reverts the move.", h.Host)
 		case left > 0 && !moves:
-			text += fmt.Sprintf(" In %s the agent of %s gives it back.", screen.Span(left), h.Host)
+			text += fmt.Sprintf(" In %s the agent of %s unfreezes it.", screen.Span(left), h.Host)
 		}
 	}
 	return Notice{Title: goals(n, "is FROZEN", "are FROZEN") + " for " + screen.Span(long), Text: text, Wrong: true, Alarm: "goal_frozen", See: &fleet.Filter{State: string(fleet.GoalFrozen)}}
@@ -186,7 +186,7 @@ func agentNotice(s fleet.Snapshot) (n Notice, some bool) {
 			problems = append(problems, "The agent of "+h.Host+" "+problem)
 		}
 	}
-	const effect = "Its Goals may not move, and what is said of them may be old."
+	const effect = "Its Goals may not move, and their state may be out of date."
 	switch {
 	case len(problems) == 0:
 		return n, false

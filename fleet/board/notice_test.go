@@ -39,7 +39,7 @@ func TestNotices(t *testing.T) {
 		s.Hosts = []fleet.HostState{{Agent: fleet.Agent{Host: "north", Seen: now, FrozenAtMost: 10 * time.Minute, Problem: problem}}}
 		return s
 	}
-	const longest = "!2 Goals are FROZEN for 4 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status prints the lines that lead out."
+	const longest = "!2 Goals are FROZEN for 4 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status prints the recovery commands."
 	for name, c := range map[string]struct {
 		fleet.Snapshot
 		alarm string
@@ -49,10 +49,10 @@ func TestNotices(t *testing.T) {
 		"moving":        {frozen(59 * time.Second), "", []string{"2 Goals are frozen while moving. The longest for 59 s."}},
 		"clocks differ": {frozen(-time.Hour), "", []string{"2 Goals are frozen while moving. The longest for 0 s."}},
 		"frozen":        {frozen(time.Minute), "goal_frozen", []string{"!2 Goals are FROZEN for 1 min. Nobody can write there. The longest is north/harbour/crane."}},
-		"no agent": {silent, "goal_frozen", []string{"!2 Goals are FROZEN for 1 h 0 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status prints the lines that lead out. Start the agent of north",
+		"no agent": {silent, "goal_frozen", []string{"!2 Goals are FROZEN for 1 h 0 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status prints the recovery commands. Start the agent of north",
 			"!The agent of north has been silent for 1 h 0 min"}},
-		"by a person": {freed(fleet.Settled, ""), "goal_frozen", []string{longest + " In 6 min the agent of north gives it back."}},
-		"in trouble":  {freed(fleet.Settled, "its clock differs"), "goal_frozen", []string{longest + " In 6 min the agent of north gives it back.", "!The agent of north reports a problem"}},
+		"by a person": {freed(fleet.Settled, ""), "goal_frozen", []string{longest + " In 6 min the agent of north unfreezes it."}},
+		"in trouble":  {freed(fleet.Settled, "its clock differs"), "goal_frozen", []string{longest + " In 6 min the agent of north unfreezes it.", "!The agent of north reports a problem"}},
 		"by a move":   {freed(fleet.Running, ""), "goal_frozen", []string{longest}},
 		"agents": {fleet.Snapshot{Hosts: []fleet.HostState{host("a", now, ""), host("b", time.Time{}, ""), host("c", now, "no LoopX is installed")}}, "",
 			[]string{"!2 agents do not work. The agent of b has never reported. The agent of c reports a problem: no LoopX is installed.", "No Goal is frozen"}},
@@ -63,9 +63,9 @@ func TestNotices(t *testing.T) {
 		"watched":             {waiting(map[fleet.State]int{fleet.Moved: 1}), "", []string{"No Goal is frozen", "The plan spring is running. It waits for a write to 1 Goal, or the end of the soak at 2 Sep 02:00 UTC."}},
 		"held":                {waiting(map[fleet.State]int{fleet.Held: 2, fleet.Moved: 1}), "", []string{"No Goal is frozen", "The plan spring is running. It waits for an operator: 2 Goals are held. [retry spring held]"}},
 		"hours":               {waiting(map[fleet.State]int{fleet.Settled: 1}), "", []string{"No Goal is frozen", "The plan spring is running. It waits for its hours, 04:30-05:00 UTC, which begin in 1 h 30 min."}},
-		"stopped by a person": {plan(fleet.Stopped), "", []string{"No Goal is frozen", "The plan spring is stopped. anna wants it so. Nothing of it begins to move. [continue spring]"}},
+		"stopped by a person": {plan(fleet.Stopped), "", []string{"No Goal is frozen", "The plan spring is stopped. anna wants it so. No further Goal starts to move. [continue spring]"}},
 		"surprise": {plan(fleet.Stopped, fleet.Trouble{Plan: "spring", State: fleet.Differs, Goals: 1, Goal: crane}), "",
-			[]string{"!The plan spring is stopped. anna wants it so. Nothing of it begins to move. [retry spring north/harbour/crane]", "No Goal is frozen"}},
+			[]string{"!The plan spring is stopped. anna wants it so. No further Goal starts to move. [retry spring north/harbour/crane]", "No Goal is frozen"}},
 		"incident": {plan(fleet.Paused, fleet.Trouble{Plan: "spring", State: fleet.Incident, Goals: 1, Goal: crane}), "incident_open",
 			[]string{"!1 Goal is in an incident. north/harbour/crane could be neither", "!The plan spring is paused", "No Goal is frozen"}},
 	} {

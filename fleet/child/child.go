@@ -99,7 +99,7 @@ func (p Program) Preview(ctx context.Context, words ...string) (Answer, []string
 	case a.Exit != 0:
 		return a, nil
 	case a.Next == nil || !p.executes(a.Next.Argv, words):
-		return failed(hold.KindOther, LineUnexpected, "the preview of "+words[0]+" ended with another line than the one that does it; nothing was run"), nil
+		return failed(hold.KindOther, LineUnexpected, "the preview of "+words[0]+" printed a different command than the one requested; nothing was run"), nil
 	}
 	return a, a.Next.Argv
 }

@@ -216,7 +216,7 @@ func TestRollbackOfAWave(t *testing.T) {
 	w.refused(err, "nothing_moved", "of wave 2 ")
 	w.say(fleet.Progress{State: fleet.Moved}, is("north", 2))
 	_, err = Rollback(ctx, w.operator, "spring", Part{Wave: 1}, b.Digest)
-	w.refused(err, "plan_changed", "what would go back of wave 1 is not what it was")
+	w.refused(err, "plan_changed", "the rollback of wave 1 is not what it was")
 	if len(w.open()) != 3 || w.phase("spring") != fleet.Moving {
 		t.Fatal("a Goal that moved after the preview:", w.open(), w.phase("spring"))
 	}

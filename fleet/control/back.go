@@ -77,7 +77,7 @@ func Rollback(ctx context.Context, l *ledger.Ledger, name string, part Part, dig
 		if err != nil {
 			return err
 		}
-		if err := same(digest, b.Digest, "what would go back of "+part.words()); err != nil {
+		if err := same(digest, b.Digest, "the rollback of "+part.words()); err != nil {
 			return err
 		}
 		if c.Phase == fleet.Moving || c.Phase == fleet.Paused {
@@ -145,7 +145,7 @@ func (b *Back) find(ctx context.Context, v *ledger.View, part Part) (requests []
 		return nil, err
 	}
 	if len(items) == 0 {
-		return nil, hold.Refuse(hold.KindRefused, "nothing_moved", "plan %s has moved nothing of %s that could move back; nothing was changed", v.Name, part.words())
+		return nil, hold.Refuse(hold.KindRefused, "nothing_moved", "plan %s has moved nothing of %s that could be rolled back; nothing was changed", v.Name, part.words())
 	}
 	for _, item := range items {
 		requests, b.Goals = append(requests, item.ID), append(b.Goals, item.Key)

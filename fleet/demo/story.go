@@ -77,7 +77,7 @@ func (s *Story) ask(ctx context.Context, words ...string) (r reply, err error) {
 }
 
 func (s *Story) begin(context.Context) error {
-	s.say("%d disposable Goals lie on three hosts, each with an agent. A private PostgreSQL server has the plan. Nothing of yours is touched.", s.Goals)
+	s.say("%d disposable Goals are on three hosts, each with an agent. A private PostgreSQL server has the plan. Nothing of yours is touched.", s.Goals)
 	for _, h := range s.site.Hosts {
 		if err := h.Start(); err != nil {
 			return err

@@ -144,9 +144,9 @@ func usable(found, oldest int, err error) error {
 	case errors.As(err, &server) && (server.Code == "42P01" || server.Code == "3F000"):
 		return hold.Refuse(hold.KindRefused, "fleet_not_installed", "this database has no fleet; the owner of the database can run: loopx-fleet install")
 	case errors.As(err, &server) && server.Code == "42501":
-		return hold.Refuse(hold.KindRefused, "permission_denied", "this role has no part in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator, or run: loopx-fleet host add")
+		return hold.Refuse(hold.KindRefused, "permission_denied", "this role has no privileges in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator, or run: loopx-fleet host add")
 	case errors.As(err, &server) && server.Code[:2] == "28":
-		return hold.Refuse(hold.KindRefused, "sign_in_refused", "the database does not let you in: %s", server.Message)
+		return hold.Refuse(hold.KindRefused, "sign_in_refused", "the database refused the login: %s", server.Message)
 	case errors.As(err, &server) && sessionLost(server.Code):
 		return refused(err)
 	case err != nil:
@@ -161,7 +161,7 @@ func usable(found, oldest int, err error) error {
 }
 
 func away(err error) error {
-	return hold.Unreachable("fleet_unreachable", "the database of the fleet does not answer", err)
+	return hold.Unreachable("fleet_unreachable", "the fleet's database is unreachable", err)
 }
 
 // Close ends all connections.

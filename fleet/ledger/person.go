@@ -69,7 +69,7 @@ func (l *Ledger) Person(ctx context.Context, name string) (Person, error) {
 		FROM pg_roles WHERE rolname = $1`, name).Scan(&p.Operator, &viewer)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows) || err == nil && !p.Operator && !viewer:
-		return Person{}, hold.Refuse(hold.KindRefused, "permission_denied", "%s has no part in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator", name)
+		return Person{}, hold.Refuse(hold.KindRefused, "permission_denied", "%s has no privileges in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator", name)
 	case err != nil:
 		return Person{}, refused(err)
 	}

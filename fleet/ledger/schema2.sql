@@ -113,6 +113,28 @@ BEGIN
 END $$;
 CREATE INDEX river_job_latest ON loopx_fleet_river.river_job ((args->>'request'), id) WHERE kind = 'loopx_fleet_request';
 
+-- As in version 1, with today's word for given_back.
+CREATE OR REPLACE FUNCTION loopx_fleet.stop_at_surprise() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+    AS $$
+DECLARE
+    stopped text;
+    about text;
+BEGIN
+    IF NEW.state NOT IN ('given_back', 'differs', 'incident') OR (TG_OP = 'UPDATE' AND OLD.state = NEW.state) THEN
+        RETURN NULL;
+    END IF;
+    SELECT r.host || '/' || r.registry || '/' || r.goal_id || ': ' || replace(NEW.state, 'given_back', 'reverted') INTO about
+        FROM loopx_fleet.request r WHERE r.id = NEW.request;
+    UPDATE loopx_fleet.plan SET phase = 'stopped', why = about
+        WHERE name = (SELECT r.plan FROM loopx_fleet.request r WHERE r.id = NEW.request) AND phase IN ('running', 'paused')
+        RETURNING name INTO stopped;
+    IF stopped IS NOT NULL THEN
+        INSERT INTO loopx_fleet.event (plan, what) VALUES (stopped, 'stopped: ' || about);
+    END IF;
+    RETURN NULL;
+END $$;
+
 -- As in version 1, with stalls_ms, rollback_holds and destination.
 CREATE OR REPLACE FUNCTION loopx_fleet.in_shape() RETURNS trigger
     LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp

@@ -126,7 +126,7 @@ func bundleOf(dir string, part Part, item fleet.Item) (evidence.Index, error) {
 	case checked.Index.GoalID != item.Goal:
 		return checked.Index, &AlteredError{folder, "it is the evidence of another Goal"}
 	case checked.Index.Seal.String() != strings.TrimPrefix(item.Seal, "sha256:"):
-		return checked.Index, &AlteredError{folder, "its seal is not the one that its agent reported"}
+		return checked.Index, &AlteredError{folder, "its checksum is not the one that its agent reported"}
 	}
 	return checked.Index, nil
 }

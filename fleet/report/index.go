@@ -63,7 +63,7 @@ func readIndex(text []byte) (Index, error) {
 	}
 	again := x
 	if written, err := again.sealed(); err != nil || !bytes.Equal(written, text) {
-		return x, &AlteredError{indexName, "its seal is not that of its parts"}
+		return x, &AlteredError{indexName, "its checksum is not that of its parts"}
 	}
 	return x, nil
 }

@@ -111,7 +111,7 @@ func TestEvidenceOnItsHost(t *testing.T) {
 	s.record.Requests[0].OnHost, s.bundles["id-a"] = true, nil
 	dir := filepath.Join(t.TempDir(), "report")
 	w, err := Write(t.Context(), s, "spring", dir)
-	if err != nil || len(w.Missing) != 1 || !strings.Contains(w.Missing[0].Why, "lies on north, in the state folder of the agent: id-a.evidence.zip") {
+	if err != nil || len(w.Missing) != 1 || !strings.Contains(w.Missing[0].Why, "is on north, in the state folder of the agent: id-a.evidence.zip") {
 		t.Errorf("%v, %v", w.Missing, err)
 	}
 	page, err := os.ReadFile(filepath.Join(dir, pageName))

@@ -87,7 +87,7 @@ func Write(ctx context.Context, from Source, plan, dir string) (w Written, err e
 			continue
 		}
 		if item.OnHost {
-			w.lacks(item, "it is too large for the fleet's database, and lies on "+item.Host+", in the state folder of the agent: "+fleet.EvidenceFile(item.ID))
+			w.lacks(item, "it is too large for the fleet's database, and is on "+item.Host+", in the state folder of the agent: "+fleet.EvidenceFile(item.ID))
 			continue
 		}
 		folder := goalsDir + "/" + folderOf(item)

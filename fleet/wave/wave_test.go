@@ -58,7 +58,7 @@ func TestNext(t *testing.T) {
 		"after one":          {phase: fleet.Moving, begun: states{fleet.Settled: 3}, waiting: 2, want: Step{Act: Release, Wave: 2}},
 		"one is not settled": {phase: fleet.Moving, begun: states{fleet.Settled: 3, fleet.Moved: 1}, waiting: 2},
 		"a person has to":    {phase: fleet.Moving, begun: states{fleet.Held: 2, fleet.Running: 1}, waiting: 2},
-		"a surprise":         {phase: fleet.Moving, begun: states{fleet.Returned: 1, fleet.Running: 1}, waiting: 2, want: Step{Act: Stop, Why: "1 given back"}},
+		"a surprise":         {phase: fleet.Moving, begun: states{fleet.Returned: 1, fleet.Running: 1}, waiting: 2, want: Step{Act: Stop, Why: "1 reverted"}},
 		"not its hours":      {phase: fleet.Moving, limits: night, waiting: 2},
 		"all are settled":    {phase: fleet.Moving, limits: night, want: Step{Act: Finish}},
 		"paused":             {phase: fleet.Paused, waiting: 1},
