@@ -17,6 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -104,10 +106,11 @@ type port struct {
 
 // operator does what the program prints.
 type operator struct {
-	t     *testing.T
-	site  *demo.Site
-	began time.Time
-	said  string
+	t      *testing.T
+	site   *demo.Site
+	began  time.Time
+	said   string
+	ledger *ledger.Ledger
 }
 
 func (o *operator) say(format string, args ...any) {
@@ -120,7 +123,6 @@ type facts struct {
 	Sentence string
 	Facts    struct {
 		Fleet fleet.Snapshot
-		Plan  json.RawMessage
 		Found fleet.Forecast
 		Start struct {
 			Digest string
@@ -141,14 +143,27 @@ func (o *operator) run(words ...string) (f facts) {
 	return f
 }
 
+// snapshot is what status shows. A kept connection costs far less than a process for each look.
+func (o *operator) snapshot() (fleet.Snapshot, error) {
+	if o.ledger == nil {
+		l, err := ledger.Open(o.t.Context(), o.site.URL(demo.Operator)+"&password="+o.site.Server.Password)
+		if ledgertest.Reason(err) == "fleet_older" {
+			return o.run("status").Facts.Fleet, nil
+		}
+		must(o.t, err)
+		o.ledger = l
+		o.t.Cleanup(l.Close)
+	}
+	return o.ledger.Snapshot(o.t.Context(), "")
+}
+
 func (o *operator) until(patience time.Duration, done func(fleet.Snapshot) bool) {
 	o.t.Helper()
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Second / 2) {
-		answer := o.run("status")
-		if answer.Reason == "fleet_unreachable" {
+		f, err := o.snapshot()
+		if err != nil {
 			continue // the server is down right now
 		}
-		f := answer.Facts.Fleet
 		var words []string
 		for _, p := range f.Plans {
 			states := map[fleet.State]int{}

@@ -31,10 +31,7 @@ func TestADamagedCanaryStopsThePlan(t *testing.T) {
 		}
 	}
 	o.does("start", "spring", "--plan-digest", start.Digest, "--execute")
-	o.until(3*time.Minute, func(fleet.Snapshot) bool {
-		out, err := o.site.Run(t.Context(), "goals", "--output=json")
-		return err == nil && strings.Contains(out, "not_used_yet")
-	})
+	o.soaks()
 	must(t, os.Rename(canary.SQLiteDir(), canary.SQLiteDir()+".away"))
 	stops("selected_store_missing")
 	if _, err := os.Stat(other.Journal()); err != nil {
@@ -58,4 +55,13 @@ func TestADamagedCanaryStopsThePlan(t *testing.T) {
 			t.Errorf("the report has %s as %s", g.Key, g.Move.State)
 		}
 	}
+}
+
+// soaks waits until a Goal has passed its first checks and is watched.
+func (o *operator) soaks() {
+	o.t.Helper()
+	o.until(3*time.Minute, func(fleet.Snapshot) bool {
+		list, _, err := o.ledger.Goals(o.t.Context(), fleet.Filter{State: "moved"}, "goal", 0, 1)
+		return err == nil && len(list) == 1 && list[0].Move.Code == "not_used_yet"
+	})
 }

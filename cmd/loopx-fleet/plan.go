@@ -286,6 +286,9 @@ func (e *env) acceptCommand() *cli.Command {
 			}
 			e.answer.fact("accepted", a)
 			e.answer.sentence = fmt.Sprintf("Accepted: %d of the holds, in %s. The agents preview again.", a.Holds, fleet.Goals(a.Goals))
+			if a.Holds == 0 {
+				e.answer.sentence = "Warning: no Goal of the plan has such a hold, so nothing was accepted."
+			}
 			e.answer.lead("plan", name)
 			return nil
 		}),

@@ -146,8 +146,11 @@ func sweep(folder string) {
 	}
 }
 
-func (s shelf) files() []string {
-	paths, _ := filepath.Glob(s.path("*")) // it fails for a malformed pattern alone
+func (s shelf) files() (paths []string) {
+	names, _ := fs.Glob(os.DirFS(string(s)), "[^.]*.json") // it fails for a malformed pattern alone
+	for _, name := range names {
+		paths = append(paths, filepath.Join(string(s), name))
+	}
 	return paths
 }
 

@@ -174,6 +174,11 @@ func (s *steering) apply(ctx context.Context, l *ledger.Ledger, action string, f
 		if len(form["code"]) == 0 {
 			return hold.Refuse(hold.KindUsage, "argument_missing", "choose the holds to accept")
 		}
+		if plan, _, err := control.Look(ctx, l, s.Plan); err != nil {
+			return err
+		} else if plan.Digest != form.Get("digest") {
+			return hold.Refuse(hold.KindConflict, "plan_changed", "the plan or its holds have changed; open the preview again")
+		}
 		_, err = control.Accept(ctx, l, s.Plan, form["code"], s.Person.Name, form.Get("reason"))
 	case "approve":
 		err = control.Approve(ctx, l, s.Plan, form.Get("digest"))

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Drafted is what became of the Goals that were chosen for a plan.
@@ -233,11 +234,17 @@ func acceptable(ctx context.Context, c *ledger.Change, codes []string) error {
 			return hold.Refuse(hold.KindRefused, "hold_not_acceptable", "the hold %s cannot be accepted; see loopx-migrate explain %[1]s", code)
 		case !known && waiting > 0:
 			return hold.Refuse(hold.KindRefused, "not_seen_yet", "no Goal is known to be held by %s, and %s must still be seen; try again then", code, fleet.Goals(waiting))
-		case !known:
+		case !known && !optional(code):
 			return hold.Refuse(hold.KindUsage, "acceptance_without_hold", "no Goal of the plan is held by %s", code)
 		}
 	}
 	return nil
+}
+
+// optional reports whether loopx-migrate lets a hold be accepted that is not there, because earlier releases raised it.
+func optional(code string) bool {
+	_, err := hold.Accept(nil, []manifest.Accepted{{Hold: code}})
+	return err == nil
 }
 
 // shareable refuses what no evidence may hold: agents pass it on to loopx-migrate, which would refuse it there.

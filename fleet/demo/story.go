@@ -12,14 +12,16 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 )
 
 // Story moves Goals on three hosts in waves, with an agent killed in the middle, and takes one wave back.
 type Story struct {
-	Goals int
-	Out   io.Writer // where it is told
-	site  *Site
-	began time.Time
+	Goals  int
+	Out    io.Writer // where it is told
+	site   *Site
+	ledger *ledger.Ledger // to follow the plan
+	began  time.Time
 }
 
 // Tell tells it with the program loopx-fleet. All that it made is gone afterwards.
@@ -29,6 +31,10 @@ func (s *Story) Tell(ctx context.Context, program string) (err error) {
 		return errors.Join(err, s.site.Close())
 	}
 	defer func() { err = errors.Join(err, s.site.Close()) }()
+	if s.ledger, err = ledger.Open(ctx, s.site.Server.URL("postgres", Operator)); err != nil {
+		return err
+	}
+	defer s.ledger.Close()
 	for i := range s.Goals {
 		if err := s.site.Hosts[i%len(s.site.Hosts)].Lay(); err != nil {
 			return err
@@ -92,8 +98,8 @@ func (s *Story) begin(context.Context) error {
 func (s *Story) plan(ctx context.Context) error {
 	if err := s.until(ctx, time.Minute, func(f fleet.Snapshot) (string, bool) {
 		seen := 0
-		for _, goals := range f.Goals {
-			seen += goals.Goals
+		for _, count := range f.Goals {
+			seen += count.Goals
 		}
 		return fmt.Sprintf("the agents have reported %d Goals", seen), seen == s.Goals
 	}); err != nil {
@@ -202,12 +208,10 @@ func (s *Story) until(ctx context.Context, patience time.Duration, look func(fle
 	var last string
 	var said time.Time
 	for ticks := time.Tick(time.Second / 2); ; {
-		seen, err := s.ask(ctx, "status")
-		if err != nil {
-			return err
-		}
-		var f fleet.Snapshot
-		if err := json.Unmarshal(seen.Facts["fleet"], &f); err != nil {
+		f, err := s.ledger.Snapshot(ctx, "")
+		if err != nil && ctx.Err() != nil {
+			return fmt.Errorf("the Goals did not come so far within %s: %s", patience, last)
+		} else if err != nil {
 			return err
 		}
 		words, done := look(f)
@@ -218,11 +222,7 @@ func (s *Story) until(ctx context.Context, patience time.Duration, look func(fle
 		if done {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the Goals did not come so far within %s: %s", patience, last)
-		case <-ticks:
-		}
+		<-ticks
 	}
 }
 

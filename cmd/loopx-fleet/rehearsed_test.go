@@ -1,0 +1,49 @@
+//go:build scale
+
+package main
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+import migration "github.com/loopx-project/loopx-migrate/demo"
+
+// A legacy Goal is rehearsed, moves to PostgreSQL under an approval, and comes back by the commands that are printed.
+func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
+	o := oneHost(t, 0)
+	target, err := migration.Server(t.Context())
+	must(t, err)
+	defer func() { must(t, target.Remove()) }()
+	north := o.site.Hosts[0]
+	north.Registries = []string{filepath.Join(fixture.Copy(t, "legacy/soft"), "project", ".loopx", "registry.json")}
+	north.Flags = []string{"--postgres=" + target.URL("postgres", "loopx_admin"), "--tenant=harbour"}
+	_, err = o.site.Serve()
+	must(t, errors.Join(err, north.Start()))
+	author, approver := person{t, o.site.Server.URL("postgres", demo.Operator), o.site.Program}, person{t, o.site.Server.URL("postgres", "loopx_admin"), o.site.Program}
+	shown := func(out string) string { t.Log("\n" + out); return out }
+	run := func(plan, code string) {
+		o.reaches(fleet.Held, 1)
+		shown(author.types(0, "plan", plan))
+		o.does("accept", plan, code, "--owner", "the test", "--reason", "the Goal is disposable")
+		o.reaches(fleet.Ready, 1)
+		author.types(3, "start", plan)
+		author.pastes(author.pastes(approver.pastes(shown(approver.types(0, "plan", plan)))))
+		o.until(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Done })
+	}
+	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
+	o.does("plan", "spring", "--to", "postgres", "--max-stall", "1m", "--soak", "0s", "--second-person", "--writers-stopped", "--rehearse")
+	run("spring", "needs_service_runtime")
+	author.pastes(shown(author.types(0, "rollback", "spring", "1")))
+	run("spring-rollback-1", "legacy_read_only_in_loopx_2_1")
+	shown(author.types(0, "status", "spring"))
+	if g := o.record("spring").Goals[0]; g.Authority != "legacy" || g.Standing != fleet.GoalLive || g.Move.State != fleet.TakenBack {
+		t.Errorf("%+v, %+v", g, g.Move)
+	}
+}
