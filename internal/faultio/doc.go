@@ -14,6 +14,7 @@
 //	LM_FAULT=error:N:ERRNO   effect N is not performed and fails with EIO, ENOSPC or EACCES
 //	LM_FAULT=lost:N:ERRNO    effect N is performed and then fails all the same
 //	LM_FAULT_OP=OP[,OP...]   count only these effects; the others are not traced either
+//	LM_FAULT_MATCH=TEXT      likewise, count only effects whose path contains TEXT
 //	LM_FAULT_TRACE=FILE      append "N OP LABEL" for each counted effect before it happens
 //	LM_FAULT_ROOT=DIR        labels are relative to DIR; process ids, UUIDs and runs of
 //	                         16 or more hexadecimal digits are written as *

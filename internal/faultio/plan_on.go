@@ -32,13 +32,16 @@ type fault struct {
 type plan struct {
 	fault     fault
 	only      map[op]bool
+	match     string
 	trace     string
 	root      string
 	pauseAt   int
 	pauseFile string
 }
 
-func (p *plan) counts(kind op) bool { return len(p.only) == 0 || p.only[kind] }
+func (p *plan) counts(kind op, label string) bool {
+	return (len(p.only) == 0 || p.only[kind]) && strings.Contains(label, p.match)
+}
 
 var errnos = map[string]syscall.Errno{"EIO": syscall.EIO, "ENOSPC": syscall.ENOSPC, "EACCES": syscall.EACCES}
 
@@ -53,7 +56,7 @@ func mustPlan(env func(string) string) *plan {
 }
 
 func parsePlan(env func(string) string) (*plan, error) {
-	p := &plan{trace: env("LM_FAULT_TRACE"), root: env("LM_FAULT_ROOT")}
+	p := &plan{match: env("LM_FAULT_MATCH"), trace: env("LM_FAULT_TRACE"), root: env("LM_FAULT_ROOT")}
 	if kinds := env("LM_FAULT_OP"); kinds != "" {
 		p.only = map[op]bool{}
 		for kind := range strings.SplitSeq(kinds, ",") {

@@ -31,7 +31,7 @@ func begin(kind op, label string) fault {
 		counter.plan = mustPlan(os.Getenv)
 	}
 	p := counter.plan
-	if !p.counts(kind) {
+	if !p.counts(kind, label) {
 		return fault{}
 	}
 	counter.n++

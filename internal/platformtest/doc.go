@@ -1,0 +1,6 @@
+// Package platformtest holds the tests that drive the built program on every operating system.
+//
+// They need the build tag faultinject. The tag installed adds tests that need LoopX in the python
+// on PATH and a PostgreSQL server; withpostgres provides one. LM_TEST_PROGRAM names a program that
+// was built beforehand, for a system without Go.
+package platformtest

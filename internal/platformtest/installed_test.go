@@ -1,0 +1,94 @@
+//go:build faultinject && installed
+
+package platformtest
+
+import (
+	"bufio"
+	"os"
+	"strings"
+	"testing"
+)
+
+func (g goal) loopx(words ...string) result {
+	g.Helper()
+	return g.exec(append([]string{"python", "-c", "import sys; from loopx.entrypoint import main; sys.exit(main())",
+		"--registry", g.registry(), "--runtime-root", g.path("runtime"), "--format", "json"}, append(words, "--goal-id", g.id)...)...)
+}
+
+func (g goal) add(text string) result {
+	g.Helper()
+	return g.loopx("todo", "add", "--role", "agent", "--text", text, "--task-class", "advancement_task")
+}
+
+func (g goal) besideLoopX() goal {
+	return g.with("LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=10000")
+}
+
+func TestPlatformLoopXWorksThroughout(t *testing.T) {
+	for kind, source := range sources {
+		t.Run(kind, func(t *testing.T) {
+			g := source(t, "g").besideLoopX()
+			g.expect(g.add("Added before"), 0)
+			g.do(g.cutover()...)
+			g.expect(g.add("Added in SQLite"), 0, "sqlite")
+			if kind == "legacy" {
+				g.do("rollback", "--accept", "receipts_not_replayable", "--owner", "test", "--reason", "no retry is pending")
+			} else {
+				g.do("rollback")
+			}
+			g.liveOn(kind)
+			g.expect(g.add("Added after"), 0)
+			g.expect(g.loopx("todo", "list"), 0, "Added before", "Added in SQLite", "Added after")
+		})
+	}
+}
+
+const holdWithLoopX = `
+import pathlib, sys
+from loopx import file_lock
+with getattr(file_lock, sys.argv[1])(pathlib.Path(sys.argv[2]), timeout_seconds=0.2):
+    print("held", flush=True)
+    sys.stdin.read()
+`
+
+func TestPlatformLoopXsOwnLocks(t *testing.T) {
+	for _, function := range []string{"exclusive_file_lock", "exclusive_mutation_file_lock"} {
+		t.Run(function, func(t *testing.T) {
+			g := journalGoal(t, "g").besideLoopX()
+			argv := []string{"python", "-c", holdWithLoopX, function, g.stateFile()}
+			cutover, holder := g.preview(g.cutover("--lock-timeout=50ms")...), g.command(argv...)
+			input, err := holder.StdinPipe()
+			must(t, err)
+			output, err := holder.StdoutPipe()
+			must(t, err)
+			must(t, holder.Start())
+			_, err = bufio.NewReader(output).ReadString('\n')
+			must(t, err)
+			g.expect(g.exec(cutover...), 7, "lock_timeout")
+			must(t, input.Close())
+			must(t, holder.Wait())
+
+			stall := g.gate(selector, 1)
+			finish := stall.hold(stall.command(g.preview(g.cutover()...)...))
+			g.expect(g.exec(argv...), 1, "LockAcquireTimeoutError")
+			g.expect(finish(), 0)
+		})
+	}
+}
+
+func TestPlatformPostgreSQL(t *testing.T) {
+	server := os.Getenv("LM_TEST_POSTGRES")
+	g := journalGoal(t, "g").with("LOOPX_MIGRATE_POSTGRES="+server, "LOOPX_MIGRATE_TENANT=platform")
+	before := g.read(g.journal())
+	g.do("pg", "install")
+	words := []string{"cutover", "--to", server, "--max-stall", "10m"}
+	if strings.Contains(g.run(words...).text, "gateway_unsupported") {
+		words = append(words, "--accept", "gateway_unsupported", "--owner", "test", "--reason", "no agent runs here")
+	}
+	g.do(words...)
+	g.liveOn("postgresql")
+	g.do("rollback")
+	if g.read(g.journal()) != before {
+		t.Error("the journal differs after the rollback")
+	}
+}
