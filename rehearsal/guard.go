@@ -83,14 +83,14 @@ func recordInodes(inodes map[inode]string) fs.WalkDirFunc {
 			return nil
 		}
 		if err == nil {
-			inodes[inodeOf(info)] = filepath.Base(at)
+			inodes[inodeOf(at, info)] = filepath.Base(at)
 		}
 		return err
 	}
 }
 
-func inodeOf(info fs.FileInfo) inode {
-	file, _ := system.Of(info)
+func inodeOf(path string, info fs.FileInfo) inode {
+	file := system.Identify(path, info)
 	return inode{file.Device, file.Inode}
 }
 
@@ -152,7 +152,7 @@ func (g *Guard) place(real string) error {
 	}
 	for at := real; ; at = filepath.Dir(at) {
 		if info, err := os.Stat(at); err == nil {
-			if err := g.shares(info, "ancestor_inode", "a folder above"); err != nil {
+			if err := g.shares(at, info, "ancestor_inode", "a folder above"); err != nil {
 				return err
 			}
 		}
@@ -164,15 +164,15 @@ func (g *Guard) place(real string) error {
 
 // shares refuses what is a file or folder of production under another name. Writers replace files, so that the
 // number of an inode may have been freed and used again since it was seen: then production is looked at anew.
-func (g *Guard) shares(info fs.FileInfo, way, what string) error {
-	if _, seen := g.inodes[inodeOf(info)]; !seen {
+func (g *Guard) shares(path string, info fs.FileInfo, way, what string) error {
+	if _, seen := g.inodes[inodeOf(path, info)]; !seen {
 		return nil
 	}
 	g.real, g.inodes = nil, nil
 	if err := g.see(); err != nil {
 		return err
 	}
-	name, same := g.inodes[inodeOf(info)]
+	name, same := g.inodes[inodeOf(path, info)]
 	if !same {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (g *Guard) Copy(dir string) error {
 		if err != nil {
 			return err
 		}
-		return g.shares(info, "inode", filepath.Base(at)+" of a copy")
+		return g.shares(at, info, "inode", filepath.Base(at)+" of a copy")
 	})
 }
 
@@ -206,7 +206,7 @@ func (g *Guard) Output(path string) error {
 		if err := g.see(); err != nil {
 			return err
 		}
-		if err := g.shares(info, "inode", "the file to write"); err != nil {
+		if err := g.shares(path, info, "inode", "the file to write"); err != nil {
 			return err
 		}
 	}
@@ -225,7 +225,7 @@ func (g *Guard) Server(at Whereabouts) error {
 }
 
 func within(path, folder string) bool {
-	return strings.HasPrefix(path, strings.TrimSuffix(folder, "/")+"/")
+	return strings.HasPrefix(filepath.ToSlash(path), strings.TrimSuffix(filepath.ToSlash(folder), "/")+"/")
 }
 
 // mountTable is where Linux says what is mounted where (proc(5), mountinfo).

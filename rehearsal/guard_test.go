@@ -51,7 +51,7 @@ func TestInodesThatAreUsedAgain(t *testing.T) {
 	if err := guard.see(); err != nil {
 		t.Fatal(err)
 	}
-	guard.inodes[inodeOf(copied)] = "journal.json"
+	guard.inodes[inodeOf(filepath.Join(dir, "copy", "journal.json"), copied)] = "journal.json"
 	refusedAs(t, "a copy", "", guard.Copy(filepath.Join(dir, "copy")))
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -40,7 +41,8 @@ const (
 // databases, and what this tool remembers of the host (paths, servers, grants, outcomes, commits that were seen).
 func left(rel string) bool {
 	base := filepath.Base(rel)
-	if strings.HasSuffix(base, ".ts-effect.lock") || strings.HasSuffix(base, "-shm") {
+	unreadable := runtime.GOOS == "windows" && strings.HasSuffix(base, ".lock") // while it is locked
+	if unreadable || strings.Contains(base, ".ts-effect.lock") || strings.HasSuffix(base, "-shm") {
 		return true
 	}
 	if _, inside, found := strings.Cut(rel, "authority-transition/loopx-migrate/"); found {

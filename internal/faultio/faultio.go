@@ -76,7 +76,7 @@ func Remove(path string) error {
 // RemoveAll is os.RemoveAll, as one effect. It is meant for folders this tool
 // made for itself; nothing else may be removed unseen.
 func RemoveAll(path string) error {
-	return perform(opRemove, path, func() error { return os.RemoveAll(path) })
+	return perform(opRemove, path, func() error { return system.RemoveAll(path) })
 }
 
 // Mkdir is os.Mkdir. The folder gets the access that the one above it grants; see Inherit.

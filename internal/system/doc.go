@@ -6,12 +6,6 @@
 // which calls this package.
 package system
 
-import "errors"
-
-// ErrLocksUntried is the answer to whoever asks for a lock where LoopX locks its files in a way
-// that was never tried beside it. Commands that change a Goal refuse there.
-var ErrLocksUntried = errors.New("LoopX locks its files in another way on this system, and this program was never tested with it")
-
 // File tells one file from all others, and says who may do what with it. The zero value is a
 // file of which the system says none of this.
 type File struct {

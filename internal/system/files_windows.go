@@ -5,7 +5,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/windows"
@@ -108,6 +110,29 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 
 // Remove is os.Remove with retries.
 func Remove(path string) error { return retry(func() error { return os.Remove(path) }) }
+
+// RemoveAll is os.RemoveAll. What that leaves, because a file is open or the file system lacks the
+// newer way to delete, is removed entry by entry with retries. Links are not followed.
+func RemoveAll(path string) error {
+	first := os.RemoveAll(path)
+	if first == nil || errors.Is(first, syscall.EINVAL) { // it refuses "."
+		return first
+	}
+	var left []string
+	err := filepath.WalkDir(path, func(name string, _ fs.DirEntry, err error) error {
+		left = append(left, name)
+		return err
+	})
+	if err != nil {
+		return errors.Join(first, err)
+	}
+	for _, name := range slices.Backward(left) {
+		if err := Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
 
 // Rename replaces to, and returns when the change is on disk.
 func Rename(from, to string) error { return move(from, to, windows.MOVEFILE_REPLACE_EXISTING) }

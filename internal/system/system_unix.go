@@ -31,6 +31,9 @@ func Rename(from, to string) error { return os.Rename(from, to) }
 // Remove is os.Remove.
 func Remove(path string) error { return os.Remove(path) }
 
+// RemoveAll is os.RemoveAll.
+func RemoveAll(path string) error { return os.RemoveAll(path) }
+
 // LongPath returns path: only Windows spells long paths differently.
 func LongPath(path string) string { return path }
 
@@ -62,6 +65,12 @@ func Of(info fs.FileInfo) (File, bool) {
 	}
 	//nolint:unconvert // the types of both numbers differ between systems
 	return File{Device: uint64(s.Dev), Inode: s.Ino, Links: uint64(s.Nlink), UID: int(s.Uid), GID: int(s.Gid)}, true
+}
+
+// Identify returns the device and inode of the file that info describes.
+func Identify(_ string, info fs.FileInfo) File {
+	file, _ := Of(info)
+	return file
 }
 
 // SyncDir makes the names in a directory durable.

@@ -35,13 +35,30 @@ func Alive(pid int) bool {
 // Born tells a file from every copy of it: its number, and when it was made, in nanoseconds
 // since 1970.
 func Born(path string) (inode uint64, born int64, err error) {
-	file, err := Open(path)
+	found, err := describe(path)
+	return fileIndex(found), found.CreationTime.Nanoseconds(), err
+}
+
+// Identify returns the volume and number of a file, or the zero value if it is gone.
+func Identify(path string, _ fs.FileInfo) File {
+	found, err := describe(path)
 	if err != nil {
-		return 0, 0, err
+		return File{}
 	}
-	var found windows.ByHandleFileInformation
-	err = errors.Join(windows.GetFileInformationByHandle(windows.Handle(file.Fd()), &found), file.Close())
-	return uint64(found.FileIndexHigh)<<32 | uint64(found.FileIndexLow), found.CreationTime.Nanoseconds(), err
+	return File{Device: uint64(found.VolumeSerialNumber), Inode: fileIndex(found)}
+}
+
+func describe(path string) (found windows.ByHandleFileInformation, err error) {
+	handle, err := createFile(path, windows.FILE_READ_ATTRIBUTES, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
+	if err != nil {
+		return found, &fs.PathError{Op: "stat", Path: path, Err: err}
+	}
+	err = errors.Join(windows.GetFileInformationByHandle(handle, &found), windows.CloseHandle(handle))
+	return found, err
+}
+
+func fileIndex(file windows.ByHandleFileInformation) uint64 {
+	return uint64(file.FileIndexHigh)<<32 | uint64(file.FileIndexLow)
 }
 
 // Changed is when a file's content was last changed, in nanoseconds since 1970, twice: this system
