@@ -20,8 +20,8 @@ func (p Position) Agents() Agents {
 		return AgentsUnknown
 	case p.Authority.Blocked || p.Leads == EndNone || p.leading().taken():
 		return AgentsNothing
-	case p.closedElsewhere() && (p.went != "" || p.leading().end == 0):
-		return AgentsNothing // the Goal has left the server
+	case p.closedElsewhere():
+		return AgentsNothing // the gateway serves no rows that may be outdated
 	case p.Fence == FenceOurs, p.Fence == FenceForeign:
 		return AgentsRead
 	case p.takes() && p.Fence == FenceNone:

@@ -60,7 +60,9 @@ func newRig(t *testing.T, db *pgtest.Database) *rig {
 }
 
 func (r *rig) serve(server string, timeout time.Duration) {
-	env, stop, err := Start(Config{Stores: store.Remembering(), Server: server, Root: r.place.Root(), Timeout: timeout}, nil)
+	stores := store.Opener{}.Pooled()
+	r.Cleanup(stores.Close)
+	env, stop, err := Start(Config{Stores: stores, Server: server, Root: r.place.Root(), Timeout: timeout}, nil)
 	must(r.T, err)
 	r.socket = lookup(env, addressVariable)
 	r.Cleanup(func() { must(r.T, stop()) })
@@ -189,10 +191,10 @@ func TestMigrationsAreNamed(t *testing.T) {
 	operator, err := pgstore.Open(pgstore.Options{Server: pgstore.Server{DSN: r.db.DSN(pgtest.Admin)}, Tenant: "acme", GoalID: "shop", Mode: pgstore.ReadWrite})
 	must(t, err)
 	defer func() { must(t, operator.Close()) }()
-	must(t, operator.EngageFence(t.Context(), "fence", authority.Applied{Cursor: 1, Revision: identity + ":1"}))
-	r.expect(r.call("load"), fields{"status": "loaded"})
+	must(t, operator.EngageFence(t.Context(), "loopx-migrate:mig", authority.Applied{Cursor: 1, Revision: identity + ":1"}))
+	r.expect(r.call("identity"), failed("goal_frozen"))
 	r.expect(r.call("commit", step(2)), failed("goal_frozen"))
-	_, err = operator.SetAside(t.Context(), "fence")
+	_, err = operator.SetAside(t.Context(), "loopx-migrate:mig")
 	must(t, err)
 	for _, method := range []string{"identity", "load", "receipt", "commit"} {
 		r.expect(r.call(method, step(1)), failed("goal_moved"))

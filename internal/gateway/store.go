@@ -6,6 +6,7 @@ import (
 	"io"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -30,7 +31,7 @@ func (s *server) call(ctx context.Context, out io.Writer, r request) error {
 	var answer object
 	switch r.method {
 	case "identity":
-		answer, err = s.identity(ctx, ref)
+		answer, err = s.identity(ctx, store, ref)
 	case "load":
 		answer, err = load(ctx, store)
 	case "receipt":
@@ -80,27 +81,33 @@ func (s *server) authorize(r request) (side.Ref, error) {
 }
 
 // identity is called whenever LoopX opens the store, and its reason reaches the user.
-func (s *server) identity(ctx context.Context, ref side.Ref) (object, error) {
+func (s *server) identity(ctx context.Context, store authority.Store, ref side.Ref) (object, error) {
 	seen, err := s.Stores.Glance(ctx, ref)
+	if errors.Is(err, authority.ErrUnavailable) { // a glance does not wait for a slow first connection
+		if _, err = store.Identity(ctx); err == nil {
+			seen, err = s.Stores.Glance(ctx, ref)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	return reply("available").text("store_identity", string(seen.Identity)), unreadable(seen)
 }
 
-// unreadable refuses rows that are not the Goal's current state.
+// unreadable refuses rows that may not be the Goal's current state. A cutover out of PostgreSQL
+// leaves them behind its fence, and the runtime role cannot see whether it has finished.
 func unreadable(seen authority.Glance) error {
 	switch {
-	case seen.Candidate != "":
-		return frozen(seen)
 	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
 		return refuse("goal_moved", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", by(seen))
+	case seen.Candidate != "" || strings.HasPrefix(seen.Fence, "loopx-migrate:"):
+		return frozen(seen)
 	}
 	return nil
 }
 
 func frozen(seen authority.Glance) error {
-	return refuse("goal_frozen", "the Goal was frozen in PostgreSQL%s for a migration; see loopx-migrate status", by(seen))
+	return refuse("goal_frozen", "the Goal was frozen in PostgreSQL%s and may have moved; see loopx-migrate status", by(seen))
 }
 
 func by(seen authority.Glance) string {

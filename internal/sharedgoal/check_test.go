@@ -1,0 +1,73 @@
+package sharedgoal
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+var _ clock = (*pgstore.Store)(nil)
+
+// server stands in for PostgreSQL, whose clock a test cannot set.
+type server struct {
+	side.Stores
+	side.History
+	state string
+	skew  time.Duration
+}
+
+func (s server) Open(context.Context, side.Ref) (side.History, error) { return s, nil }
+func (s server) Close() error                                         { return nil }
+func (s server) ClockSkew(context.Context) (time.Duration, error)     { return s.skew, nil }
+func (s server) Load(context.Context) (authority.Head, error) {
+	return authority.Head{Projection: []byte(s.state)}, nil
+}
+
+func check(t *testing.T, root string, s server) Report {
+	t.Helper()
+	place, err := authority.NewPlace(root, "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return CheckTenant(t.Context(), &side.Goal{Place: place, Folder: manifest.Open(place), Stores: s}, "acme")
+}
+
+func TestClockSkew(t *testing.T) {
+	for skew, want := range map[time.Duration]string{4 * time.Second: "", -4 * time.Second: "", 6 * time.Second: "6s behind", -time.Minute: "1m0s ahead of"} {
+		got := strings.Join(check(t, t.TempDir(), server{state: "{}", skew: skew}).Warnings(), "")
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("the server is %s ahead: %q", skew, got)
+		}
+	}
+}
+
+func TestMissingValidationCommands(t *testing.T) {
+	root := t.TempDir()
+	dir := filepath.Join(root, "goals", "shop", "todo-validation-declarations")
+	if err := os.MkdirAll(filepath.Join(dir, "blobs"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"blobs/of-blob": `{"declaration_sha256": "of-blob"}`, "named": `{"declaration_sha256": "of-named"}`,
+		"outdated": `{"declaration_sha256": "older"}`, "truncated": `{"decl`} {
+		if err := os.WriteFile(filepath.Join(dir, name+".json"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	todos := `{"todo_id":"a-plain-one"}`
+	for _, id := range []string{"absent", "blob", "named", "outdated", "truncated"} {
+		todos += `,{"completion_validation_required":true,"completion_validation_sha256":"of-` + id + `","todo_id":"` + id + `"}`
+	}
+	got := check(t, root, server{state: `{"todos":[` + todos + `]}`}).Facts()
+	if want := []any{"validation_missing", []string{"absent", "outdated", "truncated"}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
