@@ -3,7 +3,6 @@ package rehearsal
 import (
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // copied is a copy of a Goal in a folder of its own.
@@ -58,27 +57,15 @@ func copyGoal(ctx context.Context, place authority.Place, registration fence.Reg
 	return c, nil
 }
 
-func copyFile(from, to string) (err error) {
+func copyFile(from, to string) error {
 	if err := faultio.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err
 	}
-	in, err := system.Open(from)
+	info, err := os.Stat(from)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, in.Close()) }()
-	info, err := in.Stat()
-	if err != nil {
-		return err
-	}
-	out, err := faultio.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	if _, err := io.Copy(out, in); err != nil {
-		return errors.Join(err, out.Close())
-	}
-	return errors.Join(out.Chmod(info.Mode().Perm()), out.Close())
+	return atomicfile.CopyScratch(from, to, info.Mode().Perm())
 }
 
 // tries is how often a source that is being written is copied again.

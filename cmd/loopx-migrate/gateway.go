@@ -12,7 +12,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 )
 
@@ -53,7 +52,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	root, err := gatewayRoot(g.Choice)
+	served, err := goals.Open(g.Choice, e.surroundings)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +61,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 		return nil, err
 	}
 	if c.Bool("print-unit") {
-		return e.gatewayUnit(c, g, root, socket), nil
+		return e.gatewayUnit(c, g, served.Root, socket), nil
 	}
 	listener, err := gateway.Listen(socket)
 	if err != nil {
@@ -70,8 +69,8 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	e.progress.Mute() // a signal is the normal end
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
-	log.Info("listening", "socket", socket, "runtime_root", root)
-	if err := gateway.Serve(ctx, listener, gateway.Config{Stores: e.stores, Server: g.postgres, Root: root, Users: users, Log: log}); err != nil {
+	log.Info("listening", "socket", socket, "runtime_root", served.Root)
+	if err := gateway.Serve(ctx, listener, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil
@@ -117,35 +116,6 @@ func gatewaySocket(c *cli.Context) (path string, err error) {
 		return "", err
 	}
 	return path, gateway.CheckSocketPath(path)
-}
-
-// gatewayRoot is the runtime root that was named, or else that of the registry's Goals.
-func gatewayRoot(choice goals.Choice) (string, error) {
-	if root := choice.RuntimeRoot; root != "" {
-		if _, err := os.ReadDir(root); err != nil {
-			return "", hold.Unreachable("runtime_root_unreachable", "the runtime root cannot be read", err)
-		}
-		return filepath.Abs(root)
-	}
-	ids, err := choice.Registered()
-	if err != nil {
-		return "", err
-	}
-	root := ""
-	for _, choice.GoalID = range ids {
-		home, err := choice.Home()
-		if err != nil {
-			return "", err
-		}
-		if root != "" && root != home.Place.Root() {
-			return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "the Goals have several runtime roots; choose one with --runtime-root")
-		}
-		root = home.Place.Root()
-	}
-	if root == "" {
-		return "", usage(goals.RootOpen, "the registry has no Goal; give --runtime-root")
-	}
-	return root, nil
 }
 
 func userIDs(names []string) (ids []int, err error) {
