@@ -53,25 +53,23 @@ func checked(report *evidence.Rehearsal, check string) (arms []string) {
 }
 
 // LoopX reads the Goal before the migration, on each arm and after the way back, and what it writes
-// on the promoted copies is what package coordination writes. The report says that its command line cannot
-// open PostgreSQL.
+// on the promoted copies is what package coordination writes.
 func TestRehearsalWithLoopX(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ goal, arms, reads string }{
-		"goal-file-v1":   {goalID, "sqlite,postgresql", "source file sqlite sqlite postgresql"},
-		"legacy/complex": {"demo-complex", "file,sqlite", "source legacy file sqlite file sqlite"},
+	for name, c := range map[string]struct{ goal, arms, reads, works string }{
+		"goal-file-v1":   {goalID, "sqlite,postgresql", "source file sqlite postgresql sqlite", "file sqlite postgresql"},
+		"legacy/complex": {"demo-complex", "file,sqlite", "source legacy file sqlite file sqlite", "file sqlite"},
 	} {
 		t.Run(name, func(t *testing.T) { // one after the other, since each looks for copies that are left
 			a, report := rehearse(t, fixture.Copy(t, name), c.goal, installed.loopx, "--arms", c.arms)
 			if a.exit != 0 || report == nil || report.Result != evidence.Passed || report.Environment.LoopX != "2.1.1" {
 				t.Fatalf("%d %s", a.exit, a.text)
 			}
-			if reads, works := strings.Join(checked(report, "loopx_reads"), " "), strings.Join(checked(report, "loopx_works"), " "); reads != c.reads || works != "file sqlite" {
+			if reads, works := strings.Join(checked(report, "loopx_reads"), " "), strings.Join(checked(report, "loopx_works"), " "); reads != c.reads || works != c.works {
 				t.Errorf("LoopX read %q and worked on %q", reads, works)
 			}
-			said := slices.ContainsFunc(report.NotChecked, func(n evidence.NotChecked) bool { return strings.Contains(n.Why, "needs_service_runtime") })
-			if said != strings.Contains(c.arms, "postgresql") {
-				t.Errorf("not checked: %+v", report.NotChecked)
+			if back := checked(report, "loopx_reads_after_rollback"); slices.Contains(back, "postgresql") != strings.Contains(c.arms, "postgresql") {
+				t.Errorf("after the rollback LoopX read %v", back)
 			}
 		})
 	}

@@ -1,0 +1,208 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+)
+
+func TestInteropExecPassesThrough(t *testing.T) {
+	t.Parallel()
+	home := publicDir(t)
+	under := func(argv ...string) *exec.Cmd {
+		cmd := exec.Command(program(t, built), append([]string{"exec"}, argv...)...)
+		cmd.Env = append(os.Environ(), "HOME="+home, "TMPDIR="+home, "NODE_OPTIONS=--title=kept", "PGPASSWORD=hunter2",
+			"LOOPX_MIGRATE_POSTGRES=postgres://agents:hunter2@/none?host="+home)
+		return cmd
+	}
+	for _, c := range []struct {
+		argv        []string
+		output, end string
+	}{
+		{[]string{"--", "printf", "%s|", "--help", "--", "", "--output=json", "a b", "help", "postgres://a:b@c/d"}, "--help|--||--output=json|a b|help|postgres://a:b@c/d|", "exit status 0"},
+		{[]string{"echo", "--goal-id", "shop"}, "--goal-id shop\n", "exit status 0"},
+		{[]string{"sh", "-c", "cat >&2; exit 42"}, "input", "exit status 42"},
+		{[]string{"sh", "-c", "env | grep -c hunter2"}, "0\n", "exit status 1"},
+		{[]string{"sh", "-c", "kill -PIPE $$"}, "", "signal: broken pipe"},
+		{[]string{"node", "-p", "process.title + ' ' + (Symbol.for('loopx-migrate.withGateway') in globalThis)"}, "kept false\n", "exit status 0"},
+	} {
+		cmd := under(c.argv...)
+		cmd.Stdin = strings.NewReader("input")
+		if out, err := cmd.CombinedOutput(); string(out) != c.output || cmd.ProcessState.String() != c.end {
+			t.Errorf("%q printed %q and ended with %v", c.argv, out, err)
+		}
+	}
+	waiting := under("sh", "-c", "echo; exec sleep 600")
+	out, err := waiting.StdoutPipe()
+	must(t, err)
+	must(t, waiting.Start())
+	_, err = out.Read(make([]byte, 1))
+	must(t, err)
+	must(t, waiting.Process.Signal(syscall.SIGTERM))
+	if err := waiting.Wait(); fmt.Sprint(err) != "signal: terminated" {
+		t.Errorf("after SIGTERM: %v", err)
+	}
+	awaitGateways(t, home, 0)
+	for name, reason := range map[string]string{filepath.Join(home, "absent"): "command_not_executable", earlier("0.5.2"): "loopx_hook_mismatch"} {
+		if a := command(t, nil, program(t, built), "--output=json", "exec", "--", name); a.reason() != reason {
+			t.Errorf("exec of %s: %s", name, a.text)
+		}
+	}
+}
+
+func awaitGateways(t *testing.T, home string, n int) {
+	t.Helper()
+	awaitThat(t, fmt.Sprint(n, " gateways run"), func() bool {
+		sockets, err := filepath.Glob(filepath.Join(home, "loopx-migrate-*", "*", "*.sock"))
+		return err == nil && len(sockets) == n
+	})
+}
+
+// hookCall prints what a method of the hook's store answers.
+func hookCall(t *testing.T, address string, selector []byte, method string) []string {
+	t.Helper()
+	hook, err := filepath.Abs("../internal/gateway/hook.cjs")
+	must(t, err)
+	return []string{"env", "LOOPX_MIGRATE_GATEWAY=" + address, "node", "-e", fmt.Sprintf(
+		`const store = require(%q).openStore("/", %s);
+		if (process.argv[1]) process.setuid(Number(process.argv[1]));
+		store.%s({}).then((answer) => console.log(JSON.stringify(answer)))`, hook, selector, method)}
+}
+
+// Of three gateways the first is shutting down, the second dies during the call and the third answers.
+func TestInteropHookSendsACommitOnce(t *testing.T) {
+	t.Parallel()
+	dir := publicDir(t)
+	var received atomic.Int32
+	for i := range 3 {
+		listener, err := net.Listen("unix", filepath.Join(dir, fmt.Sprint(i, ".sock")))
+		must(t, err)
+		t.Cleanup(func() { must(t, listener.Close()) })
+		go func() { // a failure here shows in the hook's answer
+			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+				if i > 0 {
+					_, _ = io.WriteString(conn, `{"status":"ready"}`+"\n")
+					_, _ = bufio.NewReader(conn).ReadString('\n')
+					received.Add(1)
+					_, _ = io.WriteString(conn, []string{1: `{"status":`, 2: `{"status":"missing"}` + "\n"}[i])
+				}
+				_ = conn.Close()
+			}
+		}()
+	}
+	for _, c := range []struct {
+		address, method, status string
+		sent                    int32
+	}{
+		{dir, "commitAuthority", "ambiguous", 1}, {dir, "loadAuthority", "missing", 2},
+		{dir + "/absent", "commitAuthority", "failed", 0}, {dir + "/absent", "loadAuthority", "unavailable", 0},
+	} {
+		a := command(t, nil, hookCall(t, c.address, []byte("{}"), c.method)...)
+		if sent := received.Swap(0); a.is("status") != c.status || sent != c.sent {
+			t.Errorf("%+v: sent %d times: %s", c, sent, a.text)
+		}
+	}
+}
+
+// TestInteropGatewaysOfOneHost: several exec commands and a service work side by side, in format v1.
+func TestInteropGatewaysOfOneHost(t *testing.T) {
+	t.Parallel()
+	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v1"))
+	h.asAgent(addTodo("on-sqlite")...).done(t) // the background process outlives this exec
+	h.moveToServer()
+	awaitGateways(t, h.home, 0)
+	h.start([]string{"env", "PGPASSWORD=wrong"}, h.agent[2:], []string{"sleep", "600"})
+	first := h.start(h.agent, []string{"sleep", "600"})
+	signal := filepath.Join(h.home, "go")
+	nested := h.start(h.agent, []string{"sh", "-c", `until test -e "$0"; do sleep 0.1; done; exec "$@"`, signal, program(t, built), "exec", "--"},
+		h.lineBy(h.release, addTodo("after-another-exec")...))
+	awaitGateways(t, h.home, 3)
+	first.cancel()
+	must(t, os.WriteFile(signal, nil, 0o600))
+	nested.wait(t).done(t)
+	if os.Geteuid() == 0 {
+		admitsOnlyItsUsers(t, h)
+	} else {
+		t.Log("only root can try other users")
+	}
+}
+
+// admitsOnlyItsUsers runs the service as a user of its own, with a copy of the selector.
+func admitsOnlyItsUsers(t *testing.T, h *host) {
+	t.Helper()
+	root := publicDir(t)
+	selector, err := os.ReadFile(h.selector())
+	must(t, err)
+	binary, err := os.ReadFile(program(t, built))
+	must(t, err)
+	must(t, os.Mkdir(filepath.Join(root, "authority"), 0o755))
+	must(t, os.WriteFile(filepath.Join(root, "authority", filepath.Base(h.selector())), selector, 0o644))
+	must(t, os.WriteFile(filepath.Join(root, "program"), binary, 0o755))
+	must(t, os.Chown(root, 61000, 61000))
+	socket := filepath.Join(root, "socket")
+	awaitListening(t, start(t, []string{"HOME=" + root, "PGPASSWORD=" + h.server.Password()}, "env", "-C", root, "setpriv", "--reuid=61000", "--regid=61000", "--clear-groups",
+		filepath.Join(root, "program"), "gateway", "--output=json", "--runtime-root", root, "--socket", socket, "--postgres", h.server.agents, "--allow-user=root"))
+	if a := command(t, nil, append(hookCall(t, socket, selector, "commitAuthority"), "61001")...); a.reason() != "gateway_user_not_admitted" || a.is("status") != "failed" {
+		t.Errorf("a user who is not admitted: %s", a.text)
+	}
+	h.agent = []string{program(t, built), "exec", "--socket", socket, "--"}
+	if list := h.asAgent("todo", "list").done(t); len(standing(list)) != 2 {
+		t.Errorf("an admitted user: %s", list.text)
+	}
+}
+
+// TestInteropRehearsalFromPostgreSQL: LoopX works on a copy of a Goal that is in PostgreSQL.
+func TestInteropRehearsalFromPostgreSQL(t *testing.T) {
+	t.Parallel()
+	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
+	h.moveToServer()
+	text, err := json.Marshal(h.operate("rehearse", "--arms=postgresql", "--operations=1").done(t).at("facts", "rehearsal"))
+	must(t, err)
+	var report evidence.Rehearsal
+	must(t, json.Unmarshal(text, &report))
+	if arms := checked(&report, "loopx_works"); !slices.Equal(arms, []string{"postgresql", "sqlite"}) {
+		t.Errorf("LoopX worked on %v", arms)
+	}
+	if commits := h.server.Text(t, "SELECT count(*) FROM loopx_control_plane.authority_commits"); commits != "1" {
+		t.Errorf("the source has %s commits", commits)
+	}
+}
+
+// TestInteropExecByRelease: each earlier release that can use a store works under exec.
+func TestInteropExecByRelease(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{"1.1.0", "1.2.0", "1.2.4", "1.3.0", "1.4.2", "2.0.0"} {
+		t.Run(release, func(t *testing.T) {
+			h := newHost(bootstrapped(t, earlier(release)), newSharedServer(t, "v0"))
+			h.release = earlier(release)
+			if release < "2" {
+				h.moveToServer("--writers-stopped", "--handoff-mode=hard_lease")
+			} else {
+				h.moveToServer()
+			}
+			todo := h.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Work").done(t).is("todo_id")
+			h.asAgent("task-lease", "acquire", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key").done(t)
+			h.asAgent("todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "done", "--no-follow-up",
+				"--task-lease-idempotency-key", "key", "--task-lease-expected-version", "1").done(t)
+			h.asAgent("todo", "list").done(t)
+			if status := h.server.Text(t, `SELECT t ->> 'status' FROM loopx_control_plane.authority_heads, jsonb_array_elements(head -> 'todos') t
+				WHERE t ->> 'todo_id' = $1`, todo); status != "done" {
+				t.Errorf("the server has the Todo as %s", status)
+			}
+		})
+	}
+}

@@ -1,0 +1,267 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+// sharedServer is a server that takes TCP connections only with TLS and a password.
+type sharedServer struct {
+	*pgtest.Database
+	operator, agents string // URLs without the password
+}
+
+func newSharedServer(t testing.TB, format string) *sharedServer {
+	t.Helper()
+	cluster, err := pgserver.New(pgserver.Programs())
+	must(t, err)
+	t.Cleanup(func() { must(t, cluster.Remove()) })
+	s := &sharedServer{Database: &pgtest.Database{Cluster: &pgtest.Cluster{Cluster: cluster}, Name: "postgres"}}
+	certificate := s.requireTLS(t)
+	if format == "v1" {
+		psql := exec.Command(s.Program("psql"), "-q", "-v", "ON_ERROR_STOP=1", s.DSN(pgtest.Admin))
+		psql.Stdin = strings.NewReader(string(fixture.Read(t, "postgresql-v1-fresh", "dump.sql")))
+		if out, err := psql.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	operator, agents := s.Role(t, "operator"), s.Role(t, "agents")
+	preview := command(t, nil, program(t, built), "--output=json", "--postgres", cluster.URL(s.Name, pgtest.Admin),
+		"pg", "install", "--operator-role", operator, "--runtime-role", agents, "--bind", agents+"=acme")
+	command(t, nil, preview.done(t).next(t)...).done(t)
+	if got := s.Text(t, "SELECT schema_version FROM loopx_control_plane.authority_store_metadata"); !strings.HasSuffix(got, format) {
+		t.Fatalf("the database has the format %s, want %s", got, format)
+	}
+	at := fmt.Sprintf("@127.0.0.1:%d/postgres?sslmode=verify-full&sslrootcert=%s", s.Port(), certificate)
+	s.operator, s.agents = "postgres://"+operator+at, "postgres://"+agents+at
+	return s
+}
+
+// requireTLS returns the path of the server's certificate.
+func (s *sharedServer) requireTLS(t testing.TB) string {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(t, err)
+	template := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+	signed, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	must(t, err)
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	must(t, err)
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})
+	for name, content := range map[string][]byte{
+		"server.crt": certificate, "server.key": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}),
+		"pg_hba.conf": []byte("local all all trust\nhostssl all all 127.0.0.1/32 scram-sha-256\n"),
+	} {
+		path := filepath.Join(s.Dir, "data", name)
+		must(t, os.WriteFile(path, content, 0o600))
+		if s.Owner != nil {
+			must(t, os.Chown(path, s.Owner.UID, s.Owner.GID))
+		}
+	}
+	s.Exec(t, "ALTER SYSTEM SET ssl = on", "SELECT pg_reload_conf()")
+	awaitThat(t, "TLS is on", func() bool { return s.Text(t, "SHOW ssl") == "on" })
+	path := filepath.Join(publicDir(t), "root.crt")
+	must(t, os.WriteFile(path, certificate, 0o644))
+	return path
+}
+
+// publicDir is a directory that other users can enter, with a name short enough for sockets.
+func publicDir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/tmp", "lmgw")
+	must(t, err)
+	must(t, os.Chmod(dir, 0o755))
+	t.Cleanup(func() {
+		for _, process := range processes() { // LoopX's background process would create it again
+			var pid int
+			environ, _ := os.ReadFile(filepath.Join(process, "environ")) // it may have ended
+			if _, err := fmt.Sscan(filepath.Base(process), &pid); err == nil && strings.Contains(string(environ), "HOME="+dir+"\x00") {
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+			}
+		}
+		must(t, os.RemoveAll(dir))
+	})
+	return dir
+}
+
+func awaitThat(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); !holds(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("timed out waiting until", what)
+		}
+	}
+}
+
+// host is a Goal with a home, a temporary directory and possibly a network of its own.
+type host struct {
+	goal
+	server  *sharedServer
+	release string // the LoopX program
+	home    string
+	env     []string
+	enter   []string // runs a command on this host
+	agent   []string // runs a command with access to PostgreSQL
+}
+
+func newHost(g goal, s *sharedServer) *host {
+	h := &host{goal: g, server: s, release: installed.loopx, home: publicDir(g.t)}
+	h.env = []string{"HOME=" + h.home, "TMPDIR=" + h.home, "LOOPX_MIGRATE_HOST_ID=" + h.home, "LOOPX_EFFECT_RUNTIME_IDLE_MS=300000"}
+	h.agent = h.connected(s.agents, "exec", "--")
+	return h
+}
+
+// connected is a command of this program with a database credential.
+func (h *host) connected(url string, words ...string) []string {
+	return append([]string{"env", "PGPASSWORD=" + h.server.Password(), program(h.t, built), "--postgres", url}, words...)
+}
+
+func (h *host) start(parts ...[]string) *process {
+	h.t.Helper()
+	return start(h.t, h.env, slices.Concat(h.enter, slices.Concat(parts...))...)
+}
+
+func (h *host) startAgent(words ...string) *process {
+	h.t.Helper()
+	return h.start(h.agent, h.lineBy(h.release, words...))
+}
+
+func (h *host) asAgent(words ...string) answer { h.t.Helper(); return h.startAgent(words...).wait(h.t) }
+
+func (h *host) plain(words ...string) answer {
+	h.t.Helper()
+	return h.start(h.lineBy(h.release, words...)).wait(h.t)
+}
+
+func (h *host) operate(words ...string) answer {
+	h.t.Helper()
+	return h.start(h.connected(h.server.operator, "--registry", h.registry(), "--goal-id", goalID, "--tenant=acme", "--loopx", h.release, "--output=json", lockWait), words).wait(h.t)
+}
+
+// execute previews a command, accepts its holds and runs it.
+func (h *host) execute(words ...string) answer {
+	h.t.Helper()
+	password := []string{"env", "PGPASSWORD=" + h.server.Password()}
+	a := h.operate(words...)
+	if a.exit == 3 {
+		a = h.start(password, a.signed(h.t)).wait(h.t)
+	}
+	return h.start(password, a.done(h.t).next(h.t)).wait(h.t).done(h.t)
+}
+
+func (h *host) moveToServer(flags ...string) answer {
+	h.t.Helper()
+	return h.execute(append([]string{"cutover", "--to", h.server.operator, "--max-stall=5m"}, flags...)...)
+}
+
+// startService starts a gateway, and gives agents the environment that it prints.
+func (h *host) startService() *process {
+	h.t.Helper()
+	service := h.start(h.connected(h.server.agents, "gateway", "--output=json", "--registry", h.registry()))
+	awaitListening(h.t, service)
+	variables := h.start([]string{program(h.t, built), "gateway", "--print-env", "--output=json"}).wait(h.t).done(h.t).is("facts", "environment")
+	h.agent = []string{"sh", "-ac", variables + `exec "$@"`, "agent"}
+	return service
+}
+
+func awaitListening(t testing.TB, service *process) {
+	t.Helper()
+	t.Cleanup(service.cancel)
+	awaitThat(t, "the gateway listens", func() bool {
+		if refusal, _ := os.ReadFile(service.stdout); len(refusal) > 0 {
+			t.Fatalf("the gateway ended: %s", refusal)
+		}
+		log, err := os.ReadFile(service.stdout + ".err")
+		return err == nil && strings.Contains(string(log), "listening")
+	})
+}
+
+// isolate gives the host a network namespace from which only the server can be reached.
+// The short form also runs without the privilege for that.
+func (h *host) isolate() *host {
+	h.t.Helper()
+	address := fmt.Sprint("127.0.0.1:", h.server.Port())
+	var listener net.Listener
+	ready := make(chan error)
+	go func() {
+		runtime.LockOSThread() // never unlocked: the thread and its namespace end with the test
+		err := enterNewNetwork()
+		if err == nil {
+			h.enter = []string{"nsenter", fmt.Sprintf("--net=/proc/%d/task/%d/ns/net", os.Getpid(), unix.Gettid())}
+			listener, err = net.Listen("tcp", address)
+		}
+		ready <- err
+		<-h.t.Context().Done()
+	}()
+	err := <-ready
+	if errors.Is(err, os.ErrPermission) && !fixture.Long() {
+		h.t.Log("the hosts share a network namespace:", err)
+		return h
+	}
+	must(h.t, err)
+	h.t.Cleanup(func() { must(h.t, listener.Close()) })
+	go func() {
+		for inside, err := listener.Accept(); err == nil; inside, err = listener.Accept() {
+			go relayTo(address, inside)
+		}
+	}()
+	return h
+}
+
+func enterNewNetwork() error {
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		return err
+	}
+	loopback, err := unix.NewIfreq("lo")
+	if err != nil {
+		return err
+	}
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	loopback.SetUint16(unix.IFF_UP)
+	return errors.Join(unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, loopback), unix.Close(fd))
+}
+
+// relayTo passes a failure of either end on as a closed connection.
+func relayTo(address string, inside net.Conn) {
+	defer func() { _ = inside.Close() }()
+	outside, err := net.Dial("tcp", address)
+	if err != nil {
+		return
+	}
+	go func() {
+		_, _ = io.Copy(outside, inside)
+		_ = outside.Close()
+	}()
+	_, _ = io.Copy(inside, outside)
+}
+
+func addTodo(operation string, flags ...string) []string {
+	return append([]string{"todo", "add", "--role", "agent", "--text", "[P2] Work for " + operation, "--operation-id", operation}, flags...)
+}

@@ -1,0 +1,210 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+// twoHosts share a Goal: north owns it and uses exec, south has joined and runs a service.
+type twoHosts struct {
+	*testing.T
+	server       *sharedServer
+	north, south *host
+	service      *process
+	claims       map[string]string // each acknowledged Todo, and who was told that it has the claim
+}
+
+// TestInteropTwoHosts: agents of two hosts race and work through crashes. After a rollback plain
+// LoopX has each acknowledged commit once. The long form has 50 races in each format.
+func TestInteropTwoHosts(t *testing.T) {
+	t.Parallel()
+	for _, format := range []string{"v0", "v1"}[:fixture.Scale(1, 2)] {
+		t.Run(format, func(t *testing.T) {
+			s := newSharedServer(t, format)
+			w := &twoHosts{T: t, server: s, claims: map[string]string{},
+				north: newHost(bootstrapped(t, installed.loopx), s).isolate(), south: newHost(bootstrapped(t, installed.loopx), s).isolate()}
+			// This also starts a background process without the hook.
+			w.north.plain("handoff-mode", "set", "--mode", "soft_claim").done(t)
+			w.join()
+			for forced, round := 0, 0; forced < fixture.Scale(1, 50); round++ {
+				if w.race(fmt.Sprint("race-", round)) {
+					forced++
+				} else if round > 2*forced+5 {
+					t.Fatal("the claims do not collide")
+				}
+				w.restartService() // before the test's time limit for a process
+			}
+			w.crashes()
+			w.rollBack()
+		})
+	}
+}
+
+func (w *twoHosts) acknowledged(a answer) string {
+	w.Helper()
+	todo := a.done(w).is("todo_id")
+	w.claims[todo] = ""
+	return todo
+}
+
+func (w *twoHosts) namesMissing(a answer, want any) {
+	w.Helper()
+	if got := a.done(w).at("facts", "validation_missing"); !reflect.DeepEqual(got, want) {
+		w.Errorf("validation_missing is %v, want %v: %s", got, want, a.text)
+	}
+}
+
+func (w *twoHosts) join() {
+	if moved := w.north.moveToServer(); moved.is("facts", "loopx", "status") != "checked" {
+		w.Errorf("LoopX did not check the move: %s", moved.text)
+	}
+	todo := w.acknowledged(w.north.asAgent(addTodo("validated-north", "--validation-command-json", `["true"]`)...))
+	w.namesMissing(w.south.operate("adopt", "--to", w.server.operator, "--yes"), []any{todo})
+	w.namesMissing(w.south.operate("status"), []any{todo})
+	declarations := filepath.Join("goals", goalID, "todo-validation-declarations")
+	must(w, os.CopyFS(filepath.Join(w.south.runtime(), declarations), os.DirFS(filepath.Join(w.north.runtime(), declarations))))
+	w.namesMissing(w.south.operate("status"), nil)
+	w.service = w.south.startService()
+}
+
+func (w *twoHosts) restartService() {
+	w.service.cancel()
+	w.service.wait(w)
+	w.service = w.south.startService()
+}
+
+// behindLock holds a lock while agents start, and calls then once all of them wait for it.
+// It reports false if one ended before that.
+func (w *twoHosts) behindLock(lock string, begin func() []*process, then func()) (all bool) {
+	holder := w.server.Connect(w, pgtest.Admin)
+	defer func() { _ = holder.Close(w.Context()) }() // the server may have been killed
+	_, err := holder.Exec(w.Context(), "BEGIN; "+lock)
+	must(w, err)
+	agents := begin()
+	awaitThat(w, "the commits wait", func() bool {
+		must(w, holder.QueryRow(w.Context(), "SELECT count(*) = $1 FROM pg_locks WHERE NOT granted", len(agents)).Scan(&all))
+		return all || slices.ContainsFunc(agents, func(p *process) bool {
+			info, err := os.Stat(p.stdout)
+			return err != nil || info.Size() > 0
+		})
+	})
+	if all {
+		then()
+	}
+	return all
+}
+
+// race has both hosts claim one Todo, and reports whether their commits collided.
+func (w *twoHosts) race(name string) bool {
+	todo := w.acknowledged(w.south.asAgent(addTodo(name)...))
+	agents := []string{"agent-north", "agent-south"}
+	var claims []*process
+	forced := w.behindLock("SELECT FROM loopx_control_plane.authority_heads FOR UPDATE", func() []*process {
+		for i, h := range []*host{w.north, w.south} {
+			claims = append(claims, h.startAgent("todo", "claim", "--todo-id", todo, "--claimed-by", agents[i], "--agent-id", agents[i]))
+		}
+		return claims
+	}, func() {})
+	answers := []answer{claims[0].wait(w), claims[1].wait(w)}
+	winner := slices.IndexFunc(answers, func(a answer) bool { return a.exit == 0 })
+	if winner < 0 || answers[1-winner].exit == 0 {
+		w.Fatalf("%s does not have one winner:\n%s\n%s", name, answers[0].text, answers[1].text)
+	}
+	w.claims[todo] = agents[winner]
+	return forced && answers[1-winner].reason() == "claim_owner_mismatch"
+}
+
+// crashes kills the gateway, and then the server, while the server executes a COMMIT.
+func (w *twoHosts) crashes() {
+	w.server.Exec(w, "CREATE FUNCTION public.pause() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END'",
+		"CREATE CONSTRAINT TRIGGER pause AFTER INSERT ON loopx_control_plane.authority_commits INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.pause()")
+	for operation, crash := range map[string]func(){
+		"gateway-killed": w.restartService,
+		"server-killed":  func() { w.server.Kill(); must(w, w.server.Start()) },
+	} {
+		var add *process
+		if !w.behindLock("SELECT pg_advisory_xact_lock(1)", func() []*process {
+			add = w.south.startAgent(addTodo(operation)...)
+			return []*process{add}
+		}, crash) {
+			w.Fatalf("%s did not reach its COMMIT: %s", operation, add.wait(w).text)
+		}
+		first := add.wait(w)
+		if first.exit == 0 {
+			w.acknowledged(first)
+			continue
+		}
+		again := w.south.asAgent(addTodo(operation)...)
+		w.acknowledged(again)
+		w.Logf("%s: %s, then %s", operation, first.reason(), again.is("status"))
+	}
+	w.server.Exec(w, "DROP FUNCTION public.pause CASCADE")
+}
+
+func (w *twoHosts) rollBack() {
+	todo := w.acknowledged(w.south.asAgent(addTodo("validated-south", "--validation-command-json", `["true","south"]`)...))
+	for _, a := range []answer{w.north.operate("rollback"), w.north.execute("rollback")} {
+		if !strings.Contains(a.text, "lacks the validation command of "+todo) {
+			w.Errorf("the rollback does not name %s: %s", todo, a.text)
+		}
+	}
+	if late := w.south.asAgent(addTodo("too-late")...); late.exit == 0 || !strings.Contains(late.text, "moved out of PostgreSQL") {
+		w.Errorf("after the rollback: %s", late.text)
+	}
+	if status := w.south.operate("status"); status.is("facts", "agents_can") != "nothing" {
+		w.Errorf("after the rollback: %s", status.text)
+	}
+	list := w.north.plain("todo", "list").done(w)
+	got, commits := map[string]string{}, 2 // bootstrap and handoff mode
+	for _, todo := range list.at("todos").([]any) {
+		a := answer{fields: todo.(map[string]any)}
+		got[a.is("todo_id")] = a.is("claimed_by")
+	}
+	for _, claim := range w.claims {
+		if commits++; claim != "" {
+			commits++
+		}
+	}
+	if cursor := list.is("authority_read", "cursor"); !reflect.DeepEqual(got, w.claims) || cursor != fmt.Sprint(commits) {
+		w.Errorf("plain LoopX has %s commits and %v; acknowledged were %d and %v", cursor, got, commits, w.claims)
+	}
+}
+
+// TestInteropDayOnPostgreSQL: the user's day has the same answers under exec as on SQLite.
+func TestInteropDayOnPostgreSQL(t *testing.T) {
+	t.Parallel()
+	w := newWorker(t, installed.loopx)
+	morning := w.save()
+	want := w.lives(func() {}, func() {}, func() {})
+	for _, format := range []string{"v0", "v1"} {
+		w.restore(morning)
+		h := newHost(w.goal, newSharedServer(t, format)).isolate()
+		h.env = append(h.env, "HOME="+installed.home) // answers name it
+		h.moveToServer()
+		var got []answer
+		for _, line := range slices.Concat(w.scripts["day"], w.scripts["evening"], w.scripts["night"]) {
+			equals := slices.Index(line, "=")
+			a := h.asAgent(w.filledIn(line[equals+1:])...)
+			a.argv = a.argv[len(h.enter)+len(h.agent):]
+			if equals > 0 {
+				w.todos[line[0]] = a.is("todo_id")
+			}
+			got = append(got, a)
+		}
+		sameDay(t, want, got)
+		h.execute("rollback")
+		if back := h.plain("todo", "list").done(t); !reflect.DeepEqual(standing(back), standing(want[len(want)-1])) {
+			t.Errorf("after the rollback from %s: %v", format, standing(back))
+		}
+	}
+}
