@@ -1,0 +1,55 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  # The built program beside a real LoopX.
+  platform:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - name: Keep the fixtures' line ends and long names
+        run: git config --global core.autocrlf false && git config --global core.longpaths true
+      - name: Allow user namespaces
+        if: runner.os == 'Linux'
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: python -m pip install loopx==2.1.1
+      - run: go build ./...
+      - run: go test -v -tags faultinject,installed -skip PostgreSQL ./internal/platformtest
+
+  # The whole suite, which is written for Linux.
+  suite:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --pid=host # the tests create namespaces
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the compatibility tests build earlier releases
+      - run: git config --global safe.directory '*' && apt-get update -qq && apt-get install -y -qq python3-venv
+      - run: .ci/run

@@ -1,0 +1,57 @@
+# Run by `make dist`, which first writes the man page, the completions and sbom to bin/release.
+version: 2
+project_name: loopx-migrate
+
+snapshot:
+  version_template: "{{ .Env.VERSION }}" # the module version, as the programs print it
+
+builds:
+  - &build
+    id: loopx-migrate
+    binary: loopx-migrate
+    main: ./cmd/loopx-migrate
+    targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64, windows_amd64]
+    env: [CGO_ENABLED=0]
+    flags: [-trimpath, -buildvcs=true]
+    ldflags: [-s -w]
+    mod_timestamp: "{{ .CommitTimestamp }}"
+  - <<: *build
+    id: loopx-fleet
+    binary: loopx-fleet
+    main: ./cmd/loopx-fleet
+
+archives:
+  - &archive
+    id: loopx-fleet
+    ids: [loopx-fleet]
+    name_template: "{{ .Binary }}_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
+    wrap_in_directory: true
+    format_overrides:
+      - { goos: windows, formats: [zip] }
+    builds_info: { owner: root, group: root, mode: 0755, mtime: "{{ .CommitDate }}" }
+    files:
+      - &top { src: "{README.md,CHANGELOG.md,LICENSE*}", info: &info { owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}" } }
+      - &docs { src: docs, info: *info }
+  - <<: *archive
+    id: loopx-migrate
+    ids: [loopx-migrate]
+    files:
+      - *top
+      - *docs
+      - { src: bin/release/man/*, dst: man/man1, info: *info }
+      - { src: bin/release/completions/*, dst: completions, info: *info }
+
+sboms:
+  - artifacts: binary
+    cmd: ../bin/release/sbom
+    args: [$artifact, $document]
+    documents: ['{{ trimsuffix .Binary ".exe" }}_{{ .Version }}_{{ .Os }}_{{ .Arch }}.cdx.json']
+
+checksum:
+  name_template: SHA256SUMS
+
+changelog:
+  disable: true
+
+release:
+  disable: true

@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Builds the release archives into dist/ with GoReleaser. It publishes nothing.
+#
+#   scripts/dist.sh [linux/amd64 ...]
+set -euo pipefail
+cd "$(dirname "$0")/.."
+goreleaser=$(scripts/tool.sh goreleaser)
+out=bin/release
+mkdir -p $out/man $out/completions
+
+CGO_ENABLED=0 go build -trimpath -buildvcs=true -o $out/ ./cmd/loopx-migrate ./scripts/sbom
+version=$(go version -m $out/loopx-migrate | awk '$1 == "mod" { print $3 }')
+if [ "$version" = '(devel)' ]; then
+    echo 'dist: the program has no version; build in a clone of the repository' >&2
+    exit 1
+fi
+$out/loopx-migrate man >$out/man/loopx-migrate.1
+$out/loopx-migrate completion bash >$out/completions/loopx-migrate.bash
+$out/loopx-migrate completion zsh >$out/completions/_loopx-migrate
+$out/loopx-migrate completion fish >$out/completions/loopx-migrate.fish
+
+# GoReleaser has no flag that selects the targets of a release.
+targets=$(tr '/ ' '_,' <<<"$*")
+sed "${targets:+s/targets: .*/targets: [$targets]/}" .goreleaser.yaml >$out/goreleaser.yaml
+VERSION=${version#v} "$goreleaser" release --snapshot --clean --parallelism 1 --timeout 2h --config $out/goreleaser.yaml
