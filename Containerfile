@@ -1,10 +1,10 @@
 # The program alone, from the archive that `make dist` made:
 #
 #   podman build --build-arg ARCHIVE=dist/loopx-migrate_VERSION_linux_amd64.tar.gz -t loopx-migrate .
-#   podman run --rm --user "$(id -u)" -v /srv/loopx:/srv/loopx loopx-migrate --runtime-root /srv/loopx status
+#   podman run --rm --pid=host --user "$(id -u)" -v /srv/loopx:/srv/loopx loopx-migrate --runtime-root /srv/loopx status
 #
-# A kernel lock is seen through a mount of the same machine's file system, and not across machines:
-# run it on the host whose agents use the folder.
+# Run it on the host whose agents use the folder: locks do not reach across machines.
+# Without --pid=host it cannot clear the lock of a crashed LoopX process (docs/install.md).
 FROM scratch AS archive
 ARG ARCHIVE
 ADD ${ARCHIVE} /

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 var program = os.Getenv("LM_TEST_PROGRAM")
@@ -31,7 +33,7 @@ func TestMain(m *testing.M) {
 	} else {
 		status = m.Run()
 	}
-	_ = os.RemoveAll(dir)
+	_ = system.RemoveAll(dir)
 	os.Exit(status)
 }
 
@@ -51,11 +53,28 @@ type goal struct {
 	flags   []string // that its cutover needs
 }
 
-func emptyGoal(t *testing.T, id, folder string) goal {
-	dir, err := filepath.EvalSymlinks(t.TempDir())
+// tempDir is t.TempDir, whose own removal fails under Wine 8.
+func tempDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("", "platformtest")
 	must(t, err)
+	t.Cleanup(func() { must(t, system.RemoveAll(dir)) })
+	dir, err = filepath.EvalSymlinks(dir)
+	must(t, err)
+	return dir
+}
+
+func emptyGoal(t *testing.T, id, folder string) goal {
+	dir := tempDir(t)
 	return goal{T: t, dir: filepath.Join(dir, folder), id: id,
-		env: []string{"HOME=" + dir, "USERPROFILE=" + dir, "LOOPX_MIGRATE_TRIAL=1"}}
+		env: []string{"HOME=" + dir, "USERPROFILE=" + dir, "LOOPX_MIGRATE_TRIAL=1", "PATH=" + pathWithoutLoopX()}}
+}
+
+// pathWithoutLoopX keeps the results independent of a LoopX that happens to be installed.
+func pathWithoutLoopX() string {
+	dirs := slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), func(dir string) bool {
+		return exists(filepath.Join(dir, "loopx")) || exists(filepath.Join(dir, "loopx.exe"))
+	})
+	return strings.Join(dirs, string(os.PathListSeparator))
 }
 
 // awkward is a folder name that needs quoting in shells and in URLs.
@@ -68,7 +87,7 @@ func journalGoal(t *testing.T, folder string) goal {
 func markdownGoal(t *testing.T, folder string) goal {
 	g := emptyGoal(t, "demo-small", folder).from("legacy/small")
 	// The fixture's lease has expired, and its lock records are those of LoopX 0.5.
-	must(t, os.RemoveAll(g.path("runtime/goals/demo-small/task-leases")))
+	must(t, system.RemoveAll(g.path("runtime/goals/demo-small/task-leases")))
 	must(t, os.Remove(g.stateFile()+".lock"))
 	g.flags = []string{"--writers-stopped", "--handoff-mode", "hard_lease"}
 	return g
@@ -177,6 +196,29 @@ func (g goal) cutover(more ...string) []string {
 	return slices.Concat([]string{"cutover", "--to", "sqlite:", "--max-stall", "10m"}, g.flags, more)
 }
 
+// accepting adds the acceptance of those of the holds that a command meets.
+func (g goal) accepting(words []string, holds ...string) []string {
+	var accepted []string
+	refusal := g.run(words...).text
+	for _, code := range holds {
+		if strings.Contains(refusal, `"`+code+`"`) {
+			accepted = append(accepted, "--accept", code)
+		}
+	}
+	if accepted == nil {
+		return words
+	}
+	return slices.Concat(words, accepted, []string{"--owner", "test", "--reason", "expected here"})
+}
+
+func (g goal) rollback() []string {
+	words := []string{"rollback", "--max-stall", "10m"}
+	if g.flags == nil {
+		return words
+	}
+	return g.accepting(words, "legacy_read_only_in_loopx_2_1", "receipts_not_replayable")
+}
+
 func (g goal) status(exit int, texts ...string) {
 	g.Helper()
 	g.expect(g.exec(g.argv("status")...), exit, texts...)
@@ -205,13 +247,8 @@ type gate struct {
 }
 
 func (g goal) gate(text string, nth int) gate {
-	file := filepath.Join(g.TempDir(), "gate")
+	file := filepath.Join(tempDir(g.T), "gate")
 	return gate{g.counting(text).with(fmt.Sprintf("LM_PAUSE=%d:%s", nth, file)), file}
-}
-
-func (g gate) reached() {
-	g.Helper()
-	g.until("the command reaches its gate", func() bool { return exists(g.file + ".reached") })
 }
 
 func (g gate) open() { must(g.T, os.WriteFile(g.file, nil, 0o600)) }
@@ -220,8 +257,13 @@ func (g gate) open() { must(g.T, os.WriteFile(g.file, nil, 0o600)) }
 func (g gate) hold(command *exec.Cmd) (finish func() result) {
 	g.Helper()
 	wait := g.start(command)
-	g.reached()
-	return func() result { g.open(); return wait() }
+	ended := make(chan result, 1)
+	go func() { ended <- wait() }()
+	g.until("the command reaches its gate", func() bool { return exists(g.file+".reached") || len(ended) > 0 })
+	if len(ended) > 0 {
+		g.Fatalf("the command ended before its gate:\n%s", (<-ended).text)
+	}
+	return func() result { g.open(); return <-ended }
 }
 
 func (g goal) until(what string, so func() bool) {

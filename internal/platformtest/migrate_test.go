@@ -33,7 +33,7 @@ func TestPlatformCutoverAndRollback(t *testing.T) {
 			g.do(g.cutover()...)
 			g.liveOn("sqlite")
 			g.expect(g.run("verify", "sqlite:"+g.find("runtime/authority/sqlite-v0/*.sqlite")), 0)
-			g.do("rollback")
+			g.do(g.rollback()...)
 			g.liveOn(kind)
 			if g.read(file) != before {
 				t.Errorf("%s differs after the rollback", filepath.Base(file))
@@ -104,7 +104,7 @@ func findsUsers(g goal) {
 	must(g.T, db.QueryRow("SELECT count(*) FROM commits").Scan(new(int)))
 	g.expect(g.run("rollback"), 3, "database_open")
 	must(g.T, db.Close())
-	g.do("rollback")
+	g.do(g.rollback()...)
 }
 
 func TestPlatformChecksAgainBeforePublication(t *testing.T) {

@@ -61,11 +61,11 @@ func TestPlatformClosedTerminalLeavesTheGoalLive(t *testing.T) {
 			words := g.cutover()
 			if i/2%2 == 1 {
 				g.do(words...)
-				words = []string{"rollback"}
+				words = g.rollback()
 			}
 			stall := g.gate(selector, 1+i%2)
 			_, hangUp := typed(stall.goal, g.preview(words...))
-			stall.reached()
+			g.until("the stall begins", func() bool { return exists(stall.file + ".reached") })
 			running, _ := g.run("status").Facts["running"].(map[string]any)
 			pid, found := running["process"].(float64)
 			if !found {
@@ -92,7 +92,7 @@ func TestPlatformCtrlZDoesNotSuspendTheStall(t *testing.T) {
 	stall := g.gate(selector, 1)
 	terminal, hangUp := typed(stall.goal, g.preview(g.cutover()...))
 	defer hangUp()
-	stall.reached()
+	g.until("the stall begins", func() bool { return exists(stall.file + ".reached") })
 	_, err := terminal.WriteString("\x1a")
 	must(t, err)
 	lines := bufio.NewScanner(terminal)
