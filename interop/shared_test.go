@@ -30,6 +30,7 @@ func TestInteropTwoHosts(t *testing.T) {
 	t.Parallel()
 	for _, format := range []string{"v0", "v1"}[:fixture.Scale(1, 2)] {
 		t.Run(format, func(t *testing.T) {
+			t.Parallel()
 			s := newSharedServer(t, format)
 			w := &twoHosts{T: t, server: s, claims: map[string]string{},
 				north: newHost(bootstrapped(t, installed.loopx), s).isolate(), south: newHost(bootstrapped(t, installed.loopx), s).isolate()}

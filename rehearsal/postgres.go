@@ -3,13 +3,13 @@ package rehearsal
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -59,7 +59,7 @@ func (r *run) clone(ctx context.Context, from copied, kind authority.Kind, dir s
 // history of another store. The copy owns the Goal there and can migrate it.
 func (r *run) copyRows(ctx context.Context, from side.Ref, to *copied) (lineage authority.Lineage, err error) {
 	to.tenant = r.Server.Tenant + "-" + filepath.Base(to.dir)
-	if err := os.RemoveAll(to.place.Migration()); err != nil { // it describes another tenant
+	if err := system.RemoveAll(to.place.Migration()); err != nil { // it describes another tenant
 		return lineage, err
 	}
 	g := side.Goal{Place: to.place, Folder: manifest.Open(to.place), Stores: r.Stores, Watch: r.Watch}

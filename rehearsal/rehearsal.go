@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -131,7 +132,7 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	if c.Keep {
 		kept = r.dir
 	} else {
-		defer func() { err = errors.Join(err, os.RemoveAll(r.dir)) }()
+		defer func() { err = errors.Join(err, system.RemoveAll(r.dir)) }()
 	}
 	if r.dir, err = filepath.EvalSymlinks(r.dir); err != nil {
 		return nil, kept, err
