@@ -31,7 +31,7 @@ var advice = []struct {
 	codes string
 }{
 	{Advice{Step: Retry}, "plan_changed authority_changed manifest_changed grants_changed operation_identity_mismatch " +
-		"cutover_undone rollback_undone freeze_undone stall_too_long stall_exceeded lock_timeout timeout interrupted source_busy"},
+		"cutover_undone rollback_undone stall_too_long stall_exceeded lock_timeout timeout interrupted source_busy"},
 	{Advice{Step: Abort}, "target_differs target_identity_changed candidate_diverged parity_differs history_rewritten " +
 		"retired_store_written source_moved_while_frozen target_moved_while_frozen"},
 	{Advice{Step: Help}, "folder_missing folder_not_empty report_in_runtime_root target_not_standalone target_not_promotable " +
