@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -64,6 +65,7 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	if err != nil {
 		return nil, err
 	}
+	flow.Stores = store.Memoized(flow.Stores)
 	s, err := e.goal(flow).Status(ctx)
 	if err != nil {
 		return nil, err

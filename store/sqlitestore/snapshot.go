@@ -120,7 +120,7 @@ func (s *Store) fixAt(ctx context.Context, mark stamp) (*lens, error) {
 // so none of it is synced.
 type scratch struct{ folder, database string }
 
-func (c *scratch) remove() error { return os.RemoveAll(c.folder) }
+func (c *scratch) remove() error { return system.RemoveAll(c.folder) }
 
 func copyDatabase(path string) (*scratch, error) {
 	private, err := os.MkdirTemp("", "loopx-migrate-read-")
