@@ -25,6 +25,7 @@ type conversation struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	tty    *os.File
+	read   string
 	unread []byte
 }
 
@@ -62,7 +63,8 @@ func (c *conversation) on(text, keys string) *conversation {
 			c.t.Fatalf("waiting for %q: %v\n%s", text, err, c.unread)
 		}
 	}
-	_, c.unread, _ = bytes.Cut(c.unread, []byte(text))
+	before, after, _ := bytes.Cut(c.unread, []byte(text))
+	c.read, c.unread = c.read+string(before)+text, after
 	_, err := c.tty.WriteString(keys)
 	c.check(err)
 	return c
@@ -89,7 +91,8 @@ func TestConfirmThereAndBack(t *testing.T) {
 		on("Handoff mode?", "7\n").on("type a number", "2\n").on("stopped all of them?", "Yes\n").
 		on("text_over_500", "y\n").on("legacy -> hard_lease", "").on("Migrate now?", "y\n").ends(0, "Migrated g00 to SQLite.")
 	l.says(0, "manifest export", `"hold": ?"text_over_500"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
-	l.atTerminal("rollback --confirm").on("Accept this hold?", "y\n").on("Roll back now?", "y\n").ends(0, "Rolled g00 back")
+	l.atTerminal("rollback --confirm").on("legacy_read_only_in_loopx_2_1", "y\n").on("text_over_500", "y\n").
+		on("Roll back now?", "y\n").ends(0, "Rolled g00 back")
 }
 
 func TestConfirmChangesNothingWithoutAYes(t *testing.T) {
@@ -135,5 +138,8 @@ func TestConfirmOffersInstallAndRehearsal(t *testing.T) {
 	l, db := newLaptop(t, 1), pgtest.New(t)
 	c := l.atTerminal("cutover --tenant shop --max-stall 5m --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
 	c.on("Run pg install now?", "y\n").on("Accept this hold?", "y\n").on("Rehearse the move", "y\n").on("The rehearsal passed.", "").on("Migrate now?", "y\n")
+	t.Cleanup(func() {
+		c.check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.read))))
+	})
 	c.ends(0, "Migrated g00 to PostgreSQL.")
 }

@@ -102,7 +102,7 @@ func (t tidied) Run() int {
 func TestScripts(t *testing.T) {
 	trees := map[string]fixture.Tree{}
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/script", UpdateScripts: *update, RequireExplicitExec: true,
+		Dir: "testdata/script", UpdateScripts: *update, RequireExplicitExec: true, ContinueOnError: *update,
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("TMPDIR", env.WorkDir)
 			env.Setenv("ME", manifest.Principal())
@@ -304,6 +304,7 @@ var changing = []struct {
 }{
 	{regexp.MustCompile(`(?s)\nLOCAL PROGRAMS\n.*?\n\n`), "\n"},
 	{regexp.MustCompile(`(?s)\n    "local_programs": \[.*?\],`), ""},
+	{regexp.MustCompile(`(?s)\n    "local_node": \{.*?\},`), ""},
 	{regexp.MustCompile(`sha256:[0-9a-f]{64}`), "sha256:(plan)"},
 	{regexp.MustCompile(`op-[0-9a-f]{16}`), "op-(minted)"},
 	{regexp.MustCompile(`mig-[0-9a-f]{16}`), "mig-(id)"},

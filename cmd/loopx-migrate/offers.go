@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -68,7 +69,7 @@ func (d *dialog) offerRehearsal(ctx context.Context, s *subcommand, plan cutover
 	a := s.with("rehearse", "--arms="+string(plan.Target.Kind), "--out="+result).run(ctx)
 	switch {
 	case a.Refusal == nil:
-		d.say("The rehearsal passed. Its result is in " + result)
+		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
 		s.add("--rehearsal=" + result)
 	case a.Refusal.Reason == "server_programs_missing":
 		d.say(view.Sentence(reason.Cause(a.Refusal.Sentence)))
