@@ -1,4 +1,3 @@
-// Package beside holds the commands that change something beside the line: who may run the others,
-// one declared transaction of a head, the display of a promoted Goal, copies and archives. They go
-// by the protocol of package cutover and move no authority.
+// Package beside holds the commands that are not steps of a migration: adopt, prune and waiting
+// for leases. They follow the protocol of package cutover.
 package beside

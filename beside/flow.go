@@ -8,11 +8,12 @@ import (
 )
 
 // GrantList is who may run the commands that change a Goal.
-type GrantList = cutover.GrantList
+type GrantList cutover.GrantList
 
 // Grants calls [cutover.Flow.Grants].
 func Grants(f *cutover.Flow) (GrantList, error) {
-	return f.Grants()
+	list, err := f.Grants()
+	return GrantList(list), err
 }
 
 // ChangeGrants calls [cutover.Flow.ChangeGrants].
@@ -38,4 +39,24 @@ func CompareAlone(ctx context.Context, f *cutover.Flow, options cutover.ParityOp
 // ChangeHead calls [cutover.Flow.ChangeHead].
 func ChangeHead(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	return f.ChangeHead(ctx, r)
+}
+
+// CommandProject is the command that Project runs.
+const CommandProject = cutover.CommandProject
+
+// Displayed says how much of the authority the state file shows.
+type Displayed cutover.Displayed
+
+// Pending reports whether the state file lacks commits.
+func (d Displayed) Pending() bool { return cutover.Displayed(d).Pending() }
+
+// Project calls [cutover.Flow.Project].
+func Project(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	return f.Project(ctx, r)
+}
+
+// Display calls [cutover.Flow.Display].
+func Display(ctx context.Context, f *cutover.Flow) (*Displayed, error) {
+	d, err := f.Display(ctx)
+	return (*Displayed)(d), err
 }

@@ -3,28 +3,73 @@
 package accepted
 
 import (
+	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
 )
 
-// Defined in package evidence.
-type (
-	Acceptance         = evidence.Acceptance
-	AcceptanceError    = evidence.AcceptanceError
-	AcceptedDifference = evidence.AcceptedDifference
-	Scope              = evidence.Scope
-)
-
-// Defined in package evidence.
+// The schema of the file, and the reasons of an AcceptanceError.
 const (
 	AcceptedSchema      = evidence.AcceptedSchema
-	AcceptanceExpired   = evidence.AcceptanceExpired
 	AcceptanceMalformed = evidence.AcceptanceMalformed
+	AcceptanceExpired   = evidence.AcceptanceExpired
 	AcceptanceUnused    = evidence.AcceptanceUnused
 )
 
+// Acceptance is the operator's file of differences that are known and answered for.
+type Acceptance struct {
+	SchemaVersion string               `json:"schema_version"`
+	Entries       []AcceptedDifference `json:"entries"`
+}
+
+// AcceptedDifference accepts one difference in one place until one day.
+type AcceptedDifference struct {
+	ID        string    `json:"id"`
+	Owner     string    `json:"owner"`  // who answers for it
+	Reason    string    `json:"reason"` // why it may stand
+	ExpiresAt time.Time `json:"expires_at"`
+	Scope     Scope     `json:"scope"`
+}
+
+// These types were released in both packages, so each keeps its own identity.
+type (
+	Scope           evidence.Scope
+	AcceptanceError evidence.AcceptanceError
+)
+
+func (e *AcceptanceError) Error() string { return (*evidence.AcceptanceError)(e).Error() }
+
 // ReadAcceptance calls [evidence.ReadAcceptance].
 func ReadAcceptance(text []byte, now time.Time) (*Acceptance, error) {
-	return evidence.ReadAcceptance(text, now)
+	if _, err := evidence.ReadAcceptance(text, now); err != nil {
+		return nil, convert(err)
+	}
+	a := new(Acceptance)
+	return a, json.Unmarshal(text, a)
+}
+
+// Apply calls [evidence.Acceptance.Apply].
+func (a *Acceptance) Apply(verdicts []evidence.CheckVerdict) ([]evidence.CheckVerdict, []evidence.AcceptedUse, error) {
+	var same evidence.Acceptance
+	for _, d := range a.Entries {
+		same.Entries = append(same.Entries, evidence.AcceptedDifference{ID: d.ID, Owner: d.Owner, Reason: d.Reason, ExpiresAt: d.ExpiresAt, Scope: evidence.Scope(d.Scope)})
+	}
+	verdicts, uses, err := same.Apply(verdicts)
+	return verdicts, uses, convert(err)
+}
+
+func convert(err error) error {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		var all []error
+		for _, one := range joined.Unwrap() {
+			all = append(all, convert(one))
+		}
+		return errors.Join(all...)
+	}
+	if refusal, ok := errors.AsType[*evidence.AcceptanceError](err); ok {
+		return (*AcceptanceError)(refusal)
+	}
+	return err
 }

@@ -1,11 +1,10 @@
-package beside
+package cutover
 
 import (
 	"context"
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -13,7 +12,7 @@ import (
 )
 
 // remarks are what status says of a Goal in a store beyond its state.
-func remarks(ctx context.Context, g *side.Goal, now cutover.Seen, head authority.Head) []hold.Hold {
+func remarks(ctx context.Context, g *side.Goal, now Seen, head authority.Head) []hold.Hold {
 	m := now.Snapshot.Manifest
 	if m != nil && m.Intent != nil {
 		return nil // a command may be replacing the files
@@ -36,7 +35,7 @@ func remarks(ctx context.Context, g *side.Goal, now cutover.Seen, head authority
 }
 
 // unshown is the display of a Goal whose state file is unknown or unreadable.
-func unshown(g *side.Goal, now cutover.Seen, err error) (*Displayed, error) {
+func unshown(g *side.Goal, now Seen, err error) (*Displayed, error) {
 	found := rollbackBlocked(g, now.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		found = append(found, hold.Hold{Code: "file_too_large", Record: "state_file", Detail: "the state file was not checked: it " + limit.Error()})

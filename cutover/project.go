@@ -1,4 +1,4 @@
-package beside
+package cutover
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -33,34 +32,34 @@ type display struct {
 // Project renders the Todo sections of a promoted Goal once, as LoopX's projection does:
 // watermark and all, prose untouched. It is previewed first; the plan binds the head and
 // the file. What it writes is never read for a decision, and no record is made of it.
-func Project(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandProject
 	if err := f.Permitted(ctx, r); err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	d, err := shown(ctx, f)
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	plan := planProject(f, r, d)
 	switch {
 	case !r.Execute && !d.shown.Changed:
-		return cutover.Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
+		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
 	case !r.Execute:
 		return f.PreviewCopy(r, plan)
 	case d.shown.Changed:
-		if err := cutover.SamePlan(plan, r); err != nil {
-			return cutover.Result{}, err
+		if err := SamePlan(plan, r); err != nil {
+			return Result{}, err
 		}
 	}
 	if !d.shown.Changed {
-		return cutover.Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
+		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
 	}
 	return writeDisplay(ctx, f, r, d)
 }
 
 // shown reads head and file and renders.
-func shown(ctx context.Context, f *cutover.Flow) (d display, err error) {
+func shown(ctx context.Context, f *Flow) (d display, err error) {
 	now, err := f.Look(ctx)
 	if err != nil {
 		return d, err
@@ -106,7 +105,7 @@ func (d Displayed) Pending() bool { return d.Shown < d.Committed }
 
 // Display compares the state file with the newest commit. Committed is 0 for a file that displays nothing. Nil where the
 // file is itself the authority.
-func Display(ctx context.Context, f *cutover.Flow) (*Displayed, error) {
+func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 	now, err := f.Look(ctx)
 	if err != nil || now.Verdict.Blocked {
 		return nil, err
@@ -154,7 +153,7 @@ func undisplayed(err error) error {
 
 // beforeProject names the copy of a state file. A Goal that LoopX promoted has no
 // migration, and a folder of its own.
-func beforeProject(f *cutover.Flow, now cutover.Seen, files legacy.Files) string {
+func beforeProject(f *Flow, now Seen, files legacy.Files) string {
 	migration := "no-migration"
 	if m := now.Snapshot.Manifest; m != nil {
 		migration = m.MigrationID
@@ -162,9 +161,9 @@ func beforeProject(f *cutover.Flow, now cutover.Seen, files legacy.Files) string
 	return filepath.Join(f.Folder.Frozen(migration), "before-project-"+authority.DigestOf(files.State).String()[:16]+".json")
 }
 
-func planProject(f *cutover.Flow, r cutover.Request, d display) cutover.Plan {
-	p := cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Source: cutover.PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
+func planProject(f *Flow, r Request, d display) Plan {
+	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
+		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
 		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.shown.State).String()}}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the display there is " + staleness(d)}
 	for _, row := range d.shown.Vanished {
@@ -207,36 +206,36 @@ func displayFacts(d display) map[string]string {
 
 // writeDisplay writes the file under the locks of LoopX's Todo writers, if it is still the
 // one that was rendered over, and reads it back.
-func writeDisplay(ctx context.Context, f *cutover.Flow, r cutover.Request, d display) (_ cutover.Result, err error) {
+func writeDisplay(ctx context.Context, f *Flow, r Request, d display) (_ Result, err error) {
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: f.Registration.StateFile, Wait: f.LockWait, Operation: "loopx-migrate " + r.Command})
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, held.Release()) }()
 	again, err := shown(ctx, f)
 	if err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	if string(again.before.State) != string(d.before.State) || again.head.Revision != d.head.Revision {
-		return cutover.Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "head or state file changed meanwhile; nothing was changed")
+		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "head or state file changed meanwhile; nothing was changed")
 	}
 	if err := replaceDisplay(f, r, d); err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	if again, err = shown(ctx, f); err != nil {
-		return cutover.Result{}, err
+		return Result{}, err
 	}
 	if again.shown.Changed || again.shown.Narrative != d.shown.Narrative {
-		return cutover.Result{}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
+		return Result{}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
 	}
 	facts := displayFacts(again)
 	facts["kept"] = f.Place.Rel(d.kept)
-	return cutover.Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: facts}, nil
+	return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: facts}, nil
 }
 
 // replaceDisplay keeps the state file first: what people wrote inside the sections would
 // be nowhere else.
-func replaceDisplay(f *cutover.Flow, r cutover.Request, d display) error {
+func replaceDisplay(f *Flow, r Request, d display) error {
 	before := legacy.Files{Goal: f.Place.GoalID(), State: d.before.State}
 	if _, err := f.Goal().WriteKept(d.kept, legacy.Kept{Files: before, OperationID: r.OperationID}); err != nil {
 		return err
