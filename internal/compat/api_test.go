@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
+	"golang.org/x/tools/go/types/typeutil"
 
 	"github.com/loopx-project/loopx-migrate/internal/compat/released"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -73,18 +74,49 @@ func TestGoAPIRemains(t *testing.T) {
 			t.Errorf("since %s: %s", commit, change)
 		}
 	}
-	// Where the first two releases contradict each other, the manual gives the replacement.
+	// Every name of the first release exists, or the manual gives its replacement. apidiff
+	// cannot check that: it takes an alias to another package for a changed type.
 	first, page := released.Commits[0], read(t, fixture.Root(t)+"/docs/upgrade.md")
-	contradictions := breaks(publicAPI(t, released.Source(t, first)), now)
-	if len(contradictions) == 0 {
-		t.Error("apidiff finds none of the known contradictions")
-	}
-	for _, change := range contradictions {
-		name, _, _ := strings.Cut(change, ":")
-		name, _, _ = strings.Cut(name, ",")
-		name = strings.NewReplacer("(*", "", ")", "").Replace(name[strings.LastIndex(name, "/")+1:])
-		if !strings.Contains(page, "`"+name+"`") {
-			t.Errorf("since %s, and not in docs/upgrade.md: %s", first, change)
+	current := exportedNames(now)
+	for _, name := range exportedNames(publicAPI(t, released.Source(t, first))) {
+		if !slices.Contains(current, name) && !strings.Contains(page, "`"+name+"`") {
+			t.Errorf("%s has %s, which is gone and not in docs/upgrade.md", first, name)
 		}
 	}
+}
+
+// exportedNames lists top-level names, fields and methods.
+func exportedNames(module *apidiff.Module) (names []string) {
+	for _, p := range module.Packages {
+		for _, name := range p.Scope().Names() {
+			object := p.Scope().Lookup(name)
+			if !object.Exported() {
+				continue
+			}
+			names = append(names, p.Name()+"."+name)
+			if _, isType := object.(*types.TypeName); !isType {
+				continue
+			}
+			for _, member := range members(object.Type()) {
+				if member.Exported() {
+					names = append(names, p.Name()+"."+name+"."+member.Name())
+				}
+			}
+		}
+	}
+	return names
+}
+
+func members(of types.Type) (all []types.Object) {
+	for _, method := range typeutil.IntuitiveMethodSet(of, nil) {
+		all = append(all, method.Obj())
+	}
+	if s, ok := of.Underlying().(*types.Struct); ok {
+		for field := range s.Fields() {
+			if all = append(all, field); field.Embedded() {
+				all = append(all, members(field.Type())...)
+			}
+		}
+	}
+	return all
 }

@@ -121,7 +121,8 @@ func (g *goal) succeed(label string, args ...string) answer {
 
 // expectedHolds are those that the fixtures raise. None of them gives up a commit.
 var expectedHolds = []string{"loopx_0_5_1_seen", "rehearsal_missing", "needs_service_runtime", "consumer_behind",
-	"legacy_read_only_in_loopx_2_1", "receipts_not_replayable", "not_led", "lease_expired_still_active", "text_over_500"}
+	"legacy_read_only_in_loopx_2_1", "receipts_not_replayable", "not_led", "lease_expired_still_active", "text_over_500",
+	"archived_without_role", "archived_decision_without_role"}
 
 // execute previews a command, accepts the expected holds and runs what the preview
 // prints, which it returns.

@@ -86,7 +86,9 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 					for path, kind := range fields(t, was) {
 						// Which commands a refusal proposes is advice, and may be none.
 						advice := strings.HasPrefix(path, ".ways") || strings.HasPrefix(path, ".next")
-						if kinds[label+path] != "" || advice && was.Exit != 0 && current[path] == "" {
+						// The first release raised more holds.
+						ofHolds := commit == released.Commits[0] && (strings.Contains(path, ".holds") || strings.Contains(path, ".accepted"))
+						if ofHolds || kinds[label+path] != "" || advice && was.Exit != 0 && current[path] == "" {
 							continue
 						}
 						if kinds[label+path] = kind; current[path] != kind {

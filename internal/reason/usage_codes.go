@@ -58,6 +58,6 @@ func init() {
 			"Reword it; it goes into evidence."),
 		failure("password_on_command_line", 2,
 			"Other users could read the password in this argument.",
-			"Use `PGPASSFILE` or the environment."),
+			"Use `PGPASSFILE`, or put the URL in `LOOPX_MIGRATE_POSTGRES`."),
 	)
 }
