@@ -64,7 +64,7 @@ CONCURRENT := ./authority/canonical ./bootstrap ./fence ./internal/lockfile ./in
 SYSTEMS ?=
 HOST := $(shell $(GO) env GOHOSTOS)_$(shell $(GO) env GOHOSTARCH)
 dist:
-	$(GO) run ./scripts/dist $(SYSTEMS)
+	scripts/dist.sh $(SYSTEMS)
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && (cd dist && sha256sum -c --quiet SHA256SUMS) && \
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
@@ -91,11 +91,13 @@ platforms:
 
 vet:
 	$(GO) mod tidy -diff
-	$(GO) vet -tags compat,faultinject,interop,live,torture,scale ./...
+	$(GO) vet -tags compat,faultinject,installed,interop,live,torture,scale ./...
 	$(GO) vet -tags brokenimport ./bootstrap
 
 lint: $(LINT)
 	$(LINT) run ./...
+	scripts/check-js.sh
+	"$$(scripts/tool.sh actionlint)"
 
 # Building the linter takes four minutes on two cores, so conda-forge's build is preferred.
 $(LINT):
@@ -133,8 +135,10 @@ race: $(GOTESTSUM)
 	CGO_ENABLED=1 $(GOTEST) -race -short \
 		-skip '$(SEQUENTIAL)|^TestConformance$$/^$(LONG)$$|^TestConformance$$/./^$(LONG)$$' $(CONCURRENT)
 
+GOALS ?= 200
 fleet:
-	$(GO) test -vet=off -tags scale -timeout 60m -v -run '^TestAFleetThroughTrouble$$' ./cmd/loopx-fleet
+	LOOPX_FLEET_GOALS=$(GOALS) $(GO) test -vet=off -tags scale -p 1 -timeout 60m -v \
+		-run '^(TestAFleetThroughTrouble|TestALegacyGoalRehearsedAndRolledBack|TestBehindPgBouncer)$$' ./cmd/loopx-fleet ./fleet/ledger
 
 # Go prints what a test says when it has ended. Built first, it says each seed with a finding at once. The Goals are
 # in memory where there is /dev/shm.
@@ -163,24 +167,13 @@ golden:
 		$(GO) test -tags faultinject "$$folder" -update; \
 	done
 
-# A registry that does not answer is nobody's fault: say so and succeed. Once LoopX
-# is installed every interop test must run: one that skips would prove nothing.
-# Every command of LoopX starts Python and Node.js: minutes, and many on a busy machine.
-# The short run leaves out the two tests that work through whole days of agents, and Goals for which another
-# one takes the same way.
-interop-short: INTEROP_FLAGS := -skip '^(TestInteropUsersDay|TestInteropPlainGoals|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropBack$$/^goal-file-v0$$|^TestInteropForward$$/^v0|^TestInteropToJournal$$/^after_LoopX$$|^TestInteropFilesThereAndBack$$/^file_v0$$'
-interop-short: interop
-interop: TIMEOUT := 45m
-interop:
-	@status=0; scripts/interop-install.sh >/dev/null || status=$$?; \
-	if [ $$status -eq 3 ]; then echo 'interop: skipped, registries did not answer'; exit 0; fi; \
-	if [ $$status -ne 0 ]; then exit $$status; fi; \
-	folders='$(call with_tag,interop)'; \
-	if [ -z "$$folders" ]; then echo 'interop: no test has the build tag interop'; exit 1; fi; \
-	$(GO) test -count=1 -timeout $(TIMEOUT) -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' -v $$folders | tee .interop/test.log; \
-	if grep -E '^ *--- SKIP' .interop/test.log; then echo 'interop: LoopX is installed, but tests skipped it'; exit 1; fi; \
-	if ! grep -qE '^--- PASS' .interop/test.log; then echo 'interop: no test ran'; exit 1; fi; \
-	echo "interop: $$(grep -cE '^ *--- PASS' .interop/test.log) tests passed against $$(.interop/loopx/bin/loopx --version)"
+# Each LoopX command starts Python and Node.js. The short run leaves out whole days of work, most
+# releases, and Goals that take the same path as another. A failed installation or a skip is a failure.
+interop-short: INTEROP_FLAGS := -skip '^(TestInteropDayOnPostgreSQL|TestInteropExecByRelease|TestInteropRehearsalFromPostgreSQL|TestInteropUsersDay|TestInteropPlainGoals|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropBack$$/^goal-file-v0$$|^TestInteropForward$$/^v0|^TestInteropToJournal$$/^after_LoopX$$|^TestInteropFilesThereAndBack$$/^file_v0$$'
+interop: TIMEOUT := 90m
+interop interop-short: $(GOTESTSUM)
+	scripts/interop-install.sh >/dev/null
+	LOOPX_MIGRATE_NO_SKIPS=1 $(GOTEST) -count=1 -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' $(call with_tag,interop)
 
 # Version 15 is also what Debian 12 has and what all other targets use. conda-forge has the
 # programs of each; scripts/pg-install.sh puts them into PG_FOLDER, .pg when unset.
