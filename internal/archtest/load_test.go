@@ -2,6 +2,7 @@ package archtest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -121,7 +122,7 @@ func packages(t *testing.T) []*pkg {
 const root = "../.."
 
 func relative(importPath string) string {
-	return strings.TrimPrefix(strings.TrimPrefix(importPath, module), "/")
+	return cmp.Or(strings.TrimPrefix(strings.TrimPrefix(importPath, module), "/"), ".")
 }
 
 // at writes a place relative to the module.

@@ -14,7 +14,11 @@ const (
 	sources = "legacy coordination "
 )
 
+// everyone may import these: they depend on nothing but the standard library and internal/system.
+const everyone = "internal/pathname internal/reason internal/deadline internal/pgurl"
+
 var layers = []layer{
+	{".", nouns + "manifest fence hold position side cutover beside follow goals store store/... internal/loopx internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},
 	{"internal/system", "", "what operating systems do differently, for whoever needs it"},
 	{"internal/faultio", "internal/system", "every change passes it, so it can stand on nothing else"},
 	{"internal/atomicfile", "internal/system internal/faultio", "files, without a notion of what is in them"},
@@ -22,7 +26,17 @@ var layers = []layer{
 	{"internal/fixture", nouns + "internal/system internal/faultio internal/atomicfile", "builds test histories from the nouns and from no store's code"},
 	{"internal/pgserver", "internal/system", "starts a server and knows no schema"},
 	{"internal/pgtest", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver", "gives tests databases and knows no schema"},
-	{"internal/cmdline", "internal/screen", "reads words by a description of the commands, and knows none of them"},
+	{"internal/cmdline", "internal/storename internal/screen", "reads words by a description of the commands, and knows none of them"},
+	{"internal/trial", base, "tests locks and renames, and knows no Goal"},
+	{"internal/storename", "authority", "the spellings of the kinds of stores"},
+	{"internal/loopx", nouns + base + "legacy fence", "what each LoopX release can use, and how to run one"},
+	{"internal/loopx/check", nouns + base + "manifest fence hold side internal/loopx internal/gateway", "compares LoopX's answers with a store, and knows no migration step"},
+	{"internal/gateway", nouns + base + "manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
+	{"internal/sharedgoal", nouns + base + "manifest fence side internal/screen", "what a host lacks to work on a shared Goal"},
+	{"internal/reconcile", nouns + base + "manifest fence export hold side", "decides which copy may take writes, for whichever command asks"},
+	{"internal/wording", nouns + "hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
+	{"internal/compat/released", "internal/fixture", "builds earlier releases from their own source"},
+	{"internal/platformtest/...", "internal/pgserver", "provides a server to tests that run under Wine"},
 	{"internal/...", "internal/system internal/faultio internal/atomicfile", "internal packages serve all layers and so belong to none"},
 
 	{"authority/canonical", "", "a value's form depends on nothing"},
@@ -42,19 +56,19 @@ var layers = []layer{
 	{"workload", nouns + "coordination", "chooses what agents ask for; what it means says package coordination, and where it is kept, nobody"},
 	{"canary", nouns + base + "coordination", "agents and their judge; they are handed a store and know nothing of migrations"},
 	{"canary/arms", nouns + base + "internal/pgserver hold side cutover canary demo", "makes Goals ready for the canary: the one that is marked for it, or disposable copies"},
-	{"soak", nouns + base + "coordination workload bootstrap export hold side canary canary/arms evidence/page", "endurance of a store: it is handed what opens stores, and knows nothing of migrations"},
-	{"programs", "store/sqlitestore", "asks what is installed here, and of the stores only which SQLite LoopX admits"},
-	{"hold", nouns + base + sources + "manifest fence bootstrap", "says why a step may not run: it opens no store and changes nothing"},
+	{"soak", nouns + base + "manifest coordination workload bootstrap export hold side canary canary/arms evidence/page", "endurance of a store: it is handed what opens stores, and knows nothing of migrations"},
+	{"programs", "internal/loopx store/sqlitestore", "asks what is installed here, and of the stores only which SQLite LoopX admits"},
+	{"hold", nouns + base + sources + "internal/trial manifest fence bootstrap", "says why a step may not run: it opens no store and changes nothing"},
 	{"position", "authority manifest fence hold parity", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
 	{"side", nouns + base + sources + "manifest fence bootstrap parity export hold", "what a kind of store does on the line, without knowing who walks it"},
-	{"cutover", nouns + base + sources + "manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
-	{"beside", nouns + base + sources + "manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
+	{"cutover", nouns + base + sources + "evidence writer internal/loopx/... internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
+	{"beside", nouns + base + sources + "internal/reconcile manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
 	{"follow", nouns + base + "manifest bootstrap hold side cutover", "keeps a copy close behind a live source: it goes by the record that the flow keeps, and moves no authority"},
-	{"rehearsal", nouns + base + sources + "manifest fence bootstrap parity export hold side cutover evidence witness", "runs the flow and changes nothing about it"},
+	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness", "runs the flow and changes nothing about it"},
 
 	{"writer", nouns + base + sources + "manifest fence bootstrap parity export hold side", "writes to a Goal as LoopX does, and knows no migration that could let it through"},
-	{"demo", nouns + base + sources + "internal/pgserver internal/screen manifest fence bootstrap parity export hold side cutover writer store/pgstore testdata/fixtures", "tells the flow's story on a Goal of its own; of the stores it knows one, to prepare the server that it starts"},
-	{"qualify", nouns + base + "coordination workload hold side evidence evidence/page", "measures stores that it is handed, on Goals that it makes up; it knows no migration"},
+	{"demo", nouns + base + sources + ". internal/pgserver internal/screen manifest fence bootstrap parity export hold side cutover writer store/pgstore testdata/fixtures", "tells the flow's story on a Goal of its own; of the stores it knows one, to prepare the server that it starts"},
+	{"qualify", nouns + base + "manifest coordination workload hold side evidence evidence/page", "measures stores that it is handed, on Goals that it makes up; it knows no migration"},
 	{"report", nouns + base + sources + "manifest fence hold side cutover evidence rehearsal", "reads what a migration left and hands it to the evidence; it changes no Goal"},
 	{"ladder", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver manifest hold side evidence demo testdata/fixtures", "tries the program from outside: what it knows of a Goal is where LoopX's files are"},
 
@@ -64,29 +78,30 @@ var layers = []layer{
 	{"store/pgstore", nouns + base, stores},
 	{"store/nokvstore", nouns + base, stores},
 	{"store/legacystore", nouns + "internal/system legacy", "shows the legacy files as a history; what they mean, package legacy says alone"},
-	{"store", nouns + base + "legacy export bootstrap hold side witness store/legacystore store/filestore store/sqlitestore store/pgstore store/nokvstore", "opens what a side asks for, through the interfaces it defines; only cmd imports it"},
+	{"store", nouns + base + "internal/storename legacy export bootstrap hold side witness store/legacystore store/filestore store/sqlitestore store/pgstore store/nokvstore", "opens what a side asks for, through the interfaces it defines; only cmd imports it"},
 
 	{"interop", "", "holds tests alone, and they drive the built program"},
 	{"bench", "", "holds benchmarks alone, and they drive the built program"},
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
 	{"goals", nouns + "manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
-	{"view", nouns + "internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore", "puts results into words and tables: it is handed them, and opens nothing"},
-	{"answer", nouns + "internal/screen manifest fence hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
+	{"view", nouns + "internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore", "puts results into words and tables: it is handed them, and opens nothing"},
+	{"answer", nouns + "internal/system internal/wording internal/screen manifest fence hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
 	{"scripts/...", "", "packs what the build made: it knows no package of the program"},
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},
 	{"fleet/wave", "fleet", "decides what begins next, from facts alone"},
 	{"fleet/ledger", "fleet hold", "the one place with the fleet's SQL"},
 	{"fleet/ledger/ledgertest", "fleet fleet/ledger hold internal/pgtest", "gives tests a fleet, with its roles"},
+	{"fleet/internal/jobs", "fleet", "the River settings that the server and the agents share"},
 	{"fleet/child", "fleet hold internal/system", "runs loopx-migrate as people do: a fleet knows no other way to a Goal"},
-	{"fleet/agent", "fleet fleet/ledger fleet/child hold " + base, "what happens on one host"},
-	{"fleet/control", "fleet fleet/ledger fleet/wave hold evidence", "what people ask for, and what follows from it by itself"},
-	{"fleet/board", "fleet fleet/ledger hold evidence internal/screen", "shows a fleet, and changes nothing"},
+	{"fleet/agent", "authority fence goals manifest fleet/internal/jobs fleet fleet/ledger fleet/child hold " + base, "what happens on one host"},
+	{"fleet/control", "manifest fleet/internal/jobs fleet fleet/ledger fleet/wave hold evidence", "what people ask for, and what follows from it by itself"},
+	{"fleet/board", "fleet/control fleet/internal/jobs fleet fleet/ledger hold evidence internal/screen", "shows a fleet, and steers it only through package control"},
 	{"fleet/report", "fleet fleet/board hold evidence evidence/page " + base, "writes a plan's story into a folder, and needs no database to check it"},
 	{"fleet/demo", "fleet fleet/... hold demo internal/pgserver " + base, "a fleet on one machine, of disposable Goals"},
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
-	{"cmd/loopx-fleet", "fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
+	{"cmd/loopx-fleet", "internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", ". internal/gateway internal/interrupt internal/loopx internal/prompt internal/sharedgoal internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
 
 const (
@@ -111,7 +126,7 @@ var libraries = []library{
 	{"github.com/rogpeppe/go-internal", "ladder", "runs the scripts of claims, as go test runs those of the command line"},
 	{"github.com/google/uuid", "...", "LoopX's names of temporary files, locks and migrations hold UUIDs"},
 	{"github.com/moby/sys/user", "manifest", "who a user id is says /etc/passwd; os/user without cgo believes $USER"},
-	{"golang.org/x/sys", "internal/system", "what package os does not offer: locks, renames that replace nothing, file systems"},
+	{"golang.org/x/sys", "internal/system internal/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
 	{"pgregory.net/rapid", "store/storetest internal/fixture", "the suite that stores are tested with draws histories"},
 	{"golang.org/x/term", "internal/screen", "whether somebody looks at the terminal"},
 	{"github.com/mattn/go-isatty", "cmd/...", "whether somebody looks at the terminal"},
@@ -130,6 +145,7 @@ var effects = []string{
 	"golang.org/x/sys/unix.Rename", "golang.org/x/sys/unix.Renameat", "golang.org/x/sys/unix.Renameat2",
 	"golang.org/x/sys/unix.Unlink", "golang.org/x/sys/unix.Fsync", "golang.org/x/sys/unix.Fdatasync",
 	"golang.org/x/sys/unix.Ftruncate", "golang.org/x/sys/unix.Open", "golang.org/x/sys/unix.Openat",
+	module + "/internal/system.Rename", module + "/internal/system.Remove",
 	// Only with flags that write; see writes in rules_test.go.
 	"os.OpenFile",
 	// No effects, but a named pipe in the place of a file would hold them for ever: internal/system has both.
@@ -146,8 +162,8 @@ var endings = []string{
 type exception struct{ pkg, file, functions, reason string }
 
 var exceptions = []exception{
-	{"internal/system", "", "os.Open os.ReadFile (*os.File).Sync golang.org/x/sys/unix.*", "what the seam calls"},
-	{"internal/faultio", "", "os.* (*os.File).*", "the seam itself"},
+	{"internal/system", "", "os.Open os.OpenFile os.ReadFile os.Rename os.Remove os.RemoveAll (*os.File).Sync golang.org/x/sys/unix.*", "what the seam calls"},
+	{"internal/faultio", "", "os.* (*os.File).* " + module + "/internal/system.*", "the seam itself"},
 	{"cmd/loopx-fleet", "main.go", "os.Exit", "the one exit: every deferred release has run by then"},
 	{"cmd/loopx-migrate", "main.go", "os.Exit", "the one exit: every deferred release has run by then"},
 	{"canary/arms", "", "os.MkdirTemp", "disposable folders, which no crash can hurt"},
@@ -159,7 +175,13 @@ var exceptions = []exception{
 	{"witness", "", "os.ReadFile", "shares no code with the program, which has opened the same files before it"},
 	{"rehearsal", "", "os.MkdirTemp os.RemoveAll", "disposable copies, which no crash can hurt"},
 	{"store/sqlitestore", "snapshot.go", "os.MkdirTemp os.RemoveAll", "a private copy to read from: a crash leaves litter in the temporary folder, never state"},
-	{"scripts/dist", "", "os.* log.Fatal", "writes archives, on the machine of whoever releases"},
+	{"scripts/sbom", "", "os.* log.Fatal", "writes a file of a release"},
+	{"internal/atomicfile", "like.go", "os.Lchown", "sets the owner of a temporary file before the seam renames it"},
+	{"internal/loopx", "session.go", "os.*", "a disposable home for LoopX"},
+	{"internal/loopx/check", "trial.go", "os.*", "a disposable copy of the Goal"},
+	{"internal/gateway", "", "os.Chmod os.Chtimes os.Mkdir* os.Remove*", "sockets and the hook, which hold no state of a Goal"},
+	{"internal/compat/released", "", "os.*", "a cache for tests"},
+	{"internal/platformtest/withpostgres", "", "log.Fatal", "the main function of a test tool"},
 	{"internal/fixture", "", "os.*", "lays out test Goals in a test's own folder"},
 	{"internal/browsertest", "", "os.*", "keeps pictures in a test's own folder"},
 	{"internal/pgserver", "", "os.*", "lays out a disposable server in a temporary folder"},

@@ -21,7 +21,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 			continue
 		}
 		for _, path := range p.imports {
-			if strings.HasPrefix(path, module+"/") && !matches(relative(path), layers[i].mayImport) {
+			if strings.HasPrefix(path, module) && !matches(relative(path), layers[i].mayImport+" "+everyone) {
 				t.Errorf("%s imports %s: %s", p.name, relative(path), layers[i].reason)
 			}
 		}

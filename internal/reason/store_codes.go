@@ -4,7 +4,7 @@ func init() {
 	register("Stores",
 		failure("store_missing existing_authority_missing authority_missing", 3,
 			"The store does not have this Goal.",
-			"Check the Goal id, tenant and path."),
+			"Check the Goal id, tenant and path.").or(6),
 		failure("foreign_store", 3,
 			"The location holds another store.",
 			"Choose another location or tenant.").or(5),

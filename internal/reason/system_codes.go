@@ -11,7 +11,7 @@ func init() {
 		failure("timeout", 7,
 			"`--timeout` expired.",
 			"Run `status`, then retry with a longer limit."),
-		failure("lock_timeout provider_lock_timeout", 7,
+		failure("lock_timeout provider_lock_timeout store_identity_lock_timeout", 7,
 			"Another process holds a lock.",
 			"Wait for that process, or raise `--lock-timeout`; `status` names a stuck lock."),
 		hold("no_space",
