@@ -142,7 +142,7 @@ func rebind(f *Flow, c headChange, head authority.Head, now Seen) (headChange, e
 	m, identity := now.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
 	case m == nil:
-		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no record that a binding could name; nothing was changed")
+		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no manifest that a binding could name; nothing was changed")
 	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity, m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
 	default:
 		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "in phase %s migration %s has not made %s the authority; nothing was changed", m.Phase, m.MigrationID, identity)
