@@ -293,7 +293,11 @@ func TestCase23LeaseExpiredButActiveStatus(t *testing.T) {
 		if f.Value != "run-1" || strings.Contains(f.Detail, "run-1") {
 			t.Errorf("the key stands in %q, and the host's own value is %q", f.Detail, f.Value)
 		}
-		for _, fact := range []string{"key sha256:4e65d3fbe8ad", "2026-11-01T00:00:00Z", "owner agent-"} {
+		// An accepted finding enters the plan's digest, so its clock is reported beside it.
+		if !g.Clock.Equal(caseClock) || strings.Contains(f.Detail, "2026-11-01T00:00:00Z") != (f.Weight == Blocking) {
+			t.Errorf("clock %s, detail %q", g.Clock, f.Detail)
+		}
+		for _, fact := range []string{"key sha256:4e65d3fbe8ad", "owner agent-"} {
 			if !strings.Contains(f.Detail, fact) {
 				t.Errorf("%s does not say %s", f.Detail, fact)
 			}

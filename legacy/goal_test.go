@@ -143,7 +143,6 @@ func TestHostileFiles(t *testing.T) {
 		"code that opens":     {strings.Replace(small, "## Agent Todo\n", "## Agent Todo\n``` `x`\n", 1) + "```\n", CodeHiddenTodo},
 		"mode misspelled":     {strings.Replace(small, "---\n\n# A", "handoff_mode: Hard\n---\n\n# A", 1), CodeModeInvalid},
 		"dashes in objective": {strings.Replace(strings.Replace(small, `"Small goal"`, `"one --- two"`, 1), "---\n\n# A", "handoff_mode: hard_lease\n---\n\n# A", 1), CodeModeDiffers},
-		"a Todo without id":   {strings.Replace(small, "## Next", "- [ ] New\n\n## Next", 1), CodeTodoIDMissing},
 		"no text":             {strings.Replace(small, "## Next", "- [ ]  \n  <!-- loopx:todo todo_id=todo_new -->\n\n## Next", 1), CodeTextEmpty},
 		"stray marker":        {small + regionMarker(RoleAgent, "end") + "\n", CodeStateUnreadable},
 	} {

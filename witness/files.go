@@ -101,6 +101,18 @@ func (m *markdown) roleIn(id, body string) string {
 	if !minted().MatchString(id) {
 		return ""
 	}
+	headings := m.firstHeadings()
+	for n := 1; n <= len(m.lines); n++ {
+		for _, role := range []string{"agent", "user"} {
+			if derivedID(role, headings[role], n, body) == id {
+				return role
+			}
+		}
+	}
+	return ""
+}
+
+func (m *markdown) firstHeadings() map[string]string {
 	headings := map[string]string{}
 	for i, line := range m.lines {
 		heading, is := strings.CutPrefix(line, "## ")
@@ -108,15 +120,12 @@ func (m *markdown) roleIn(id, body string) string {
 			headings[role] = squeezed(heading)
 		}
 	}
-	for n := 1; n <= len(m.lines); n++ {
-		for _, role := range []string{"agent", "user"} {
-			sum := sha1.Sum([]byte(strings.Join([]string{role, headings[role], itoa(n), body}, "|")))
-			if "todo_"+hex.EncodeToString(sum[:6]) == id {
-				return role
-			}
-		}
-	}
-	return ""
+	return headings
+}
+
+func derivedID(role, heading string, place int, body string) string {
+	sum := sha1.Sum([]byte(strings.Join([]string{role, heading, itoa(place), body}, "|")))
+	return "todo_" + hex.EncodeToString(sum[:6])
 }
 
 // take puts a row into the view, unless it is an archived one that enters no head.
@@ -139,8 +148,13 @@ func (r *FilesReading) take(row *todoRow) error {
 			return nil
 		}
 	}
-	if id == "" {
-		return fileDefect("identity", "line "+itoa(row.from+1), "a Todo has no id of its own")
+	if id == "" { // typed by hand: LoopX derives one from at most 500 characters of its text
+		body := row.text
+		if letters := []rune(body); len(letters) > 500 {
+			body = strings.TrimSpace(string(letters[:499])) + "…"
+		}
+		id = derivedID(role, r.doc.firstHeadings()[role], len(r.view.order[role])+1, body)
+		row.fields["todo_id"] = newText(id)
 	}
 	if r.view.todos[id] != nil {
 		return fileDefect("identity", place("todos", id), "the Todo stands there twice")

@@ -173,7 +173,7 @@ func (r *FilesReading) rowOf(id string) *todoRow {
 	return r.rows[i]
 }
 
-// asListed leaves out what docs/legacy.md, section 2, declares to differ from a listing of
+// asListed leaves out what docs/legacy-format.md declares to differ from a listing of
 // 0.5.1: a guessed class, the cut text, labels like [P12], linked files and digests.
 func asListed(record *value, row *todoRow) *value {
 	record = carried(record)
@@ -273,7 +273,6 @@ func TestDefectsOfFilesAreNamed(t *testing.T) {
 		state, lease string
 		check, field string
 	}{
-		"an id of its own":     {"## Agent Todo\n- [ ] One\n", "", "identity", "line 2"},
 		"twice":                {head + head[len("## Agent Todo\n"):], "", "identity", "todos[todo_one]"},
 		"a mode":               {"---\nhandoff_mode: firm\n---\n" + head, "", "format", "handoff_mode"},
 		"front matter":         {"---\nhandoff_mode: legacy\n" + head, "", "format", "front matter"},
@@ -321,5 +320,12 @@ func TestWhatIsBeyondTheReaderIsNamed(t *testing.T) {
 	var beyond *Beyond
 	if !errors.As(err, &beyond) {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestRowWithoutIDGetsTheOneThatLoopXLists(t *testing.T) {
+	r, err := ReadFiles("files", Files{Goal: "g", State: []byte("## Agent Todo\n- [ ] One\n- [ ] Order more yeast\n")})
+	if err != nil || r.view.todos["todo_75198af37e0e"] == nil {
+		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -18,7 +18,7 @@ const (
 	CheckMode   = "files_mode"
 )
 
-// FilesProjection names what of a head legacy files can show: docs/legacy.md, section 6.
+// FilesProjection names what of a head legacy files can show: docs/legacy-format.md.
 const FilesProjection = "loopx_migrate_legacy_v1"
 
 // view is a head in the projection FilesProjection.
