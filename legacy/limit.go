@@ -10,7 +10,7 @@ import (
 const (
 	maxLine  = 1 << 20
 	maxLines = 1_000_000
-	maxTodos = 100_000
+	maxTodos = 50_000
 )
 
 // ReadState reads a state file, and refuses one beyond the limits in docs/locations.md unparsed.

@@ -13,7 +13,7 @@ import (
 const (
 	MaxMarker   = 1 << 20  // a selector, fence, lock holder or lease
 	MaxRecord   = 4 << 20  // a record of LoopX's own migrations
-	MaxState    = 32 << 20 // a state file
+	MaxState    = 16 << 20 // a state file
 	MaxRegistry = 32 << 20
 	MaxFolder   = 32 << 20  // all files of a lease folder together
 	MaxFile     = 256 << 20 // any other file

@@ -69,6 +69,9 @@ func (d *document) syntax(ctx context.Context, o outline) error {
 }
 
 func (d *document) syntaxOf(at span) error {
+	if at.end-at.start > largestValue {
+		return errValueTooLarge
+	}
 	text := make([]byte, at.end-at.start)
 	if _, err := d.file.ReadAt(text, at.start); err != nil {
 		return err

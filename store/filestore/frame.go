@@ -113,7 +113,7 @@ func (d *document) canonicalHeader(at int64, mark, closing []byte) (frame, bool)
 		return none, false
 	}
 	open := bytes.LastIndex(before, []byte(`],"cursor":"`))
-	if open < 0 {
+	if open < 0 || d.size-at > largestValue {
 		return none, false
 	}
 	after := make([]byte, d.size-at-int64(len(mark)))
@@ -257,6 +257,9 @@ func joinBroken(err error, w *window, reason string) error {
 
 // value reads one value of the document in canonical form.
 func (d *document) value(at span) (authority.Canonical, error) {
+	if at.end-at.start > largestValue {
+		return nil, unreadable(errValueTooLarge)
+	}
 	text := make([]byte, at.end-at.start)
 	if _, err := d.file.ReadAt(text, at.start); err != nil {
 		return nil, unreadable(err)

@@ -7,6 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // span is a range of bytes of the document.
@@ -15,6 +16,11 @@ type span struct{ start, end int64 }
 // windowSize is how much of a document is looked at together. It is kept at
 // twice the length of the value at hand.
 const windowSize = 1 << 20
+
+// largestValue bounds one commit or head, at four times what LoopX's SQLite store takes.
+const largestValue = 64 << 20
+
+var errValueTooLarge = &system.LimitError{Name: "the journal", Limit: system.MiB(largestValue) + " a commit"}
 
 // window is the part of a document that is in memory. Slices of it are valid
 // until it moves.
@@ -39,9 +45,12 @@ func (w *window) rest() []byte { return w.buf[w.pos:] }
 // more brings in further bytes behind rest, at least doubling it where there are
 // any; io.EOF when the end is in memory already.
 func (w *window) more() error {
+	if len(w.rest()) >= largestValue {
+		return errValueTooLarge
+	}
 	left := copy(w.buf, w.rest())
 	w.base, w.pos = w.offset(), 0
-	size := int(min(int64(max(windowSize, 2*left)), w.end-w.base))
+	size := int(min(int64(max(windowSize, 2*left)), largestValue, w.end-w.base))
 	size = max(size, left)
 	if cap(w.buf) < size {
 		grown := make([]byte, size)
