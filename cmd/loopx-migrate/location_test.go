@@ -1,0 +1,398 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// site is a copy of a case, and the folder of it in which commands run without flags.
+type site struct {
+	t        *testing.T
+	dir, cwd string
+	env      []string
+	user     *syscall.Credential
+}
+
+const (
+	bakeryState  = "/.codex/goals/bakery/ACTIVE_GOAL_STATE.md"
+	bakeryLeases = "runtime/goals/bakery/task-leases/"
+	leaveFiles   = " --to sqlite: --writers-stopped --handoff-mode soft_claim"
+	moveFiles    = "cutover --max-stall 5m" + leaveFiles
+	plainBakery  = "81-project-renamed-after-the-move"
+)
+
+func newSite(t *testing.T, name string) *site {
+	t.Parallel()
+	s := &site{t: t, dir: fixture.Case(t, name), cwd: "project"}
+	s.must(os.MkdirAll(s.path("runtime"), 0o700))
+	return s
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *site) read(name string) string {
+	s.t.Helper()
+	text, err := os.ReadFile(s.path(name))
+	s.must(err)
+	return string(text)
+}
+
+func (s *site) write(name, text string) { writeFile(s.t, s.path(name), []byte(text)) }
+
+func (s *site) edit(name, old, text string) {
+	s.t.Helper()
+	if !strings.Contains(s.read(name), old) {
+		s.t.Fatalf("%s lacks %q", name, old)
+	}
+	s.write(name, strings.ReplaceAll(s.read(name), old, text))
+}
+
+func (s *site) run(args ...string) (output string, exit int) {
+	s.t.Helper()
+	cmd := exec.Command("loopx-migrate", allFilledIn(args)...)
+	if s.user != nil { // the folder of the test binary is closed to other users
+		cmd.Path, cmd.SysProcAttr = "/proc/self/exe", &syscall.SysProcAttr{Credential: s.user}
+	}
+	cmd.Dir, cmd.Env = s.path(s.cwd), slices.Concat(os.Environ(), []string{"HOME=" + s.dir, "XDG_CONFIG_HOME=", "LOOPX_MIGRATE_CONFIG="}, s.env)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		s.t.Fatal(err)
+	}
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+// says demands an exit status and phrases on the terminal, however they are wrapped.
+func (s *site) says(exit int, command string, phrases ...string) {
+	s.t.Helper()
+	out, got := s.run(strings.Fields(command)...)
+	joined := func(text string) string { return strings.Join(strings.Fields(text), "") }
+	if got != exit || slices.ContainsFunc(phrases, func(p string) bool { return !strings.Contains(joined(out), joined(p)) }) {
+		s.t.Errorf("%s: exit %d, want %d with %q\n%s", command, got, exit, phrases, out)
+	}
+}
+
+// follow runs a command and those that it prints until it is done. Each of holds must be raised on the way.
+func (s *site) follow(command string, holds ...string) {
+	s.t.Helper()
+	args := strings.Fields("--output=json " + command)
+	for tries := 1; ; tries++ {
+		out, _ := s.run(args...)
+		var o object
+		s.must(json.Unmarshal([]byte(out), &o))
+		holds = slices.DeleteFunc(holds, func(code string) bool {
+			return slices.ContainsFunc(o.Facts.Holds, func(h hold.Hold) bool { return h.Code == code })
+		})
+		if o.Status == "done" && len(holds) == 0 {
+			return
+		}
+		if o.Next == nil || tries == 3 || !slices.Contains(o.Next.Argv, strings.Fields(command)[0]) {
+			s.t.Fatalf("%q does not lead on, or lacks the holds %q\n%s", args, holds, out)
+		}
+		args = o.Next.Argv[1:]
+	}
+}
+
+func (s *site) absent(name string) {
+	s.t.Helper()
+	if _, err := os.Lstat(s.path(name)); !errors.Is(err, os.ErrNotExist) {
+		s.t.Errorf("%s exists: %v", name, err)
+	}
+}
+
+func TestLocationOneIDInTwoProjects(t *testing.T) {
+	s := newSite(t, "80-one-goal-id-in-two-projects")
+	s.cwd = "garden"
+	garden := fixture.TreeHash(t, s.path("garden"))
+	for _, command := range []string{"inspect", moveFiles} {
+		s.says(3, command, "goal_id_shared", s.path("garden/.codex"), s.path("bakery/.codex"), "another id")
+	}
+	s.says(2, moveFiles+" --accept goal_id_shared --owner ops --reason test", "hold_accepted_by_record")
+	s.must(os.Rename(s.path("bakery"), s.path("gone")))
+	s.says(0, moveFiles)
+	s.must(os.Rename(s.path("gone"), s.path("bakery")))
+	s.cwd = "bakery"
+	s.follow(moveFiles)
+	s.cwd = "garden"
+	s.says(6, "status", "another project's state file")
+	s.must(os.Rename(s.path("bakery"), s.path("gone"))) // garden is still not its new name
+	s.says(3, "rollback", "two_state_files")
+	s.says(3, "project", "two_state_files")
+	fixture.Unchanged(t, s.path("garden"), garden)
+}
+
+func TestLocationRenamedProjectInEachPhase(t *testing.T) {
+	t.Parallel()
+	steps := []string{"freeze" + leaveFiles, "import", "compare", "promote", "rollback"}
+	for _, steps := range [][]string{steps, {steps[0], "abort"}} {
+		t.Run(steps[len(steps)-1], func(t *testing.T) {
+			s := newSite(t, plainBakery)
+			before := s.read("project" + bakeryState)
+			s.follow(steps[0])
+			for _, step := range steps[1:] {
+				old := s.cwd
+				s.cwd = "shop-" + step
+				s.must(os.Rename(s.path(old), s.path(s.cwd)))
+				s.says(3, step, "state_folder_missing")
+				s.edit(s.cwd+"/.loopx/registry.json", s.path(old), s.path(s.cwd))
+				s.says(3, "--runtime-root ../runtime "+step, "state_folder_missing", "--registry")
+				s.follow(step)
+				s.absent(old)
+			}
+			s.says(0, "status")
+			if after := s.read(s.cwd + bakeryState); after != before {
+				t.Errorf("the state file is now\n%s", after)
+			}
+		})
+	}
+}
+
+func TestLocationCopiedProjectIsRefused(t *testing.T) {
+	s := newSite(t, plainBakery)
+	s.follow(moveFiles)
+	s.cwd = "shop"
+	s.must(os.CopyFS(s.path("shop"), os.DirFS(s.path("project"))))
+	s.edit("shop/.loopx/registry.json", s.path("project"), s.path("shop"))
+	s.says(3, "rollback", "two_state_files", s.path("project"+bakeryState), s.path("shop"+bakeryState))
+}
+
+func TestLocationRelativeRootThroughALink(t *testing.T) {
+	s := newSite(t, "83-relative-root-through-a-link")
+	s.cwd = "worktree"
+	s.must(errors.Join(os.Mkdir(s.path("project/.local"), 0o700), os.MkdirAll(s.path("worktree/.local"), 0o700),
+		os.Symlink("../project/.loopx", s.path("worktree/.loopx"))))
+	s.follow(moveFiles)
+	s.says(0, "--output=json status --registry ../project/flat.json", `"state": "promoted"`)
+	s.says(0, "--output=json status --runtime-root ../project/.local", `"state": "promoted"`)
+	s.must(os.Remove(s.path("worktree/.local"))) // still empty
+}
+
+func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
+	s := newSite(t, "84-databases-on-another-disk")
+	disks := slices.DeleteFunc([]string{"/dev/shm", "/var/tmp"}, func(dir string) bool { return system.SameMount(dir, s.dir) })
+	if len(disks) == 0 {
+		t.Skip("there is no second file system")
+	}
+	other, err := os.MkdirTemp(disks[0], "loopx-migrate-test-")
+	s.must(err)
+	t.Cleanup(func() { s.must(os.RemoveAll(other)) })
+	s.must(os.Symlink(other, s.path("runtime/authority")))
+	s.says(3, moveFiles, "different_file_systems", "authority/sqlite-v0", "authority-transition/loopx-migrate")
+	s.says(3, "freeze"+leaveFiles, "different_file_systems")
+
+	own := s.path("runtime/authority-transition/loopx-migrate") // the remedy that the hold names
+	s.must(errors.Join(os.Mkdir(other+"/own", 0o700), os.MkdirAll(filepath.Dir(own), 0o700), os.Symlink(other+"/own", own)))
+	s.follow(moveFiles)
+
+	databases := other + "/sqlite-v0"
+	s.must(errors.Join(os.CopyFS(s.path("db"), os.DirFS(databases)), os.Rename(databases, other+"/aside"), os.Symlink(s.path("db"), databases)))
+	s.says(0, "status", "Rollback is blocked")
+	s.says(3, "rollback", "different_file_systems")
+	s.must(errors.Join(os.Remove(databases), os.Rename(other+"/aside", databases)))
+	s.follow("rollback")
+}
+
+func TestLocationTodoTypedByHand(t *testing.T) {
+	s := newSite(t, "85-one-todo-typed-by-hand")
+	before := s.read("project" + bakeryState)
+	s.follow(moveFiles, "todo_id_missing")
+	s.says(0, "status")
+	s.follow("project")
+	if shown := s.read("project" + bakeryState); strings.Count(shown, "todo_id=") != 4 || !strings.Contains(shown, "todo_id=todo_75198af37e0e") {
+		t.Errorf("the store shows\n%s", shown)
+	}
+	s.follow("rollback")
+	if after := s.read("project" + bakeryState); after != before {
+		t.Errorf("the state file is now\n%s", after)
+	}
+}
+
+func TestLocationCloneOfAGoalInAStore(t *testing.T) {
+	s := newSite(t, "86-clone-of-a-goal-that-has-a-store")
+	_, revision, _ := strings.Cut(s.read("project"+bakeryState), "provider_revision=")
+	s.says(3, "inspect", "state_file_shows_store", strings.Fields(revision)[0])
+	s.follow("cutover --max-stall 5m --to sqlite: --writers-stopped", "state_file_shows_store")
+	s.says(0, "--output=json manifest show", "state_file_shows_store")
+	s.says(0, "status")
+}
+
+func TestLocationConfigAsTyped(t *testing.T) {
+	s := newSite(t, "87-config-as-people-type-it")
+	s.cwd = "."
+	s.says(0, "--registry=~/project/.loopx/registry.json status", "bakery")
+	s.says(3, "--registry broken.json status", s.path("broken.json"), ": line ")
+	for _, form := range []string{"tilde", "quotes", "comment", "bom"} {
+		s.env = []string{"XDG_CONFIG_HOME=" + s.path(form)}
+		s.says(0, "status", "bakery")
+	}
+	s.edit("bom/loopx-migrate/config", "project", "typo")
+	s.says(3, "status", s.path("typo/.loopx/registry.json"), s.path("bom/loopx-migrate/config"))
+	s.edit("bom/loopx-migrate/config", "= ", `= "`)
+	s.says(2, "status", "line 1", "closing quote")
+}
+
+func TestLocationRuntimeRootNotThereYet(t *testing.T) {
+	s := newSite(t, "89-runtime-root-not-there-yet")
+	s.must(os.Remove(s.path("runtime")))
+	s.says(3, moveFiles, "mkdir -p '"+s.path("runtime"))
+	s.says(3, moveFiles+" --registry .loopx/none.json", "mkdir -p '"+s.path(".loopx"))
+	s.says(3, moveFiles+" --registry .loopx/windows.json", "Windows paths", "common_runtime_root, repo, state_file")
+	s.must(os.Mkdir(s.path(".loopx"), 0o700))
+	s.follow(moveFiles + " --registry .loopx/none.json")
+}
+
+func TestLocationFileKeepsLineEndsOwnerAndMode(t *testing.T) {
+	s := newSite(t, "90-line-ends-changed-after-the-move")
+	const state = "project" + bakeryState
+	before, owner := s.read(state), os.Geteuid()
+	if owner == 0 {
+		owner = 4321
+	}
+	s.must(errors.Join(os.Chmod(s.path(state), 0o666), os.Chown(s.path(state), owner, -1)))
+	s.follow(moveFiles)
+	s.follow("project")
+	s.edit(state, "\n", "\r\n")
+	s.says(0, "status")
+	s.follow("rollback")
+	info, err := os.Stat(s.path(state))
+	s.must(err)
+	if file, _ := system.Of(info); s.read(state) != strings.ReplaceAll(before, "\n", "\r\n") || info.Mode().Perm() != 0o666 || file.UID != owner {
+		t.Errorf("mode %v, owner %d, text %q", info.Mode(), file.UID, s.read(state))
+	}
+}
+
+func TestLocationHomeThatCannotBeEntered(t *testing.T) {
+	s := newSite(t, "91-home-that-cannot-be-entered")
+	s.write("open/.config/loopx-migrate/config", "")
+	if os.Geteuid() == 0 {
+		s.user = &syscall.Credential{Uid: 4321, Gid: 4321}
+		s.must(exec.Command("chown", "-R", "4321", filepath.Dir(s.dir)).Run())
+	}
+	s.must(errors.Join(os.Mkdir(s.path("closed"), 0), os.Chmod(s.path("open/.config/loopx-migrate/config"), 0)))
+	for _, home := range []string{s.path("closed"), os.DevNull} {
+		s.env = []string{"HOME=" + home}
+		s.says(0, "version")
+		s.says(0, "status --registry .loopx/registry.json")
+	}
+	s.env = []string{"HOME=" + s.path("open")}
+	s.says(2, "status", "LOOPX_MIGRATE_CONFIG=off")
+}
+
+func TestLocationLitterChangesNothing(t *testing.T) {
+	s := newSite(t, plainBakery)
+	s.must(os.MkdirAll(s.path(bakeryLeases+".lifecycle-fences"), 0o700))
+	for i, step := range []string{moveFiles, "rollback", "freeze" + leaveFiles, "abort"} {
+		s.must(filepath.WalkDir(s.dir, func(path string, entry os.DirEntry, err error) error {
+			if err != nil || strings.HasPrefix(entry.Name(), "._") || strings.HasSuffix(path, "~") {
+				return err
+			}
+			litter := []string{path + "~", filepath.Join(filepath.Dir(path), "._"+entry.Name())}
+			if entry.IsDir() {
+				litter = []string{path + "/.DS_Store", path + "/Thumbs.db", path + "/._todo_oven.json"}
+			}
+			for _, name := range litter {
+				writeFile(t, name, []byte{0, 5, byte(i)})
+			}
+			return nil
+		}))
+		s.says(0, "--output=json --runtime-root ../runtime grants") // there is still only one Goal
+		s.follow(step)
+	}
+	s.says(0, "status")
+}
+
+func TestLocationAmbiguousEntryHidesNoOtherGoal(t *testing.T) {
+	s := newSite(t, plainBakery)
+	s.edit("project/.loopx/registry.json", `"goals": [`, `"goals": [{"id": "twin", "repo": "/a", "state_file": "s"}, {"id": "twin", "repo": "/b", "state_file": "s"},`)
+	s.says(3, "--goal-id twin status", "registry_ambiguous", "/a/s", "/b/s")
+	s.says(6, "--output=json goals", "registry_ambiguous", "bakery")
+}
+
+func TestWorkOutsideTheAuthority(t *testing.T) {
+	t.Parallel()
+	const state, lease = "project" + bakeryState, bakeryLeases + "todo_oven.json"
+	work := func(s *site) {
+		s.write(lease, `{"schema_version": "task_lease_v0", "goal_id": "bakery", "todo_id": "todo_oven", "owner": "ana", "idempotency_key": "k",
+			"write_scopes": [], "version": 1, "status": "active", "expires_at": "2999-01-01T00:00:00Z"}`)
+		s.says(6, "status", "leased todo_oven")
+		s.edit(lease, "active", "released")
+		s.edit(state, "todo_oven status=open", "todo_oven status=done evidence=by-old")
+		s.says(6, "--output=json status", "work_outside_authority", "changed todo_oven")
+		s.says(3, "cutover --to file:", "work_outside_authority")
+	}
+	t.Run("kept", func(t *testing.T) {
+		s := newSite(t, plainBakery)
+		s.follow(moveFiles)
+		work(s)
+		s.says(6, "status", "run rollback")
+		newer := s.read(state) + s.read(lease)
+		s.follow("rollback", "newer_files_kept")
+		s.says(0, "manifest verify")
+		if s.read(state)+s.read(lease) != newer {
+			t.Errorf("the files were changed:\n%s", s.read(state))
+		}
+		s.follow(moveFiles)
+		s.says(0, "status")
+	})
+	t.Run("replaced", func(t *testing.T) {
+		s := newSite(t, plainBakery)
+		before := s.read(state)
+		s.follow(moveFiles)
+		s.follow("project")
+		work(s)
+		s.follow("rollback", "state_file_edited", "lease_files_written")
+		if s.absent(lease); s.read(state) != before {
+			t.Errorf("the state file is\n%s", s.read(state))
+		}
+	})
+}
+
+func TestFileLimits(t *testing.T) {
+	t.Parallel()
+	const state = "project" + bakeryState
+	for i, c := range []struct{ file, text, limit string }{
+		{state, "", "16 MiB"}, {state + ".lock", "", "1 MiB"}, {bakeryLeases + "todo_oven.json", "", "1 MiB"}, {"project/.loopx/registry.json", "", "32 MiB"},
+		{state, "- [ ] " + strings.Repeat("x", 1<<20), "1 MiB a line"},
+		{state, strings.Repeat("\r", 1_000_001), "1000000 lines"},
+		{state, strings.Repeat("- [ ] x\n", 50_001), "50000 Todos"},
+	} {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			s := newSite(t, plainBakery)
+			if s.write(c.file, c.text); c.text == "" {
+				s.must(os.Truncate(s.path(c.file), 8<<30))
+			}
+			s.says(3, "inspect", filepath.Base(c.file), "limit of "+c.limit)
+			s.says(3, moveFiles, "limit of "+c.limit)
+		})
+	}
+}
+
+func TestFileLimitsOfAJournal(t *testing.T) {
+	t.Parallel()
+	s := &site{t: t, dir: fixture.ShortCopy(t, "goal-file-v1"), cwd: "project"}
+	journal := "runtime/authority/file-v0/" + fixture.JournalName(fixture.HistoryGoal)
+	const key = `"text":"`
+	text := s.read(journal)
+	for _, at := range []int{strings.Index(text, key), strings.LastIndex(text, key)} { // in a commit, and in the head
+		s.write(journal, text[:at]+key+strings.Repeat("x", 64<<20)+text[at+len(key):])
+		s.says(3, "cutover --to sqlite:", "limit of 64 MiB")
+	}
+}
