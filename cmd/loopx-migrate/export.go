@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -49,7 +50,8 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 		return nil, err
 	}
 	if isStoreURL(to) {
-		return e.importAlone(ctx, g, r, cmp.Or(c.String("from"), string(from.Kind)+":"+from.Path), to)
+		g.tenant = cmp.Or(from.Tenant, g.tenant)
+		return e.importAlone(ctx, g, r, cmp.Or(c.String("from"), from.Server, string(from.Kind)+":"+from.Path), to)
 	}
 	flow := e.alone()
 	path, err := archivePath(ctx, flow, from, to)
@@ -76,6 +78,10 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 
 func isStoreURL(to string) bool {
 	scheme, _, found := strings.Cut(to, ":")
+	if _, named := storename.Parse(to); named && !found {
+		info, err := os.Stat(to)
+		return err != nil || !info.IsDir() // a folder of that name takes an archive
+	}
 	return found && scheme != "archive" && !strings.ContainsAny(scheme, "/.")
 }
 
