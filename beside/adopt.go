@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -69,6 +70,7 @@ type adoption struct {
 	takes bool // from another root
 	// suspect says that the heads of the Goal's copies do not fit together, and conflict that root and server do not.
 	suspect, conflict bool
+	resumes           bool // an adoption that was interrupted
 	// named is the identity by which this root knows the database, and renamed its present one.
 	named, renamed authority.Identity
 	seen           manifest.Seen    // the newest commit that this host saw
@@ -143,7 +145,9 @@ func (a *adoption) examine(ctx context.Context) error {
 	}
 	p := status.Position
 	a.conflict = p.Refusal(a.r) != nil
-	a.suspect = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil || p.Row().ID == "store_truncated"
+	a.suspect = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil ||
+		slices.ContainsFunc(status.Next, func(w cutover.Way) bool { return w.Do.Command == a.r.Command && !w.Do.Detach && w.Ends == "" })
+	a.resumes = p.Row().ID == "adopt_interrupted"
 	if a.r.Detach {
 		if a.conflict || a.cloned(ctx) {
 			a.detach()
@@ -156,7 +160,7 @@ func (a *adoption) examine(ctx context.Context) error {
 	if a.forget { // a damaged seen.json alone says nothing against a store
 		a.suspect = a.conflict
 	}
-	if a.ref.Tenant != "" && (a.named != "" || a.conflict || a.r.TakeLead || a.host.Place != nil && a.suspect) {
+	if a.ref.Tenant != "" && (a.named != "" || a.conflict && !a.resumes || a.r.TakeLead || a.host.Place != nil && a.suspect) {
 		return a.examineServer(ctx, here)
 	}
 	return a.examineLocal(ctx)
@@ -217,7 +221,7 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 	case own:
 	case a.r.TakeLead:
 		a.take()
-	case a.suspect && !a.conflict && !a.selectsServer():
+	case a.suspect && (!a.conflict || a.resumes) && !a.selectsServer():
 		return a.examineLocal(ctx)
 	default:
 		return a.examineShared(ctx)
@@ -335,8 +339,10 @@ func (a *adoption) perform(ctx context.Context, op cutover.Operation) error {
 	if err := a.bind(); err != nil {
 		return err
 	}
-	// The order lets an interrupted run be repeated. Until host.json is saved a copy is still a copy; until
-	// the last claim the manifest is outdated; until choose the selector has the old identity.
+	// The order lets an interrupted run be repeated: a copy stays a copy until the server has accepted its claim,
+	// and the selector keeps a rotated identity until the end.
+	begin := func(context.Context) error { return a.f.Folder.BeginAdoption() }
+	end := func(context.Context) error { return a.f.Folder.EndAdoption() }
 	steps := []func(context.Context) error{a.claim, a.reserve, a.passOver, a.recorded, a.saveHost, a.choose}
 	switch a.heads {
 	case joins:
@@ -344,8 +350,8 @@ func (a *adoption) perform(ctx context.Context, op cutover.Operation) error {
 	case leaves:
 		steps = []func(context.Context) error{a.saveHost, a.left}
 	case reconciles:
-		steps = []func(context.Context) error{a.claim, func(ctx context.Context) error { return a.switchOver(ctx, op) },
-			a.reserve, a.passOver, a.recorded, a.claim, a.saveHost, a.choose}
+		steps = []func(context.Context) error{a.claim, begin, a.saveHost, func(ctx context.Context) error { return a.switchOver(ctx, op) },
+			a.reserve, a.passOver, a.recorded, a.claim, a.choose}
 		if !a.takes && a.standing.Lead != "" {
 			steps = steps[1:]
 		}
@@ -353,7 +359,7 @@ func (a *adoption) perform(ctx context.Context, op cutover.Operation) error {
 	if a.leads && a.standing.Lead == "" { // an operator's role could not take back a claim whose id was never saved
 		steps = append([]func(context.Context) error{a.saveHost}, steps...)
 	}
-	for _, do := range steps {
+	for _, do := range append(steps, end) {
 		if err := do(ctx); err != nil {
 			return err
 		}

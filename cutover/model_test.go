@@ -348,6 +348,7 @@ func TestEveryPositionLeadsOut(t *testing.T) {
 		"the server has this Goal from another root",
 		"the store lacks commits that were seen",
 		"seen.json unreadable",
+		"adopt interrupted",
 	}
 	for _, row := range position.PositionsTable() {
 		if !met[row.Name] && !slices.Contains(beyond, row.Name) {

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables of docs/states.md and docs/how-it-works.md")
+var update = flag.Bool("update", false, "rewrite the tables of docs/states.md and docs/concepts.md")
 
 // lineTable is every step of the line, with the commands that end after it.
 func lineTable() string {
@@ -61,7 +61,7 @@ func withTable(t *testing.T, page, heading, table string) string {
 func TestPositionsPage(t *testing.T) {
 	for _, c := range []struct{ page, heading, table string }{
 		{"states.md", "All states", statesTable()},
-		{"how-it-works.md", "The steps of a migration", lineTable()},
+		{"concepts.md", "The steps of a migration", lineTable()},
 	} {
 		path := filepath.Join("..", "docs", c.page)
 		text, err := os.ReadFile(path)

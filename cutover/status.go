@@ -101,10 +101,10 @@ func (f *Flow) gather(ctx context.Context, snap manifest.Snapshot, err error) (p
 	if m == nil || m.Source.Kind != a.Kind || m.Target.Kind != b.Kind {
 		m = &manifest.Manifest{Source: a, Target: b, Lead: snap.Lead()} // what stands here is not what the record speaks of
 	}
-	seen.A = glance(g.Stands(ctx, m, side.Source), m.Source)
 	if b.Kind != "" {
 		seen.B = glance(g.Stands(ctx, m, side.Target), m.Target)
 	}
+	seen.A = glance(g.Stands(ctx, m, side.Source), m.Source) // second, so that a copy that follows it never looks longer
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
 		seen.Server = glance(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
 		if seen.Server.Fence == "" {
@@ -128,7 +128,7 @@ func (f *Flow) begins(live manifest.Binding) Request {
 func glance(s side.Stand, b manifest.Binding) position.Glance {
 	places := map[side.Place]position.Where{side.OwnPlace: position.WhereHome, side.Staged: position.WhereStaged, side.Retired: position.WhereAside, side.Quarantine: position.WhereAside}
 	g := position.Glance{Where: position.WhereNowhere, Name: s.Name, Asked: s.Asked, Err: s.Err, Identity: s.Identity, End: s.End, Fence: s.Fence, Lacks: s.Lacks, Lead: s.Lead, LeadName: s.LeadName, Went: s.Went, Mark: s.Mark, Other: s.Other, Ahead: s.Ahead,
-		Missing: s.Missing, Candidate: s.Candidate, Superseded: s.Superseded}
+		Missing: s.Missing, Rewound: s.Rewound, Superseded: s.Superseded}
 	switch {
 	case b.Elsewhere:
 		g.Where = position.WhereOther

@@ -36,6 +36,7 @@ type Known struct {
 	Copied      bool  // the folder is in a copy of that root
 	Seen        Seen
 	SeenDamaged bool // Seen is the zero value then
+	Adopting    bool // adopt has begun to switch stores
 	Left        Left // the zero value for a host that left nothing
 }
 
@@ -50,6 +51,9 @@ func (f *Folder) Known() (k Known, err error) {
 	}
 	if host.Left != nil {
 		k.Left = *host.Left
+	}
+	if k.Adopting, err = f.isAdopting(); err != nil {
+		return k, err
 	}
 	k.Seen, err = f.Seen()
 	if _, k.SeenDamaged = errors.AsType[*TamperedError](err); k.SeenDamaged {

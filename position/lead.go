@@ -57,6 +57,11 @@ func leadRows() []Row {
 				alone.Do.Detach = true
 				return append(ways, alone.once("make sure that this is a test copy, and that the original still exists"))
 			}},
+		{ID: "adopt_interrupted", Name: "adopt interrupted",
+			Means: "adopt was interrupted while it switched stores",
+			Ways:  "`adopt`",
+			when:  func(p Position) bool { return p.conflict == adopting },
+			ways:  func(Position) []Way { return []Way{way(CommandAdopt, "")} }},
 		{ID: "restore_detected", Name: "restored from before the last step in the server",
 			Means: "this runtime root and PostgreSQL disagree about the migration: one of them was restored, or a standby took over",
 			Ways:  "`adopt` continues with the store that has every commit; add --detach in a clone",

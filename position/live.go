@@ -196,10 +196,8 @@ func rowsGone(p Position) []Way {
 	switch {
 	case s.Where == WhereAside:
 		backup = way(CommandResume, s.Kind)
-	case p.Leg != LegForward && s.How == HowShorter:
-		return []Way{backup, way(CommandAdopt, "")}
 	case p.Leg != LegForward:
-		return []Way{backup}
+		return s.orAdopt(backup)
 	}
 	return []Way{backup, way(CommandRollback, p.A.Kind).accepting(hold.TargetRewound, s.endsAt())}
 }

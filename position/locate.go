@@ -60,7 +60,7 @@ type Glance struct {
 	Went       authority.Kind   // where that root took a Goal that is fenced there, empty for unknown
 	Ahead      bool             // the server's last step for this runtime root is not the manifest's
 	Missing    authority.Cursor // how many commits it lacks at least, of those that this host saw there
-	Candidate  bool             // Fence is the id of a candidate
+	Rewound    bool             // Ahead, and the server is the older of the two
 	Superseded bool             // this runtime root took ownership from the one that Lead names
 }
 

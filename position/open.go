@@ -11,13 +11,13 @@ func forwardRows() []Row {
 	rows := []Row{
 		{ID: "source_unavailable", Name: "A cannot be given back",
 			Means: "{source} is unreachable or has lost data since the migration began",
-			Ways:  "restore the source, then `abort`, `resume` or `status`, as printed",
+			Ways:  "restore the source, then `abort`, `resume` or `status`; or `adopt`",
 			when:  func(p Position) bool { return p.A.lost() },
 			ways: func(p Position) []Way {
 				if p.Leads == EndA && !p.nobody() {
-					return []Way{way(commandStatus, p.A.Kind).once(p.A.mended())}
+					return p.A.orAdopt(way(commandStatus, p.A.Kind).once(p.A.mended()))
 				}
-				return []Way{p.out().once(p.A.mended())}
+				return p.A.orAdopt(p.out().once(p.A.mended()))
 			}},
 		{ID: "abort_interrupted", Name: "a step died while being undone",
 			Means: "an abort of the migration was interrupted",
@@ -147,10 +147,10 @@ func openedRows() []Row {
 			ways:  func(p Position) []Way { return []Way{p.abort()} }},
 		{ID: "published_target_lost", Name: "B selected and gone before it was settled",
 			Means: "{target} was published and is now missing or lacks commits",
-			Ways:  "restore it, then `resume`",
+			Ways:  "restore it, then `resume`; or `adopt`",
 			when:  func(p Position) bool { return p.Leads != EndA && p.B.lost() },
 			// Abort cannot take back yet what the selector names.
-			ways: func(p Position) []Way { return []Way{way(CommandResume, p.B.Kind).once(p.B.mended())} }},
+			ways: func(p Position) []Way { return p.B.orAdopt(way(CommandResume, p.B.Kind).once(p.B.mended())) }},
 		{ID: "verification_interrupted", Name: "B selected, died before settled",
 			Means: "{target} is published, but the final verification was interrupted",
 			Ways:  "`resume`",
@@ -182,10 +182,13 @@ func backRows() []Row {
 			ways:  func(p Position) []Way { return []Way{p.out()} }},
 		{ID: "rollback_source_lost", Name: "way back: A selected and gone before it was settled",
 			Means: "the rollback published {source}, and that store is now missing or lacks commits",
-			Ways:  "restore it, then `resume`; or `abort`, accepting the loss",
+			Ways:  "restore it, then `resume`; or `adopt` or `abort`, accepting the loss",
 			when:  func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning && p.A.lost() },
 			ways: func(p Position) []Way {
 				back := way(CommandResume, p.A.Kind).once(p.A.mended())
+				if p.Leads == EndA && p.A.How == HowShorter { // abort does not take a Goal from the authority
+					return p.A.orAdopt(back)
+				}
 				return []Way{back, p.abort().accepting(hold.CommitsLost, p.A.endsAt())}
 			}},
 		{ID: "rollback_verification_interrupted", Name: "way back: A selected, died before settled",
@@ -195,11 +198,11 @@ func backRows() []Row {
 			ways:  func(p Position) []Way { return []Way{p.free(way(CommandResume, p.A.Kind), p.A)} }},
 		{ID: "rollback_target_unavailable", Name: "way back: B cannot be read",
 			Means: "the rollback cannot read {target}: it is missing, damaged or unreachable",
-			Ways:  "restore it, then `abort` or `resume`",
+			Ways:  "restore it, then `abort` or `resume`; or `adopt`",
 			when: func(p Position) bool {
 				return p.B.lost() && (p.Reached < ReachedExchanged || p.B.How == HowAway)
 			},
-			ways: func(p Position) []Way { return []Way{p.out().once(p.B.mended())} }},
+			ways: func(p Position) []Way { return p.B.orAdopt(p.out().once(p.B.mended())) }},
 	}
 	rows = append(rows, leaveRows()...)
 	for i, row := range rows {

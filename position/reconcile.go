@@ -19,6 +19,7 @@ const (
 	agreed    conflict = iota
 	outOfStep          // one of the two is from an earlier time than the other
 	unclaimed          // the server has the Goal from another root, and this one has a store too
+	adopting           // adopt has begun to settle one
 )
 
 // server is the Goal in PostgreSQL, whether or not the current migration involves it.
@@ -33,6 +34,9 @@ func (p Position) server(seen Sight) (Spot, Glance) {
 }
 
 func (p Position) compare(seen Sight) conflict {
+	if seen.Adopting {
+		return adopting
+	}
 	s, g := p.server(seen)
 	if !g.Asked || p.Record == RecordUnreadable || p.Record == RecordMissing {
 		return agreed
@@ -44,7 +48,8 @@ func (p Position) compare(seen Sight) conflict {
 		return outOfStep.when(seen.Copied && p.local())
 	case g.Lead != "" && g.Lead == seen.Root.ID:
 		atRest := p.leading().served && p.takes() && p.died == ""
-		return outOfStep.when(twoWriters || g.Ahead && !atRest)
+		longer := p.local() && p.leading().Kind != authority.KindLegacy && p.leading().stands() && s.end > p.leading().end
+		return outOfStep.when(twoWriters || longer || g.Rewound || g.Ahead && !atRest)
 	case g.Lead == "" && s.served:
 		emptied := s.end == 0 && !s.other && seen.Root.ID != "" && p.open() && (old.served || p.Reached >= ReachedOpened)
 		// The first release opened its target before it selected it; resume and abort handle that.
@@ -53,7 +58,7 @@ func (p Position) compare(seen Sight) conflict {
 	case seen.Root.ID != "" && !seen.Copied && !g.Superseded:
 		return agreed // a detached copy, or a host that shares the Goal
 	}
-	return unclaimed.when(twoWriters || p.expectsClosed(s) && g.Lead != "" && g.Fence != "" && !g.Candidate)
+	return unclaimed.when(twoWriters || p.expectsClosed(s) && g.Lead != "" && g.Fence != "")
 }
 
 func (c conflict) when(found bool) conflict {
@@ -92,6 +97,14 @@ func (p Position) lacking(seen manifest.Seen) authority.Cursor {
 	return max(s.missing, seen.Cursor-min(s.end, seen.Cursor))
 }
 
+// orAdopt adds adopt to the ways on from a store that was restored: another copy may have what it lacks.
+func (s Spot) orAdopt(ways ...Way) []Way {
+	if s.How == HowShorter {
+		return append(ways, way(CommandAdopt, ""))
+	}
+	return ways
+}
+
 // gap says where the missing commits were.
 func (p Position) gap() string {
 	if end := p.leading().end; end+p.lacks == p.saw {
@@ -104,7 +117,7 @@ func (p Position) gap() string {
 func (p Position) Refusal(r Request) error {
 	s := p.leading()
 	switch {
-	case p.conflict == outOfStep:
+	case p.conflict == outOfStep, p.conflict == adopting:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
 	case p.conflict == unclaimed && r.To.Tenant == "": // a plan for that server has a hold that says so
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "%s", p.Means())

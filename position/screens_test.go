@@ -121,6 +121,7 @@ var screens = []struct {
 	}},
 	{onB, func(_ *position.Record, s *position.Sight) { s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9} }},
 	{onB, func(_ *position.Record, s *position.Sight) { s.SeenDamaged = true }},
+	{onB, func(_ *position.Record, s *position.Sight) { s.Adopting = true }},
 	{onB, served(elsewhere)},
 	{onB, served(func(_ *position.Record, s *position.Sight) { s.B.Lead = "" })},
 

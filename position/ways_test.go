@@ -172,7 +172,7 @@ func TestWaysForward(t *testing.T) {
 		{"frozen selector unreadable", frozen.with(func(s *scene) { s.selector = "unreadable" }), "abort -> file"},
 		{"A written behind the fence", verified.with(func(s *scene) { s.a = home(idA, 6) }), "abort -> file"},
 		{"A lost commits", verified.with(func(s *scene) { s.a = home(idA, 4) }),
-			"[put the journal back as it was, from a backup] abort -> file"},
+			"[put the journal back as it was, from a backup] abort -> file; adopt"},
 		{"a third store selected", frozen.with(func(s *scene) { s.selector = "third" }), "abort -> sqlite"},
 		{"record older, B published", frozen.with(func(s *scene) { s.selector, s.a, s.b = "B", aside(a5), b5 }),
 			"resume -> sqlite"},

@@ -28,7 +28,7 @@ type Stand struct {
 	Went       authority.Kind   // where that root took a Goal that is fenced there
 	Ahead      bool             // the server's last step for this runtime root is not the manifest's
 	Missing    authority.Cursor // how many commits it lacks at least, of those that this host saw there
-	Candidate  bool             // Fence is the id of a candidate
+	Rewound    bool             // Ahead, and the server is the older of the two
 	Superseded bool             // this runtime root took ownership from the one that Lead names
 }
 
@@ -108,8 +108,10 @@ func ask(ctx context.Context, g *Goal, ref Ref, seen Stand, m *manifest.Manifest
 	}
 	root, _, err := g.Folder.Root()
 	own := err == nil && root.ID != "" && root.ID == glance.Lead
-	seen.Ahead = own && (!m.Lead.Knows(glance.LeadEpoch, glance.LeadStep) || m.Lead != nil && glance.LeadEpoch < m.Lead.Epoch)
-	seen.Candidate, seen.Superseded = glance.Candidate != "", !own && g.Folder.Supersedes(root, glance.Lead)
+	older := own && m.Lead != nil && glance.LeadEpoch < m.Lead.Epoch
+	seen.Ahead = older || own && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
+	seen.Rewound = older && glance.LeadStep != "" // after a claim, earlier releases kept the epoch of the lost server
+	seen.Superseded = !own && g.Folder.Supersedes(root, glance.Lead)
 	return seen
 }
 

@@ -247,6 +247,7 @@ var unmet = map[string]string{
 	"the server has this Goal from another root":       "TestRestoreSchedules",
 	"the store lacks commits that were seen":           "TestMissingCommitsInLocalStores",
 	"seen.json unreadable":                             "TestDamagedSeenFile",
+	"adopt interrupted":                                "TestRestoreSchedules",
 }
 
 // Every row of the table of positions was met by an operator who knows the printed lines alone.

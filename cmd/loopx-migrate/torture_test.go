@@ -200,7 +200,8 @@ func (m *machine) goesOn(kind string) {
 	}
 }
 
-// backUp keeps the runtime root as it is. The manual says to do that while no step is unfinished.
+// backUp keeps the runtime root as it is, between commands. TestRestoreSchedules in package cutover takes
+// backups in the middle of them, and restores roots with a server.
 func (m *machine) backUp() {
 	if m.unfinished() {
 		return

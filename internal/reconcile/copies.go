@@ -114,7 +114,19 @@ func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 			refs = append(refs, ref)
 		}
 	}
-	return refs, nil
+	if m.Previous == "" || m.Promotion != nil {
+		return refs, nil
+	}
+	// Until this migration is promoted, the store that the one before retired may be the only other copy.
+	previous, err := g.Folder.LoadClosed(m.Previous)
+	if err != nil || previous.Manifest == nil {
+		return refs, err
+	}
+	ref, err := g.Store(previous.Manifest, side.Source).Ref(side.Retired, side.AccessUntouched)
+	if ref.Path != "" && ref.Kind != authority.KindLegacy {
+		refs = append(refs, ref)
+	}
+	return refs, err
 }
 
 // unfenced describes writable legacy files by the archive that their last rollback left.

@@ -1,0 +1,33 @@
+package manifest
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+)
+
+// adopting is an empty file that exists while adopt switches stores. The manifest cannot say so: there may be
+// none, and a half-finished switch can look like a step of the migration that it describes.
+func (f *Folder) adopting() string { return filepath.Join(f.dir, "adopting") }
+
+func (f *Folder) isAdopting() (bool, error) {
+	_, err := os.Lstat(f.adopting())
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// BeginAdoption sets Known.Adopting, durably.
+func (f *Folder) BeginAdoption() error { return atomicfile.Replace(f.adopting(), 0o600, nil) }
+
+// EndAdoption clears it, if it is set.
+func (f *Folder) EndAdoption() error {
+	if is, err := f.isAdopting(); !is {
+		return err
+	}
+	return atomicfile.Remove(f.adopting())
+}
