@@ -3,12 +3,12 @@ package rehearsal
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // Program is LoopX's own command line. It works on copies of the arms.
@@ -50,7 +50,7 @@ func (p Program) install(at copied, source []byte, agents []string) (*session, e
 		return nil, err
 	}
 	// LoopX binds this file to the path of the source's runtime root, and would refuse every write to the copy.
-	if err := os.RemoveAll(filepath.Join(at.place.ShadowManagement(), "state.json")); err != nil {
+	if err := system.RemoveAll(filepath.Join(at.place.ShadowManagement(), "state.json")); err != nil {
 		return nil, err
 	}
 	s, err := loopx.NewSession(p.Path, p.Patience, nil)

@@ -73,7 +73,7 @@ func NewSession(program string, timeout time.Duration, as *system.Account) (*Ses
 	}
 	s := &Session{Dir: dir, path: program, timeout: cmp.Or(timeout, DefaultTimeout), as: as}
 	if s.Dir, err = filepath.Abs(dir); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
+		return nil, errors.Join(err, system.RemoveAll(dir))
 	}
 	// HOME stays: pip --user, pyenv and nvm find their files through it.
 	s.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PG") || strings.HasPrefix(v, "LOOPX_MIGRATE_") })
@@ -84,7 +84,7 @@ func NewSession(program string, timeout time.Duration, as *system.Account) (*Ses
 		}
 		s.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home} // the rest may hold root's secrets
 		if err := os.Lchown(s.Dir, as.UID, as.GID); err != nil {
-			return nil, errors.Join(err, os.RemoveAll(dir))
+			return nil, errors.Join(err, system.RemoveAll(dir))
 		}
 	}
 	s.Env = append(s.Env, s.settings()...)
@@ -103,7 +103,7 @@ func (s *Session) Isolate(path string) {
 	if home := os.Getenv("HOME"); home != "" {
 		s.Env = append(s.Env, "PYTHONUSERBASE="+filepath.Join(home, ".local"))
 	}
-	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", "SYSTEMROOT", "APPDATA", "PATHEXT"} {
+	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", "NODE_COMPILE_CACHE", "SYSTEMROOT", "APPDATA", "PATHEXT"} {
 		if value := os.Getenv(name); value != "" {
 			s.Env = append(s.Env, name+"="+value)
 		}
@@ -112,7 +112,7 @@ func (s *Session) Isolate(path string) {
 
 // Close ends LoopX's background process and removes the session's folder.
 func (s *Session) Close() error {
-	return errors.Join(stopRuntimes(s.Dir), os.RemoveAll(s.Dir))
+	return errors.Join(stopRuntimes(s.Dir), system.RemoveAll(s.Dir))
 }
 
 type output struct {
