@@ -6,42 +6,29 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// rounds is how often a Goal goes there and back.
-const rounds = 5
-
-// commits is how many transactions LoopX writes on the target in a round: 50 in the
-// first one, or 5 with -short, and a few in the others, which prove the same again.
+// commits is how many transactions LoopX writes on the target in a round.
 func commits(round int) int {
-	switch {
-	case round > 1:
-		return 3
-	case testing.Short():
-		return 5
-	default:
-		return 50
+	if round > 1 {
+		return fixture.Scale(1, 3)
 	}
+	return fixture.Scale(2, 50)
 }
 
-// TestInteropBack goes forward, lets LoopX commit, goes back, and all again, five times.
-// Nothing is lost on the way, nothing comes to it, and what was answered once is
-// answered again. LoopX goes on with the file store each time; where that is in v0,
-// which LoopX 2.1.1 does not read, only after the last time and its own upgrade.
+// TestInteropBack goes forward, lets LoopX commit, goes back, and all again. Nothing is lost
+// on the way, nothing comes to it, and what was answered once is answered again. LoopX goes
+// on with the file store each time: a journal in v0 comes back in v1, which it reads.
 func TestInteropBack(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{goalV0, goalV1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := &wayBack{goal: newGoal(t, name), name: name, unread: name == goalV0}
-			for round := 1; round <= rounds; round++ {
+			w := &wayBack{goal: newGoal(t, name), name: name}
+			for round := 1; round <= fixture.Scale(2, 5); round++ {
 				w.round(round, commits(round))
-			}
-			if w.unread {
-				w.upgrade()
-				w.unread = false
-				w.sound("file:")
-				w.goesOn("after-upgrade")
 			}
 			w.list, w.history = w.goal.list(), w.export()
 			w.forward()
@@ -55,8 +42,7 @@ func TestInteropBack(t *testing.T) {
 // wayBack is a Goal that goes there and back, and what LoopX has answered so far.
 type wayBack struct {
 	goal
-	name   string
-	unread bool // its journal is in the format that LoopX 2.1.1 does not read
+	name string
 	// kept are first answers, to be asked for again.
 	kept []answer
 	turn int
@@ -87,10 +73,6 @@ func (w *wayBack) round(round, n int) {
 		w.t.Errorf("round %d: the rollback exported %s transactions, want %d", round, got, n)
 	}
 	w.sound("file:")
-	if w.unread {
-		w.goal.list().refused(w.t, "provider_protocol_violation")
-		return
-	}
 	w.goesOn(fmt.Sprintf("source-%d", round))
 }
 

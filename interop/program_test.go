@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // built is this program as it is used, and broken is it with the seam that can stop
@@ -41,6 +43,9 @@ const lockWait = "--lock-timeout=40s"
 func (g goal) lineOf(program string, words ...string) []string {
 	global := []string{program, "--runtime-root", g.runtime(), "--registry", g.registry(), "--goal-id", goalID,
 		"--loopx", installed.loopx, "--output", "json", lockWait}
+	if !fixture.Long() { // each check starts a Node.js, and these tests have LoopX list the Goal themselves
+		global = append(global, "--no-loopx-check")
+	}
 	return append(global, words...)
 }
 
