@@ -9,11 +9,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // LoopXStatus says by the table of releases whether the installed LoopX can
 // work on the Goal. It returns nil while the Goal has no readable authority.
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
+	if c, err := f.checker(ctx); err != nil { // a wrong --loopx must not hide the Goal's state
+		return c.NotChecked(hold.AsRefusal(err).Sentence), ctx.Err()
+	}
 	return f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem) *loopx.Report {
 		switch {
 		case problem != nil:
@@ -133,6 +137,10 @@ func (f *Flow) plannedLoopX(ctx context.Context, p Plan) *loopx.Report {
 		return nil
 	}
 	if c.Release == "" {
+		files := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: p.Source.Kind}}, side.Source).Traits().Files
+		if files && (p.Command == CommandCutover || p.Command == CommandFreeze) {
+			return c.NotChecked(c.Missing + "; the Goal will need LoopX 1.4 or later")
+		}
 		return c.NotChecked(c.Missing)
 	}
 	if i := slices.IndexFunc(p.Holds, func(h hold.Hold) bool { return loopx.IsProblem(h.Code) }); i >= 0 {

@@ -35,8 +35,8 @@ var meanings = map[Phase]string{
 	PhaseImported:     "the copy is complete, and not compared yet",
 	PhaseVerified:     "the copy is compared, and not promoted yet",
 	PhasePromoted:     "the goal was promoted",
-	PhaseTargetFenced: "the way back has begun",
-	PhaseExported:     "the way back has begun",
+	PhaseTargetFenced: "a rollback has begun",
+	PhaseExported:     "a rollback has begun",
 	PhaseRolledBack:   "the goal went back to its source",
 	PhaseAborted:      "the last migration was aborted",
 }

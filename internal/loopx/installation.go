@@ -47,7 +47,7 @@ type Program struct {
 }
 
 // Find locates the program and learns its release. Only a program that was
-// named and is no LoopX is an error.
+// named and does not exist is an error: a wrapper need not answer --version.
 func (i *Installation) Find(ctx context.Context) (Program, error) {
 	if i == nil || i.Program == None {
 		return Program{Missing: "the installed LoopX is ignored"}, nil
@@ -61,12 +61,12 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	switch {
 	case ctx.Err() != nil:
 		return Program{}, ctx.Err()
-	case err != nil && i.Program != "":
+	case err != nil && i.Program != "" && p.Path == "":
 		return Program{}, err
 	case errors.Is(err, exec.ErrNotFound):
 		p = Program{Missing: "no loopx was found on PATH"}
 	case err != nil:
-		p = Program{Missing: "the loopx on PATH cannot be used: " + err.Error()}
+		p = Program{Missing: "the release of the installed loopx is unknown: " + err.Error()}
 	}
 	i.found = &p
 	return p, nil
@@ -87,7 +87,7 @@ func (i *Installation) Found() Release {
 
 func (i *Installation) find(ctx context.Context) (p Program, err error) {
 	if p.Path, err = exec.LookPath(cmp.Or(i.Program, "loopx")); err != nil {
-		return p, &RunError{Why: "it cannot be started", Err: err}
+		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
 	if p.Path, err = filepath.Abs(p.Path); err != nil {
 		return p, err

@@ -82,8 +82,11 @@ func TestFind(t *testing.T) {
 		if p, err := new(Installation).Find(t.Context()); err != nil || p.Release != c.want || (p.Missing == "") != (c.want != "") {
 			t.Errorf("%s: %+v, %v", name, p, err)
 		}
-		if _, err := (&Installation{Program: "loopx"}).Find(t.Context()); (err == nil) != (c.want != "") {
-			t.Errorf("%s, named: %v", name, err)
+		if p, err := (&Installation{Program: "loopx"}).Find(t.Context()); err != nil || p.Release != c.want {
+			t.Errorf("%s, named: %+v, %v", name, p, err)
+		}
+		if _, err := (&Installation{Program: "lopx"}).Find(t.Context()); err == nil {
+			t.Errorf("%s: a mistyped name is no error", name)
 		}
 		if p, err := (&Installation{Program: None}).Find(t.Context()); err != nil || p.Release != "" {
 			t.Errorf("%s, ignored: %+v, %v", name, p, err)
