@@ -118,6 +118,14 @@ func TestOpenAndExecuteReturnTypedErrors(t *testing.T) {
 	refused(t, err, "goal_id_not_one_segment")
 	_, err = open(t).Execute(t.Context(), migrate.Plan{})
 	refused(t, err, "plan_required")
+	for want, r := range map[string]migrate.Request{
+		"flag_without_effect": {Command: migrate.Rollback, To: toSQLite.To},
+		"principal_invalid":   {Command: "grant", Principal: "everybody"},
+		"acceptance_unowned":  {Command: migrate.Rollback, Accept: []migrate.Acceptance{{Hold: "text_over_500"}}},
+	} {
+		_, err = open(t).Preview(t.Context(), r)
+		refused(t, err, want)
+	}
 }
 
 func TestHarmlessFailuresAdviseNoMove(t *testing.T) {

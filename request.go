@@ -93,6 +93,14 @@ func (g *Goal) complete(r Request) (_ Request, err error) {
 	if r.To, err = g.completeTarget(r.To); err != nil {
 		return r, err
 	}
+	switch {
+	case r.To != Target{} && slices.Contains([]string{Rollback, Abort, Resume, cutover.CommandPromote}, r.Command):
+		return r, hold.Refuse(hold.KindUsage, "flag_without_effect", "%s takes no target; the manifest names both stores", r.Command)
+	case r.Command == cutover.CommandGrant:
+		if r.Principal, err = manifest.ParsePrincipal(r.Principal); err != nil {
+			return r, err
+		}
+	}
 	r.Accept = slices.Clone(r.Accept)
 	for i, a := range r.Accept {
 		if a.Reason == "" {

@@ -29,7 +29,7 @@ func (l Lines) After(a *Answer) {
 	switch {
 	case r.Reason == string(pgstore.ReasonTenant) && l.Tenant == "" && tenant != "":
 		a.Next = slices.Concat([]string{"--tenant=" + tenant}, l.Words)
-	case slices.Contains(Final, r.Reason):
+	case slices.Contains(Final, r.Reason), r.Reason == "not_confirmed":
 	case r.Reason == Unowned:
 		a.Next = ToFill(l.Words)
 	case r.Reason == "claims_unverified" || r.Reason == "claims_pending":

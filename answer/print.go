@@ -123,7 +123,7 @@ func (p Printer) complain(a *Answer) error {
 	if a.moved {
 		problem.Action = "Moved " + a.Goal + ", but a check failed"
 	}
-	if r.Err != nil {
+	if r.Err != nil && !strings.Contains(r.Sentence, r.Err.Error()) {
 		problem.Details = append(problem.Details, r.Err.Error())
 	}
 	if where := whereLine(a); where != "" {

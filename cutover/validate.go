@@ -22,6 +22,8 @@ func (f *Flow) Validate(r Request) error {
 		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
 	case r.HandoffMode != "" && !hold.TakesMode(r.HandoffMode):
 		return hold.Refuse(hold.KindUsage, "flag_value", "--handoff-mode is %q and must be soft_claim or hard_lease", r.HandoffMode)
+	case r.Detach && r.TakeLead:
+		return hold.Refuse(hold.KindUsage, "flags_exclude", "--detach and --take-the-lead exclude each other")
 	case r.Follow && r.Command != CommandImport, r.For != 0 && !r.Follow:
 		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--for needs --follow, which applies to import only")
 	}

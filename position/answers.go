@@ -120,7 +120,7 @@ func (p Position) withoutMoves(a answer, advice reason.Advice) []Way {
 		completes := a.reason == "target_required" && w.Do.Command == a.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
 	})
-	if len(ways) > 0 {
+	if len(ways) > 0 || advice.Step == reason.Help { // status could fail on the same argument
 		return ways
 	}
 	return []Way{way(cmp.Or(advice.Command, commandStatus), p.leading().Kind)}

@@ -127,6 +127,7 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 		"rollback --since 2h":                                 "flag_without_effect",
 		"rollback --all --since yesterday":                    "flag_value",
 		"rollback --all --accept target_rewound:3 --reason x": "hold_accepted_by_record",
+		"explain help":                                        "argument_invalid",
 		"status --yes":                                        "unknown_flag",
 	} {
 		l.says(2, command, code)

@@ -51,6 +51,10 @@ func (e *env) commands() []*cli.Command {
 		e.explainCommand(), e.versionCommand(), e.completionCommand(), e.manCommand(), e.probeWriterCommand(), e.canaryAgentCommand(), e.qualifyWriterCommand(), e.soakWorkerCommand(),
 	}
 	for _, command := range all {
+		command.HideHelp = true // the library would take an argument "help" for its own command
+		for _, sub := range command.Subcommands {
+			sub.HideHelp = true
+		}
 		command.OnUsageError = func(_ *cli.Context, err error, _ bool) error { return usage("usage", "%s", err) }
 	}
 	return all

@@ -18,6 +18,9 @@ func (e *env) refused(a *answer.Answer, args []string, err error) *answer.Answer
 		a.Next, a.Alone = mistaken.Meant, true
 	}
 	a.Refuse(err)
+	if e.within == nil && planOf(a).Command != "" && askable(holdsOf(a)) {
+		a.Effect = "Nothing was changed. With --confirm, the command asks about each hold."
+	}
 	if a.Refusal.Reason == "registry_unreadable" && e.registryFrom != "" {
 		a.Refusal.Err = errors.Join(a.Refusal.Err, fmt.Errorf("--registry was set by %s", e.registryFrom))
 	}

@@ -65,10 +65,29 @@ func named(tests tidied, names ...string) int {
 			panic(err)
 		}
 	}
-	if err := os.Setenv("PATH", dir+string(filepath.ListSeparator)+os.Getenv("PATH")); err != nil {
+	if err := os.Setenv("PATH", pathWithoutLoopX(dir)); err != nil {
 		panic(err)
 	}
 	return tests.Run()
+}
+
+// pathWithoutLoopX is dir followed by PATH, without a developer's own LoopX, which would change the
+// answers. The programs beside it are linked into dir.
+func pathWithoutLoopX(dir string) string {
+	path := []string{dir}
+	for _, folder := range filepath.SplitList(os.Getenv("PATH")) {
+		if _, err := exec.LookPath(filepath.Join(folder, "loopx")); err != nil {
+			path = append(path, folder)
+			continue
+		}
+		entries, _ := os.ReadDir(folder) // a test that needs a missing program says so
+		for _, entry := range entries {
+			if entry.Name() != "loopx" {
+				_ = os.Symlink(filepath.Join(folder, entry.Name()), filepath.Join(dir, entry.Name())) // the first of a name wins
+			}
+		}
+	}
+	return strings.Join(path, string(filepath.ListSeparator))
 }
 
 // tidied removes what the tests share when all have run.

@@ -65,13 +65,13 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	ready := b.having(goalReady)
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
-		a.Show(b.table())
+		a.Show(b.table(), b.notes())
 		if len(ready) > 0 || slices.ContainsFunc(b.having(goalBlocked), func(r *goalRow) bool { return askable(holdsOf(r.answer)) }) {
 			a.Next = append(withoutFlags(e.words, "confirm", "yes"), "--confirm")
 		}
 		return a, b.summarize(a)
 	}
-	b.show(b.table())
+	b.show(b.table(), b.notes())
 	if len(ready) > 0 {
 		if err := b.agree(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
 			return a, err
@@ -299,6 +299,31 @@ func (b *batch) table() screen.Table {
 			about = row.MigratedAt.Format(dateLayout)
 		}
 		t.Mark(row.Status == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
+	}
+	return t
+}
+
+// notes are the warnings of the single previews, each once. One that not all Goals share names its Goals.
+func (b *batch) notes() (t screen.Table) {
+	var order []cutover.Note
+	ready, concerned := b.having(goalReady), map[cutover.Note][]string{}
+	for _, row := range ready {
+		notes, _ := row.Facts["notes"].([]cutover.Note)
+		if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
+			notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
+		}
+		for _, note := range notes {
+			if concerned[note] == nil {
+				order = append(order, note)
+			}
+			concerned[note] = append(concerned[note], row.Goal)
+		}
+	}
+	for _, note := range order {
+		if ids := concerned[note]; len(ids) < len(ready) {
+			note.Text += " (" + strings.Join(ids, ", ") + ")"
+		}
+		t.Add(note.Label, note.Text)
 	}
 	return t
 }

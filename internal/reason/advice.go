@@ -34,7 +34,7 @@ var advice = []struct {
 		"cutover_undone rollback_undone stall_too_long stall_exceeded lock_timeout timeout interrupted source_busy"},
 	{Advice{Step: Abort}, "target_differs target_identity_changed candidate_diverged parity_differs history_rewritten " +
 		"retired_store_written source_moved_while_frozen target_moved_while_frozen"},
-	{Advice{Step: Help}, "folder_missing folder_not_empty report_in_runtime_root target_not_standalone target_not_promotable " +
+	{Advice{Step: Help}, "folder_missing folder_not_empty report_in_runtime_root target_not_standalone target_not_promotable loopx_not_usable " +
 		"server_programs_missing goal_not_disposable registry_unreadable soak_missing soak_differs two_state_files two_runtime_roots " +
 		"state_folder_missing registry_ambiguous registry_foreign_paths file_too_large runtime_root_unreachable state_file_unreachable"},
 
