@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -63,7 +64,7 @@ func (g *Goal) server() (string, error) {
 
 // Observe reads fence, selector and places, fresh.
 func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
-	return fence.Observe(ctx, g.Place, func(ctx context.Context, s fence.Selection) (authority.Identity, error) {
+	o, err := fence.Observe(ctx, g.Place, func(ctx context.Context, s fence.Selection) (authority.Identity, error) {
 		ref := g.Ref(s.Provider, AccessUntouched)
 		if s.Provider == authority.KindPostgreSQL {
 			ref.Tenant = s.TenantID
@@ -75,6 +76,12 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 		glance, err := g.Stores.Glance(ctx, ref)
 		return glance.Identity, err
 	})
+	// These say nothing against the store, and must not be reported as a damaged one.
+	if said, is := errors.AsType[*authority.Error](o.SelectedErr); is &&
+		(said.Reason == "postgres_objects_newer" || said.Reason == "invalid_connection_string") {
+		return o, hold.Refuse(hold.KindRefused, string(said.Reason), "%s", said.Detail)
+	}
+	return o, err
 }
 
 // Ask opens a store for one question. The store comes first, so that History.Load is one.
