@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
@@ -106,13 +107,17 @@ func (l *loader) stop() {
 	l.running.Wait()
 }
 
+// sendWait lets a full batch travel at 64 KiB a second.
+const sendWait = batchBytes / (64 << 10) * time.Second
+
 var errBatchBefore = errors.New("the batch before this one failed")
 
 // send makes a batch durable, when the one before is, and if the head still stands where
 // the batch begins. A batch that need not wait takes two round trips.
 func (c *Candidate) send(ctx context.Context, b *batch, broken <-chan struct{}) error {
 	how := c.stance()
-	how.idle = c.options.LockWait + answerWait + c.options.CommitWait // for the batch before; a candidate has no writers
+	how.patience = c.options.LockWait + answerWait + sendWait
+	how.idle = how.patience + c.options.CommitWait // for the batch before; a candidate has no writers
 	return c.link.writing(ctx, how, "candidate batch", func(ctx context.Context, in *session) error {
 		inserts := b.inserts()
 		select {

@@ -44,15 +44,18 @@ func (e *serverError) Error() string {
 	return b.String()
 }
 
+// SQLState is the code. Callers recognise an answer of the server by this method.
+func (e *serverError) SQLState() string { return e.code }
+
 // whatToDo says for the errors that an operator meets what they come from, and what helps.
 var whatToDo = map[string]string{
-	codeNoPrivilege: "the role lacks a right; pg doctor says which, and pg install grants it",
+	codeNoPrivilege: "the role lacks a privilege; pg doctor says which, and pg install grants it",
 	"28000":         "the server does not let this role log in from this host or in this way; check its pg_hba.conf",
 	"28P01":         "the password is wrong or missing, or there is no such role; check PGPASSFILE or PGPASSWORD",
 	"3D000":         "there is no such database; check the last part of the URL",
 	"53300":         "the server or this role has too many connections; close some, or raise the limit",
 	"57014":         "a statement was cancelled, by a user or by statement_timeout; raise statement_timeout for this role",
-	codeLockTimeout: "another session held a lock for longer than --lock-timeout",
+	codeLockTimeout: "another session held a lock for too long; pg_stat_activity lists open transactions",
 	"57P03":         "the server is starting, stopping or recovering; try again",
 	"25006":         "the server accepts no writes: it is a standby, or default_transaction_read_only is on; name the primary in the URL",
 }
