@@ -95,7 +95,11 @@ func (w *walk) predict(ctx context.Context, times int, sample time.Duration, sam
 		return err
 	}
 	local := max(0, sample-time.Duration(sampleTrips)*w.roundTrip)
-	predicted := time.Duration(times)*local + stallTrips*w.roundTrip
+	network := stallTrips * w.roundTrip
+	if w.leg().from.Traits().Files {
+		network = filesTrips * w.roundTrip
+	}
+	predicted := time.Duration(times)*local + network
 	w.facts["predicted_stall_ms"] = strconv.FormatInt(predicted.Milliseconds(), 10)
 	if predicted > w.request.MaxStall {
 		return hold.Refuse(hold.KindRefused, "stall_too_long",

@@ -62,7 +62,7 @@ func supported(now Seen, p Plan) error {
 
 func notPromotable() error {
 	return hold.Refuse(hold.KindRefused, "target_not_promotable",
-		"a selector cannot name a path: only a store at LoopX's own place can be promoted; use --to sqlite:")
+		"a selector cannot name a path: only a store at its default location can be promoted; use --to sqlite:")
 }
 
 // targetIdentity asks the target's place for the identity that it gives to every store in it.

@@ -105,6 +105,15 @@ func (r *remote) requireLive() {
 	}
 }
 
+func (r *remote) countingStall(trips *atomic.Int64) *pgtest.Network {
+	return &pgtest.Network{OnRequest: func() pgtest.Silence {
+		if r.writable() == "" {
+			trips.Add(1)
+		}
+		return pgtest.NoSilence
+	}}
+}
+
 func TestRoundTripsInTheStall(t *testing.T) {
 	t.Parallel()
 	for _, move := range serverMoves {
@@ -113,14 +122,8 @@ func TestRoundTripsInTheStall(t *testing.T) {
 			request := move.prepare(r.rig)
 			request.MaxStall = time.Minute
 			var trips atomic.Int64
-			var network pgtest.Network
-			network.OnRequest = func() pgtest.Silence {
-				if r.writable() == "" {
-					trips.Add(1)
-				}
-				return pgtest.NoSilence
-			}
-			must(t, r.run(&network, request, func() {}))
+			network := r.countingStall(&trips)
+			must(t, r.run(network, request, func() {}))
 			most := int64(10)
 			if move.name == "rollback in" {
 				most = 45 // it compares both stores behind the fence
@@ -131,6 +134,25 @@ func TestRoundTripsInTheStall(t *testing.T) {
 			}
 			r.requireLive()
 		})
+	}
+}
+
+// Markdown has no history to copy ahead, so all of it is loaded and compared in the stall.
+func TestRoundTripsInTheStallFromMarkdown(t *testing.T) {
+	t.Parallel()
+	r := &remote{rig: newFilesRig(t).rig, db: pgtest.New(t)}
+	r.install(r.db)
+	var trips atomic.Int64
+	network := r.countingStall(&trips)
+	pooled := store.Opener{}.Pooled()
+	defer pooled.Close()
+	r.flow.Stores, r.flow.Server = pooled, r.db.URL(pgtest.Admin, network.Start(t, r.db.Cluster))
+	request := toServer(r.rig, cutover.CommandCutover)
+	request.MaxStall, request.WritersStopped = time.Minute, true
+	r.do(request)
+	t.Logf("%d round trips in the stall", trips.Load())
+	if trips.Load() == 0 || trips.Load() > 16 || network.Connections.Load() != 1 {
+		t.Errorf("%d round trips in the stall on %d connections", trips.Load(), network.Connections.Load())
 	}
 }
 

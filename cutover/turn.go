@@ -151,7 +151,7 @@ func (w *walk) giveUp(ctx context.Context, failure error) error {
 	err := w.giveBack(ctx, why)
 	switch wait := waitedFor(err); {
 	case wait != nil && !w.thawed && w.leg().closedBy() != "":
-		return writersBlocked("the "+w.request.Command+" was given up, but PostgreSQL could not be opened for writes again", wait)
+		return writersBlocked("the "+w.request.Command+" was aborted, but PostgreSQL could not be opened for writes again", wait)
 	case expired && err != nil:
 		return err // not everything was undone
 	}
@@ -203,7 +203,7 @@ func (w *walk) finishUndo(ctx context.Context) error {
 		candidate = "the copy is set aside"
 	}
 	undone := hold.Refuse(hold.KindRefused, w.request.Command+"_undone",
-		"the %s died while it was being undone; everybody can write again, and %s", w.request.Command, candidate)
+		"the %s was interrupted while it was being undone; agents can write again, and %s", w.request.Command, candidate)
 	if err := w.giveBack(ctx, undone); err != nil {
 		return err
 	}
@@ -264,7 +264,7 @@ func (l leg) nothingCommitted(ctx context.Context) error {
 		}
 		return err
 	}
-	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store that is given up took commits and ends at cursor %s; nothing was changed", ends)
+	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s; nothing was changed", ends)
 }
 
 // committedSince is where a store ends that took commits after it was opened and is to be given

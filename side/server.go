@@ -272,7 +272,7 @@ func (s server) stop(ctx context.Context) error {
 	}
 	if end := s.m.Rollback.RolledBackFrom.Cursor; p.End.Cursor > end {
 		return hold.Refuse(hold.KindUnproved, "source_written",
-			"the source was released and ends at cursor %s, the target at %s: a commit stands there that the target lacks",
+			"the source was released and ends at cursor %s, the target at %s: it has a commit that the target lacks",
 			p.End.Cursor, end)
 	}
 	s.m.Source = p.Bound(s.m.Source)
@@ -343,7 +343,7 @@ func lastSeal(ctx context.Context, g *Goal, ref Ref) (at authority.Cursor, seal 
 	err = g.With(ctx, ref, func(store History) (err error) {
 		sealed, able := store.(Sealed)
 		if !able {
-			return hold.Refuse(hold.KindRefused, "store_has_no_seals", "the %s store has no seals", ref.Kind)
+			return hold.Refuse(hold.KindRefused, "store_has_no_seals", "the %s store has no checksums", ref.Kind)
 		}
 		at, seal, err = sealed.LastSeal(ctx)
 		return err
