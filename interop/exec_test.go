@@ -57,7 +57,7 @@ func TestInteropExecPassesThrough(t *testing.T) {
 		t.Errorf("after SIGTERM: %v", err)
 	}
 	awaitGateways(t, home, 0)
-	for name, reason := range map[string]string{filepath.Join(home, "absent"): "command_not_executable", earlier("0.5.2"): "loopx_hook_mismatch"} {
+	for name, reason := range map[string]string{"help": "command_not_executable", earlier("0.5.2"): "loopx_hook_mismatch"} {
 		if a := command(t, nil, program(t, built), "--output=json", "exec", "--", name); a.reason() != reason {
 			t.Errorf("exec of %s: %s", name, a.text)
 		}

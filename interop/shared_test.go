@@ -34,6 +34,7 @@ func TestInteropTwoHosts(t *testing.T) {
 			s := newSharedServer(t, format)
 			w := &twoHosts{T: t, server: s, claims: map[string]string{},
 				north: newHost(bootstrapped(t, installed.loopx), s).isolate(), south: newHost(bootstrapped(t, installed.loopx), s).isolate()}
+			w.north.agent = []string{"env", "LOOPX_MIGRATE_POSTGRES=" + strings.Replace(s.agents, "@", ":"+s.Password()+"@", 1), program(t, built), "exec", "--"}
 			// This also starts a background process without the hook.
 			w.north.plain("handoff-mode", "set", "--mode", "soft_claim").done(t)
 			w.join()

@@ -26,6 +26,8 @@ func (e *env) execCommand() *cli.Command {
 			"same user can still find them. exec loads a hook that LoopX does not support.",
 		Flags:  []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "use the gateway service at this `PATH` instead of starting one"}},
 		Action: e.action(e.exec),
+
+		HideHelp: true, // or a command named help or h would be the library's
 	}
 }
 
