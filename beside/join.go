@@ -102,7 +102,7 @@ func isEmpty(state authority.Canonical) bool {
 
 // hasLegacyWork reports whether the state file is the authority here and has Todos, or may have.
 func (a *adoption) hasLegacyWork() bool {
-	if a.now.Verdict.Kind != authority.KindLegacy {
+	if a.now.Observation.WriterFence.State == fence.WriterFenceEngaged {
 		return false
 	}
 	if a.f.Registration.StateFile == "" {

@@ -197,12 +197,12 @@ func TestMigrationsAreNamed(t *testing.T) {
 	_, err = operator.SetAside(t.Context(), "loopx-migrate:mig")
 	must(t, err)
 	for _, method := range []string{"identity", "load", "receipt", "commit"} {
-		r.expect(r.call(method, step(1)), failed("goal_moved"))
+		r.expect(r.call(method, step(1)), failed("goal_left_server"))
 	}
 	must(t, fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}))
 	r.expect(r.call("load"), failed("goal_frozen"))
 	must(t, fence.Select(r.place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: "sqlite:0123456789abcdef0123456789abcdef"}))
-	r.expect(r.call("load"), failed("goal_moved"))
+	r.expect(r.call("load"), failed("goal_left_server"))
 }
 
 func TestAnUnansweredCommitIsNotRepeated(t *testing.T) {

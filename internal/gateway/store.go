@@ -67,7 +67,7 @@ func (s *server) authorize(r request) (side.Ref, error) {
 	case selector.Selection == nil:
 		return side.Ref{}, refuse(notServed, "the gateway's runtime root has no selector for this Goal")
 	case selector.Selection.Provider != authority.KindPostgreSQL:
-		return side.Ref{}, refuse("goal_moved", "the Goal has moved to %s", selector.Selection.Provider.Called())
+		return side.Ref{}, refuse("goal_left_server", "the Goal has moved to %s", selector.Selection.Provider.Called())
 	case selector.Selection.TenantID != r.tenant || selector.Selection.StoreIdentity != r.identity:
 		return side.Ref{}, refuse(notServed, "the gateway's selector of this Goal names another tenant or store identity")
 	}
@@ -99,7 +99,7 @@ func (s *server) identity(ctx context.Context, store authority.Store, ref side.R
 func unreadable(seen authority.Glance) error {
 	switch {
 	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
-		return refuse("goal_moved", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", by(seen))
+		return refuse("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", by(seen))
 	case seen.Candidate != "" || strings.HasPrefix(seen.Fence, "loopx-migrate:"):
 		return frozen(seen)
 	}

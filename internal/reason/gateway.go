@@ -14,6 +14,6 @@ func init() {
 		note("gateway_request_too_large", "A request to the gateway exceeded 17 MiB. Nothing was written.", "Shorten the text of the change; LoopX limits a commit to 16 MiB."),
 		note("gateway_request_invalid", "A request to the gateway was malformed. Nothing was written.", "Use the same release of loopx-migrate for agents and gateway."),
 		note("goal_frozen", "A migration has closed the Goal, and may have moved it out of PostgreSQL.", "Try again later. If it lasts, run loopx-migrate status."),
-		note("goal_moved", "The Goal is no longer in PostgreSQL.", "Run loopx-migrate status, which names the host that has it."),
+		note("goal_left_server", "The Goal is no longer in PostgreSQL.", "Run loopx-migrate status, which names the host that has it."),
 	)
 }
