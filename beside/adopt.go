@@ -402,7 +402,7 @@ func (a *adoption) reserve(ctx context.Context) (err error) {
 // passOver keeps the authority from issuing a lease epoch a second time.
 func (a *adoption) passOver(ctx context.Context) error {
 	closed := a.heads == stays && (!a.standing.Open || a.standing.End.Cursor == 0)
-	if len(a.epochs) == 0 || closed || a.survivor().Kind == authority.KindLegacy {
+	if len(a.epochs) == 0 || closed || a.traits(a.survivor().Kind).Files {
 		return nil
 	}
 	return side.PassOver(ctx, a.f.Goal(), a.survivor(), a.r.OperationID, a.epochs)

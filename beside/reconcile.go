@@ -63,7 +63,7 @@ func (a *adoption) settledInServer() bool {
 
 func (a *adoption) selectsServer() bool {
 	s := a.now.Observation.Selector.Selection
-	return s != nil && s.TenantID != "" && a.now.Verdict.Kind != authority.KindLegacy
+	return s != nil && s.TenantID != "" && !a.traits(a.now.Verdict.Kind).Files
 }
 
 func (a *adoption) serverIsOlder() bool {
@@ -172,10 +172,10 @@ func (a *adoption) unaccounted(ctx context.Context) error {
 	case len(a.plan.Holds) > before:
 	case known > end:
 		a.lose(a.seen.Operations, a.seen.Epochs)
-		a.gone(hold.CommitsMissing, end, known-end, known)
+		a.found(hold.CommitsMissing, end.String(), gone(known-end, known), withoutThem)
 	case !a.chosen.Has(last.Cursor, last.LogicalDigest):
 		a.lose(a.seen.Operations, a.seen.Epochs)
-		a.gone(hold.CommitsMissing, last.Cursor, 1, last.Cursor)
+		a.found(hold.CommitsMissing, last.Cursor.String(), gone(1, last.Cursor), withoutThem)
 	}
 	return nil
 }
@@ -191,20 +191,24 @@ func (a *adoption) missing(ctx context.Context, ref side.Ref) error {
 	if err != nil || n == 0 {
 		return err
 	}
-	code := hold.CommitsMissing
-	if ref.Kind == authority.KindSQLite {
-		code = hold.OtherCommits // scripts accept it by this name
-	}
 	a.lose(operations, a.seen.Epochs)
-	a.gone(code, min(now.End.Cursor, a.seen.Cursor), n, a.seen.Cursor) // a record that stays valid while agents commit
+	a.forget = true
+	record := min(now.End.Cursor, a.seen.Cursor).String() // it stays valid while agents commit
+	if ref.Path != "" && !a.traits(ref.Kind).Bare {       // for SQLite, scripts accept it by this name
+		a.found(hold.OtherCommits, record, gone(n, a.seen.Cursor), withoutThem)
+	} else {
+		a.found(hold.CommitsMissing, record, gone(n, a.seen.Cursor), withoutThem)
+	}
 	return nil
 }
 
-func (a *adoption) gone(code string, record, n, through authority.Cursor) {
-	a.forget = true
-	a.found(code, record.String(), fmt.Sprintf("at least %s commit(s) up to cursor %s are missing; agents may hold receipts for them", n, through),
-		"continue without them; only PostgreSQL can refuse their retries, and only of operations that this host saw")
+const withoutThem = "continue without the missing commits; only PostgreSQL can refuse their retries, and only of operations that this host saw"
+
+func gone(n, through authority.Cursor) string {
+	return fmt.Sprintf("at least %s commit(s) up to cursor %s are missing; agents may hold receipts for them", n, through)
 }
+
+func (a *adoption) traits(kind authority.Kind) side.Traits { return reconcile.Traits(a.f.Goal(), kind) }
 
 // loadSeen reads seen.json. A damaged one is a hold.
 func (a *adoption) loadSeen() (err error) {

@@ -104,7 +104,7 @@ func (a *adoption) selectChosen(ctx context.Context, op cutover.Operation) error
 	if err := a.unchanged(ctx); err != nil {
 		return err
 	}
-	if !a.chosen.Selected && to.Kind != authority.KindLegacy {
+	if !a.chosen.Selected && !a.traits(to.Kind).Files {
 		if err := a.selectStore(to, op); err != nil {
 			return err
 		}
@@ -119,9 +119,9 @@ func (a *adoption) selectChosen(ctx context.Context, op cutover.Operation) error
 		}
 	}
 	switch {
-	case to.Tenant != "", to.Kind == authority.KindLegacy && a.chosen.Selected:
+	case to.Tenant != "", a.traits(to.Kind).Files && a.chosen.Selected:
 		return nil
-	case to.Kind != authority.KindLegacy:
+	case !a.traits(to.Kind).Files:
 		return a.openLocal(ctx)
 	case m == nil:
 		return fence.Restore(a.f.Place, a.now.Observation.Selector.Original())
@@ -154,7 +154,7 @@ func (a *adoption) openLocal(ctx context.Context) error {
 	g, from, m := a.f.Goal(), a.chosen.Ref, a.snap.Manifest
 	home := g.Ref(from.Kind, side.AccessWrite)
 	home.Identity = from.Identity
-	if from.Kind == authority.KindFile {
+	if a.traits(from.Kind).Bare {
 		if err := a.f.Stores.AdoptIdentity(home); err != nil {
 			return err
 		}
@@ -164,7 +164,7 @@ func (a *adoption) openLocal(ctx context.Context) error {
 			return err
 		}
 	}
-	if from.Kind == authority.KindFile && !a.chosen.Selected && m != nil && !m.Selector.Present {
+	if a.traits(from.Kind).Bare && !a.chosen.Selected && m != nil && !m.Selector.Present {
 		return fence.Restore(a.f.Place, m.Selector) // LoopX found the journal without one before
 	}
 	now, err := a.f.Stores.Glance(ctx, home)

@@ -48,7 +48,7 @@ func (p Position) compare(seen Sight) conflict {
 		return outOfStep.when(seen.Copied && p.local())
 	case g.Lead != "" && g.Lead == seen.Root.ID:
 		atRest := p.leading().served && p.takes() && p.died == ""
-		longer := p.local() && p.leading().Kind != authority.KindLegacy && p.leading().stands() && s.end > p.leading().end
+		longer := p.local() && p.Writers != GateAbsent && p.leading().stands() && s.end > p.leading().end // legacy files have no cursor
 		return outOfStep.when(twoWriters || longer || g.Rewound || g.Ahead && !atRest)
 	case g.Lead == "" && s.served:
 		emptied := s.end == 0 && !s.other && seen.Root.ID != "" && p.open() && (old.served || p.Reached >= ReachedOpened)

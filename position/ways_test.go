@@ -252,7 +252,7 @@ func TestWaysAfterAnAnswer(t *testing.T) {
 		{live, cut, "already_authority", nil, "status -> file"},
 		{live, cut, position.ReasonReplayed, nil, "cutover to sqlite -> sqlite"},
 		{live, position.Request{Command: "rollback"}, "wrong_phase", nil,
-			"cutover to sqlite -> sqlite; freeze to sqlite"},
+			"status -> file"},
 		{verified, promote, "rehearsal_missing",
 			[]manifest.Hold{{Code: "rehearsal_missing", Record: "sqlite", Acceptable: true}},
 			"promote accept rehearsal_missing:sqlite -> sqlite; abort -> file"},

@@ -52,7 +52,7 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 		return err
 	}
 	if copied && InServer(g, snap.Manifest).Identity != "" {
-		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this runtime root is a copy, or was moved or restored: %s leads the "+
+		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this runtime root is a copy, or was moved or restored: %s has owned the "+
 			"goal in its server since %s; nothing was changed", root.Name, root.At.Format("2006-01-02 15:04 MST"))
 	}
 	there := manifest.Binding{}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -27,6 +26,7 @@ type Night struct {
 	idle  bool // nothing has to be done
 	// running says which command works on the Goal now, empty for none.
 	running string
+	served  bool // the selector names PostgreSQL
 }
 
 // How a Goal stands, in one word.
@@ -41,6 +41,7 @@ const (
 // one is proposed.
 func Tonight(goal string, s cutover.Status) Night {
 	n := Night{goal: goal, p: s.Position, ways: s.Next}
+	n.served = s.Observation.Selector.Selection != nil && s.Observation.Selector.Selection.TenantID != ""
 	agents := n.p.Agents()
 	switch {
 	case n.frozen():
@@ -136,7 +137,7 @@ func (n Night) agents() string {
 		if n.Unusable != "" {
 			return n.Unusable
 		}
-		if n.p.Leading().Kind == authority.KindPostgreSQL {
+		if n.served {
 			return "agents can work on " + n.goal + " through loopx-migrate exec or gateway"
 		}
 		return "agents can work on " + n.goal

@@ -34,7 +34,7 @@ func (e *env) exportCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "a folder, archive:FILE or a store's `URL`", Required: false},
 			&cli.StringFlag{Name: "from", Usage: "the `STORE`; by default the authority"},
-			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview bound"},
+			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview recorded"},
 		}, executeFlags()...),
 		Action: e.changing(e.export),
 	}

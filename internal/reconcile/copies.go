@@ -66,7 +66,7 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 		}
 		files.Selected = !live.Blocked
 		copies = append(copies, files)
-		refs = slices.DeleteFunc(refs, func(ref side.Ref) bool { return ref.Kind == authority.KindLegacy })
+		refs = slices.DeleteFunc(refs, func(ref side.Ref) bool { return Traits(g, ref.Kind).Files })
 	}
 	for _, ref := range refs {
 		if there, err := side.Exists(ref.Path); err != nil {
@@ -86,9 +86,14 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 	return copies, nil
 }
 
+// Traits are those of a kind of store.
+func Traits(g *side.Goal, kind authority.Kind) side.Traits {
+	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
+}
+
 // InPlace reports whether a local copy is where LoopX looks for its kind.
 func InPlace(g *side.Goal, ref side.Ref) bool {
-	return ref.Kind == authority.KindLegacy || ref.Path != "" && ref.Path == g.Ref(ref.Kind, ref.Access).Path
+	return Traits(g, ref.Kind).Files || ref.Path != "" && ref.Path == g.Ref(ref.Kind, ref.Access).Path
 }
 
 func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
@@ -104,7 +109,7 @@ func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 		{side.Source, side.Retired, true},
 		{side.Target, side.Quarantine, m.Rollback != nil}, // an aborted target may have failed verification
 		{side.Target, side.Staged, !m.Target.Elsewhere},
-		{side.Source, side.Staged, m.Source.Kind != authority.KindLegacy},
+		{side.Source, side.Staged, !Traits(g, m.Source.Kind).Files},
 	} {
 		ref, err := g.Store(m, at.end).Ref(at.place, side.AccessUntouched)
 		if err != nil {
@@ -123,7 +128,7 @@ func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 		return refs, err
 	}
 	ref, err := g.Store(previous.Manifest, side.Source).Ref(side.Retired, side.AccessUntouched)
-	if ref.Path != "" && ref.Kind != authority.KindLegacy {
+	if ref.Path != "" && !Traits(g, ref.Kind).Files {
 		refs = append(refs, ref)
 	}
 	return refs, err
