@@ -47,13 +47,13 @@ func (s Seen) Tonight(goal string) Night {
 		n.running = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", s.Running, s.Process)
 	}
 	if record := s.Position.Record; record == position.RecordMissing || record == position.RecordUnreadable {
-		n.Notes = append(n.Notes, "The record belongs in "+s.Folder+" below the runtime root.")
+		n.Notes = append(n.Notes, "The manifest belongs in "+s.Folder+" below the runtime root.")
 	}
 	for _, trip := range s.Tripped {
 		n.Notes = append(n.Notes, "A retired store was written to: "+trip.Detail+".")
 	}
 	if s.Back.Full >= nearlyFull {
-		n.Notes = append(n.Notes, "The way back is "+s.wayBack()+".")
+		n.Notes = append(n.Notes, "A rollback is "+s.wayBack()+".")
 	}
 	if s.pending() {
 		n.Notes = append(n.Notes, "Committed, and not yet in the state file: "+s.behind()+".")
@@ -128,18 +128,18 @@ func (s Seen) recorded() bool {
 
 // Details are stores, fences, and what each step has proved.
 func (s Seen) Details() []screen.Table {
-	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("POSITION", "id", s.Position.Row().ID, "name", s.Position.Row().Name, "means", s.Position.Means())}
+	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("STATE", "id", s.Position.Row().ID, "name", s.Position.Row().Name, "means", s.Position.Means())}
 	switch {
 	case s.Position.Record == position.RecordMissing:
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "record missing: the fence of "+s.Verdict.Migration+" is there without it", "belongs in", s.Folder))
 	case s.Position.Record == position.RecordUnreadable:
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "record unreadable: what it says cannot be trusted", "it is in", s.Folder))
 	case s.Manifest == nil:
-		tables = append(tables, screen.Pairs("MIGRATION", "state", "none: there is no record of a migration by this tool"))
+		tables = append(tables, screen.Pairs("MIGRATION", "state", "none: there is no manifest of a migration by this tool"))
 	default:
 		migration := Migration(s.Status)
 		if s.Back != (side.Room{}) {
-			migration.Mark(s.Back.Full >= nearlyFull, "way back", s.wayBack())
+			migration.Mark(s.Back.Full >= nearlyFull, "rollback", s.wayBack())
 		}
 		tables = append(tables, migration, Proved(s.Manifest))
 	}
