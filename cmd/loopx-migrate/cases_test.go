@@ -85,6 +85,8 @@ func with(flags []string, args ...string) []string {
 // and a journal of a few transactions.
 func engage(t *testing.T, dir, goal string, transactions int) {
 	t.Helper()
+	// The journal lacks the Todos of the case, which would be work outside the authority.
+	writeFile(t, filepath.Join(dir, "project", ".codex", "goals", goal, "ACTIVE_GOAL_STATE.md"), []byte("## Agent Todo\n"))
 	writeFence(t, dir, goal)
 	fixture.FileV0(t, filepath.Join(dir, "runtime", "authority", "file-v0"), goal, func(yield func(fixture.Step) bool) {
 		for step := range fixture.History(1, transactions, 8, 60) {
