@@ -45,7 +45,7 @@ func Around(place authority.Place, registered Registration) ([]Remark, error) {
 		remarks = append(remarks, Remark{Code: "state_file_shared", Record: other, Detail: "another goal names the same state file"})
 	}
 	if registered.Remote {
-		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Acceptable: true, Detail: "the registry says that another host has this goal's authority: migrate it there"})
+		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Detail: "the registry says that another host has this goal's authority: migrate it there"})
 	}
 	if registered.StateFile != "" && ReadWriterFence(place).State == WriterFenceAbsent {
 		remarks = slices.Concat(remarks, sharedID(place, registered), displayOnly(registered))
