@@ -1,0 +1,51 @@
+package bench
+
+import (
+	"testing"
+	"time"
+
+	earlier "github.com/loopx-project/loopx-migrate/internal/compat/released"
+	"github.com/loopx-project/loopx-migrate/internal/perf"
+)
+
+// whole runs a command's preview and its execution, and returns their cost together.
+func (g goal) whole(b *testing.B, path string, words ...string) perf.Cost {
+	b.Helper()
+	preview, first := run(b, g.line(path, words...), "PATH=") // no LoopX: its check is timed apart
+	_, second := run(b, preview.Next.Argv, "PATH=")
+	return perf.Cost{Wall: first.Wall + second.Wall, CPU: first.CPU + second.CPU, Peak: max(first.Peak, second.Peak)}
+}
+
+// BenchmarkWholeCutover measures what a user waits for, against a hash of the journal.
+func BenchmarkWholeCutover(b *testing.B) {
+	l := load{format: "v0", rows: 6000, todos: 19, text: 550}
+	g, current := newGoal(b, l), program(b, released)
+	b.Run("yes", func(b *testing.B) {
+		against(b, g, func() perf.Cost {
+			_, cost := run(b, g.copied(b).line(current, append(l.cutover(), "--yes")...), "PATH=")
+			return cost
+		})
+	})
+	for _, p := range [][2]string{{"preview-execute", current}, {"1e0fbee", earlier.Program(b, "1e0fbee", "loopx-migrate")}} {
+		b.Run(p[0], func(b *testing.B) {
+			against(b, g, func() perf.Cost { return g.copied(b).whole(b, p[1], l.cutover()...) })
+		})
+	}
+}
+
+// BenchmarkWholeSmallCommits compares cutover and rollback of a long history with a release.
+func BenchmarkWholeSmallCommits(b *testing.B) {
+	l := load{format: "v1", rows: 100_000, todos: 2, text: 100}
+	pristine := newGoal(b, l)
+	programs := []string{program(b, released), earlier.Program(b, "1e0fbee", "loopx-migrate")}
+	var cutover, rollback [2]time.Duration
+	for b.Loop() {
+		for i, path := range programs {
+			g := pristine.copied(b)
+			cutover[i] += g.whole(b, path, l.cutover()...).Wall
+			rollback[i] += g.whole(b, path, "rollback").Wall
+		}
+	}
+	b.ReportMetric(float64(cutover[0])/float64(cutover[1]), "cutover-x-1e0fbee")
+	b.ReportMetric(float64(rollback[0])/float64(rollback[1]), "rollback-x-1e0fbee")
+}
