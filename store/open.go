@@ -25,13 +25,16 @@ type Opener struct {
 	// Wait is how long to wait for another writer of a store; zero is what LoopX waits.
 	Wait   time.Duration
 	proofs *filestore.Proofs // nil: each journal that is opened has its own
+	audits *sqlitestore.Proofs
 	heads  *legacystore.Heads
 	pool   *pgstore.Pool
 }
 
-// Remembering returns an Opener whose journals share what was proved of them: one whose
-// bytes were proved twice in this process is known from then on by their SHA-256. So is what legacy files say.
-func Remembering() Opener { return Opener{proofs: &filestore.Proofs{}, heads: &legacystore.Heads{}} }
+// Remembering returns an Opener whose stores share what was proved of them: a journal, a database
+// or legacy files with the same bytes are not proved again.
+func Remembering() Opener {
+	return Opener{proofs: &filestore.Proofs{}, audits: &sqlitestore.Proofs{}, heads: &legacystore.Heads{}}
+}
 
 // Pooled returns an Opener whose PostgreSQL stores share their connections until Close.
 func (o Opener) Pooled() Opener {
@@ -224,7 +227,7 @@ func (o Opener) sqlite(ref side.Ref) (side.History, error) {
 		side.AccessWrite:     sqlitestore.ReadWrite,
 	}
 	store, err := sqlitestore.Open(sqlitestore.Options{Path: ref.Path, GoalID: ref.Goal, ExpectedIdentity: ref.Identity,
-		Mode: modes[ref.Access], BusyWait: o.Wait, Marked: ref.Marked, Proved: ref.Proved})
+		Mode: modes[ref.Access], BusyWait: o.Wait, Marked: ref.Marked, Proved: ref.Proved, Proofs: o.audits})
 	if err != nil {
 		return nil, err
 	}

@@ -27,39 +27,15 @@ func stampOf(info fs.FileInfo) stamp {
 	return stamp{file.Device, file.Inode, info.Size(), modified, changed}
 }
 
-// standing is a journal that was audited from its first row, where it stands.
-type standing struct {
-	stamp stamp
-	meeting
-	frame   frame
-	lineage authority.Lineage
+// written reports whether the file's status shows a write since the document was opened.
+func (v *view) written() bool {
+	info, err := v.document.file.Stat()
+	return err != nil || v.unchanged() != nil || v.document.stamp != (stamp{}) && v.document.stamp != stampOf(info)
 }
 
-// stands remembers an audited document.
-func (p *Proofs) stands(d *document, lineage authority.Lineage) {
-	if d.respelled || d.stamp == (stamp{}) {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.shown = append(p.shown[max(0, len(p.shown)-remembered+1):], standing{d.stamp, d.meeting(), d.frame, lineage})
-}
-
-// standing is what was found of a document that nobody has written to since.
-func (p *Proofs) standing(d *document) (found standing, ok bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.shown, func(s standing) bool { return s.stamp == d.stamp && s.meeting == d.meeting() })
-	if i < 0 {
-		return found, false
-	}
-	return p.shown[i], true
-}
-
-// showAgain shows the rows of a journal that this process has audited and nobody has written to since. It
-// reads all of it and takes the digest of each state again, and the logical digest has to be the one that was
-// proved. What it leaves out is the chain of revisions and the read models. done is false where the journal
-// has to be audited.
+// showAgain shows the rows of a journal whose bytes this process has audited, without computing their
+// digests again. The bytes are compared by checksum before and after. done is false where the journal has
+// to be audited.
 func (s *Store) showAgain(ctx context.Context, visit func(authority.Row) error) (lineage authority.Lineage, done bool, err error) {
 	if visit == nil || ctx.Err() != nil {
 		return lineage, false, nil
@@ -69,20 +45,21 @@ func (s *Store) showAgain(ctx context.Context, visit func(authority.Row) error) 
 		return lineage, false, nil //nolint:nilerr // the audit will say it
 	}
 	defer d.close()
-	before, known := s.proofs.standing(d)
-	if !known {
+	before := s.proofs.of(ctx, d)
+	if before == nil || before.lineage == nil || before.frame.respelled {
 		return lineage, false, nil
 	}
 	d.frame = before.frame
-	w := auditing(visit)
-	w.sealed = true
-	err = d.run(ctx, w)
+	err = d.run(ctx, &walk{known: before.states, visit: auditing(visit).visit})
 	if halt, is := errors.AsType[*stop](err); is {
 		return lineage, true, halt.err
 	}
-	if err != nil || w.logical.Digest() != before.lineage.Logical || w.last.claimed != string(before.lineage.End.Revision) {
+	if sum, _ := d.sum(ctx); ctx.Err() != nil {
+		return lineage, true, ctx.Err()
+	} else if err != nil || sum != before.sum {
 		return lineage, true, moved().Because(err)
 	}
-	before.lineage.Findings = slices.Clone(before.lineage.Findings)
-	return before.lineage, true, nil
+	lineage = *before.lineage
+	lineage.Findings = slices.Clone(lineage.Findings)
+	return lineage, true, nil
 }

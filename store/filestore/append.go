@@ -3,7 +3,6 @@ package filestore
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"iter"
@@ -12,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/checksum"
 )
 
 // MaxUnits is the longest string of Node's V8 in UTF-16 units. LoopX reads a
@@ -29,7 +29,7 @@ type written struct {
 
 // replace writes the document anew: what it holds, and rows.
 func (s *Store) replace(ctx context.Context, b *base, rows iter.Seq2[*row, error]) (written, error) {
-	a, sum := s.appender(b), sha256.New()
+	a, sum := s.appender(b), checksum.New()
 	err := atomicfile.ReplaceFrom(s.path, 0o600, func(out io.Writer) error {
 		defer b.close() // Windows does not replace a file that is open
 		return a.write(ctx, io.MultiWriter(out, sum), rows)
@@ -37,7 +37,7 @@ func (s *Store) replace(ctx context.Context, b *base, rows iter.Seq2[*row, error
 	if err != nil {
 		return written{}, replaceRefusal(err)
 	}
-	if made := a.proof(authority.Digest(sum.Sum(nil))); made != nil {
+	if made := a.proof(sum.Sum()); made != nil {
 		s.proofs.keep(made)
 	}
 	return a.written, nil

@@ -92,8 +92,8 @@ func (s *Store) view(ctx context.Context, visit func(authority.Row) error) (*vie
 		return v, nil
 	}
 	v.index, v.states = w.index, w.states
-	s.proofs.stands(v.document, v.lineage)
 	lineage := v.lineage
+	lineage.Findings = slices.Clone(lineage.Findings)
 	s.proofs.note(ctx, v, &lineage)
 	return v, nil
 }

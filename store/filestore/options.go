@@ -45,7 +45,7 @@ type Options struct {
 
 // Store is one Goal's journal. It holds no descriptor between calls and may be
 // used by several goroutines. Each call reads the whole document, and proves it unless
-// its bytes were proved or written before, by their SHA-256 ([Proofs]).
+// its bytes were proved or written before, by their checksum ([Proofs]).
 type Store struct {
 	authority.Named
 	path         string

@@ -101,7 +101,7 @@ func (d *document) run(ctx context.Context, w *walk) error {
 	defer running.Wait()
 	defer cancel()
 	rows := newCutter(d, w.start(d.header.format))
-	rows.proved = w.sealed
+	rows.proved = w.known != nil
 	running.Go(func() { p.cut(ctx, rows) })
 	for range hashers {
 		running.Go(func() { p.seal(newSealer(d.goal, d.identity), w) })
@@ -154,8 +154,8 @@ func (p *pipeline) seal(s *sealer, w *walk) {
 	var model modelCheck
 	for b := range p.hash {
 		for _, r := range b.rows {
-			if w.sealed {
-				r.read()
+			if int(r.place) <= len(w.known) {
+				r.read(w.known[r.place-1])
 			} else {
 				r.prove(s, &model, w.audited)
 			}
@@ -165,10 +165,10 @@ func (p *pipeline) seal(s *sealer, w *walk) {
 }
 
 // read makes of a row that was proved before what an audit shows of it.
-func (r *row) read() {
+func (r *row) read(state authority.Digest) {
 	r.err = r.check()
 	r.key = keyOf(r.operationID)
-	r.digest = authority.DigestOf(r.projection)
+	r.digest = state
 }
 
 // prove leaves what is wrong in r.err.

@@ -2,7 +2,6 @@ package filestore
 
 import (
 	"context"
-	"crypto/sha256"
 	"io"
 	"maps"
 	"slices"
@@ -10,18 +9,18 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/checksum"
 )
 
-// Proofs remembers which journals were proved, by the SHA-256 of all their bytes: a file
+// Proofs remembers which journals were proved, by a checksum of all their bytes: a file
 // that holds the same bytes under the same identity need not be proved again. Stores that
 // share one, and goroutines, may use it at once. The zero value has met nothing.
 //
-// A journal is hashed when one of its length is proved a second time, so that who asks
-// once pays nothing.
+// An audit is always remembered. A mere read is when a journal of its length is proved a second
+// time, so that a single question pays nothing.
 type Proofs struct {
 	mu    sync.Mutex
-	shown []standing // the newest last
-	met   []meeting  // the newest last
+	met   []meeting // the newest last
 	known []*proof
 }
 
@@ -95,10 +94,10 @@ func (p *Proofs) keep(made *proof) {
 // cannot be read again, or that was changed meanwhile, is not remembered.
 func (p *Proofs) note(ctx context.Context, v *view, lineage *authority.Lineage) {
 	d := v.document
-	if again := p.again(d.meeting()); !again && len(p.candidates(d.meeting())) == 0 {
+	if again := p.again(d.meeting()); !again && lineage == nil && len(p.candidates(d.meeting())) == 0 {
 		return
 	}
-	if sum, ok := d.sum(ctx); ok && v.unchanged() == nil {
+	if sum, ok := d.sum(ctx); ok && !v.written() {
 		p.keep(&proof{meeting: d.meeting(), sum: sum, frame: d.frame, index: v.index, lineage: lineage, states: v.states})
 	}
 }
@@ -154,19 +153,10 @@ func (p *Proofs) of(ctx context.Context, d *document) *proof {
 	return among[i]
 }
 
-// sum is the SHA-256 of the whole document; false when it cannot be read.
+// sum is the checksum of the whole document; false when it cannot be read.
 func (d *document) sum(ctx context.Context) (sum authority.Digest, ok bool) {
-	const block = 256 << 10
-	hash, buf := sha256.New(), make([]byte, block)
-	for at := int64(0); at < d.size; {
-		n, err := d.file.ReadAt(buf[:min(block, d.size-at)], at)
-		if n == 0 || err != nil && err != io.EOF || ctx.Err() != nil {
-			return sum, false
-		}
-		hash.Write(buf[:n])
-		at += int64(n)
-	}
-	return authority.Digest(hash.Sum(nil)), true
+	sum, err := checksum.Of(ctx, io.NewSectionReader(d.file, 0, d.size))
+	return sum, err == nil
 }
 
 // base is what a commit stands on, for a document that was proved.

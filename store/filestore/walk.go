@@ -17,8 +17,8 @@ type walk struct {
 	// audited adds what only an audit needs: state digests, the logical digest,
 	// oddities.
 	audited bool
-	// sealed says that the chain of revisions and the read models were proved on these very bytes.
-	sealed bool
+	// known are the state digests that an audit of these very bytes found; nil without one.
+	known []authority.Digest
 	// resume is where to begin, nil for the beginning.
 	resume *position
 

@@ -46,7 +46,11 @@ func (s *Store) auditUntilSteady(ctx context.Context, a *audit) error {
 		if l == nil {
 			return a.absent()
 		}
+		fromStart := a.whole && a.Last.Cursor == 0
 		err = l.reading(ctx, func() error { return a.run(ctx, l.session) })
+		if err == nil && fromStart {
+			s.options.Proofs.remember(ctx, l, a.Lineage)
+		}
 		steady := l.steady()
 		err = errors.Join(err, l.close())
 		var visitors *authority.VisitError

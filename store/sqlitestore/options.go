@@ -43,6 +43,8 @@ type Options struct {
 	Proved authority.Cursor
 	// BusyWait is how long to wait for another writer; zero is DefaultBusyWait.
 	BusyWait time.Duration
+	// Proofs is shared with other stores of the process; with nil every view audits.
+	Proofs *Proofs
 }
 
 // DatabaseName is the file name LoopX gives a Goal's database.

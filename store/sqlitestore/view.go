@@ -74,7 +74,12 @@ func (v *view) prove(ctx context.Context, a *audit) (err error) {
 	if err := v.lens.exec("BEGIN"); err != nil {
 		return err
 	}
-	if err := a.run(ctx, v.lens.session); err != nil {
+	if known, ok := v.store.options.Proofs.recall(ctx, v.lens); ok {
+		a.Lineage, err = known, v.lens.admit()
+	} else {
+		err = a.run(ctx, v.lens.session)
+	}
+	if err != nil {
 		return err
 	}
 	v.lineage = a.Lineage
