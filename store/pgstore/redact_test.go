@@ -106,7 +106,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ before, dsn, said string }{
-		{"REVOKE " + b.operator + " FROM " + role, dsn(b.Name), "SQLSTATE 42501, message permission denied for schema loopx_control_plane: the role lacks a right; pg doctor"},
+		{"REVOKE " + b.operator + " FROM " + role, dsn(b.Name), "SQLSTATE 42501, message permission denied for schema loopx_control_plane: the role lacks a privilege; pg doctor"},
 		{"GRANT " + b.operator + " TO " + role, strings.Replace(dsn(b.Name), b.Password(), "wrong", 1), "SQLSTATE 28P01: the password is wrong"},
 		{"", dsn("nowhere"), "SQLSTATE 3D000: there is no such database"},
 		{"ALTER ROLE " + role + " SET default_transaction_read_only = on", dsn(b.Name), "SQLSTATE 25006: the server accepts no writes"},
