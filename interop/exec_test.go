@@ -182,18 +182,23 @@ func TestInteropRehearsalFromPostgreSQL(t *testing.T) {
 	}
 }
 
-// TestInteropExecByRelease: each earlier release that can use a store works under exec.
+// TestInteropExecByRelease: LoopX 2.0 works under exec; earlier releases are refused before the move.
 func TestInteropExecByRelease(t *testing.T) {
 	t.Parallel()
+	s := newSharedServer(t, "v0")
 	for _, release := range []string{"1.1.0", "1.2.0", "1.2.4", "1.3.0", "1.4.2", "2.0.0"} {
 		t.Run(release, func(t *testing.T) {
-			h := newHost(bootstrapped(t, earlier(release)), newSharedServer(t, "v0"))
+			h := newHost(bootstrapped(t, earlier(release)), s)
 			h.release = earlier(release)
 			if release < "2" {
-				h.moveToServer("--writers-stopped", "--handoff-mode=hard_lease")
-			} else {
-				h.moveToServer()
+				preview := h.operate("cutover", "--to", h.server.operator, "--writers-stopped", "--handoff-mode=hard_lease")
+				refused := command(t, nil, program(t, built), "--output=json", "exec", "--", h.release)
+				if preview.exit != 3 || !strings.Contains(preview.text, "loopx_too_old") || refused.reason() != "loopx_hook_mismatch" {
+					t.Errorf("not refused:\n%s\n%s", preview.text, refused.text)
+				}
+				return
 			}
+			h.moveToServer()
 			todo := h.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Work").done(t).is("todo_id")
 			h.asAgent("task-lease", "acquire", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key").done(t)
 			h.asAgent("todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "done", "--no-follow-up",

@@ -20,13 +20,19 @@ func CheckLoopX(program string) error {
 		return nil
 	}
 	for _, dir := range packages {
-		source, err := fs.ReadFile(installation, path.Join(dir, "control_plane/coordination/local_authority_provider.ts"))
-		if err == nil && bytes.Contains(source, []byte("function openLocalAuthorityStoreHandle(")) && bytes.Contains(source, []byte("openPostgresqlStore")) {
+		has := func(file, name string) bool {
+			source, err := fs.ReadFile(installation, path.Join(dir, "control_plane/coordination", file))
+			return err == nil && bytes.Contains(source, []byte(name))
+		}
+		const provider, client = "local_authority_provider.ts", "local_authority.py"
+		// LoopX 1.x has the factory, but its Python side accepts answers from local stores only.
+		localOnly := has(client, `"sqlite_v0"`) && !has(client, `"postgresql_v0"`)
+		if has(provider, "function openLocalAuthorityStoreHandle(") && has(provider, "openPostgresqlStore") && !localOnly {
 			return nil
 		}
 	}
 	return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch",
-		"the LoopX release of %q cannot work on Goals in PostgreSQL: it lacks the interface that loopx-migrate's hook uses", program)
+		"the LoopX release of %q cannot work on Goals in PostgreSQL: the hook needs the interface of LoopX 2.0 and 2.1", program)
 }
 
 // packagesOf finds LoopX's Python package where pip, pipx and uv put it.
