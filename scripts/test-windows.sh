@@ -12,6 +12,7 @@ short=
 if [ "${1:-}" = --short ]; then short=1 && shift; fi
 home=${WINDOWS_FOLDER:-$PWD/.tools/windows}
 export WINEPREFIX=$home/prefix WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml,winemenubuilder.exe,winedbg.exe=' LC_ALL=C.UTF-8
+unset TMPDIR # a Unix path, which Windows programs would take for theirs
 mkdir -p "$home"
 
 if ! command -v wine >/dev/null || ! command -v x86_64-w64-mingw32-ld >/dev/null; then
@@ -54,4 +55,4 @@ fi
 GOOS=windows GOARCH=amd64 go build -tags faultinject -o "$home/loopx-migrate.exe" ./cmd/loopx-migrate
 GOOS=windows GOARCH=amd64 go test -vet=off -c -tags "$tags" -o "$home/platform.test.exe" ./internal/platformtest
 LM_TEST_PROGRAM="Z:$home/loopx-migrate.exe" "${server[@]}" \
-    env -u TMPDIR -C internal/platformtest wine "$home/platform.test.exe" -test.v -test.timeout 20m "$@"
+    env -C internal/platformtest wine "$home/platform.test.exe" -test.v -test.timeout 20m "$@"

@@ -268,7 +268,7 @@ func (g gate) hold(command *exec.Cmd) (finish func() result) {
 
 func (g goal) until(what string, so func() bool) {
 	g.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !so(); <-time.After(2 * time.Millisecond) {
+	for deadline := time.Now().Add(2 * time.Minute); !so(); <-time.After(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			g.Fatalf("timed out waiting until %s", what)
 		}
