@@ -52,7 +52,9 @@ if [ -z "$short" ]; then
     export NODE_OPTIONS="--require \"Z:$home/birth.cjs\""
 fi
 
+GOOS=windows GOARCH=amd64 go test -vet=off -c -o "$home/pathname.test.exe" ./internal/pathname
 GOOS=windows GOARCH=amd64 go build -tags faultinject -o "$home/loopx-migrate.exe" ./cmd/loopx-migrate
 GOOS=windows GOARCH=amd64 go test -vet=off -c -tags "$tags" -o "$home/platform.test.exe" ./internal/platformtest
 LM_TEST_PROGRAM="Z:$home/loopx-migrate.exe" "${server[@]}" \
     env -C internal/platformtest wine "$home/platform.test.exe" -test.v -test.timeout 20m "$@"
+wine "$home/pathname.test.exe"
