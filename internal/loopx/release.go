@@ -30,7 +30,9 @@ var (
 	readsLegacy  = span{until: "2.2.0"}
 	obeysFence   = span{since: "1.0.0"}
 	obeysFreeze  = span{since: "1.0.4"}
-	storeLeases  = span{since: "1.1.0"}
+	// Earlier releases open the store, but their commands reject its answers.
+	usesPostgreSQL = span{since: "2.0.0"}
+	storeLeases    = span{since: "1.1.0"}
 
 	journals = map[authority.Format]span{
 		authority.FormatFileV0: {since: "1.0.0", until: "1.2.1"},
@@ -179,6 +181,9 @@ func (l Layout) needs() []need {
 	all := []need{{obeysFence.since, "has no stores and keeps writing to the Markdown files"}}
 	if l.Kind != authority.KindFile {
 		all = append(all, need{selectors[l.Kind], "ignores the selector and cannot open a database"})
+	}
+	if l.Kind == authority.KindPostgreSQL {
+		all = append(all, need{usesPostgreSQL.since, "cannot use a Goal in PostgreSQL"})
 	}
 	all = append(all, need{journals[l.Format].since, "cannot open a journal in format " + strings.TrimPrefix(string(l.Format), "file-")})
 	if l.Selected {

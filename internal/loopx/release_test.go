@@ -22,6 +22,7 @@ func TestWhichReleasesWorkOnALayout(t *testing.T) {
 		{Layout{Kind: file, Format: authority.FormatFileV1}, "1.2.1", "2.10.0"},
 		{Layout{Kind: file, Format: authority.FormatFileV1, Selected: true}, "1.2.2", "2.10.0"},
 		{Layout{Kind: sqlite, Selected: true, Fence: fence.WriterFenceSchema}, "1.1.0", "2.10.0"},
+		{Layout{Kind: authority.KindPostgreSQL, Selected: true}, "2.0.0", "2.10.0"},
 		{Layout{Kind: sqlite, Fence: fence.NewGoalFenceSchema}, "1.3.0", "2.10.0"},
 		{Layout{Kind: sqlite, Fence: fence.ColdImportFenceSchema}, "1.4.0", "2.10.0"},
 		{Layout{Kind: sqlite, Fields: []string{"text", "completion_result"}}, "1.2.0", "2.10.0"},
