@@ -111,7 +111,7 @@ func TestDecidedRefusalsAreStoredAndReplayed(t *testing.T) {
 			}
 			next := c.request.Command
 			if next == cutover.CommandResume {
-				next = cutover.CommandCutover // there is nothing to resume
+				next = "status" // there is nothing to resume
 			}
 			if result.Status != "replayed" || result.Observed["phase"] == "" || result.Observed["authority"] == "" || result.Next[0].Do.Command != next {
 				t.Errorf("replayed as %+v, next %v", result, result.Next)

@@ -106,7 +106,7 @@ func (p Position) atRest() bool { return p.takes() && !p.open() && p.died == "" 
 func (p Position) achieved(a answer) bool {
 	switch a.request.Command {
 	case CommandResume: // unless it undid the move, which the operator did ask for
-		return !slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, a.reason)
+		return len(a.holds) == 0 && !slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, a.reason)
 	case CommandCutover, CommandPromote, CommandRollback:
 		return a.reason == ReasonReplayed && p.ends(a.request) == p.leading().Kind
 	}

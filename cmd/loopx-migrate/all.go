@@ -106,6 +106,8 @@ func surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
 			state, failing = row.reasons(), append(failing, row)
 		case report.Unusable():
 			state = report.Summary
+		case a.Status == "unfinished":
+			state = "live; a command is unfinished"
 		case a.Night != nil:
 			state = "live"
 		}

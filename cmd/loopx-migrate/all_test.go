@@ -83,11 +83,14 @@ func TestAllContinuesAfterAKill(t *testing.T) {
 	l.says(3, "cutover --all --to sqlite --yes", `15 blocked`)
 	fixture.Unchanged(t, l.home, before)
 
+	// Two smaller machines tell how many effects the first move has, and how many each later one.
 	one := "--registry=" + filepath.Join(newLaptop(t, 1).home, ".loopx", "registry.global.json")
+	two := "--registry=" + filepath.Join(newLaptop(t, 2).home, ".loopx", "registry.global.json")
 	for _, command := range []string{migrateAll, revertAll} {
 		args := strings.Fields(command + " --yes")
-		each := effects(t, append(args, one, "--loopx=none")...)
-		if got := fault(t, l.environment(fmt.Sprint("LM_FAULT=kill:", 6*each+each/2)), args...); got.exit != -1 {
+		first := effects(t, with(args, one, "--loopx=none")...)
+		each := effects(t, with(args, two, "--loopx=none")...) - first
+		if got := fault(t, l.environment(fmt.Sprint("LM_FAULT=kill:", first+5*each+each/2)), args...); got.exit != -1 {
 			t.Fatalf("it was not killed: %+v", got)
 		}
 		l.says(6, "status --all", `g07 .* step_unfinished`)

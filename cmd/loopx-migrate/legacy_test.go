@@ -67,8 +67,10 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 	if got := ask(t, 3, with(g, "inspect")...); got.ReasonCode != "loopx_0_5_1_seen" || len(got.Facts.Holds) != 1 {
 		t.Errorf("after the way back: %+v", got.Facts.Holds)
 	}
-	for name, next := range map[string][]string{"status": ask(t, 0, with(g, "status")...).Next.Argv[2:], "rollback": back.Next.Argv[2:],
-		"compare": ask(t, 3, with(g, "compare")...).Next.Argv[2:]} {
+	if next := ask(t, 3, with(g, "compare")...).Next.Argv; next[len(next)-1] != "status" {
+		t.Errorf("a needless compare advises %q", next)
+	}
+	for name, next := range map[string][]string{"status": ask(t, 0, with(g, "status")...).Next.Argv[2:], "rollback": back.Next.Argv[2:]} {
 		if got := ask(t, 3, next...); got.ReasonCode != "loopx_0_5_1_seen" {
 			t.Errorf("what %s says to run next is held by %s", name, got.ReasonCode)
 		}
