@@ -220,7 +220,9 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 			". In a clone of a machine that still runs, use --detach", "compare every copy of the Goal")
 	case own:
 	case a.r.TakeLead:
-		a.take()
+		if err := a.take(ctx); err != nil {
+			return err
+		}
 	case a.suspect && (!a.conflict || a.resumes) && !a.selectsServer():
 		return a.examineLocal(ctx)
 	default:
@@ -249,7 +251,7 @@ func (a *adoption) examineShared(ctx context.Context) error {
 }
 
 // take plans to take ownership. The manifest is trusted only if it has the server's last step.
-func (a *adoption) take() {
+func (a *adoption) take(ctx context.Context) error {
 	seen, known := a.standing, a.snap.Lead()
 	a.leads, a.takes = true, true
 	a.found(hold.LedElsewhere, seen.Lead, seen.LeadName+" leads the goal, and can never move it again",
@@ -262,6 +264,13 @@ func (a *adoption) take() {
 		a.found("owner_step_unfinished", id, seen.LeadName+" closed the Goal in the server for a migration that this runtime root does not know; "+
 			unknowable, "end that migration")
 	}
+	if a.suspect || seen.Candidate == "" || a.selectsServer() || !a.f.InStore(a.now) {
+		return nil
+	}
+	// An import adds rows without a step, and may have copied commits that came after the backup.
+	contained, err := side.Begins(ctx, a.f.Goal(), a.ref, a.f.Goal().Live(a.now.Authority(), side.AccessUntouched))
+	a.suspect = !contained
+	return err
 }
 
 // fenceID is the forward fence of the migration that closed the Goal in the server.
