@@ -144,7 +144,10 @@ func TestCase62RestoredDatabaseIncarnation(t *testing.T) {
 	}
 	// A standby that never had the Goal took over for good. The journal takes it again, as it was retired.
 	empty.leadsOut(t, empty.flags(dir, "t1"), "the selected store's rows are gone or short", nil)
-	if got := ask(t, 0, with(flags(dir, c.goal), "status")...); got.Facts.Position != "live and settled on A" {
+	if got := ask(t, 6, with(g, "status")...); got.ReasonCode != "record_outdated" {
+		t.Errorf("the old server still accepts writes, and status says %s", got.ReasonCode)
+	}
+	if got := ask(t, 0, with(empty.flags(dir, "t1"), "status")...); got.Facts.Position != "live and settled on A" {
 		t.Errorf("without the Goal in the server it ends at %q", got.Facts.Position)
 	}
 }
