@@ -350,7 +350,6 @@ func (a *adoption) perform(ctx context.Context, op cutover.Operation) error {
 	}
 	// The order lets an interrupted run be repeated: a copy stays a copy until the server has accepted its claim,
 	// and the selector keeps a rotated identity until the end.
-	begin := func(context.Context) error { return a.f.Folder.BeginAdoption() }
 	end := func(context.Context) error { return a.f.Folder.EndAdoption() }
 	steps := []func(context.Context) error{a.claim, a.reserve, a.passOver, a.recorded, a.saveHost, a.choose}
 	switch a.heads {
@@ -359,8 +358,9 @@ func (a *adoption) perform(ctx context.Context, op cutover.Operation) error {
 	case leaves:
 		steps = []func(context.Context) error{a.saveHost, a.left}
 	case reconciles:
-		steps = []func(context.Context) error{a.claim, begin, a.saveHost, func(ctx context.Context) error { return a.switchOver(ctx, op) },
-			a.reserve, a.passOver, a.recorded, a.claim, a.choose}
+		steps = []func(context.Context) error{a.claim, a.begin, a.saveHost, a.reserve,
+			func(ctx context.Context) error { return a.switchOver(ctx, op) },
+			a.passOver, a.recorded, a.claim, a.choose}
 		if !a.takes && a.standing.Lead != "" {
 			steps = steps[1:]
 		}
@@ -404,6 +404,8 @@ func (a *adoption) survivor() side.Ref {
 
 // reserve has a server refuse a retry of what it lacks.
 func (a *adoption) reserve(ctx context.Context) (err error) {
+	// The server does not see the operations of a quarantined copy that is about to come back.
+	a.lost = slices.DeleteFunc(a.lost, func(id string) bool { return slices.Contains(a.chosen.Operations, id) })
 	a.reserved, err = side.Reserve(ctx, a.f.Goal(), a.survivor(), a.lost)
 	return err
 }

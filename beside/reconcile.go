@@ -17,6 +17,9 @@ import (
 // reconcile compares every copy of the Goal and plans to continue with the one that has all commits.
 // Whatever that copy lacks becomes a hold.
 func (a *adoption) reconcile(ctx context.Context) (err error) {
+	if a.resumes {
+		a.lose(nil, a.seen.Epochs)
+	}
 	if a.settledInServer() {
 		return a.missing(ctx, a.ref)
 	}

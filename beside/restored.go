@@ -39,11 +39,23 @@ func (a *adoption) led(ctx context.Context, ref side.Ref, do func(side.Led) erro
 	})
 }
 
+// begin marks the adoption as open. It saves the lease epochs first: a repeated run no longer finds the
+// copies that this one quarantines.
+func (a *adoption) begin(context.Context) error {
+	if len(a.epochs) > 0 {
+		a.seen.Epochs = a.epochs
+		if err := a.f.Folder.Forget(a.seen); err != nil {
+			return err
+		}
+	}
+	return a.f.Folder.BeginAdoption()
+}
+
 // switchOver makes the chosen copy the only one that accepts writes. It closes before it opens.
 func (a *adoption) switchOver(ctx context.Context, op cutover.Operation) error {
 	served := a.chosen.Ref.Tenant != ""
 	// After any change there the server has a step that no manifest knows, until it is claimed.
-	a.leads = a.leads || a.standing.Lead != "" && (a.closes || served && !a.standing.Open)
+	a.leads = a.leads || a.standing.Lead != "" && (a.closes || served != a.standing.Open)
 	if !served && a.leads {
 		if err := a.inServer(ctx, a.closeServer); err != nil {
 			return err

@@ -140,6 +140,14 @@ func TestOldJournalRestoredAfterARollback(t *testing.T) {
 	r.do(onlyRollback())
 	restore()
 	_ = r.refused(freezeToSQLite(), hold.KindUnproved, "commits_missing")
+	restoreSelector := func() { must(t, fence.Restore(r.flow.Place, manifest.Selector{})) }
+	must(t, fence.Select(r.flow.Place, fence.Selection{Provider: authority.KindFile, GoalID: goal, StoreIdentity: r.manifest().Source.Identity}))
+	must(t, os.WriteFile(r.flow.Place.Database(), []byte("a damaged database"), 0o600))
+	if _, err := r.accepting(cutover.Request{Command: cutover.CommandAdopt}); err == nil {
+		t.Fatal("adopt passed over a store that it could not read")
+	}
+	must(t, os.Remove(r.flow.Place.Database()))
+	restoreSelector()
 	r.adopts("lacks commits", "record_outdated")
 	r.hasReceipt(authority.KindSQLite, "later-2")
 	r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindFile}, MaxStall: time.Minute})

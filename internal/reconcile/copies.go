@@ -52,7 +52,7 @@ func (c *Copy) audit(ctx context.Context, store authority.Auditor) error {
 
 // Local reads the copies in the runtime root: those at the default locations, and those that the
 // manifest, which may be nil, retired, staged or quarantined. A copy that does not verify is left
-// out, unless LoopX uses it.
+// out, unless it is at a default location: that one may have the newest commits.
 func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Observation) (copies []Copy, err error) {
 	refs, err := locations(g, m)
 	if err != nil {
@@ -79,6 +79,9 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 		switch {
 		case err != nil && (c.Selected || ctx.Err() != nil || hold.AsRefusal(err).Kind == hold.KindUnreachable):
 			return nil, err
+		case err != nil && ref.Path == g.Ref(ref.Kind, ref.Access).Path:
+			return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "store_not_as_bound", Err: err,
+				Sentence: g.Where(ref) + " does not verify and may have the newest commits; restore it, or move it away to continue without it"}
 		case err == nil && c.End() > 0:
 			copies = append(copies, c)
 		}
