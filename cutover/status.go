@@ -161,7 +161,8 @@ func (f *Flow) addNext(ctx context.Context, r Request, result Result, err error)
 	if newest := p.Newest(); r.Execute && err == nil && reason == manifest.Done && newest.Cursor != 0 {
 		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // where it cannot be kept, a loss of commits is not noticed
 	}
+	idle := p.Row().Idle || r.Command == CommandAdopt && p.Live() && p.Record == position.RecordNone // nobody asked for a migration
 	result.Agents = p.Agents()
-	result.Next, result.Idle = p.After(r, reason, holds...).Ways(), err == nil && reason == manifest.Done && p.Row().Idle
+	result.Next, result.Idle = p.After(r, reason, holds...).Ways(), err == nil && reason == manifest.Done && idle
 	return result, err
 }
