@@ -18,7 +18,7 @@ type Limits struct {
 	// Second says that another person than the plan's author has to approve its digest.
 	Second bool `json:"second_person"`
 	// Stopped is the author's word that every writer of legacy files is stopped, as --writers-stopped of
-	// loopx-migrate. It counts for Goals in such files alone.
+	// loopx-migrate. It counts for Goals in such files, and where the installed LoopX ignores a freeze.
 	Stopped bool `json:"writers_stopped,omitempty"`
 	// Handoff is the handoff mode of Goals that leave legacy files without having chosen one.
 	Handoff string `json:"handoff_mode,omitempty"`

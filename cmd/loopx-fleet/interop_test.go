@@ -29,9 +29,9 @@ func TestInteropFleetAsksLoopX(t *testing.T) {
 	_, err := o.site.Serve()
 	must(t, errors.Join(err, o.site.Hosts[0].Start()))
 	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
-	o.does("plan", "spring", "--to", "sqlite", "--max-stall", "1m")
+	o.does("plan", "spring", "--to", "sqlite", "--max-stall", "1m", "--writers-stopped")
 	o.reaches(fleet.Held, 1)
-	if holds := o.does("plan", "spring").Facts.Found.Holds; holds[0].Code != "loopx_too_old" {
+	if holds := o.does("plan", "spring").Facts.Found.Holds; len(holds) != 1 || holds[0].Code != "loopx_too_old" {
 		t.Fatalf("%+v", holds)
 	}
 	install("loopx")

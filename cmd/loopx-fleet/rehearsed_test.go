@@ -28,10 +28,10 @@ func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
 	must(t, errors.Join(err, north.Start()))
 	author, approver := person{t, o.site.Server.URL("postgres", demo.Operator), o.site.Program}, person{t, o.site.Server.URL("postgres", "loopx_admin"), o.site.Program}
 	shown := func(out string) string { t.Log("\n" + out); return out }
-	run := func(plan, code string) {
+	run := func(plan string, codes ...string) {
 		o.reaches(fleet.Held, 1)
 		shown(author.types(0, "plan", plan))
-		o.does("accept", plan, code, "--owner", "the test", "--reason", "the Goal is disposable")
+		o.does(append([]string{"accept", plan, "--owner", "the test", "--reason", "the Goal is disposable"}, codes...)...)
 		o.reaches(fleet.Ready, 1)
 		author.types(3, "start", plan)
 		author.pastes(author.pastes(approver.pastes(shown(approver.types(0, "plan", plan)))))
@@ -39,7 +39,7 @@ func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
 	}
 	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
 	o.does("plan", "spring", "--to", "postgres", "--max-stall", "1m", "--soak", "0s", "--second-person", "--writers-stopped", "--rehearse")
-	run("spring", "needs_service_runtime")
+	run("spring", "needs_service_runtime", "loopx_0_5_1_seen")
 	author.pastes(shown(author.types(0, "rollback", "spring", "1")))
 	run("spring-rollback-1", "legacy_read_only_in_loopx_2_1")
 	shown(author.types(0, "status", "spring"))

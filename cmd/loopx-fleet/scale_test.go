@@ -129,8 +129,8 @@ func TestAFleetThroughTrouble(t *testing.T) {
 
 // plans makes two and starts them: from files and journals into SQLite, from SQLite into PostgreSQL.
 func (o *operator) plans() {
-	o.run("plan", "files", "--to", "sqlite", "--soak", "5s", "--max-stall", "3s", "--writers-stopped", "--handoff-mode", "soft_claim")
-	o.run("plan", "databases", "--to", "postgresql", "--authority", "sqlite", "--soak", "5s", "--max-stall", "3s")
+	o.run("plan", "files", "--to", "sqlite", "--soak", "5s", "--max-stall", "10s", "--writers-stopped", "--handoff-mode", "soft_claim")
+	o.run("plan", "databases", "--to", "postgresql", "--authority", "sqlite", "--soak", "5s", "--max-stall", "10s")
 	seen := func(f fleet.Snapshot) bool {
 		for _, p := range f.Plans {
 			if w := p.Waves[0].States; w[fleet.Waiting]+w[fleet.Later] > 0 {

@@ -72,14 +72,15 @@ func (a *agent) asked(ctx context.Context, g goal, item fleet.Item, plan fleet.P
 	if to == a.Postgres {
 		program = g.With("--tenant=" + a.Tenant)
 	}
-	// Only a Goal in LoopX's legacy files takes these flags.
-	if !plan.Limits.Stopped && plan.Limits.Handoff == "" || g.Run(ctx, "status").Facts.Authority.Kind != "legacy" {
+	if !plan.Limits.Stopped && plan.Limits.Handoff == "" {
 		return program, words, nil
 	}
-	if plan.Limits.Stopped {
+	// A Goal in a store refuses these flags, unless its LoopX is so old that it ignores a freeze.
+	legacy := g.Run(ctx, "status").Facts.Authority.Kind == "legacy"
+	if plan.Limits.Stopped && (legacy || stands(program.Run(ctx, words...), hold.WritersRunning)) {
 		words = append(words, "--writers-stopped")
 	}
-	if plan.Limits.Handoff != "" && stands(program.Run(ctx, words...), hold.ModeUnsaid) { // a Goal keeps the mode that it chose
+	if plan.Limits.Handoff != "" && legacy && stands(program.Run(ctx, words...), hold.ModeUnsaid) { // a Goal keeps the mode that it chose
 		words = append(words, "--handoff-mode", plan.Limits.Handoff)
 	}
 	return program, words, nil
