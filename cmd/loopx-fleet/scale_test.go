@@ -327,8 +327,12 @@ func layOut(t *testing.T, site *demo.Site, program string, goals int) (ports []*
 
 // lay makes the Goal as LoopX keeps it.
 func (p *voyage) lay(t *testing.T, id string) {
-	state := string(fixture.Read(t, "legacy", "small", "project", ".codex", "goals", "demo-small", "ACTIVE_GOAL_STATE.md"))
-	put(t, filepath.Join(p.host.Dir(), "project", ".codex", "goals", id, "ACTIVE_GOAL_STATE.md"), strings.ReplaceAll(state, "demo-small", id))
+	name := "small"
+	if p.from != "legacy" {
+		name = "empty" // Todos that its store lacks would be a hold
+	}
+	state := string(fixture.Read(t, "legacy", name, "project", ".codex", "goals", "demo-"+name, "ACTIVE_GOAL_STATE.md"))
+	put(t, filepath.Join(p.host.Dir(), "project", ".codex", "goals", id, "ACTIVE_GOAL_STATE.md"), strings.ReplaceAll(state, "demo-"+name, id))
 	if p.from == "legacy" {
 		return
 	}

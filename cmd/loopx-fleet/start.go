@@ -11,7 +11,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/board"
 	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/wave"
@@ -113,7 +112,11 @@ func waveTable(lots []fleet.Lot) screen.Table {
 		if len(w.First) < w.Goals {
 			first += ", …"
 		}
-		table.Add(strconv.Itoa(w.Wave), strconv.Itoa(w.Goals), strconv.Itoa(w.Hosts), board.Size(w.Bytes), first)
+		size := "" // legacy files have none
+		if w.Bytes > 0 {
+			size = screen.Size(w.Bytes)
+		}
+		table.Add(strconv.Itoa(w.Wave), strconv.Itoa(w.Goals), strconv.Itoa(w.Hosts), size, first)
 	}
 	return table
 }

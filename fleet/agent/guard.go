@@ -37,6 +37,7 @@ type command struct {
 	Goal    fleet.Key     `json:"goal"`
 	Request string        `json:"request"`
 	Limit   time.Duration `json:"limit_ns"`
+	Began   time.Time     `json:"began_at"`
 }
 
 func (a *agent) noteOf(c command) string {
@@ -51,7 +52,7 @@ func (a *agent) guarded(g goal, request string, limit time.Duration) child.Progr
 		return g.Program // it cannot find the Goal either
 	}
 	g.Started = func(pid int) func() {
-		c := command{stateVersion, pid, g.key, request, limit}
+		c := command{stateVersion, pid, g.key, request, limit, time.Now()}
 		text, err := json.Marshal(c)
 		if err == nil {
 			err = atomicfile.Replace(a.noteOf(c), 0o600, text)
@@ -87,6 +88,9 @@ func (a *agent) guard(ctx context.Context, c command, place authority.Place, sam
 		a.seen.froze(c.Request, span{since, now})
 		if again, gone := os.Stat(place.Selector()); frozen && err == nil && gone == nil && os.SameFile(selector, again) {
 			a.seen.froze(c.Request, span{selector.ModTime(), now}) // an earlier command may have frozen it
+			if at := selector.ModTime(); at.After(c.Began) && at.Before(since) {
+				since = at // a restart of the agent does not extend the limit
+			}
 		}
 		if now.Sub(since) > c.Limit+overrun && same() {
 			process, err := os.FindProcess(c.PID)

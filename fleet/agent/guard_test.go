@@ -77,8 +77,10 @@ func TestTheCommandOfADeadAgentIsKilled(t *testing.T) {
 	input, err := bystander.StdinPipe()
 	must(t, errors.Join(err, orphan.Start(), bystander.Start()))
 	until(filepath.Join(h.gate, "frozen"))
+	place, err := h.locate(h.g.key)
+	must(t, errors.Join(err, os.Chtimes(place.Selector(), time.Time{}, time.Now().Add(-2*time.Hour))))
 	for _, pid := range []int{bystander.Process.Pid, orphan.Process.Pid} { // the first got the id of a command that has ended
-		h.guardOrphans(t.Context(), []command{{PID: pid, Goal: h.g.key, Limit: -overrun}})
+		h.guardOrphans(t.Context(), []command{{PID: pid, Goal: h.g.key, Limit: time.Hour}})
 	}
 	if err := orphan.Wait(); orphan.ProcessState.ExitCode() != child.Killed {
 		t.Error(err)

@@ -155,7 +155,7 @@ func TestInChromium(t *testing.T) {
 	}
 	server := httptest.NewServer(site)
 	defer server.Close()
-	for name, page := range map[string]string{"fleet": "/", "goal": goal, "sign-in": "/sign-in", "queue": "/river/jobs"} {
+	for name, page := range map[string]string{"fleet": "/", "goal": goal, "sign-in": "/sign-in", "queue": "/river/jobs", "rollback": "/plans/spring/rollback?part=2"} {
 		browsertest.Picture(t, program, server.URL+page, filepath.Join(*keep, name+"-desk.png"), 1280, 2400, "--virtual-time-budget=3000")
 		browsertest.Picture(t, program, server.URL+page, filepath.Join(*keep, name+"-phone.png"), 375, 2400, "--virtual-time-budget=3000", "--blink-settings=preferredColorScheme=0")
 	}

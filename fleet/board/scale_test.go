@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 )
 
-// many is how many Goals the benchmarks pretend. docs/fleet-scale.md has their figures.
+// many is how many Goals the benchmarks pretend. docs/fleet.md has their figures.
 const many = 100_000
 
 // BenchmarkPage opens pages of a fleet whose plan has all its Goals.
@@ -26,6 +26,16 @@ func BenchmarkPage(b *testing.B) {
 	b.Run("snapshot", func(b *testing.B) {
 		for b.Loop() {
 			if _, err := w.ledger.Snapshot(b.Context(), ""); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
+	b.Run("sweep", func(b *testing.B) {
+		if err := w.ledger.Sweep(b.Context()); err != nil { // the first one closes requests and makes jobs
+			b.Fatal(err)
+		}
+		for b.Loop() {
+			if err := w.ledger.Sweep(b.Context()); err != nil {
 				b.Fatal(err)
 			}
 		}
