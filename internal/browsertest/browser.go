@@ -123,7 +123,7 @@ func Measure(t testing.TB, program string, site http.Handler, page string, width
 }
 
 // patience is how long a browser may take on a busy machine.
-const patience = time.Minute
+const patience = 150 * time.Second
 
 // asking begins each page of a test. The browser ends when a page is loaded, and this one is not until its
 // picture comes, which the server holds back until there is an answer: no time is guessed.
