@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/browsertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // steerPlan signs in as three people and presses buttons. /agents lets server and agents do their part.
@@ -68,7 +69,7 @@ const until = async (text, state) => {
 func TestSteeringInChromium(t *testing.T) {
 	t.Parallel()
 	program := browsertest.Program(t)
-	for _, width := range []int{1280, 375} {
+	for _, width := range fixture.Scale([]int{375}, []int{375, 1280}) {
 		t.Run(strconv.Itoa(width), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)

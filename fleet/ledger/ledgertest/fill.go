@@ -18,8 +18,8 @@ func (s *Site) Fill(t testing.TB, goals int, frozen string) {
 		sql  string
 		args []any
 	}{
-		{`INSERT INTO loopx_fleet.agent (host, version, program, loopx, node, slots, problem, started_at)
-			SELECT name, '1.0.0', '1.0.0', '2.1.1', '22.11.0', 2, '', now() - interval '3 days' FROM loopx_fleet.host`, nil},
+		{`INSERT INTO loopx_fleet.agent (host, version, program, loopx, node, slots, problem, started_at, seen_at)
+			SELECT name, '1.0.0', '1.0.0', '2.1.1', '22.11.0', 2, '', now() - interval '3 days', now() + interval '1 hour' FROM loopx_fleet.host`, nil}, // not silent in a slow test
 		{`CREATE TEMP TABLE filled AS SELECT i, h.name AS host, 'harbour' AS registry, kind[1 + i % 8] || '-' || to_char(i, 'FM000000') AS goal_id
 			FROM generate_series(1, $1::int) i, (SELECT array_agg(name ORDER BY name) AS names FROM loopx_fleet.host) n,
 			(SELECT ARRAY['crane', 'quay', 'pilot', 'anchor', 'buoy', 'billing', 'search', 'mail'] AS kind) k,
