@@ -210,6 +210,9 @@ func (o outage) try(t *testing.T) (reached bool) {
 	if r.writable() == "" && (hold.AsRefusal(err).Reason != "writers_blocked" || !strings.Contains(err.Error(), "did not answer")) {
 		t.Errorf("writers are blocked, and the command says %v", err)
 	}
+	if err != nil && hold.AsRefusal(err).Reason == "timeout" {
+		t.Errorf("no --timeout was given: %v", err)
+	}
 	local := strings.HasSuffix(o.move.name, " in") && fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen
 	if local || r.writable() == "" && over < time.Second {
 		t.Errorf("writers are blocked, although there was time or no server was needed: %v", err)
@@ -249,6 +252,7 @@ func TestSilentConnectionInTheStall(t *testing.T) {
 			{in, 7, pgtest.BeforeRequest, false},  // COMMIT of the opening, after publication
 			{out, 1, pgtest.WithinRequest, false}, // the head row is locked
 			{out, 2, pgtest.BeforeAnswer, true},   // COMMIT of the fence
+			{out, 9, pgtest.BeforeRequest, false}, // COMMIT of the quarantine
 		} {
 			waiting.Go(func() {
 				t.Run(o.String(), func(t *testing.T) {

@@ -152,6 +152,9 @@ func (w *walk) giveUp(ctx context.Context, failure error) error {
 	switch wait := waitedFor(err); {
 	case wait != nil && !w.thawed && w.leg().closedBy() != "":
 		return writersBlocked("the "+w.request.Command+" was aborted, but PostgreSQL could not be opened for writes again", wait)
+	case wait != nil && w.thawed:
+		return hold.Refuse(hold.KindUnproved, "step_unfinished",
+			"agents can write again, but the copy in PostgreSQL could not be cleaned up: %v; run resume", wait)
 	case expired && err != nil:
 		return err // not everything was undone
 	}

@@ -43,7 +43,7 @@ const skipTime = 3 * time.Second
 // end turns the driver's error into a *deadline.Error if the wait was given up.
 func (w *wait) end(err error) error {
 	code := codeOf(err)
-	expired := w.ctx.Err() != nil && code == ""
+	expired := code == "" && (w.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)) // or the driver's connect_timeout
 	w.silence.Stop()
 	w.cancel()
 	blockers := ""
