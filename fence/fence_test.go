@@ -117,7 +117,7 @@ func TestSelectorsThatAreNone(t *testing.T) {
 	}
 }
 
-// The bytes are those that LoopX 2.1.1 wrote for this selection (docs/formats.md, 2).
+// The bytes are those that LoopX 2.1.1 wrote for this selection (docs/formats.md).
 func TestSelectionIsSpelledAsLoopXDoes(t *testing.T) {
 	text, err := SelectionText(Selection{Provider: authority.KindSQLite, GoalID: goal, StoreIdentity: identityA})
 	want := "{\n \"schema_version\": \"loopx_local_authority_provider_v0\",\n \"provider\": \"sqlite\",\n \"goal_id\": \"harbour-crane\",\n" +

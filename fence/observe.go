@@ -68,7 +68,7 @@ type Verdict struct {
 	Migration string
 }
 
-// Authority applies the table of docs/formats.md, "Who is the authority". It is pure.
+// Authority applies the table of docs/formats.md, "Answers". It is pure.
 func (o Observation) Authority() Verdict {
 	switch {
 	case o.WriterFence.State == WriterFenceUnreadable:

@@ -107,7 +107,7 @@ func ofHead(found []head.Finding) []Hold {
 }
 
 // capacity is the largest commit LoopX's SQLite store takes, in bytes of its
-// canonical request (docs/formats.md, "Limits").
+// canonical request (docs/formats.md, "Stores").
 const capacity = 16 << 20
 
 // UnholdableInSQLite names what LoopX's SQLite store cannot hold exactly of one transaction.

@@ -40,7 +40,7 @@ completion_validation_revision completion_validation_revision_history handoff_no
 `)
 
 // LegacyContract is the contract of what is read from Markdown, as LoopX 2.1.1 writes
-// it. Earlier releases had shorter lists (docs/formats.md 7); heads that declare one
+// it. Earlier releases had shorter lists (docs/loopx-releases.md); heads that declare one
 // of those stay valid, but a new head declares this one.
 func LegacyContract() Contract {
 	return Contract{ReadRecord: ReadRecord, Item: ItemLegacy, Fields: slices.Clone(contractFields),

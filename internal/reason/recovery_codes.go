@@ -82,7 +82,7 @@ func init() {
 			"Run `adopt` on the host that should."),
 		acceptable("led_elsewhere",
 			"Another runtime root owns the migration.",
-			"Run the command there; for a copy use `adopt --detach`."),
+			"Run the command on that host. If its runtime root is gone, see docs/backup.md."),
 		acceptable("identity_rotated",
 			"The database has a new identity.",
 			"Run `adopt` on each host."),
