@@ -139,8 +139,12 @@ func (d *desk) fromJournal(later string) {
 
 func migratedCell(t *testing.T, release, later string) {
 	d := markdownDesk(t, release)
-	d.startShadow()
-	d.promoteShadow()
+	if release < "1.4" {
+		d.startShadow()
+		d.promoteShadow()
+	} else { // its own migration refuses a Goal that it promoted
+		d.ownImport()
+	}
 	d.ownMigration()
 	d.fromSQLite(later)
 }
