@@ -13,13 +13,15 @@ import (
 )
 
 // LoopXStatus says by the table of releases whether the installed LoopX can
-// work on the Goal. It returns nil while the Goal has no readable authority.
+// work on the Goal. It returns nil while the Goal has no authority.
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
 	if c, err := f.checker(ctx); err != nil { // a wrong --loopx must not hide the Goal's state
 		return c.NotChecked(hold.AsRefusal(err).Sentence), ctx.Err()
 	}
-	return f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem) *loopx.Report {
+	return f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem, unread error) *loopx.Report {
 		switch {
+		case unread != nil:
+			return c.NotChecked("the store cannot be read")
 		case problem != nil:
 			return c.Report(loopx.Incompatible, problem.Code, problem.Detail)
 		case !c.Release.Known():
@@ -32,7 +34,7 @@ func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
 // CheckLoopX has the installed LoopX list the Goal and compares its answer with
 // the head. A failed check returns its report and the refusal loopx_check_failed.
 func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
-	report, err := f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem) *loopx.Report {
+	report, err := f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem, _ error) *loopx.Report {
 		m := now.Snapshot.Manifest
 		switch {
 		case f.LoopX.SkipCheck:
@@ -46,7 +48,7 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 		case waived(m, c.Release, loopx.NodeTooOld) && f.LoopX.NodeProblem(ctx) != nil:
 			return c.NotChecked("the hold " + loopx.NodeTooOld + " was accepted")
 		}
-		return c.List(ctx, now.Authority())
+		return c.List(ctx, now.Authority()) // which also reports a store that cannot be read
 	})
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled) && (err != nil || report.Unusable()):
@@ -57,7 +59,7 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	return report, err
 }
 
-func (f *Flow) askLoopX(ctx context.Context, judge func(check.Checker, Seen, *loopx.Problem) *loopx.Report) (*loopx.Report, error) {
+func (f *Flow) askLoopX(ctx context.Context, judge func(check.Checker, Seen, *loopx.Problem, error) *loopx.Report) (*loopx.Report, error) {
 	if f.LoopX == nil {
 		return nil, nil
 	}
@@ -68,16 +70,13 @@ func (f *Flow) askLoopX(ctx context.Context, judge func(check.Checker, Seen, *lo
 	if c.Release == "" {
 		return c.NotChecked(c.Missing), nil
 	}
-	// Status reports a damaged manifest or store in its own words.
+	// Status reports a damaged manifest or a blocked Goal in its own words.
 	now, err := f.Look(ctx)
 	if err != nil || now.Verdict.Blocked {
 		return nil, ctx.Err()
 	}
 	problem, err := c.Current(ctx, now.Authority(), now.Observation)
-	if err != nil {
-		return nil, ctx.Err()
-	}
-	return judge(c, now, problem), nil
+	return judge(c, now, problem, err), nil
 }
 
 // withLoopX adds what is known of the installed LoopX to a command's result.
