@@ -120,7 +120,7 @@ func (p Printer) complain(a *Answer) error {
 	if r.Reason == "goals_blocked" {
 		problem.Action = "Incomplete"
 	}
-	if a.moved {
+	if a.moved || r.Reason == "loopx_check_failed" && wording.Moves(a.Command) {
 		problem.Action = "Moved " + a.Goal + ", but a check failed"
 	}
 	if r.Err != nil && !strings.Contains(r.Sentence, r.Err.Error()) {

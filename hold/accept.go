@@ -14,7 +14,7 @@ import (
 var byRecord = []string{
 	CommitsLost, CommitsMissing, OtherCommits, TargetRewound, RetiredWritten,
 	IdentityRotated, LedElsewhere, NotLed, Outdated, Unsealed,
-	"seen_unreadable", "owner_step_unfinished", "goal_id_shared", "state_file_shows_store",
+	"seen_unreadable", "owner_step_unfinished", "goal_id_shared", "state_file_shows_store", "work_outside_authority",
 }
 
 // conditional are holds that depend on the host or on the release of this program. A script may

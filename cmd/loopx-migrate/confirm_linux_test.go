@@ -142,4 +142,7 @@ func TestConfirmOffersInstallAndRehearsal(t *testing.T) {
 		c.check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.read))))
 	})
 	c.ends(0, "Migrated g00 to PostgreSQL.")
+	again := "cutover --all --to postgres --postgres " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
+	l.says(0, again+" --tenant shop", "1 skipped")
+	l.says(3, again+" --tenant other", "1 blocked")
 }

@@ -159,7 +159,7 @@ func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bo
 		return true
 	case back && (m == nil || m.Phase != manifest.PhasePromoted):
 		row.Sentence = "nothing to roll back"
-	case !back && s.Verdict.Kind == to.Kind:
+	case !back && s.Verdict.Kind == to.Kind && (cutover.Seen{Observation: s.Observation}).Authority().Tenant == to.Tenant:
 		row.Sentence = "already in " + to.Kind.Called()
 	default:
 		return true
@@ -361,7 +361,12 @@ func (b *batch) summarize(a *answer.Answer) error {
 	a.Effect = a.Sentence
 	if failed := b.having(goalFailed); len(failed) > 0 {
 		a.Goal, a.Next = failed[0].Goal, failed[0].alone("status")
-		a.Effect += " The same command continues with the rest."
+		if failed[0].Reason == "loopx_check_failed" && len(failed[0].answer.Next) > 0 {
+			a.Next = failed[0].alone(failed[0].answer.Next...)
+			a.Effect += " This Goal has moved, and another run would skip it. Find the cause before you move the rest."
+		} else {
+			a.Effect += " The same command continues with the rest."
+		}
 		return failed[0].answer.Refusal
 	}
 	blocked := b.having(goalBlocked)
