@@ -34,9 +34,14 @@ func (p Position) server(seen Sight) (Spot, Glance) {
 }
 
 func (p Position) compare(seen Sight) conflict {
-	if seen.Adopting {
+	found := p.compareServer(seen)
+	if seen.Adopting && found != unclaimed { // ownership is taken first, also by a repeated run
 		return adopting
 	}
+	return found
+}
+
+func (p Position) compareServer(seen Sight) conflict {
 	s, g := p.server(seen)
 	if !g.Asked || p.Record == RecordUnreadable || p.Record == RecordMissing {
 		return agreed

@@ -117,7 +117,7 @@ var screens = []struct {
 	})},
 	{scene{selector: "absent", a: a5}, func(_ *position.Record, s *position.Sight) {
 		s.Server, s.Join = b7, position.Target{Kind: authority.KindPostgreSQL, Tenant: "harbour"}
-		s.Server.Lead = "root-2"
+		s.Server.Lead, s.Adopting = "root-2", true // an interrupted adopt does not hide the other owner
 	}},
 	{onB, func(_ *position.Record, s *position.Sight) { s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9} }},
 	{onB, func(_ *position.Record, s *position.Sight) { s.SeenDamaged = true }},
