@@ -13,8 +13,8 @@ import (
 // got past them.
 func (l leg) exclusive(ctx context.Context) error {
 	if err := l.w.held.Check(); err != nil {
-		// Whoever took the lock may be writing, so the undo has to wait for it.
-		return errors.Join(err, l.w.unlock(), l.w.lock(ctx))
+		// Whoever took the lock may be writing, so the undo waits for it, even beyond the stall limit.
+		return errors.Join(err, l.w.unlock(), l.w.lock(context.WithoutCancel(ctx)))
 	}
 	switch traits := l.from.Traits(); {
 	case l.back:

@@ -19,8 +19,12 @@ func sharesPIDs(path string) bool {
 	if os.Getenv(NamespaceVariable) == "1" {
 		return true
 	}
+	return local(path) && !system.Contained()
+}
+
+func local(path string) bool {
 	network, err := system.Network(filepath.Dir(path))
-	return err == nil && network == "" && !system.Contained()
+	return err == nil && network == ""
 }
 
 // liveness is what can be proved about the owner of a marker.
@@ -41,6 +45,9 @@ func (s *sighting) judge() (liveness, int) {
 				pid = listed
 			}
 			return alive, pid
+		}
+		if !local(s.path) && s.age() < unreadableAge {
+			return alive, pid // another kernel's pin may not show here, but its renewals do
 		}
 		return dead, pid
 	}
