@@ -26,7 +26,8 @@ const (
 	answerLimit = 256 << 20
 	stderrLimit = 64 << 10
 	// idleMillis ends LoopX's background process if this one is killed before Close.
-	idleMillis = "10000"
+	// A much shorter time lets it end in the middle of a command on a busy host.
+	idleMillis = "60000"
 )
 
 // Session runs commands of one LoopX. LoopX keeps one background process per
