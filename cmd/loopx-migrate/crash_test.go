@@ -342,7 +342,9 @@ func TestEveryEffectBroken(t *testing.T) {
 					published.left = append(published.left, remains{untried: true})
 					continue
 				}
-				if testing.Short() {
+				if *update {
+					faults = faults[:1] // the golden file records the kill alone
+				} else if testing.Short() {
 					faults = aPart(faults, i)
 				}
 				for _, fault := range faults {
