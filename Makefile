@@ -8,6 +8,7 @@
 #   make crash         break every durable effect in turn (CI: crash-short)
 #   make race          concurrent packages under the race detector; needs a C compiler
 #   make torture       random schedules for TIME (default 1m); SEED=N replays one
+#   make restores      2,000 schedules of backups and restores
 #   make fleet         many Goals on five hosts move while agents are killed and the database fails over
 #   make platforms     build and vet for PLATFORMS
 #   make test-windows  the Windows build under Wine (CI: test-windows-short)
@@ -68,7 +69,7 @@ dist:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && (cd dist && sha256sum -c --quiet SHA256SUMS) && \
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
-.PHONY: check dist build platforms vet lint test test-long compat compat-short crash crash-short race fleet torture fuzz bench \
+.PHONY: check dist build platforms vet lint test test-long compat compat-short crash crash-short race fleet torture restores fuzz bench \
 	golden pictures interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
 check: test vet lint race crash-short
@@ -147,6 +148,9 @@ torture:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && $(GO) test -vet=off -c -tags torture,faultinject -o "$$dir/torture" ./cmd/loopx-migrate && \
 	if [ -w /dev/shm ]; then export TMPDIR=/dev/shm; fi && cd cmd/loopx-migrate && \
 	TORTURE_TIME=$(TIME) TORTURE_SEED=$(SEED) "$$dir/torture" -test.timeout 0 -test.run '^TestTorture$$' $(if $(filter 0s,$(TIME)),-test.v)
+
+restores:
+	LOOPX_MIGRATE_LONG=1 $(GO) test -vet=off -timeout $(TIMEOUT) -tags faultinject -v -run '^TestRestoreSchedules$$' ./cutover
 
 # go test fuzzes one target of one package at a time.
 fuzz:

@@ -193,7 +193,7 @@ func TestEveryChangedByteIsRefused(t *testing.T) {
 			t.Fatalf("byte %d %s: %v", at, what, err)
 		}
 	}
-	for i := range small {
+	for i := 0; i < len(small); i += fixture.Scale(7, 1) {
 		for _, flip := range []byte{1, 4, 32, 128} {
 			changed := bytes.Clone(small)
 			changed[i] ^= flip

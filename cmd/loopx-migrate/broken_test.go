@@ -82,7 +82,7 @@ func brokenImport(t *testing.T, program, root, defect string, exit int) (differi
 func buildProgram(t *testing.T, tag string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "loopx-migrate")
-	if out, err := exec.Command("go", "build", "-tags", tag, "-o", program, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-tags", tag, "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return program

@@ -24,7 +24,7 @@ var faulty = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	faultyPath = filepath.Join(dir, "loopx-migrate")
-	out, err := exec.Command("go", "build", "-tags", "faultinject", "-o", faultyPath, ".").CombinedOutput()
+	out, err := exec.Command("go", "build", "-ldflags=-s", "-tags", "faultinject", "-o", faultyPath, ".").CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%w: %s", err, out)
 	}

@@ -54,7 +54,7 @@ func TestEveryGoalThereAndBack(t *testing.T) {
 		t.Parallel()
 		g := newTraveller(t, filepath.Join("legacy", "small"), "demo-small")
 		var many strings.Builder
-		for i := range 2000 {
+		for i := range fixture.Scale(200, 2000) {
 			fmt.Fprintf(&many, "- [ ] %s\n  <!-- loopx:todo todo_id=todo_%012x status=open task_class=advancement_task -->\n", strings.Repeat("x", 40+i%8*66), i) // each eighth is longer than LoopX's views show
 		}
 		g.edits("- [ ] [P0] Implement the parser", many.String()+"- [ ] [P0] Implement the parser")

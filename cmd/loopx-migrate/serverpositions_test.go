@@ -205,7 +205,7 @@ func TestOneLineAfterARotatedIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	var goals []map[string]string
-	for n := range 20 {
+	for n := range fixture.Scale(3, 20) {
 		s.goal = fmt.Sprintf("goal-%d", n)
 		goals = append(goals, map[string]string{"id": s.goal, "repo": ".."})
 		writeFence(t, dir, s.goal)

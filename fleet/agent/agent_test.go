@@ -53,7 +53,7 @@ var built = sync.OnceValues(func() (string, error) {
 	}
 	builds = dir
 	path := filepath.Join(dir, "loopx-migrate")
-	out, err := exec.Command("go", "build", "-o", path, "../../cmd/loopx-migrate").CombinedOutput()
+	out, err := exec.Command("go", "build", "-ldflags=-s", "-o", path, "../../cmd/loopx-migrate").CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%w: %s", err, out)
 	}
