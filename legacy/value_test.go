@@ -4,23 +4,10 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
 // Short names for what these tests take apart and put together.
-var (
-	CheckHead      = head.Check
-	NewHead        = head.New
-	LegacyContract = head.LegacyContract
-	NativeContract = head.NativeContract
-	text           = canonical.Text
-)
-
-const (
-	ItemLegacy       = head.ItemLegacy
-	ItemNative       = head.ItemNative
-	DomainReadRecord = head.DomainReadRecord
-)
+var text = canonical.Text
 
 func members(object []byte) map[string][]byte { return canonical.MapOf(object) }
 func object(m map[string][]byte) []byte       { return canonical.Map(m).Spell() }

@@ -98,7 +98,7 @@ func TestWorkloadsThatAreRefused(t *testing.T) {
 	}{
 		"nothing":             {"", 1},
 		"no header":           {archive, 1},
-		"an earlier version":  {strings.Replace(header, "_v2", "_v1", 1) + archive, 1},
+		"an unknown version":  {strings.Replace(header, "_v2", "_v0", 1) + archive, 1},
 		"no operation":        {header, 1},
 		"an unknown command":  {header + strings.Replace(archive, "archive_todo", "delete", 1), 2},
 		"an unknown field":    {header + strings.Replace(archive, `"a"`, `"a","force":true`, 1), 2},

@@ -3,10 +3,10 @@
 package compat
 
 import (
-"testing"
+	"testing"
 
-"github.com/loopx-project/loopx-migrate/internal/compat/released"
-"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/compat/released"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // The second release changed how the fixture's Todos are imported, and could not continue what the

@@ -89,7 +89,7 @@ func init() {
 		failure("goal_moved", 3,
 			"Skipping would leave a moved Goal unchecked.",
 			"Wait, or run the printed command."),
-		failure("agent_silent goal_frozen incident_open", 6,
+		failure("agent_silent incident_open", 6,
 			"A Goal is or may be frozen.",
 			"Restart its agent, or run `loopx-migrate status` on its host.").or(3),
 		failure("stall_over_limit", 3,

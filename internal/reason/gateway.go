@@ -13,7 +13,7 @@ func init() {
 		note("gateway_busy", "The call waited 10 seconds for other calls to finish. Nothing was written.", "Run the LoopX command again, and check the server's load."),
 		note("gateway_request_too_large", "A request to the gateway exceeded 17 MiB. Nothing was written.", "Shorten the text of the change; LoopX limits a commit to 16 MiB."),
 		note("gateway_request_invalid", "A request to the gateway was malformed. Nothing was written.", "Use the same release of loopx-migrate for agents and gateway."),
-		note("goal_frozen", "A migration has closed the Goal, and may have moved it out of PostgreSQL.", "Try again later. If it lasts, run loopx-migrate status."),
+		failure("goal_frozen", 6, "The gateway or the fleet found the Goal frozen by a migration.", "Retry later. If it lasts, run `loopx-migrate status` on its host."),
 		note("goal_left_server", "The Goal is no longer in PostgreSQL.", "Run loopx-migrate status, which names the host that has it."),
 	)
 }
