@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// site is a copy of a case, and the folder of it in which commands run without flags.
-type site struct {
+// workspace is a copy of a case, and the folder of it in which commands run without flags.
+type workspace struct {
 	t        *testing.T
 	dir, cwd string
 	env      []string
@@ -33,32 +33,32 @@ const (
 	plainBakery  = "81-project-renamed-after-the-move"
 )
 
-func newSite(t *testing.T, name string) *site {
+func newWorkspace(t *testing.T, name string) *workspace {
 	t.Parallel()
-	s := &site{t: t, dir: fixture.Case(t, name), cwd: "project"}
+	s := &workspace{t: t, dir: fixture.Case(t, name), cwd: "project"}
 	s.must(os.MkdirAll(s.path("runtime"), 0o700))
 	return s
 }
 
-func (s *site) must(err error) {
+func (s *workspace) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+func (s *workspace) path(name string) string { return filepath.Join(s.dir, name) }
 
-func (s *site) read(name string) string {
+func (s *workspace) read(name string) string {
 	s.t.Helper()
 	text, err := os.ReadFile(s.path(name))
 	s.must(err)
 	return string(text)
 }
 
-func (s *site) write(name, text string) { writeFile(s.t, s.path(name), []byte(text)) }
+func (s *workspace) write(name, text string) { writeFile(s.t, s.path(name), []byte(text)) }
 
-func (s *site) edit(name, old, text string) {
+func (s *workspace) edit(name, old, text string) {
 	s.t.Helper()
 	if !strings.Contains(s.read(name), old) {
 		s.t.Fatalf("%s lacks %q", name, old)
@@ -66,7 +66,7 @@ func (s *site) edit(name, old, text string) {
 	s.write(name, strings.ReplaceAll(s.read(name), old, text))
 }
 
-func (s *site) run(args ...string) (output string, exit int) {
+func (s *workspace) run(args ...string) (output string, exit int) {
 	s.t.Helper()
 	cmd := exec.Command("loopx-migrate", allFilledIn(args)...)
 	if s.user != nil { // the folder of the test binary is closed to other users
@@ -81,7 +81,7 @@ func (s *site) run(args ...string) (output string, exit int) {
 }
 
 // says demands an exit status and phrases on the terminal, however they are wrapped.
-func (s *site) says(exit int, command string, phrases ...string) {
+func (s *workspace) says(exit int, command string, phrases ...string) {
 	s.t.Helper()
 	out, got := s.run(strings.Fields(command)...)
 	joined := func(text string) string { return strings.Join(strings.Fields(text), "") }
@@ -91,7 +91,7 @@ func (s *site) says(exit int, command string, phrases ...string) {
 }
 
 // follow runs a command and those that it prints until it is done. Each of holds must be raised on the way.
-func (s *site) follow(command string, holds ...string) {
+func (s *workspace) follow(command string, holds ...string) {
 	s.t.Helper()
 	args := strings.Fields("--output=json " + command)
 	for tries := 1; ; tries++ {
@@ -111,7 +111,7 @@ func (s *site) follow(command string, holds ...string) {
 	}
 }
 
-func (s *site) absent(name string) {
+func (s *workspace) absent(name string) {
 	s.t.Helper()
 	if _, err := os.Lstat(s.path(name)); !errors.Is(err, os.ErrNotExist) {
 		s.t.Errorf("%s exists: %v", name, err)
@@ -119,7 +119,7 @@ func (s *site) absent(name string) {
 }
 
 func TestLocationOneIDInTwoProjects(t *testing.T) {
-	s := newSite(t, "80-one-goal-id-in-two-projects")
+	s := newWorkspace(t, "80-one-goal-id-in-two-projects")
 	s.cwd = "garden"
 	garden := fixture.TreeHash(t, s.path("garden"))
 	for _, command := range []string{"inspect", moveFiles} {
@@ -144,7 +144,7 @@ func TestLocationRenamedProjectInEachPhase(t *testing.T) {
 	steps := []string{"freeze" + leaveFiles, "import", "compare", "promote", "rollback"}
 	for _, steps := range [][]string{steps, {steps[0], "abort"}} {
 		t.Run(steps[len(steps)-1], func(t *testing.T) {
-			s := newSite(t, plainBakery)
+			s := newWorkspace(t, plainBakery)
 			before := s.read("project" + bakeryState)
 			s.follow(steps[0])
 			for _, step := range steps[1:] {
@@ -166,7 +166,7 @@ func TestLocationRenamedProjectInEachPhase(t *testing.T) {
 }
 
 func TestLocationCopiedProjectIsRefused(t *testing.T) {
-	s := newSite(t, plainBakery)
+	s := newWorkspace(t, plainBakery)
 	s.follow(moveFiles)
 	s.cwd = "shop"
 	s.must(os.CopyFS(s.path("shop"), os.DirFS(s.path("project"))))
@@ -175,7 +175,7 @@ func TestLocationCopiedProjectIsRefused(t *testing.T) {
 }
 
 func TestLocationRelativeRootThroughALink(t *testing.T) {
-	s := newSite(t, "83-relative-root-through-a-link")
+	s := newWorkspace(t, "83-relative-root-through-a-link")
 	s.cwd = "worktree"
 	s.must(errors.Join(os.Mkdir(s.path("project/.local"), 0o700), os.MkdirAll(s.path("worktree/.local"), 0o700),
 		os.Symlink("../project/.loopx", s.path("worktree/.loopx"))))
@@ -186,7 +186,7 @@ func TestLocationRelativeRootThroughALink(t *testing.T) {
 }
 
 func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
-	s := newSite(t, "84-databases-on-another-disk")
+	s := newWorkspace(t, "84-databases-on-another-disk")
 	disks := slices.DeleteFunc([]string{"/dev/shm", "/var/tmp"}, func(dir string) bool { return system.SameMount(dir, s.dir) })
 	if len(disks) == 0 {
 		t.Skip("there is no second file system")
@@ -211,7 +211,7 @@ func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
 }
 
 func TestLocationTodoTypedByHand(t *testing.T) {
-	s := newSite(t, "85-one-todo-typed-by-hand")
+	s := newWorkspace(t, "85-one-todo-typed-by-hand")
 	before := s.read("project" + bakeryState)
 	s.follow(moveFiles, "todo_id_missing")
 	s.says(0, "status")
@@ -226,7 +226,7 @@ func TestLocationTodoTypedByHand(t *testing.T) {
 }
 
 func TestLocationCloneOfAGoalInAStore(t *testing.T) {
-	s := newSite(t, "86-clone-of-a-goal-that-has-a-store")
+	s := newWorkspace(t, "86-clone-of-a-goal-that-has-a-store")
 	_, revision, _ := strings.Cut(s.read("project"+bakeryState), "provider_revision=")
 	s.says(3, "inspect", "state_file_shows_store", strings.Fields(revision)[0])
 	s.follow("cutover --max-stall 5m --to sqlite: --writers-stopped", "state_file_shows_store")
@@ -235,7 +235,7 @@ func TestLocationCloneOfAGoalInAStore(t *testing.T) {
 }
 
 func TestLocationConfigAsTyped(t *testing.T) {
-	s := newSite(t, "87-config-as-people-type-it")
+	s := newWorkspace(t, "87-config-as-people-type-it")
 	s.cwd = "."
 	s.says(0, "--registry=~/project/.loopx/registry.json status", "bakery")
 	s.says(3, "--registry broken.json status", s.path("broken.json"), ": line ")
@@ -250,7 +250,7 @@ func TestLocationConfigAsTyped(t *testing.T) {
 }
 
 func TestLocationRuntimeRootNotThereYet(t *testing.T) {
-	s := newSite(t, "89-runtime-root-not-there-yet")
+	s := newWorkspace(t, "89-runtime-root-not-there-yet")
 	s.must(os.Remove(s.path("runtime")))
 	s.says(3, moveFiles, "mkdir -p '"+s.path("runtime"))
 	s.says(3, moveFiles+" --registry .loopx/none.json", "mkdir -p '"+s.path(".loopx"))
@@ -260,7 +260,7 @@ func TestLocationRuntimeRootNotThereYet(t *testing.T) {
 }
 
 func TestLocationFileKeepsLineEndsOwnerAndMode(t *testing.T) {
-	s := newSite(t, "90-line-ends-changed-after-the-move")
+	s := newWorkspace(t, "90-line-ends-changed-after-the-move")
 	const state = "project" + bakeryState
 	before, owner := s.read(state), os.Geteuid()
 	if owner == 0 {
@@ -280,7 +280,7 @@ func TestLocationFileKeepsLineEndsOwnerAndMode(t *testing.T) {
 }
 
 func TestLocationHomeThatCannotBeEntered(t *testing.T) {
-	s := newSite(t, "91-home-that-cannot-be-entered")
+	s := newWorkspace(t, "91-home-that-cannot-be-entered")
 	s.write("open/.config/loopx-migrate/config", "")
 	if os.Geteuid() == 0 {
 		s.user = &syscall.Credential{Uid: 4321, Gid: 4321}
@@ -297,7 +297,7 @@ func TestLocationHomeThatCannotBeEntered(t *testing.T) {
 }
 
 func TestLocationLitterChangesNothing(t *testing.T) {
-	s := newSite(t, plainBakery)
+	s := newWorkspace(t, plainBakery)
 	s.must(os.MkdirAll(s.path(bakeryLeases+".lifecycle-fences"), 0o700))
 	for i, step := range []string{moveFiles, "rollback", "freeze" + leaveFiles, "abort"} {
 		s.must(filepath.WalkDir(s.dir, func(path string, entry os.DirEntry, err error) error {
@@ -320,7 +320,7 @@ func TestLocationLitterChangesNothing(t *testing.T) {
 }
 
 func TestLocationAmbiguousEntryHidesNoOtherGoal(t *testing.T) {
-	s := newSite(t, plainBakery)
+	s := newWorkspace(t, plainBakery)
 	s.edit("project/.loopx/registry.json", `"goals": [`, `"goals": [{"id": "twin", "repo": "/a", "state_file": "s"}, {"id": "twin", "repo": "/b", "state_file": "s"},`)
 	s.says(3, "--goal-id twin status", "registry_ambiguous", "/a/s", "/b/s")
 	s.says(6, "--output=json goals", "registry_ambiguous", "bakery")
@@ -329,7 +329,7 @@ func TestLocationAmbiguousEntryHidesNoOtherGoal(t *testing.T) {
 func TestWorkOutsideTheAuthority(t *testing.T) {
 	t.Parallel()
 	const state, lease = "project" + bakeryState, bakeryLeases + "todo_oven.json"
-	work := func(s *site) {
+	work := func(s *workspace) {
 		s.write(lease, `{"schema_version": "task_lease_v0", "goal_id": "bakery", "todo_id": "todo_oven", "owner": "ana", "idempotency_key": "k",
 			"write_scopes": [], "version": 1, "status": "active", "expires_at": "2999-01-01T00:00:00Z"}`)
 		s.says(6, "status", "leased todo_oven")
@@ -339,7 +339,7 @@ func TestWorkOutsideTheAuthority(t *testing.T) {
 		s.says(3, "cutover --to file:", "work_outside_authority")
 	}
 	t.Run("kept", func(t *testing.T) {
-		s := newSite(t, plainBakery)
+		s := newWorkspace(t, plainBakery)
 		s.follow(moveFiles)
 		work(s)
 		s.says(6, "status", "run rollback")
@@ -353,7 +353,7 @@ func TestWorkOutsideTheAuthority(t *testing.T) {
 		s.says(0, "status")
 	})
 	t.Run("replaced", func(t *testing.T) {
-		s := newSite(t, plainBakery)
+		s := newWorkspace(t, plainBakery)
 		before := s.read(state)
 		s.follow(moveFiles)
 		s.follow("project")
@@ -375,7 +375,7 @@ func TestFileLimits(t *testing.T) {
 		{state, strings.Repeat("- [ ] x\n", 50_001), "50000 Todos"},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			s := newSite(t, plainBakery)
+			s := newWorkspace(t, plainBakery)
 			if s.write(c.file, c.text); c.text == "" {
 				s.must(os.Truncate(s.path(c.file), 8<<30))
 			}
@@ -387,7 +387,7 @@ func TestFileLimits(t *testing.T) {
 
 func TestFileLimitsOfAJournal(t *testing.T) {
 	t.Parallel()
-	s := &site{t: t, dir: fixture.ShortCopy(t, "goal-file-v1"), cwd: "project"}
+	s := &workspace{t: t, dir: fixture.ShortCopy(t, "goal-file-v1"), cwd: "project"}
 	journal := "runtime/authority/file-v0/" + fixture.JournalName(fixture.HistoryGoal)
 	const key = `"text":"`
 	text := s.read(journal)

@@ -53,7 +53,7 @@ func TestManualShowsValidCommands(t *testing.T) {
 // The task pages are followed in a shell, in the project's directory. --yes and flags stand in
 // for the answers to --confirm.
 func TestManualTasks(t *testing.T) {
-	const legacyAnswers = " --writers-stopped --handoff-mode soft_claim --accept loopx_0_5_1_seen --reason upgraded"
+	const legacyAnswers = " --writers-stopped --handoff-mode hard_lease --accept lease_expired_still_active --accept loopx_0_5_1_seen --reason upgraded"
 	for _, task := range []struct {
 		goal, answers, endsIn string
 		sections              []string
