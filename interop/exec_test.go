@@ -191,7 +191,11 @@ func TestInteropExecByRelease(t *testing.T) {
 			h := newHost(bootstrapped(t, earlier(release)), s)
 			h.release = earlier(release)
 			if release < "2" {
-				preview := h.operate("cutover", "--to", h.server.operator, "--writers-stopped", "--handoff-mode=hard_lease")
+				cutover := []string{"cutover", "--to", h.server.operator}
+				if release < "1.4" { // its Goals begin in legacy files
+					cutover = append(cutover, "--writers-stopped", "--handoff-mode=hard_lease")
+				}
+				preview := h.operate(cutover...)
 				refused := command(t, nil, program(t, built), "--output=json", "exec", "--", h.release)
 				if preview.exit != 3 || !strings.Contains(preview.text, "loopx_too_old") || refused.reason() != "loopx_hook_mismatch" {
 					t.Errorf("not refused:\n%s\n%s", preview.text, refused.text)
