@@ -111,6 +111,9 @@ func (r *run) layOne(ctx context.Context, a *arm) (err error) {
 		a.flow.LoopX = &loopx.Installation{Program: r.LoopX.Path, SkipCheck: true}
 	}
 	a.flow.Tenant = cmp.Or(a.at.tenant, a.flow.Tenant)
+	if a.kind != authority.KindPostgreSQL && a.at.tenant == "" {
+		a.flow.Server, a.flow.Tenant = "", "" // or it would take the PostgreSQL arm for another root's copy of its Goal
+	}
 	if err := closeBegun(a.flow.Folder); err != nil {
 		return err
 	}
