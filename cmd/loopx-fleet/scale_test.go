@@ -72,7 +72,7 @@ func TestAFleetThroughTrouble(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer target.Remove()
+	defer func() { _ = target.Remove() }()
 	cut := newSwitch(t, site.Server.Port)
 	site.Hosts[4].Port = cut.port
 	ports := layOut(t, site, filepath.Join(bin, "loopx-migrate"), goals)

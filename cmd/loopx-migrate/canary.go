@@ -66,7 +66,7 @@ type canaryBegin = func(context.Context) (arms.Arm, error)
 
 // canaryArms are the Goals to work on: the one that was named, if it is marked, else
 // disposable copies of a real one.
-func (e *env) canaryArms(stores string, g globals) ([]canaryBegin, error) {
+func (e *env) canaryArms(stores string, g globals) ([]canaryBegin, error) { //nolint:unparam // store names are checked with the flags
 	if g.GoalID != "" || g.RuntimeRoot != "" || g.Registry != "" {
 		return []canaryBegin{func(ctx context.Context) (arms.Arm, error) {
 			flow, err := e.flow(g)

@@ -26,7 +26,7 @@ type Config struct {
 // ReadConfig reads a configuration file. It names a program to run, so one that others can
 // write is refused. All its refusals are *authority.Error with ReasonConfig, and name no path.
 func ReadConfig(path string) (Config, error) {
-	refuse := func(detail string, err error) (Config, error) {
+	refuse := func(detail string, err error) (Config, error) { //nolint:unparam // has the results of ReadConfig
 		return Config{}, &authority.Error{Verb: "open", Kind: authority.KindNoKV, Class: authority.ClassFailed,
 			Reason: ReasonConfig, Detail: detail, Err: err}
 	}
