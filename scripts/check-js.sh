@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Type-checks and lints the gateway's hook, and any further JavaScript files given as arguments.
-# The tools are installed from npm into .interop/js-tools on first use.
+# The tools are installed from npm into .tools/js on first use.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-tools=$PWD/.interop/js-tools
+tools=$PWD/.tools/js
 packages=(typescript@7.1.2 oxlint@1.99.0 @types/node@22.20.8)
 if [ "$(cat "$tools/installed" 2>/dev/null)" != "${packages[*]}" ]; then
     mkdir -p "$tools"
