@@ -5,10 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 func TestResolve(t *testing.T) {
-	home, err := filepath.EvalSymlinks(t.TempDir())
+	dir := t.TempDir()
+	t.Cleanup(func() { _ = system.RemoveAll(filepath.Dir(dir)) }) // the removal by package testing fails under Wine 8
+	home, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
