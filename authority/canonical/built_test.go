@@ -45,6 +45,26 @@ func TestParseBuilt(t *testing.T) {
 	}
 }
 
+func TestParseSorted(t *testing.T) {
+	var sorted [][]byte
+	for _, built := range builtDeltas(t) {
+		text, _ := Append(nil, built)
+		if _, ok := parseSorted(text); !ok {
+			t.Fatalf("the fast path does not read %s", text)
+		}
+		sorted = append(sorted, text)
+	}
+	random := rand.New(rand.NewPCG(5, 6))
+	for range 20_000 {
+		text := mutate(random, sorted[random.IntN(len(sorted))], sorted[random.IntN(len(sorted))])
+		if fast, ok := parseSorted(text); ok {
+			if general, err := parseAny(text); err != nil || !bytes.Equal(fast.AppendSorted(nil), general.AppendSorted(nil)) {
+				t.Fatalf("the fast path reads %s as %s; the general one: %v", text, fast.AppendSorted(nil), err)
+			}
+		}
+	}
+}
+
 func agreeOn(t *testing.T, text []byte) {
 	t.Helper()
 	before := bytes.Clone(text)

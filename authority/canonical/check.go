@@ -45,6 +45,7 @@ type scanner struct {
 	alert   int      // offset from which on the tracker is asked at each comma
 	tracker *Tracker // may be nil with an alert that is never reached
 	inexact bool
+	prefix  bool // other text may follow the value
 }
 
 type scanResult struct {
@@ -70,6 +71,16 @@ func scanCanonical(src []byte) scanResult {
 	defer s.release()
 	ok := s.values()
 	return scanResult{ok: ok, inexact: s.inexact, pos: s.pos}
+}
+
+// canonicalPrefix is the length of the canonical value at the start of src, 0 if there is none.
+func canonicalPrefix(src []byte) int {
+	s := newScanner(src)
+	defer s.release()
+	if s.prefix = true; !s.values() {
+		return 0
+	}
+	return s.pos
 }
 
 // step says what the scan met.
@@ -230,7 +241,7 @@ func (s *scanner) finish() step {
 		s.pos++
 		s.frames = s.frames[:depth-1]
 	}
-	if s.pos != len(s.src) {
+	if s.pos != len(s.src) && !s.prefix {
 		return refused
 	}
 	return done

@@ -114,7 +114,7 @@ func (op *operation) appendPath(dst []byte) []byte {
 // Inspect looks for oddities in the text that the delta was read from. Respelled is a text
 // that is not as AppendBuilt spells it.
 func (d Delta) Inspect(text []byte) (Oddities, error) {
-	if bytes.Equal(d.AppendBuilt(nil), text) { // made of canonical values, in which no key stands twice
+	if bytes.Equal(d.AppendBuilt(make([]byte, 0, len(text))), text) { // made of canonical values, in which no key stands twice
 		return Oddities{InexactInteger: HoldsInexactInteger(text)}, nil
 	}
 	odd, err := Inspect(text)
@@ -130,6 +130,9 @@ func (op *operation) appendBounds(dst []byte, name string, n int) []byte {
 // it gives *DeltaError for what LoopX refuses before it replays anything.
 func ParseDelta(text []byte) (Delta, error) {
 	if d, ok := parseBuilt(text); ok {
+		return d, nil
+	}
+	if d, ok := parseSorted(text); ok {
 		return d, nil
 	}
 	return parseAny(text)

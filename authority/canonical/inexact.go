@@ -29,7 +29,8 @@ func hasDigitRun(text []byte) bool {
 		for end < len(text) && isDigit(text[end]) {
 			end++
 		}
-		if end-start >= shortestInexact {
+		// Digests hold such runs too, but a number follows punctuation or a sign.
+		if end-start >= shortestInexact && (start == 0 || text[start-1] < 'a' && text[start-1] != '"') {
 			return true
 		}
 	}

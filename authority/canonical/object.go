@@ -20,7 +20,9 @@ func (m Map) Spell() []byte {
 		size += len(`"":,`) + len(key) + len(value)
 	}
 	out := append(make([]byte, 0, size), '{')
-	for i, key := range slices.SortedFunc(maps.Keys(m), printedOrder) {
+	keys := slices.AppendSeq(make([]string, 0, len(m)), maps.Keys(m))
+	slices.SortFunc(keys, printedOrder)
+	for i, key := range keys {
 		if i > 0 {
 			out = append(out, ',')
 		}
