@@ -205,7 +205,7 @@ func TestExportThatDiffersStopsTheRollback(t *testing.T) {
 		reason string
 	}{
 		"before its proof":      {exportUse{}, 0, 0, func(r *rig, path string, older []byte) { must(r.T, os.WriteFile(path, older, 0o600)) }, "read_back_differs"},
-		"before the comparison": {exportUse{}, 1, 0, func(r *rig, path string, older []byte) { must(r.T, os.WriteFile(path, older, 0o600)) }, "export_differs"},
+		"before the comparison": {exportUse{}, 2, 0, func(r *rig, path string, older []byte) { must(r.T, os.WriteFile(path, older, 0o600)) }, "export_differs"},
 		"behind the fence":      {exportUse{fenced: true}, 0, 1, func(r *rig, path string, _ []byte) { r.stranger(path) }, "export_differs"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -88,22 +88,17 @@ func (l leg) retiredWhole(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	var b bytes.Buffer
-	err = l.w.g.With(ctx, ref, func(store side.History) error {
-		lineage, err := l.w.g.Audit(ctx, store, nil, func(row authority.Row) error {
-			schema := ""
-			if row.Cursor == 1 {
-				schema = manifest.TranslationSchema
-			}
-			return json.NewEncoder(&b).Encode(struct {
-				Cursor   string             `json:"cursor"`
-				Revision authority.Revision `json:"revision"`
-				Schema   string             `json:"schema_version,omitempty"`
-			}{row.Cursor.String(), row.Revision, schema})
-		})
-		if err != nil {
-			return err
+	list := json.NewEncoder(&b)
+	err = l.w.g.Revisions(ctx, ref, l.w.m.Source, func(cursor authority.Cursor, revision authority.Revision) error {
+		schema := ""
+		if cursor == 1 {
+			schema = manifest.TranslationSchema
 		}
-		return side.SameEnd(l.w.m.Source, lineage)
+		return list.Encode(struct {
+			Cursor   string             `json:"cursor"`
+			Revision authority.Revision `json:"revision"`
+			Schema   string             `json:"schema_version,omitempty"`
+		}{cursor.String(), revision, schema})
 	})
 	return b.Bytes(), err
 }

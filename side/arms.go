@@ -2,17 +2,15 @@ package side
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -141,33 +139,16 @@ func bytesOf(ref Ref) func(context.Context) (authority.Digest, error) {
 	if ref.Access != AccessUntouched || ref.Moving || ref.Path == "" {
 		return nil
 	}
-	return func(context.Context) (authority.Digest, error) { return digestParts(ref.Path) }
-}
-
-// digestParts hashes the two halves of a file side by side and returns the digest of
-// their digests.
-func digestParts(path string) (_ authority.Digest, err error) {
-	file, err := system.Open(path)
-	if err != nil {
-		return authority.Digest{}, err
+	return func(ctx context.Context) (_ authority.Digest, err error) {
+		file, err := system.Open(ref.Path)
+		if err != nil {
+			return authority.Digest{}, err
+		}
+		defer Closing(file, &err)
+		info, err := file.Stat()
+		if err != nil {
+			return authority.Digest{}, err
+		}
+		return checksum.Of(ctx, file, info.Size())
 	}
-	defer Closing(file, &err)
-	info, err := file.Stat()
-	if err != nil {
-		return authority.Digest{}, err
-	}
-	half := info.Size() / 2
-	ends := []int64{0, half, math.MaxInt64}
-	var parts [2][sha256.Size]byte
-	var errs [2]error
-	var hashing sync.WaitGroup
-	for i := range parts {
-		hashing.Go(func() {
-			sum := sha256.New()
-			_, errs[i] = io.Copy(sum, io.NewSectionReader(file, ends[i], ends[i+1]-ends[i]))
-			sum.Sum(parts[i][:0])
-		})
-	}
-	hashing.Wait()
-	return authority.DigestOf(append(parts[0][:], parts[1][:]...)), errors.Join(errs[:]...)
 }

@@ -149,6 +149,9 @@ func (p *passes) passed() bool {
 // Through audits a store and returns the digest of its rows through a cursor, with the
 // lineage of all of them. The digest is zero when the store ends before.
 func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d authority.Digest, l authority.Lineage, err error) {
+	if known, ok := g.recalledLineage(ctx, ref, cursor); ok {
+		return known.Logical, known, nil
+	}
 	rows := authority.NewLogicalHash()
 	l, err = g.Reread(ctx, ref, nil, func(row authority.Row) error {
 		if row.Cursor <= cursor {
@@ -225,6 +228,9 @@ func DigestFile(path string) (d authority.Digest, size int64, err error) {
 // logical digest.
 func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cursor authority.Cursor, logical authority.Digest) (p Proof, err error) {
 	g.Tell(Progress{Act: "verify", Arm: string(ref.Kind)})
+	if known, ok := g.recalledProof(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {
+		return known, nil
+	}
 	rows := authority.NewLogicalHash()
 	var bound authority.Revision
 	p.Lineage, err = g.Reread(ctx, ref, nil, func(row authority.Row) error {

@@ -93,6 +93,9 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole 
 	}
 	from := &m.Source.End
 	if whole {
+		if known, ok := g.recalledLineage(ctx, ref, m.Source.Cursor); ok && known.Logical == m.Source.LogicalDigest {
+			return nil, nil
+		}
 		from = nil
 	}
 	where := g.Where(ref)

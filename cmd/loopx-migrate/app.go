@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -81,6 +82,9 @@ func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*
 			defer time.AfterFunc(g.timeout+e.grace, func() { close(e.overdue) }).Stop()
 		}
 		defer cancel()
+		if e.within == nil && !c.Bool("execute") && !c.Bool("yes") && !c.Bool("confirm") {
+			ctx = checksum.Without(ctx)
+		}
 		if g.who, err = e.who(ctx, g); err != nil {
 			return err
 		}

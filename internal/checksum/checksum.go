@@ -3,10 +3,11 @@
 //
 // Each block gets a GMAC tag under a random key, and the tags are hashed. Key and tags never
 // leave the process, so nobody can construct a collision. A checksum means nothing to
-// another process and must not be stored.
+// another process.
 package checksum
 
 import (
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -54,12 +55,16 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (w *Writer) tag(block []byte) {
-	if mac, err := gmac(); err == nil {
-		var nonce [12]byte // may repeat, because no tag is revealed
-		block = mac.Seal(nil, nonce[:], nil, block)
+func (w *Writer) tag(block []byte) { w.tags.Write(appendTag(nil, block)) }
+
+func appendTag(tags, block []byte) []byte {
+	mac, err := gmac()
+	if err != nil {
+		sum := sha256.Sum256(block)
+		return append(tags, sum[:]...)
 	}
-	w.tags.Write(block)
+	var nonce [12]byte // may repeat, because no tag is revealed
+	return append(tags, mac.Seal(nil, nonce[:], nil, block)...)
 }
 
 // Sum returns the checksum. The Writer cannot be used afterwards.
@@ -68,17 +73,35 @@ func (w *Writer) Sum() [sha256.Size]byte {
 	return [sha256.Size]byte(w.tags.Sum(nil))
 }
 
-// Of returns the checksum of everything in r.
-func Of(ctx context.Context, r io.Reader) (sum [sha256.Size]byte, err error) {
-	w, buffer := New(), make([]byte, 2*blockSize)
-	for ctx.Err() == nil {
-		n, err := r.Read(buffer)
-		_, _ = w.Write(buffer[:n])
-		if err == io.EOF {
-			return w.Sum(), nil
-		} else if err != nil {
-			return sum, err
+// Of returns the checksum of the first size bytes of r. It reads the two halves concurrently.
+func Of(ctx context.Context, r io.ReaderAt, size int64) ([sha256.Size]byte, error) {
+	blocks := size/blockSize + 1 // the last is short, and may be empty
+	var tags [2][]byte
+	var errs [2]error
+	read := func(half int, from, to int64) {
+		buffer := make([]byte, min(size, blockSize))
+		for i := from; i < to && errs[half] == nil; i++ {
+			block := buffer[:min(blockSize, size-i*blockSize)]
+			errs[half] = ctx.Err()
+			if n, err := r.ReadAt(block, i*blockSize); n < len(block) {
+				errs[half] = err
+			}
+			tags[half] = appendTag(tags[half], block)
 		}
 	}
-	return sum, ctx.Err()
+	var first sync.WaitGroup
+	if blocks > 1 {
+		first.Go(func() { read(0, 0, blocks/2) })
+	}
+	read(1, blocks/2, blocks)
+	first.Wait()
+	return sha256.Sum256(append(tags[0], tags[1]...)), cmp.Or(errs[:]...)
 }
+
+type unwanted struct{}
+
+// Without marks work that reads each store once, so that a checksum for a second reading would be wasted.
+func Without(ctx context.Context) context.Context { return context.WithValue(ctx, unwanted{}, true) }
+
+// Unwanted reports whether ctx comes from Without.
+func Unwanted(ctx context.Context) bool { return ctx.Value(unwanted{}) != nil }

@@ -17,7 +17,7 @@ func TestChecksumDependsOnTheBytesAlone(t *testing.T) {
 	}
 	seen := map[[32]byte]bool{}
 	for i, input := range inputs {
-		sum, err := Of(t.Context(), bytes.NewReader(input))
+		sum, err := Of(t.Context(), bytes.NewReader(input), int64(len(input)))
 		if err != nil || seen[sum] {
 			t.Fatalf("input %d has the checksum of another: %v", i, err)
 		}

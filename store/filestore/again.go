@@ -34,7 +34,7 @@ func (v *view) written() bool {
 }
 
 // showAgain shows the rows of a journal whose bytes this process has audited, without computing their
-// digests again. The bytes are compared by checksum before and after. done is false where the journal has
+// digests again. The bytes are compared by checksum first. done is false where the journal has
 // to be audited.
 func (s *Store) showAgain(ctx context.Context, visit func(authority.Row) error) (lineage authority.Lineage, done bool, err error) {
 	if visit == nil || ctx.Err() != nil {
@@ -54,12 +54,44 @@ func (s *Store) showAgain(ctx context.Context, visit func(authority.Row) error) 
 	if halt, is := errors.AsType[*stop](err); is {
 		return lineage, true, halt.err
 	}
-	if sum, _ := d.sum(ctx); ctx.Err() != nil {
+	if same := d.still(ctx, before.sum); ctx.Err() != nil {
 		return lineage, true, ctx.Err()
-	} else if err != nil || sum != before.sum {
+	} else if err != nil || !same {
 		return lineage, true, moved().Because(err)
 	}
 	lineage = *before.lineage
 	lineage.Findings = slices.Clone(lineage.Findings)
 	return lineage, true, nil
+}
+
+// still reports whether an open document that had this checksum has not been written since.
+func (d *document) still(ctx context.Context, sum authority.Digest) bool {
+	if info, err := d.file.Stat(); err == nil && d.stamp != (stamp{}) && d.stamp == stampOf(info) {
+		return true
+	}
+	now, ok := d.sum(ctx)
+	return ok && now == sum
+}
+
+// Recall reads the journal and returns a view of it if this process has audited the same bytes.
+// Otherwise it returns false, and only an audit says whether anything is wrong.
+func (s *Store) Recall(ctx context.Context) (authority.View, bool) {
+	v, ok := s.recall(ctx)
+	if !ok {
+		return nil, false
+	}
+	return v, true
+}
+
+func (s *Store) recall(ctx context.Context) (*view, bool) {
+	v, ok := s.known(ctx)
+	if !ok {
+		return nil, false
+	}
+	if v.states == nil {
+		v.document.close()
+		return nil, false
+	}
+	v.lineage.Findings = slices.Clone(v.lineage.Findings)
+	return v, true
 }

@@ -3,9 +3,11 @@ package filestore
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"iter"
+	"math/bits"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -240,7 +242,14 @@ type unitWriter struct {
 
 // Write counts one unit a character, two for those of four bytes.
 func (u *unitWriter) Write(text []byte) (int, error) {
-	for _, c := range text {
+	rest := text
+	for ; len(rest) >= 8; rest = rest[8:] {
+		const highBits = 0x8080808080808080
+		w := binary.LittleEndian.Uint64(rest)
+		continuing, leadingFour := w&^(w<<1)&highBits, w&(w<<1)&(w<<2)&(w<<3)&highBits
+		u.units += int64(8 - bits.OnesCount64(continuing) + bits.OnesCount64(leadingFour))
+	}
+	for _, c := range rest {
 		if c&0xC0 != 0x80 {
 			u.units++
 		}

@@ -75,11 +75,8 @@ func auditing(visit func(authority.Row) error) *walk {
 // nobody wants to see the rows.
 func (s *Store) view(ctx context.Context, visit func(authority.Row) error) (*view, error) {
 	if visit == nil && ctx.Err() == nil {
-		if v, ok := s.known(ctx); ok && v.states != nil {
-			v.lineage.Findings = slices.Clone(v.lineage.Findings)
+		if v, ok := s.recall(ctx); ok {
 			return v, nil
-		} else if ok {
-			v.document.close()
 		}
 	}
 	w := auditing(visit)

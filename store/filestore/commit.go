@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -141,6 +142,9 @@ func normalise(request authority.CommitRequest) (*row, error) {
 // back from inside a journal, where up to eight levels stand around it.
 func holdable(value []byte) error {
 	const levels = 8
+	if bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) < canonical.MaxDepth-levels {
+		return nil
+	}
 	var depth *canonical.DepthError
 	wrapped := append([]byte(strings.Repeat("[", levels)), value...)
 	if err := canonical.Check(append(wrapped, strings.Repeat("]", levels)...)); errors.As(err, &depth) {

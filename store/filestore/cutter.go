@@ -154,6 +154,11 @@ func (c *cutter) cutAny(r *row, arena *[]byte) error {
 	if c.respelled && c.format == authority.FormatFileV0 && c.rebuilt(r, arena) {
 		return nil
 	}
+	if !c.respelled && !isCheckpoint(r.place) {
+		if delta, ok := c.cutDelta(r, arena); ok {
+			return c.apply(r, delta, arena)
+		}
+	}
 	raw, at, err := c.current()
 	if err != nil {
 		return err
@@ -226,10 +231,15 @@ func (c *cutter) replay(r *row, arena *[]byte) error {
 // step replays a delta on the newest projection.
 func (c *cutter) step(r *row, text []byte, arena *[]byte) error {
 	delta, err := canonical.ParseDelta(text)
-	if err == nil && c.state == nil {
-		err = errGiveUp
+	if err != nil {
+		return r.at(ofDelta(err), "state.delta")
 	}
-	if err == nil {
+	return c.apply(r, delta, arena)
+}
+
+func (c *cutter) apply(r *row, delta canonical.Delta, arena *[]byte) error {
+	err := errGiveUp
+	if c.state != nil {
 		err = c.state.Apply(delta)
 	}
 	if err != nil {

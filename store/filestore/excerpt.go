@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -83,7 +84,7 @@ func (s *splitter) identifier() string {
 }
 
 // prefixSize is how much of a row is read at first to find what stands at its beginning.
-const prefixSize = 4 << 10
+const prefixSize = 1536
 
 // beginning reads as much of a row as take needs.
 func (v *view) beginning(i int, take func(*splitter)) error {
@@ -118,12 +119,30 @@ func (v *view) part(at, length int64) (*splitter, error) {
 	if at < v.document.rows.start {
 		return nil, moved()
 	}
-	text := make([]byte, length)
-	if _, err := v.document.file.ReadAt(text, at); err != nil {
-		return nil, moved().Because(err)
+	v.ahead.Lock()
+	defer v.ahead.Unlock()
+	if at < v.ahead.at || at+length > v.ahead.at+int64(len(v.ahead.text)) {
+		size := length
+		if v.document.size < readAheadSize/8*int64(len(v.at)) {
+			size = max(length, min(readAheadSize, v.document.size-at))
+		}
+		text := make([]byte, size) // not reused: another goroutine may be reading the old one
+		if _, err := v.document.file.ReadAt(text, at); err != nil {
+			return nil, moved().Because(err)
+		}
+		v.ahead.at, v.ahead.text = at, text
 	}
-	return &splitter{text: text}, nil
+	return &splitter{text: v.ahead.text[at-v.ahead.at:][:length:length]}, nil
 }
+
+// readAhead is the part of a journal that was read last. With short rows it saves a system call for each.
+type readAhead struct {
+	sync.Mutex
+	at   int64
+	text []byte
+}
+
+const readAheadSize = 32 << 10
 
 // end is where a row ends that is spelled as LoopX spells it: a comma is between
 // two rows and nothing behind the last.

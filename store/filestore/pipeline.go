@@ -137,6 +137,9 @@ func (p *pipeline) cut(ctx context.Context, c *cutter) {
 }
 
 func (b *batch) fill(c *cutter) {
+	if b.text == nil { // growing it by steps would copy it many times
+		b.text = make([]byte, 0, min(batchSize+batchSize/4, c.end-c.offset()))
+	}
 	b.rows, b.text, b.err = b.rows[:0], b.text[:0], nil
 	for b.err == nil && len(b.text) < batchSize {
 		r, err := c.cut(&b.text)
@@ -167,7 +170,6 @@ func (p *pipeline) seal(s *sealer, w *walk) {
 // read makes of a row that was proved before what an audit shows of it.
 func (r *row) read(state authority.Digest) {
 	r.err = r.check()
-	r.key = keyOf(r.operationID)
 	r.digest = state
 }
 

@@ -2,7 +2,6 @@ package filestore
 
 import (
 	"context"
-	"io"
 	"maps"
 	"slices"
 	"sync"
@@ -16,7 +15,7 @@ import (
 // that holds the same bytes under the same identity need not be proved again. Stores that
 // share one, and goroutines, may use it at once. The zero value has met nothing.
 //
-// An audit is always remembered. A mere read is when a journal of its length is proved a second
+// An audit is remembered, unless its caller reads only once. Anything else is when a journal of its length is proved a second
 // time, so that a single question pays nothing.
 type Proofs struct {
 	mu    sync.Mutex
@@ -94,7 +93,7 @@ func (p *Proofs) keep(made *proof) {
 // cannot be read again, or that was changed meanwhile, is not remembered.
 func (p *Proofs) note(ctx context.Context, v *view, lineage *authority.Lineage) {
 	d := v.document
-	if again := p.again(d.meeting()); !again && lineage == nil && len(p.candidates(d.meeting())) == 0 {
+	if again := p.again(d.meeting()); !again && (lineage == nil || checksum.Unwanted(ctx)) && len(p.candidates(d.meeting())) == 0 {
 		return
 	}
 	if sum, ok := d.sum(ctx); ok && !v.written() {
@@ -155,7 +154,7 @@ func (p *Proofs) of(ctx context.Context, d *document) *proof {
 
 // sum is the checksum of the whole document; false when it cannot be read.
 func (d *document) sum(ctx context.Context) (sum authority.Digest, ok bool) {
-	sum, err := checksum.Of(ctx, io.NewSectionReader(d.file, 0, d.size))
+	sum, err := checksum.Of(ctx, d.file, d.size)
 	return sum, err == nil
 }
 

@@ -102,7 +102,7 @@ func TestSpellings(t *testing.T) {
 			must(t, err)
 			text, err := os.ReadFile(store.Path())
 			must(t, err)
-			for seed := range uint64(4) {
+			for _, seed := range fixture.Scale([]uint64{0, 2}, []uint64{0, 1, 2, 3}) {
 				s := &speller{random: rand.New(rand.NewPCG(seed, 1)), twice: seed > 1}
 				s.value(text)
 				auditSpelling(t, name, s.out, want, s.twice)

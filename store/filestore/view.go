@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -31,6 +32,7 @@ type view struct {
 	lineage  authority.Lineage
 	states   []authority.Digest // of the projections; nil where nobody audited, and there is no lineage
 	index
+	ahead readAhead
 
 	mu     sync.Mutex
 	cutter *cutter // behind the last row of the newest page, from which the next one goes on
@@ -80,6 +82,28 @@ func (v *view) receipt(ctx context.Context, operationID string) (authority.Recei
 	if err := errors.Join(v.unchanged(), ctx.Err()); err != nil {
 		return authority.Receipt{}, err
 	}
+	return v.receiptAt(cursor, operationID)
+}
+
+// Receipts looks up many operations, and checks the file once. It leaves out those that it does not find.
+func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error) {
+	found := make(map[string]authority.Receipt, len(operationIDs))
+	if v.document == nil {
+		return found, nil
+	}
+	for _, id := range operationIDs {
+		if cursor, ok := v.operations[keyOf(id)]; ok {
+			receipt, err := v.receiptAt(cursor, id)
+			if err != nil {
+				return nil, v.store.refuse("receipt", err)
+			}
+			found[id] = receipt
+		}
+	}
+	return found, v.store.refuse("receipt", errors.Join(v.unchanged(), ctx.Err()))
+}
+
+func (v *view) receiptAt(cursor uint32, operationID string) (authority.Receipt, error) {
 	found, err := v.excerpt(int(cursor - 1))
 	if err == nil && found.operation != operationID {
 		err = moved()
@@ -87,7 +111,7 @@ func (v *view) receipt(ctx context.Context, operationID string) (authority.Recei
 	if err != nil {
 		return authority.Receipt{}, err
 	}
-	return authority.Receipt{Cursor: authority.Cursor(cursor), Revision: authority.Revision(found.revision), Receipts: found.receipts}, nil
+	return authority.Receipt{Cursor: authority.Cursor(cursor), Revision: authority.Revision(found.revision), Receipts: bytes.Clone(found.receipts)}, nil
 }
 
 // Scan reads the rows of the page. The audit proved that there are more, and read them.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
@@ -87,8 +88,10 @@ func (w *walk) take(r *row) error {
 	if err := r.inOrder(); err != nil {
 		return err
 	}
-	if err := w.newOperation(r); err != nil {
-		return err
+	if w.known == nil {
+		if err := w.newOperation(r); err != nil {
+			return err
+		}
 	}
 	if r.err != nil {
 		return r.err
@@ -226,6 +229,9 @@ func (f *findings) add(found authority.Finding) {
 }
 
 func (f *findings) of(r *row) {
+	if r.odd == (canonical.Oddities{}) && r.model == "" {
+		return
+	}
 	found := authority.Finding{Cursor: r.place, OperationID: r.operationID, Field: fmt.Sprintf("committed[%d]", r.place-1)}
 	if r.odd.Respelled {
 		found.Code = authority.FindingSpelling

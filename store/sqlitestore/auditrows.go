@@ -5,60 +5,75 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// rebuilt is a row whose state was replayed and proved, on its way to the commit digest
-// and the visitor. Its error is the end of the stream.
+// rebuilt is a row whose state was replayed, on its way to the commit digest and the visitor.
 type rebuilt struct {
 	record
+	parsed     canonical.Delta
 	projection []byte
-	sum        authority.Digest
+	sum        authority.Digest // zero until check has run
 	findings   authority.Findings
-	err        error
 }
 
-// ahead is how many rows the replay may be ahead of the proof; it bounds the memory.
-const ahead = 2
+// Rows pass between the goroutines in batches, since handing over a short row costs more than proving it.
+// A batch may be longer by one row.
+const (
+	auditBatches    = 3
+	auditBatchBytes = 256 << 10
+)
 
-// stream replays the rows behind start and shows them. Two goroutines share the hashing:
-// one replays and takes the state digest, the caller's takes the commit digest, the
-// logical digest and the visitor.
+// rebuiltBatch is a run of rows, and the error that follows them.
+type rebuiltBatch struct {
+	rows []rebuilt
+	text []byte // holds their projections
+	size int
+	err  error
+}
+
+// stream replays the rows behind start and shows them. Two goroutines share the work: one reads
+// and replays, the caller's takes the commit digest, the logical digest and the visitor.
 func (a *audit) stream(ctx context.Context, s *session, start *replayer, end ending) error {
-	rows, free, done := make(chan rebuilt, ahead), make(chan []byte, ahead+4), make(chan struct{})
-	finished := make(chan struct{})
-	go func() {
-		defer close(finished)
-		defer close(rows)
-		if err := s.rebuild(ctx, start, end.cursor, rows, free, done); err != nil {
-			send(rows, done, rebuilt{err: err})
-		}
-	}()
-	err := a.prove(start.identity, rows, free)
-	close(done)
-	<-finished // the connection is free again
-	return err
-}
-
-// send reports whether somebody still listens.
-func send(rows chan<- rebuilt, done <-chan struct{}, row rebuilt) bool {
-	select {
-	case rows <- row:
-		return true
-	case <-done:
-		return false
+	// Each channel has room for all batches, so no send waits.
+	full, free := make(chan *rebuiltBatch, auditBatches), make(chan *rebuiltBatch, auditBatches)
+	for range auditBatches {
+		free <- &rebuiltBatch{}
 	}
+	var reading sync.WaitGroup
+	defer reading.Wait() // the connection is free again
+	replaying, stop := context.WithCancel(ctx)
+	defer stop()
+	defer close(free)
+	reading.Go(func() {
+		defer close(full)
+		s.rebuild(replaying, start, end.cursor, full, free)
+	})
+	for b := range full {
+		if err := a.prove(ctx, start.identity, b); err != nil {
+			return err
+		}
+		b.rows, b.text, b.size = b.rows[:0], b.text[:0], 0
+		free <- b
+	}
+	return nil
 }
 
-// prove takes the rows in order and gives their buffers back.
-func (a *audit) prove(id authority.Identity, rows <-chan rebuilt, free chan<- []byte) error {
+func (a *audit) prove(ctx context.Context, id authority.Identity, b *rebuiltBatch) error {
 	proof := replayer{identity: id}
-	for row := range rows {
-		if row.err != nil {
-			return row.err
+	for _, row := range b.rows {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if row.sum.IsZero() {
+			if err := row.check(); err != nil {
+				return err
+			}
 		}
 		if err := proof.prove(row.record, row.projection); err != nil {
 			return err
@@ -66,12 +81,8 @@ func (a *audit) prove(id authority.Identity, rows <-chan rebuilt, free chan<- []
 		if err := a.show(id, row); err != nil {
 			return err
 		}
-		select {
-		case free <- row.projection:
-		default:
-		}
 	}
-	return nil
+	return b.err
 }
 
 func (a *audit) show(id authority.Identity, row rebuilt) error {
@@ -93,56 +104,66 @@ func (a *audit) show(id authority.Identity, row rebuilt) error {
 }
 
 // rebuild replays the rows behind p to the end and sends them.
-func (s *session) rebuild(ctx context.Context, p *replayer, end uint64,
-	to chan<- rebuilt, free <-chan []byte, done <-chan struct{}) error {
+func (s *session) rebuild(ctx context.Context, p *replayer, end uint64, full chan<- *rebuiltBatch, free <-chan *rebuiltBatch) {
+	b := <-free
 	err := s.records(ctx, p.cursor+1, math.MaxInt64, func(r record) error {
-		select {
-		case p.spare = <-free:
-		default:
-			p.spare = nil
+		// A waiting batch means that the other goroutine is the slower one.
+		if err := s.rebuildRow(p, r, b, len(full) > 0); err != nil || b.size < auditBatchBytes {
+			return err
 		}
-		row, err := s.rebuildRow(p, r)
-		if err == nil && !send(to, done, row) {
-			err = errUnheard
+		full <- b
+		if b = <-free; b == nil {
+			return errUnheard
 		}
-		return err
-	})
-	switch {
-	case errors.Is(err, errUnheard):
 		return nil
-	case err == nil && p.cursor != end:
-		return violation(notContiguous).Field("commits.cursor").At(p.cursor + 1)
+	})
+	if err == nil && p.cursor != end {
+		err = violation(notContiguous).Field("commits.cursor").At(p.cursor + 1)
 	}
-	return err
+	if b != nil {
+		b.err = err
+		full <- b
+	}
 }
 
 var errUnheard = errors.New("nobody listens any more")
 
-func (s *session) rebuildRow(p *replayer, r record) (rebuilt, error) {
-	row := rebuilt{record: r}
-	next, err := p.follow(r)
-	if err != nil {
-		return row, err
+// rebuildRow adds a row to the batch. Unless it is to check the row, it leaves that to the receiver.
+func (s *session) rebuildRow(p *replayer, r record, b *rebuiltBatch, check bool) error {
+	if err := p.replay(r); err != nil {
+		return err
 	}
-	if row.sum = authority.DigestOf(next); !equals(row.sum, r.state) {
-		return row, wrongState(r)
+	start := len(b.text)
+	b.text = p.tree.AppendTo(slices.Grow(b.text, len(p.state)))
+	row := rebuilt{record: r, projection: slices.Clip(b.text[start:]), parsed: p.delta}
+	checkpoint := covering(r.cursor) == r.cursor
+	if check || checkpoint {
+		if err := row.check(); err != nil {
+			return err
+		}
 	}
-	row.projection = next
-	row.findings, err = oddities(r, p.delta)
-	if err != nil {
-		return row, err
-	}
-	if covering(r.cursor) == r.cursor {
-		respelled, err := s.matchCheckpoint(r, next)
+	if checkpoint {
+		respelled, err := s.matchCheckpoint(r, row.projection)
 		if err != nil {
-			return row, err
+			return err
 		}
 		if respelled {
 			row.findings = append(row.findings, finding(r, authority.FindingSpelling, "checkpoints.projection"))
 		}
 	}
-	p.advance(r, next)
-	return row, nil
+	p.advance(r, row.projection)
+	b.rows = append(b.rows, row)
+	b.size += len(row.projection) + len(r.delta) + len(r.events) + len(r.receipts)
+	return nil
+}
+
+// check proves the state digest and looks for oddities.
+func (row *rebuilt) check() (err error) {
+	if row.sum = authority.DigestOf(row.projection); !equals(row.sum, row.state) {
+		return wrongState(row.record)
+	}
+	row.findings, err = oddities(row.record, row.parsed)
+	return err
 }
 
 // matchCheckpoint proves that a checkpoint holds the state that was replayed.
@@ -170,7 +191,7 @@ func oddities(r record, delta canonical.Delta) (found authority.Findings, err er
 		name    string
 		text    []byte
 		inspect func([]byte) (canonical.Oddities, error)
-	}{{"commits.delta", r.delta, delta.Inspect}, {"commits.events", r.events, canonical.Inspect}, {"commits.receipts", r.receipts, canonical.Inspect}} {
+	}{{"commits.delta", r.delta, delta.Inspect}, {"commits.events", r.events, inspectCanonical}, {"commits.receipts", r.receipts, inspectCanonical}} {
 		odd, err := column.inspect(column.text)
 		if err != nil {
 			return nil, notJSON(spoken(column.name), err).Field(column.name).At(r.cursor).Operation(r.operationID)
@@ -189,4 +210,9 @@ func oddities(r record, delta canonical.Delta) (found authority.Findings, err er
 		found = append(found, finding(r, authority.FindingSpelling, "commits."+column))
 	}
 	return found, nil
+}
+
+// inspectCanonical is canonical.Inspect for text that is known to be canonical.
+func inspectCanonical(text []byte) (canonical.Oddities, error) {
+	return canonical.Oddities{InexactInteger: canonical.HoldsInexactInteger(text)}, nil
 }

@@ -24,13 +24,13 @@ type CandidateOptions struct {
 	BusyWait time.Duration
 	// Proved is a row up to which an audit has proved the candidate, zero for none.
 	Proved authority.Cursor
-	// BatchRows is how many rows share a transaction; zero is 512. A batch also ends at
+	// BatchRows is how many rows share a transaction; zero is 4096. A batch also ends at
 	// 16 MiB of text.
 	BatchRows int
 }
 
 const (
-	defaultBatchRows = 512
+	defaultBatchRows = 4096
 	batchBytes       = 16 << 20
 )
 
@@ -197,11 +197,12 @@ func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 			return err
 		}
 	}
-	parcel := c.line.blank()
-	parcel.take(c.session.identity, row)
-	if err := fits(parcel.size(), row.OperationID); err != nil {
+	size := request{c.session.identity, uint64(row.Cursor), row.OperationID, row.Events, row.Projection, row.Receipts}.size()
+	if err := fits(size, row.OperationID); err != nil {
 		return placed(err, uint64(row.Cursor))
 	}
+	parcel := c.line.blank(size)
+	parcel.take(c.session.identity, row)
 	if err := c.line.send(ctx, parcel); err != nil {
 		return err
 	}

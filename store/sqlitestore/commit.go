@@ -217,7 +217,7 @@ func (d *deriver) derive(n *newCommit) error {
 	if err != nil {
 		return violation("SQLite authority delta cannot be built").At(n.cursor).Operation(n.operation).Because(err)
 	}
-	n.delta = delta.AppendBuilt(nil) // never a used buffer: the tree refers to it
+	n.delta = delta.AppendBuilt(n.delta[:0]) // the tree refers to ParseDelta's copy
 	stored, err := canonical.ParseDelta(n.delta)
 	if err == nil {
 		err = d.tree.Apply(stored)

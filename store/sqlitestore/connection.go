@@ -50,6 +50,7 @@ var pragmas = []struct {
 }{
 	{"foreign_keys", 1},
 	{"synchronous", 2},
+	{"cache_size", -4096}, // KiB: holds a page of the comparison, whose rows are read twice
 }
 
 // connector opens connections that have their pragmas set.

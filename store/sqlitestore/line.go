@@ -16,6 +16,7 @@ import (
 type line struct {
 	raw, made chan *parcel
 	free      chan *parcel
+	large     chan *parcel  // all parcels for large rows that are not under way
 	broken    chan struct{} // closed with the first fault
 	fault     error
 	once      sync.Once
@@ -27,10 +28,16 @@ type line struct {
 type parcel struct {
 	newCommit
 	durable chan<- newest // set for the question
+	home    chan<- *parcel
 }
 
-// inLine is how many rows wait between two stages; it bounds the memory.
-const inLine = 2
+// Up to inLine rows wait between two stages, so that the others go on while one waits for the disk.
+// To bound the memory, only largeInLine rows above largeRow bytes are under way at a time.
+const (
+	inLine      = 64
+	largeRow    = 32 << 10
+	largeInLine = 6
+)
 
 func startLine(s *session, from newest, batchRows int) (*line, error) {
 	digest := ""
@@ -43,7 +50,10 @@ func startLine(s *session, from newest, batchRows int) (*line, error) {
 	}
 	l := &line{
 		raw: make(chan *parcel, inLine), made: make(chan *parcel, inLine),
-		free: make(chan *parcel, 3*inLine), broken: make(chan struct{}),
+		free: make(chan *parcel, 3*inLine), large: make(chan *parcel, largeInLine), broken: make(chan struct{}),
+	}
+	for range largeInLine {
+		l.large <- &parcel{home: l.large}
 	}
 	l.running.Add(2)
 	go func() {
@@ -69,12 +79,20 @@ func (l *line) breaks(err error) {
 }
 
 // blank is a parcel to fill, with the buffers of one that has arrived.
-func (l *line) blank() *parcel {
+func (l *line) blank(size int) *parcel {
+	if size > largeRow {
+		select {
+		case p := <-l.large:
+			return p
+		case <-l.broken:
+			return &parcel{}
+		}
+	}
 	select {
 	case p := <-l.free:
 		return p
 	default:
-		return &parcel{}
+		return &parcel{home: l.free}
 	}
 }
 
@@ -157,7 +175,7 @@ func (l *line) write(w *batch) {
 		}
 		if before != nil {
 			select {
-			case l.free <- before:
+			case before.home <- before:
 			default:
 			}
 		}

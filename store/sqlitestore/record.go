@@ -198,19 +198,20 @@ type request struct {
 }
 
 // pieces are the texts whose sequence is the canonical form.
-func (q request) pieces() [9][]byte {
+func (q request) pieces() [10][]byte {
 	expected := []byte("null")
 	if q.cursor > 1 {
-		expected = append(append([]byte{'"'}, revision(q.identity, q.cursor-1)...), '"')
+		expected = append(append(make([]byte, 0, 64), '"'), q.identity...)
+		expected = append(strconv.AppendUint(append(expected, ':'), q.cursor-1, 10), '"')
 	}
-	return [9][]byte{
-		[]byte(`{"events":`), q.events,
-		[]byte(`,"expected_provider_revision":`), expected,
-		[]byte(`,"next_projection":`), q.projection,
-		canonical.AppendString([]byte(`,"operation_id":`), q.operation),
-		append([]byte(`,"receipts":`), q.receipts...), []byte(`}`),
+	return [10][]byte{
+		requestKeys[0], q.events, requestKeys[1], expected, requestKeys[2], q.projection,
+		canonical.AppendString(append(make([]byte, 0, 32+len(q.operation)), `,"operation_id":`...), q.operation),
+		requestKeys[3], q.receipts, requestKeys[4],
 	}
 }
+
+var requestKeys = [...][]byte{[]byte(`{"events":`), []byte(`,"expected_provider_revision":`), []byte(`,"next_projection":`), []byte(`,"receipts":`), []byte(`}`)}
 
 func (q request) digest() (d authority.Digest) {
 	sum := sha256.New()

@@ -32,6 +32,9 @@ var errMoved = errors.New("the database was written after the view was made")
 
 // View audits the history and keeps the snapshot it audited. Close it.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
+	if known, ok := s.Recall(ctx); ok {
+		return known, nil
+	}
 	v, err := s.view(ctx)
 	if err != nil {
 		return nil, s.answer("audit", err, unreadable)
@@ -74,12 +77,7 @@ func (v *view) prove(ctx context.Context, a *audit) (err error) {
 	if err := v.lens.exec("BEGIN"); err != nil {
 		return err
 	}
-	if known, ok := v.store.options.Proofs.recall(ctx, v.lens); ok {
-		a.Lineage, err = known, v.lens.admit()
-	} else {
-		err = a.run(ctx, v.lens.session)
-	}
-	if err != nil {
+	if err := a.run(ctx, v.lens.session); err != nil {
 		return err
 	}
 	v.lineage = a.Lineage

@@ -1,0 +1,101 @@
+package side
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// recaller is a store that recognises, by reading all its bytes, that this process has audited them.
+type recaller interface {
+	Recall(context.Context) (authority.View, bool)
+}
+
+var errNotRecalled = errors.New("the store needs an audit")
+
+// recalled asks a view of an audited store that ends at cursor. Whatever makes it return false,
+// the caller audits the store, which names the cause.
+func (g *Goal) recalled(ctx context.Context, ref Ref, cursor authority.Cursor, ask func(authority.View) error) bool {
+	return g.With(ctx, ref, func(store History) (err error) {
+		known, ok := store.(recaller)
+		if !ok {
+			return errNotRecalled
+		}
+		view, ok := known.Recall(ctx)
+		if !ok {
+			return errNotRecalled
+		}
+		defer Closing(view, &err)
+		if view.Lineage().End.Cursor != cursor {
+			return errNotRecalled
+		}
+		return ask(view)
+	}) == nil
+}
+
+// recalledLineage is recalled for a caller that needs no row.
+func (g *Goal) recalledLineage(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
+	ok = g.recalled(ctx, ref, cursor, func(view authority.View) error {
+		l = view.Lineage()
+		return nil
+	})
+	return l, ok
+}
+
+// recalledProof is recalled with the head, for a history that passes through the end of source.
+func (g *Goal) recalledProof(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
+	ok = g.recalled(ctx, ref, cursor, func(view authority.View) error {
+		page, err := view.Scan(ctx, source.Cursor-1, 1)
+		if err != nil || len(page.Transactions) != 1 || page.Transactions[0].Revision != source.Revision {
+			return errNotRecalled
+		}
+		newest, err := view.Load(ctx)
+		p = Proof{Lineage: view.Lineage(), Head: bytes.Clone(newest.Projection), Fields: head.FieldManifest(newest.Projection)}
+		return err
+	})
+	return p, ok
+}
+
+// Revisions proves that a store is what was bound, and shows the revision of each row once, in order.
+func (g *Goal) Revisions(ctx context.Context, ref Ref, bound manifest.Binding, show func(authority.Cursor, authority.Revision) error) error {
+	var shown authority.Cursor
+	next := func(row authority.Transaction) error {
+		if row.Cursor <= shown {
+			return nil
+		}
+		err := show(row.Cursor, row.Revision)
+		if err == nil {
+			shown = row.Cursor
+		}
+		return err
+	}
+	if g.recalled(ctx, ref, bound.Cursor, func(view authority.View) error {
+		outliner, ok := view.(authority.Outliner)
+		if !ok || SameEnd(bound, view.Lineage()) != nil {
+			return errNotRecalled
+		}
+		const pageRows = 64
+		for more := true; more; {
+			page, _, err := outliner.Outline(ctx, shown, pageRows)
+			for i := 0; err == nil && i < len(page.Transactions); i++ {
+				err = next(page.Transactions[i])
+			}
+			if err != nil {
+				return err
+			}
+			more = page.HasMore
+		}
+		return nil
+	}) {
+		return nil
+	}
+	lineage, err := g.Reread(ctx, ref, nil, func(row authority.Row) error { return next(row.Transaction) })
+	if err != nil {
+		return err
+	}
+	return SameEnd(bound, lineage)
+}
