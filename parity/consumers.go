@@ -45,7 +45,11 @@ func (c *comparison) compareConsumers(context.Context) {
 	seen := make([]lists, len(c.sides))
 	names := map[string]bool{}
 	for i, s := range c.sides {
-		seen[i] = consumersOf(s.head.Projection)
+		if i > 0 && bytes.Equal(s.head.Projection, c.sides[0].head.Projection) {
+			seen[i] = seen[0]
+		} else {
+			seen[i] = consumersOf(s.head.Projection)
+		}
 		if seen[i] == nil {
 			c.skip(CheckConsumers, fmt.Sprintf("the head of arm %s has no list of Todos; it is compared by its bytes alone", s.Name))
 			return

@@ -103,14 +103,19 @@ func (c *comparison) ownOperations(ctx context.Context, s *side) {
 // where it does.
 func (c *comparison) sameAnswers(name CheckName, d Difference, sides []*side, of func(i int) string) {
 	values := make([][]byte, len(sides))
-	d.Values = map[string]string{}
-	for i, s := range sides {
+	for i := range sides {
 		if answer := of(i); answer != "" {
-			values[i], d.Values[s.Name] = []byte(answer), answer
+			values[i] = []byte(answer)
 		}
 	}
-	if left, _ := apart(values); left >= 0 {
-		d.Arm = oddOf(sides, values)
-		c.differs(name, d)
+	if left, _ := apart(values); left < 0 {
+		return
 	}
+	d.Arm, d.Values = oddOf(sides, values), map[string]string{}
+	for i, s := range sides {
+		if values[i] != nil {
+			d.Values[s.Name] = string(values[i])
+		}
+	}
+	c.differs(name, d)
 }

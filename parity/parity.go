@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -93,6 +94,7 @@ type side struct {
 	operations chainedIDs                   // ids as the walk met them
 	outlined   *authority.LogicalHash       // over its rows, nil where the walk read their projections
 	receipts   map[string]authority.Receipt // what the view said about the page at hand, by operation
+	reading    sync.WaitGroup               // a page is being read ahead; a view is asked one thing at a time
 }
 
 func (s *side) journal() bool { return s.View != nil }
@@ -135,12 +137,14 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 // load takes the head of every arm. An arm without one is a failure: an empty
 // answer can stand for a tenant that was not set.
 func (c *comparison) load(ctx context.Context) {
+	var projecting sync.WaitGroup
+	defer projecting.Wait()
 	for _, s := range c.sides {
 		if !s.journal() {
 			projection, err := s.Head(ctx)
 			s.head.Projection = projection
 			if !c.unread(CheckHead, s, err) {
-				s.project()
+				projecting.Go(s.project)
 			}
 			continue
 		}
@@ -157,7 +161,7 @@ func (c *comparison) load(ctx context.Context) {
 		}
 		s.head = head
 		if !c.unread(CheckHead, s, err) {
-			s.project()
+			projecting.Go(s.project)
 		}
 	}
 }
@@ -174,6 +178,7 @@ func (s *side) project() {
 // headAt is the state at the end of the window, which stands in for the head of
 // a source that went on.
 func headAt(ctx context.Context, s *side, cursor authority.Cursor) (authority.Head, error) {
+	s.reading.Wait()
 	page, err := s.View.Scan(ctx, cursor-1, 1)
 	if err != nil {
 		return authority.Head{}, err

@@ -49,26 +49,27 @@ func (s *side) receipt(ctx context.Context, id string) (authority.Receipt, error
 	if receipt, asked := s.receipts[id]; asked {
 		return receipt, nil
 	}
+	s.reading.Wait()
 	return s.View.Receipt(ctx, id)
 }
 
 // askReceipts asks a view that can answer for many operations at once about those of
 // a page. What it does not answer, or fails at, is asked again one by one.
-func (s *side) askReceipts(ctx context.Context, page []authority.Transaction) {
+func (s *side) askReceipts(ctx context.Context, page []authority.Transaction) map[string]authority.Receipt {
 	view, can := s.View.(interface {
 		Receipts(context.Context, []string) (map[string]authority.Receipt, error)
 	})
-	s.receipts = nil
 	if !can {
-		return
+		return nil
 	}
 	ids := make([]string, len(page))
 	for i := range page {
 		ids[i] = page[i].OperationID
 	}
 	if receipts, err := view.Receipts(ctx, ids); err == nil {
-		s.receipts = receipts
+		return receipts
 	}
+	return nil
 }
 
 // ownReceipt holds the receipt of an operation against the row of the same arm:

@@ -28,6 +28,9 @@ func (c *comparison) walkRows(ctx context.Context) {
 		return
 	}
 	streams := c.streams()
+	for _, s := range streams {
+		defer s.reading.Wait()
+	}
 	previous := make([]authority.Transaction, len(streams))
 	for {
 		fillAll(ctx, streams)
@@ -73,7 +76,8 @@ func (c *comparison) stopped(streams []*stream) bool {
 }
 
 func takeRows(streams []*stream, cursor authority.Cursor) met {
-	m := met{cursor: cursor}
+	n := len(streams)
+	m := met{cursor, make([]*side, 0, n), make([]*authority.Transaction, 0, n), make([]authority.Digest, 0, n)}
 	for _, s := range streams {
 		row, state := s.take(cursor)
 		m.sides, m.rows, m.states = append(m.sides, s.side), append(m.rows, row), append(m.states, state)
@@ -161,7 +165,9 @@ var rowFields = []struct {
 	check CheckName
 	of    func(*authority.Transaction) []byte
 }{
-	{"operation_id", CheckScans, func(t *authority.Transaction) []byte { return canonical.AppendString(nil, t.OperationID) }},
+	{"operation_id", CheckScans, func(t *authority.Transaction) []byte {
+		return canonical.AppendString(make([]byte, 0, len(t.OperationID)+2), t.OperationID)
+	}},
 	{"events", CheckScans, func(t *authority.Transaction) []byte { return t.Events }},
 	{"projection", CheckScans, func(t *authority.Transaction) []byte { return t.Projection }},
 	{"receipts", CheckReceipts, func(t *authority.Transaction) []byte { return t.Receipts }},

@@ -3,7 +3,6 @@ package parity
 import (
 	"context"
 	"crypto/sha256"
-	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
@@ -40,6 +39,7 @@ type stream struct {
 	ended   bool
 	broken  string // the rule of a scan that the last page broke
 	err     error
+	coming  chan fetched // the next page, which is read while this one is compared
 }
 
 // streams are those of all arms. Projections are left out where every arm can name them by their digests.
@@ -84,31 +84,53 @@ func (s *stream) take(cursor authority.Cursor) (row *authority.Transaction, stat
 // due says whether the last page is used up and another follows.
 func (s *stream) due() bool { return s.next == len(s.page) && !s.ended }
 
-// fill fetches a page.
-func (s *stream) fill(ctx context.Context) {
-	s.page, s.next = nil, 0
-	limit := s.limit
-	if s.through != 0 {
-		limit = int(min(uint64(limit), uint64(s.through-s.after)))
-	}
-	page, err := s.read(ctx, limit)
-	if err != nil {
-		s.err, s.ended = err, true
-		return
-	}
-	s.broken = pageBreaks(page, s.after, limit)
-	s.ended = !page.HasMore || s.broken != "" || page.Next == s.through
-	s.page, s.after = page.Transactions, page.Next
-	s.limit = rowsFor(largest(page.Transactions), walkBytes)
-	s.askReceipts(ctx, page.Transactions)
+// fetched is a page with what the view says about its operations.
+type fetched struct {
+	authority.Page
+	limit    int
+	states   []authority.Digest
+	receipts map[string]authority.Receipt
+	err      error
 }
 
-func (s *stream) read(ctx context.Context, limit int) (page authority.Page, err error) {
-	if s.outline == nil {
-		return s.View.Scan(ctx, s.after, limit)
+// request starts reading the next page, unless that is under way.
+func (s *stream) request(ctx context.Context) {
+	if s.coming != nil {
+		return
 	}
-	page, s.states, err = s.outline.Outline(ctx, s.after, limit)
-	return page, err
+	f, after, coming := fetched{limit: s.limit}, s.after, make(chan fetched, 1)
+	if s.through != 0 {
+		f.limit = int(min(uint64(f.limit), uint64(s.through-after)))
+	}
+	s.coming = coming
+	s.reading.Go(func() {
+		if s.outline == nil {
+			f.Page, f.err = s.View.Scan(ctx, after, f.limit)
+		} else {
+			f.Page, f.states, f.err = s.outline.Outline(ctx, after, f.limit)
+		}
+		if f.err == nil {
+			f.receipts = s.askReceipts(ctx, f.Transactions)
+		}
+		coming <- f
+	})
+}
+
+// fill takes the page that was requested.
+func (s *stream) fill(ctx context.Context) {
+	f := <-s.coming
+	s.page, s.next, s.coming = nil, 0, nil
+	if f.err != nil {
+		s.err, s.ended = f.err, true
+		return
+	}
+	s.broken = pageBreaks(f.Page, s.after, f.limit)
+	s.ended = !f.HasMore || s.broken != "" || f.Next == s.through
+	s.page, s.after, s.states, s.receipts = f.Transactions, f.Next, f.states, f.receipts
+	s.limit = rowsFor(largest(f.Transactions), walkBytes)
+	if !s.ended && s.outline != nil { // a second page with projections would take too much memory
+		s.request(ctx)
+	}
 }
 
 // pageBreaks names the rule that a page breaks by itself, or nothing.
@@ -136,13 +158,16 @@ func largest(rows []authority.Transaction) int {
 // fillAll fetches the pages that are due side by side: replaying one arm's
 // deltas takes as long as reading the other.
 func fillAll(ctx context.Context, streams []*stream) {
-	var filling sync.WaitGroup
 	for _, s := range streams {
 		if s.due() {
-			filling.Go(func() { s.fill(ctx) })
+			s.request(ctx)
 		}
 	}
-	filling.Wait()
+	for _, s := range streams {
+		if s.due() {
+			s.fill(ctx)
+		}
+	}
 }
 
 // lowest is the cursor of the next row of any stream; false when all have ended.
