@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -79,6 +80,9 @@ func displayOnly(registered Registration) []Remark {
 	state, err := legacy.ReadState(registered.StateFile)
 	if err != nil {
 		return nil // reported when the files are loaded
+	}
+	if !bytes.Contains(state, []byte(" provider_revision=")) {
+		return nil // spares parsing a file that has no watermark
 	}
 	marks, err := legacy.Watermarks(state)
 	if err != nil || len(marks) == 0 {

@@ -113,7 +113,7 @@ func begins(text string, w words) bool {
 				return true
 			}
 		}
-		at := strings.IndexAny(rest, ":：")
+		at := strings.IndexFunc(rest, func(r rune) bool { return r == ':' || r == '：' })
 		if more = at >= 0; more {
 			_, size := utf8.DecodeRuneInString(rest[at:])
 			rest = stripLeft(rest[at+size:])

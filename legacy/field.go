@@ -129,7 +129,7 @@ func (f *field) token(value []byte) (token string, ok bool) {
 	return token, ok && token == compact(token) && string(f.read(token)) == string(value)
 }
 
-func literal(s string) []byte { return canonical.AppendString(nil, s) }
+func literal(s string) []byte { return canonical.AppendString(make([]byte, 0, len(s)+2), s) }
 
 func matching(shape func() *regexp.Regexp) func(string) []byte {
 	return func(token string) []byte { return readText(shaped(shape, lower(strip(token)))) }

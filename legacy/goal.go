@@ -177,19 +177,25 @@ func (g *Goal) Projection() (authority.Canonical, error) {
 	if len(blocking) > 0 {
 		return nil, &HoldError{Holds: blocking}
 	}
-	rows := g.Listing.entering()
-	slices.SortFunc(rows, func(a, b *Row) int { return canonical.CompareKeys(a.TodoID, b.TodoID) })
-	var todos, leases [][]byte
-	for _, row := range rows {
-		todos = append(todos, row.Record())
-	}
+	var leases [][]byte
 	active := g.activeIDs()
 	for _, lease := range g.Leases {
 		if active[lease.TodoID] {
 			leases = append(leases, lease.Record)
 		}
 	}
-	return head.New(g.Files.Goal, g.Files.mode(g.Document), canonical.List(todos...), canonical.List(leases...)), nil
+	return head.New(g.Files.Goal, g.Files.mode(g.Document), recordsOf(g.Listing), canonical.List(leases...)), nil
+}
+
+// todos is the list of records that enter a head, by id.
+func (l *Listing) todos() []byte {
+	rows := l.entering()
+	slices.SortFunc(rows, func(a, b *Row) int { return canonical.CompareKeys(a.TodoID, b.TodoID) })
+	var todos [][]byte
+	for _, row := range rows {
+		todos = append(todos, row.Record())
+	}
+	return canonical.List(todos...)
 }
 
 // leaseLiveness: an active lease holds a freeze, but a head can be read beside it.

@@ -35,7 +35,21 @@ func (g *Goal) inspectState() {
 // the text decides what it says. Nobody changes a Document or a Listing that was read.
 var inspected struct {
 	sync.Mutex
-	said Goal
+	said  Goal
+	todos []byte // of said.Listing, once asked for
+}
+
+// recordsOf is l.todos, computed once for the text that was inspected last.
+func recordsOf(l *Listing) []byte {
+	inspected.Lock()
+	defer inspected.Unlock()
+	if l != inspected.said.Listing {
+		return l.todos()
+	}
+	if inspected.todos == nil {
+		inspected.todos = l.todos()
+	}
+	return inspected.todos
 }
 
 // inspectText judges the text alone.
@@ -43,14 +57,18 @@ func inspectText(state []byte) Goal {
 	inspected.Lock()
 	defer inspected.Unlock()
 	if g := &inspected.said; g.Document == nil || !bytes.Equal(g.Document.src, state) {
-		*g = Goal{Document: Parse(state)}
+		*g, inspected.todos = Goal{Document: Parse(state)}, nil
 		g.inspectTodos()
 	}
 	return inspected.said
 }
 
 func (g *Goal) inspectTodos() {
+	var old *Listing // stays nil for text that is not UTF-8, which the later reading refuses
+	var reading sync.WaitGroup
+	reading.Go(func() { old, _ = g.Document.Read(Release051) })
 	later, err := g.Document.Read(Later)
+	reading.Wait()
 	if broken, is := errors.AsType[*SyntaxError](err); is {
 		g.note(Finding{Code: CodeStateUnreadable, Weight: Blocking, Key: broken.Reason, Line: broken.Line, Detail: broken.Error()})
 		return
@@ -62,7 +80,9 @@ func (g *Goal) inspectTodos() {
 		g.inspectRow(row)
 	}
 	g.inspectSections()
-	g.inspectReadings()
+	if old != nil {
+		g.inspectReadings(old)
+	}
 }
 
 // holderOpen reports whether a lock's holder record says no end.
@@ -229,12 +249,8 @@ func (g *Goal) inspectSections() {
 
 // inspectReadings compares the two grammars, and names every line that looks like a
 // Todo and is none.
-func (g *Goal) inspectReadings() {
+func (g *Goal) inspectReadings(old *Listing) {
 	d := g.Document
-	old, err := d.Read(Release051)
-	if err != nil {
-		return // not UTF-8, which the other reading has refused already
-	}
 	byLine := map[int]*Row{}
 	for _, row := range old.Rows {
 		byLine[row.Line] = row
@@ -245,7 +261,10 @@ func (g *Goal) inspectReadings() {
 		g.compareRow(row, byLine[row.Line])
 	}
 	for i := range d.lines {
-		if t, is := parseTask(d.text(i)); is && !taken[i+1] {
+		if taken[i+1] {
+			continue
+		}
+		if t, is := parseTask(d.text(i)); is {
 			g.note(d.lookAlike(i, t, byLine[i+1]))
 		}
 	}
@@ -282,8 +301,10 @@ func (g *Goal) compareRow(later, old *Row) {
 		b["priority"], b["title"] = literal(p), literal(title)
 	}
 	for _, name := range head.LegacyContract().Fields {
-		f := fieldOf(Later, name)
-		if bytes.Equal(a[name], b[name]) || name == "index" || f != nil && f.later && name != "role" {
+		if bytes.Equal(a[name], b[name]) || name == "index" {
+			continue
+		}
+		if f := fieldOf(Later, name); f != nil && f.later && name != "role" {
 			continue
 		}
 		if name == "role" && later.Archived {

@@ -70,7 +70,14 @@ func strip(s string) string { return strings.TrimFunc(s, isSpace) }
 func stripLeft(s string) string { return strings.TrimLeftFunc(s, isSpace) }
 
 // compact is " ".join(s.split()).
-func compact(s string) string { return strings.Join(strings.FieldsFunc(s, isSpace), " ") }
+func compact(s string) string {
+	for i, r := range s {
+		if isSpace(r) && (r != ' ' || i == 0 || i == len(s)-1 || s[i-1] == ' ') {
+			return strings.Join(strings.FieldsFunc(s, isSpace), " ")
+		}
+	}
+	return s
+}
 
 // lower is str.lower as far as LoopX's tokens can tell: U+0130 becomes two
 // characters in Python, so it must not pass for the letter i here.

@@ -58,6 +58,9 @@ var (
 // Priority splits a text into priority (in capitals) and title; priority is "" when
 // the text begins with no label that the reading knows.
 func Priority(reading Reading, text string) (priority, title string) {
+	if len(text) > len("[P0]") && hasPrefix(text, "[P") && '0' <= text[2] && text[2] <= '4' && text[3] == ']' {
+		return text[1:3], strip(text[4:]) // the usual label needs no regular expression
+	}
 	label := priorityLater
 	if reading == Release051 {
 		label = priority051

@@ -159,7 +159,7 @@ const CompatibleName = "loopx_migrate_legacy_v1"
 
 // carried are the fields of a record that Markdown carries.
 func carried(record canonical.Map) canonical.Map {
-	m := canonical.Map{}
+	m := make(canonical.Map, len(record))
 	for key, value := range record {
 		if !head.Absent(value) && !unheld[key] && !placed[key] {
 			m[key] = value
@@ -170,7 +170,7 @@ func carried(record canonical.Map) canonical.Map {
 		setDefault(m, "priority", priority)
 		setDefault(m, "title", title)
 	}
-	if text != "" { // heads that an earlier release of this tool made have no class
+	if text != "" && m["task_class"] == nil { // heads that an earlier release of this tool made have no class
 		setDefault(m, "task_class", assumedClass(m.Text("action_kind"), text))
 	}
 	return m
