@@ -308,7 +308,7 @@ func (a asked) rollbackHolds(ctx context.Context, m *manifest.Manifest, found si
 		return nil, err
 	}
 	around, err := hold.Around(a.f.Place, a.f.Registration)
-	holds = hold.OncePerRecord(append(append(holds, long...), around...))
+	holds = hold.OncePerRecord(slices.Concat(holds, long, around, found.Oversized))
 	hold.Sort(holds)
 	return holds, err
 }

@@ -217,3 +217,18 @@ func TestSourceBackFromAServerStaysTheAuthority(t *testing.T) {
 		t.Errorf("receipt of the last commit: %v", err)
 	}
 }
+
+func TestRollbackHoldsWhatPostgreSQLCannotStore(t *testing.T) {
+	t.Parallel()
+	r := tinyRig(t)
+	r.onServer()
+	r.forwardToServer()
+	r.forward()
+	r.commits(authority.KindSQLite, `nul\u0000`, 1)
+	request := onlyRollback()
+	request.OperationID = "back"
+	_, err := r.flow.Run(t.Context(), request)
+	if err == nil || len(hold.AsRefusal(err).Holds) == 0 || hold.AsRefusal(err).Holds[0].Record != `nul\u0000-0` {
+		t.Fatalf("the preview does not name the commit: %v", err)
+	}
+}

@@ -28,8 +28,8 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 				if row.Cursor == through {
 					found.At = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision}
 				}
-				found.Oversized = append(found.Oversized, unholdable(row)...)
 				if row.Cursor > onto.Cursor {
+					found.Oversized = append(found.Oversized, unholdable(row)...)
 					found.Longest += LongestPrint(row)
 				}
 				found.Head = append(found.Head[:0], row.Projection...)
