@@ -3,12 +3,14 @@ package cutover
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -62,6 +64,26 @@ func (w *walk) ahead(ctx context.Context) error {
 		return err
 	}
 	return w.predict(ctx, 3, tail, trips)
+}
+
+// makeFolders creates the folders that the stores move into, which would cost a flush each in the stall.
+func (l leg) makeFolders() error {
+	for _, move := range []struct {
+		store side.Store
+		to    side.Place
+	}{{l.to, side.OwnPlace}, {l.from, l.rest}} {
+		if t := move.store.Traits(); t.Files || t.Fixed {
+			continue
+		}
+		ref, err := move.store.Ref(move.to, side.AccessUntouched)
+		if err == nil {
+			err = atomicfile.MkdirAll(filepath.Dir(ref.Path), 0o700)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // connect leaves a connection to the leg's server open for the stall. It refuses a server that does not answer,

@@ -94,6 +94,9 @@ func (l leg) bind(ctx context.Context) error {
 		l.w.m.Fence.Consumers = side.Consumers(l.w.g, l.w.m, behind.Newest())
 	}
 	l.w.old = &behind
+	if l.w.joins {
+		return nil // prove saves it before a store moves; a run that dies earlier binds again
+	}
 	return l.w.save()
 }
 
@@ -367,9 +370,10 @@ func (l leg) open(ctx context.Context) error {
 		if err := l.to.Open(ctx, ""); err != nil {
 			return err
 		}
-		if err := l.promoted(); err != nil {
+		if err := l.w.unlock(); err != nil { // writers need not wait for the record
 			return err
 		}
+		return l.promoted()
 	}
 	return l.w.unlock()
 }

@@ -248,6 +248,9 @@ func (w *walk) whole(ctx context.Context) error {
 		if err := w.ahead(ctx); err != nil {
 			return w.giveUp(ctx, err)
 		}
+		if err := w.leg().makeFolders(); err != nil {
+			return w.giveUp(ctx, err)
+		}
 		w.timer, watched = startStall(ctx, w.request.MaxStall, w.roundTrip)
 		defer w.timer.stop()
 		w.g.Watch = func(p side.Progress) {

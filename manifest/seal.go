@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -64,6 +65,10 @@ func openSealed(path string, v any) (authority.Digest, error) {
 	if err != nil {
 		return authority.Digest{}, err
 	}
+	_, isManifest := v.(*Manifest)
+	if known := lastManifest.Load(); isManifest && known != nil && bytes.Equal(known.text, text) {
+		return known.SHA256, json.Unmarshal(known.Body, v)
+	}
 	tampered := func(detail string) (authority.Digest, error) {
 		return authority.Digest{}, &TamperedError{File: filepath.Base(path), Detail: detail}
 	}
@@ -84,7 +89,18 @@ func openSealed(path string, v any) (authority.Digest, error) {
 	if err != nil || !bytes.Equal(again, text) {
 		return tampered("it is spelled otherwise")
 	}
+	if isManifest {
+		lastManifest.Store(&opened{env, text})
+	}
 	return digest, nil
+}
+
+// lastManifest has passed all checks. A command reads the same text many times, also in the write stall.
+var lastManifest atomic.Pointer[opened]
+
+type opened struct {
+	envelope
+	text []byte
 }
 
 // write replaces a sealed document durably and reads it back.
