@@ -14,6 +14,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	earlier "github.com/loopx-project/loopx-migrate/internal/compat/released"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
@@ -77,14 +78,10 @@ func BenchmarkRollbackStall(b *testing.B) {
 	}
 }
 
-// stalled reports the mean stall of a walk. LM_BESIDE names another build of this program, made
-// with -tags faultinject: it then walks in turns with this one, and xbeside is the ratio.
+// stalled reports the mean stall of a move, and its ratio to that of release 1e0fbee, which runs in turns with it.
 func stalled(b *testing.B, walk func(program string) func() time.Duration) {
 	b.Helper()
-	walks := []func() time.Duration{walk(program(b, broken))}
-	if beside := os.Getenv("LM_BESIDE"); beside != "" {
-		walks = append(walks, walk(beside))
-	}
+	walks := []func() time.Duration{walk(program(b, broken)), walk(earlier.Program(b, "1e0fbee", "loopx-migrate", "faultinject"))}
 	took, runs := make([]time.Duration, len(walks)), 0
 	for ; b.Loop(); runs++ {
 		for i, once := range walks {
@@ -92,9 +89,7 @@ func stalled(b *testing.B, walk func(program string) func() time.Duration) {
 		}
 	}
 	b.ReportMetric(float64(took[0].Milliseconds())/float64(runs), "ms-stall")
-	if len(took) > 1 {
-		b.ReportMetric(float64(took[0])/float64(took[1]), "xbeside")
-	}
+	b.ReportMetric(float64(took[0])/float64(took[1]), "x-1e0fbee")
 }
 
 func (l load) cutover() []string {
@@ -229,5 +224,25 @@ func (l load) tail(rows int) iter.Seq[fixture.Step] {
 				return
 			}
 		}
+	}
+}
+
+// BenchmarkQuietStall is the stall of both directions when no commit arrives during the command.
+func BenchmarkQuietStall(b *testing.B) {
+	l := load{format: "v1", rows: 1000, todos: 2, text: 100}
+	pristine := newGoal(b, l)
+	for _, command := range []string{"cutover", "rollback"} {
+		b.Run(command, func(b *testing.B) {
+			stalled(b, func(path string) func() time.Duration {
+				return func() time.Duration {
+					g := pristine.copied(b)
+					if g.whole(b, path, l.cutover()...); command == "cutover" {
+						return g.stalls(b).Promotion.duration()
+					}
+					g.whole(b, path, command)
+					return g.stalls(b).Rollback.duration()
+				}
+			})
+		})
 	}
 }

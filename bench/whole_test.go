@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ func (g goal) whole(b *testing.B, path string, words ...string) perf.Cost {
 
 // BenchmarkWholeCutover measures what a user waits for, against a hash of the journal.
 func BenchmarkWholeCutover(b *testing.B) {
-	l := load{format: "v0", rows: 6000, todos: 19, text: 550}
+	l := load{format: "v0", rows: 6000, todos: 15, text: 550}
 	g, current := newGoal(b, l), program(b, released)
 	b.Run("yes", func(b *testing.B) {
 		against(b, g, func() perf.Cost {
@@ -36,13 +37,14 @@ func BenchmarkWholeCutover(b *testing.B) {
 // BenchmarkWholeSmallCommits compares cutover and rollback of a long history with a release.
 func BenchmarkWholeSmallCommits(b *testing.B) {
 	l := load{format: "v1", rows: 100_000, todos: 2, text: 100}
-	pristine := newGoal(b, l)
+	pristine, since := newGoal(b, l), slices.Collect(l.tail(100))
 	programs := []string{program(b, released), earlier.Program(b, "1e0fbee", "loopx-migrate")}
 	var cutover, rollback [2]time.Duration
 	for b.Loop() {
 		for i, path := range programs {
 			g := pristine.copied(b)
 			cutover[i] += g.whole(b, path, l.cutover()...).Wall
+			g.commit(b, slices.Values(since))
 			rollback[i] += g.whole(b, path, "rollback").Wall
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -152,6 +153,7 @@ func (g goal) copied(b *testing.B) goal {
 	b.Helper()
 	dir := b.TempDir()
 	must(b, os.CopyFS(filepath.Join(dir, "runtime"), os.DirFS(g.runtime)))
+	syscall.Sync() // or the command's first flush would write the copy
 	return goalAt(dir)
 }
 

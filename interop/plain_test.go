@@ -92,7 +92,7 @@ func (g plainGoal) proposed(provider string) []string {
 }
 
 // pastes runs a line with a name and a reason filled in, and the line that its preview prints.
-func (g plainGoal) pastes(line []string) {
+func (g goal) pastes(line []string) {
 	g.t.Helper()
 	for i, word := range line {
 		line[i] = strings.NewReplacer("YOUR NAME", "ops", "THE REASON", "known").Replace(word)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -36,11 +37,11 @@ func Source(t testing.TB, commit string) string {
 }
 
 // Program returns the path of a release's loopx-migrate or loopx-fleet.
-func Program(t testing.TB, commit, name string) string {
+func Program(t testing.TB, commit, name string, tags ...string) string {
 	t.Helper()
 	source := Source(t, commit)
-	return cached(t, commit, name, func(path string) error {
-		build := exec.Command("go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-o", path, "./cmd/"+name)
+	return cached(t, commit, name+strings.Join(tags, ""), func(path string) error {
+		build := exec.Command("go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-tags", strings.Join(tags, ","), "-o", path, "./cmd/"+name)
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := build.CombinedOutput(); err != nil {
 			return fmt.Errorf("%w\n%s", err, out)
