@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -390,7 +391,11 @@ func (a *adoption) saveHost(context.Context) error {
 	if a.host.Place == nil {
 		return nil
 	}
-	a.host.RuntimeRoot, a.host.Postgres = a.f.Place.Root(), cmp.Or(a.f.Server, a.host.Postgres)
+	a.host.RuntimeRoot = a.f.Place.Root()
+	// A takeover connects as the owner of the tables, which agents must not inherit.
+	if !a.r.TakeLead || !pgurl.SameDatabase(a.f.Server, a.host.Postgres) {
+		a.host.Postgres = cmp.Or(a.f.Server, a.host.Postgres)
+	}
 	return a.f.Folder.SaveHost(a.host)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -304,6 +305,10 @@ func TestTheLeadOfAClosedPlaceIsTaken(t *testing.T) {
 	c, other := r.copied(), r.copied()
 	take := cutover.Request{Command: cutover.CommandAdopt, OperationID: "op-take", TakeLead: true,
 		Accept: []manifest.Accepted{{Hold: hold.LedElsewhere, Record: root.ID, Owner: "ops", Reason: "it is gone"}}}
+	host, err := c.flow.Folder.LoadHost()
+	must(t, err)
+	host.Postgres = strings.Replace(host.Postgres, pgtest.Admin, "operator", 1)
+	must(t, c.flow.Folder.SaveHost(host))
 	seen, err := c.beside(beside.Adopt)(t.Context(), take)
 	if err != nil {
 		t.Fatal(err)
@@ -313,6 +318,9 @@ func TestTheLeadOfAClosedPlaceIsTaken(t *testing.T) {
 		t.Fatalf("another copy: %v", err)
 	}
 	c.do(take)
+	if kept, err := c.flow.Folder.LoadHost(); err != nil || !strings.Contains(kept.Postgres, "operator") {
+		t.Errorf("agents would connect as the owner of the tables: %s, %v", kept.Postgres, err)
+	}
 	again := toServer(c, cutover.CommandCutover)
 	again.MaxStall = time.Minute
 	c.do(again)
