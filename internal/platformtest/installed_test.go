@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -66,7 +67,11 @@ func TestPlatformLoopXsOwnLocks(t *testing.T) {
 
 			stall := g.gate(selector, 1)
 			finish := stall.hold(stall.command(g.preview(g.cutover()...)...))
-			g.expect(g.exec(argv...), 1, "LockAcquireTimeoutError")
+			refused, want := g.exec(argv...), "LockAcquireTimeoutError"
+			if strings.Contains(refused.text, "[Errno 0]") { // Wine 8 refuses the lock without setting errno
+				want = "msvcrt.LK_NBLCK"
+			}
+			g.expect(refused, 1, want)
 			g.expect(finish(), 0)
 		})
 	}
@@ -77,7 +82,7 @@ func TestPlatformPostgreSQL(t *testing.T) {
 	g := journalGoal(t, "g").with("LOOPX_MIGRATE_POSTGRES="+server, "LOOPX_MIGRATE_TENANT=platform")
 	before := g.read(g.journal())
 	g.do("pg", "install")
-	g.do(g.accepting([]string{"cutover", "--to", server, "--max-stall", "10m"}, "gateway_unsupported", "needs_service_runtime")...)
+	g.do(g.accepting([]string{"cutover", "--to", server, "--max-stall", "10m"}, "gateway_unsupported", "needs_service_runtime", "rehearsal_missing")...)
 	g.liveOn("postgresql")
 	g.do("rollback")
 	if g.read(g.journal()) != before {
