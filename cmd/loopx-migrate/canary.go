@@ -36,10 +36,7 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if c.Int("todos") < 2 || c.Int("todos") > 64 {
 		return nil, usage("flag_value", "--todos must be from 2 to 64")
 	}
-	prepare, err := e.canaryArms(c.String("store"), g)
-	if err != nil {
-		return nil, err
-	}
+	prepare := e.canaryArms(c.String("store"), g)
 	a := &answer.Answer{Status: answer.Done}
 	reports := map[string]any{}
 	for _, begin := range prepare {
@@ -66,7 +63,7 @@ type canaryBegin = func(context.Context) (arms.Arm, error)
 
 // canaryArms are the Goals to work on: the one that was named, if it is marked, else
 // disposable copies of a real one.
-func (e *env) canaryArms(stores string, g globals) ([]canaryBegin, error) { //nolint:unparam // store names are checked with the flags
+func (e *env) canaryArms(stores string, g globals) []canaryBegin {
 	if g.GoalID != "" || g.RuntimeRoot != "" || g.Registry != "" {
 		return []canaryBegin{func(ctx context.Context) (arms.Arm, error) {
 			flow, err := e.flow(g)
@@ -74,7 +71,7 @@ func (e *env) canaryArms(stores string, g globals) ([]canaryBegin, error) { //no
 				return arms.Arm{}, err
 			}
 			return arms.Marked(ctx, flow)
-		}}, nil
+		}}
 	}
 	kinds := []authority.Kind{authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL}
 	if kind, one := storename.Parse(stores); one {
@@ -86,7 +83,7 @@ func (e *env) canaryArms(stores string, g globals) ([]canaryBegin, error) { //no
 			return arms.Disposable(ctx, kind, func(dir string) (*demo.Story, error) { return e.story(copyOf(dir, "canary", g)) })
 		})
 	}
-	return begins, nil
+	return begins
 }
 
 // flyCanary prepares an arm, sets two agents on it and judges them.
