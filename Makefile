@@ -173,7 +173,8 @@ golden:
 
 # Each LoopX command starts Python and Node.js. The short run leaves out whole days of work, most
 # releases, and Goals that take the same path as another. A failed installation or a skip is a failure.
-interop-short: INTEROP_FLAGS := -skip '^(TestInteropDayOnPostgreSQL|TestInteropExecByRelease|TestInteropRehearsalFromPostgreSQL|TestInteropUsersDay|TestInteropPlainGoals|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropBack$$/^goal-file-v0$$|^TestInteropForward$$/^v0|^TestInteropToJournal$$/^after_LoopX$$|^TestInteropFilesThereAndBack$$/^file_v0$$'
+LONG_INTEROP := DayOnPostgreSQL|ExecByRelease|RehearsalFromPostgreSQL|UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|RollbackDiesBeforeItFroze|TamperedArchives|Contradictions
+interop-short: INTEROP_FLAGS := -skip '^(TestInterop($(LONG_INTEROP))|TestRehearsalWithLoopX|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropForward$$/^v0'
 interop: TIMEOUT := 90m
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null
@@ -199,7 +200,7 @@ pictures:
 	on="--goal-id demo-complex --registry $$dir/goal/project/.loopx/registry.json" && \
 	"$$dir/loopx-migrate" $$on rehearse --arms file,sqlite,postgresql --operations 108 --out "$$dir/result.json" && \
 	preview=$$("$$dir/loopx-migrate" $$on cutover --to sqlite: --max-stall 10s --writers-stopped --rehearsal "$$dir/result.json" --accept lease_expired_still_active \
-		--accept loopx_0_5_1_seen --accept text_over_500 --owner maria --reason 'their agents were switched off on Monday') && \
+		--accept loopx_0_5_1_seen --accept text_over_500 --owner ops --reason 'their agents were switched off on Monday') && \
 	eval "$$(tail -n 1 <<<"$$preview" | sed "s#^ *[^ ]*loopx-migrate#$$dir/loopx-migrate#")" && \
 	"$$dir/loopx-migrate" $$on report --to "$$dir/bundle" --rehearsal "$$dir/result.json" && \
 	mkdir "$$dir/pictures" && LOOPX_MIGRATE_REQUIRE_CHROMIUM=1 $(GO) test -count=1 -run TestScreenshots ./evidence/page -page "$$dir/bundle/report.html" -keep "$$dir/pictures" && \

@@ -219,11 +219,11 @@ func (r *rig) receipts(kind authority.Kind, fixtureName string) {
 	}
 }
 
-func TestForwardAndBackFiveTimes(t *testing.T) {
+func TestForwardAndBackRepeatedly(t *testing.T) {
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, name)
-			for round := range 5 {
+			for round := range fixture.Scale(2, 5) {
 				r.forward()
 				r.receipts(authority.KindSQLite, name)
 				r.commits(authority.KindSQLite, fmt.Sprintf("round%d", round), 50)

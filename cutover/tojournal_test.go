@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -66,7 +67,7 @@ func TestSQLiteToFileAndBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, name)
 			r.forward()
-			for round := range 3 {
+			for round := range fixture.Scale(2, 3) {
 				r.commits(authority.KindSQLite, fmt.Sprintf("lite%d", round), 10)
 				r.forwardToFile()
 				r.receipts(authority.KindFile, name)

@@ -38,7 +38,7 @@ func canaryReport(t *testing.T, kind string, args ...string) canary.Report {
 // byte changes; with it two processes work on the Goal's file journal.
 func TestCanaryWantsItsMark(t *testing.T) {
 	t.Parallel()
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	root := filepath.Join(dir, "runtime")
 	line := []string{"--runtime-root=" + root, "--goal-id=harbour-crane", "canary", "--todos=2"}
 	for _, mark := range []string{"", "another-goal\n", "harbour-crane", "harbour-crane\nanother\n"} {

@@ -88,7 +88,7 @@ func TestCase52DatabaseOfSomebodyElse(t *testing.T) {
 
 // TestForeignDatabaseInTheWay: whatever stands at LoopX's own place holds a migration there.
 func TestForeignDatabaseInTheWay(t *testing.T) {
-	dir := fixture.Copy(t, "goal-file-v0")
+	dir := fixture.ShortCopy(t, "goal-file-v0")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
 	if err != nil {

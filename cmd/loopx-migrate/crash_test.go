@@ -364,7 +364,7 @@ func TestEveryEffectBroken(t *testing.T) {
 	}
 }
 
-const shortStride = 17
+const shortStride = 41
 
 // aPart is the kill, which the published page shows, and at every second effect one of the other faults.
 func aPart(faults []string, effect int) []string {

@@ -19,7 +19,7 @@ func TestEveryMutatingCommandAsksForAGrantFirst(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a folder away")
 	}
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	root, out := filepath.Join(dir, "runtime"), t.TempDir()
 	if err := os.Chown(root, 54321, 54321); err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestDatabaseRoleAsPrincipal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	as := func(role string) []string {
 		return with(g, "--principal=role", "--postgres="+db.Cluster.Cluster.URL(db.Name, role))

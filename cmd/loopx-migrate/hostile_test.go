@@ -40,7 +40,7 @@ func said(t *testing.T, arguments ...string) (answer object, text string) {
 // A named pipe holds whoever opens it until somebody writes. Here one stands in turn in the place of every
 // file of a promoted Goal.
 func TestANamedPipeInThePlaceOfAnyFile(t *testing.T) {
-	root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
+	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	on := []string{"--runtime-root=" + root, "--goal-id=harbour-crane"}
 	preview, _ := said(t, append(on, "cutover", "--to=sqlite:")...)
 	if done, _ := said(t, preview.Next.Argv[1:]...); done.Status != "done" {
@@ -76,7 +76,7 @@ func TestANamedPipeInThePlaceOfAnyFile(t *testing.T) {
 
 // Files that are named on the command line are no different.
 func TestANamedPipeOnTheCommandLine(t *testing.T) {
-	root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
+	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func (stuck) Open(context.Context, side.Ref) (side.History, error) { select {} }
 
 // What does not stop after --timeout is ended.
 func TestTimeoutEndsWhatHangs(t *testing.T) {
-	root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
+	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	var stdout, stderr strings.Builder
 	e := newEnv("loopx-migrate", &stdout, &stderr)
 	e.stores, e.grace = stuck{e.stores}, time.Millisecond

@@ -19,7 +19,7 @@ func TestPreviewNamesWhoHasTheDatabaseOpen(t *testing.T) {
 		t.Skip("no other system says who has a file open")
 	}
 	program := rehearser(t)
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := flags(dir, "harbour-crane")
 	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "5m")...)
 	databases, err := filepath.Glob(filepath.Join(dir, "runtime", "authority", "sqlite-v0", "*.sqlite"))

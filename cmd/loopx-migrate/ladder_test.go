@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -52,6 +53,9 @@ func TestClaims(t *testing.T) {
 	last := claims[len(claims)-1]
 	t.Run("all", func(t *testing.T) {
 		for _, c := range claims[:len(claims)-1] {
+			if repeatsOtherTests(c.ID) {
+				continue
+			}
 			t.Run(c.ID, func(t *testing.T) {
 				t.Parallel()
 				try(t, c)
@@ -164,4 +168,10 @@ func TestLadderKnowsNoOtherGoal(t *testing.T) {
 	if with := said.Facts.With; with.Scripts.IsZero() || with.Tree == "" || with.Go != runtime.Version() || with.CPUs != runtime.NumCPU() {
 		t.Errorf("%+v", with)
 	}
+}
+
+// repeatsOtherTests names the slow claims that are left to the long run, because their subjects have tests of their own.
+func repeatsOtherTests(id string) bool {
+	return !fixture.Long() && slices.Contains(strings.Fields(
+		"crash.import crash.promote crash.rollback postgresql.ways postgresql.story rehearse qualify compare.witness canary"), id)
 }

@@ -223,6 +223,8 @@ func TestAClaimIsNotAlwaysTrue(t *testing.T) {
 	for _, c := range claims {
 		told, there := liars[c.ID]
 		switch {
+		case repeatsOtherTests(c.ID):
+			continue
 		case c.ID == "privacy": // TestWhatIsPrivateIsFound
 			continue
 		case strings.HasPrefix(c.ID, "postgresql.") && pgserver.Programs() == "" || c.ID == "grants.required" && os.Geteuid() != 0:

@@ -213,8 +213,9 @@ func madeDatabase(t *testing.T, statements string, inLog bool) map[string][]byte
 // Whatever an earlier program left, this one leads out: by the lines it prints from status on,
 // and from abort on.
 func TestLeftovers(t *testing.T) {
-	for _, l := range leftovers(t) {
-		for _, first := range []string{"status", "abort"} {
+	firsts := []string{"status", "abort"}
+	for i, l := range leftovers(t) {
+		for _, first := range fixture.Scale(firsts[i%2:][:1], firsts) {
 			t.Run(l.name+"/"+first, func(t *testing.T) {
 				t.Parallel()
 				o := operator{t: t, world: l.layOut(t), acknowledged: l.acknowledged}

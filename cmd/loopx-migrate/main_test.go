@@ -157,7 +157,12 @@ func TestScripts(t *testing.T) {
 }
 
 func scriptGoal(t *testing.T, ts *testscript.TestScript, name string) {
-	dir := fixture.Copy(t, name)
+	copyOf := fixture.Copy
+	name, short := strings.CutSuffix(name, ":short")
+	if short {
+		copyOf = fixture.ShortCopy
+	}
+	dir := copyOf(t, name)
 	ts.Setenv("GOAL", dir)
 	ts.Setenv("LOOPX_MIGRATE_RUNTIME_ROOT", filepath.Join(dir, "runtime"))
 	ts.Setenv("LOOPX_MIGRATE_GOAL_ID", "harbour-crane")

@@ -196,7 +196,7 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 // TestRehearsalWithNoKV: the arm takes the same work under a tenant of its own, and is compared with the control.
 // A Goal that is too long for the document is refused before anything is published.
 func TestRehearsalWithNoKV(t *testing.T) {
-	root, program := fixture.Copy(t, "goal-file-v1"), rehearser(t)
+	root, program := fixture.ShortCopy(t, "goal-file-v1"), rehearser(t)
 	flags := func(server nokvtest.Server, words ...string) []string {
 		return append([]string{"--output=json", "--goal-id=harbour-crane", "--tenant=harbour", "--runtime-root=" + filepath.Join(root, "runtime"), "--nokv-config=" + server.Config(t)}, words...)
 	}
@@ -204,7 +204,7 @@ func TestRehearsalWithNoKV(t *testing.T) {
 	said := answeredBy(t, program, 0, flags(nokvtest.New(t), rehearse...)...)
 	r := said.Facts.Rehearsal
 	compared := slices.ContainsFunc(r.Verdicts, func(v evidence.CheckVerdict) bool {
-		return slices.Equal(v.Arms, []string{"file", "nokv"}) && v.Outcome == parity.Equal && v.Compared > 200
+		return slices.Equal(v.Arms, []string{"file", "nokv"}) && v.Outcome == parity.Equal && v.Compared > fixture.ShortRows
 	})
 	if r.Result != evidence.Passed || len(r.Arms) != 3 || !compared || slices.Contains(r.Plan.Targets, authority.KindNoKV) {
 		t.Errorf("%s %v, arms %+v, targets %v, compared %t", r.Result, r.Reasons, r.Arms, r.Plan.Targets, compared)

@@ -27,7 +27,7 @@ func rehearsedGoal(t *testing.T, name string) (dir string, flags []string) {
 // rehearser is the program, as these tests run it.
 func rehearser(t *testing.T) string {
 	t.Helper()
-	return buildProgram(t, "rehearse")
+	return fixture.Program(t, "loopx-migrate")
 }
 
 // answeredBy runs the program and reads what it says, which must come with that status.

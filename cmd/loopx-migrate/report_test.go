@@ -13,7 +13,7 @@ import (
 
 // A bundle says what a look at the Goal shows, too: the record does not know of a write on a retired store.
 func TestReportLooksAtTheRetiredStore(t *testing.T) {
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=" + fixture.HistoryGoal}
 	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "5m")...)
 	for _, want := range []string{"", "no longer verifies"} { // in this order

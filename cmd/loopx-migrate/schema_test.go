@@ -16,7 +16,7 @@ func TestJSONFollowsItsSchema(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
+	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	on := []string{"--runtime-root=" + root, "--goal-id=harbour-crane"}
 	follows := func(arguments ...string) object {
 		t.Helper()

@@ -32,7 +32,7 @@ func TestStoppedOnCopies(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.line == nil {
-				root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
+				root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 				c.line = []string{"--runtime-root=" + root, "--goal-id=harbour-crane", "rehearse"}
 			}
 			if exit, said := askedToStop(t, c.asked, c.begun, c.line); exit != 130 {

@@ -46,7 +46,7 @@ func newHouse(t *testing.T, folders, files fs.FileMode) house {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run as other users")
 	}
-	h := house{t, fixture.Copy(t, "goal-file-v1"), filepath.Join(t.TempDir(), "loopx-migrate")}
+	h := house{t, fixture.ShortCopy(t, "goal-file-v1"), filepath.Join(t.TempDir(), "loopx-migrate")}
 	from, err := exec.LookPath("loopx-migrate")
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func (u *until) Write(text []byte) (int, error) {
 
 // Ctrl-C is how a watch ends: with the exit status of what was seen last, and without another word.
 func TestWatchEndsAsItsLastLook(t *testing.T) {
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := flags(dir, "harbour-crane")
 	for _, c := range []struct {
 		exit int

@@ -21,7 +21,7 @@ func (s shortJournals) JournalLimit() int64 { return s.limit }
 
 // status warns while there is still a way back to a journal, and says what makes it longer.
 func TestStatusWarnsOfAFullJournal(t *testing.T) {
-	dir := fixture.Copy(t, "goal-file-v0")
+	dir := fixture.ShortCopy(t, "goal-file-v0")
 	g := flags(dir, "harbour-crane")
 	journals, err := filepath.Glob(filepath.Join(dir, "runtime", "authority", "file-v0", "authority-store-*.json"))
 	if err != nil || len(journals) != 1 {

@@ -44,7 +44,7 @@ func longHistory(t testing.TB, h Harness) {
 func (m *model) pages(t reporter, reader authority.Reader) {
 	t.Helper()
 	limits := []int{1, 2, 7, 64, 1000}
-	if testing.Short() {
+	if testing.Short() || !fixture.Long() && len(m.rows) > 64 {
 		limits = limits[2:]
 	}
 	for _, limit := range limits {
