@@ -69,6 +69,10 @@ var routine = []string{"store_identity", "fence_id", "logical_digest", "archive_
 func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
 	a.Fact("result", result.Facts)
 	rest := maps.Clone(result.Facts)
+	if name, ok := rest["leads"]; ok { // the released name of this fact, also on a host that only joins
+		delete(rest, "leads")
+		rest["this_runtime_root"] = name
+	}
 	a.Sentence = r.Command + " is done."
 	var done screen.Table
 	if ms, err := strconv.Atoi(rest["outage_ms"]); err == nil {

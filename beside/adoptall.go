@@ -70,7 +70,7 @@ func (all *Adoptions) decide(r, again cutover.Request, each []func() error) (*Ad
 	switch {
 	case len(again.Accept) > len(r.Accept):
 		again.OperationID, all.Next = "", &again
-		return all, hold.Refuse(hold.KindRefused, again.Accept[len(r.Accept)].Hold, "what is adopted has to be accepted by name; nothing was changed")
+		return all, hold.Refuse(hold.KindRefused, again.Accept[len(r.Accept)].Hold, "each hold must be accepted, with your name and a reason; nothing was changed")
 	case !r.Execute:
 		again.Execute, again.PlanDigest, all.Next = true, all.Digest, &again
 		return all, nil

@@ -186,7 +186,7 @@ func (a *adoption) leave(seen authority.Glance) (is bool, err error) {
 		said = gone
 	}
 	a.heads, a.host.Left = leaves, &manifest.Left{Name: seen.LeadName, Server: a.ref.Server, Tenant: a.ref.Tenant}
-	a.found(hold.LedElsewhere, a.ref.Tenant, seen.LeadName+" leads the goal and closed it in the server: "+said,
+	a.found(hold.LedElsewhere, a.ref.Tenant, seen.LeadName+" leads the goal and closed it in the server: "+strings.Replace(said, "that owns it", "that leads it", 1), // as released: it enters the digest
 		"this host's selector is taken away: its agents are refused at once, and have to go where the goal is")
 	return true, nil
 }

@@ -28,7 +28,7 @@ func remarks(ctx context.Context, g *side.Goal, now Seen, head authority.Head) [
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
 			stray.Detail += ". To keep it, run rollback: the store is as it was imported, so the newer files stay"
 		default:
-			stray.Detail += ". To keep it, copy the state file now and repeat the work with a current LoopX. Then run project, and delete added rows that remain"
+			stray.Detail += ". To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
 		}
 	}
 	return append(found, rollbackBlocked(g, m)...)

@@ -67,9 +67,9 @@ func Gone(to authority.Kind) string {
 	case "":
 		return ""
 	case authority.KindLegacy:
-		return "it went to the legacy files of the host that leads it"
+		return "it went to the legacy files of the host that owns it"
 	}
-	return "it went to the " + string(to) + " store of the host that leads it"
+	return "it went to the " + string(to) + " store of the host that owns it"
 }
 
 // Around turns what goes on around the Goal into holds.

@@ -204,6 +204,9 @@ func TestPromotedGoalInAMovedRoot(t *testing.T) {
 func TestReleaseThatIgnoresTheSelector(t *testing.T) {
 	t.Parallel()
 	d := fixtureDesk(t, promotedV0, fixture.Scale("0.5.2", "1.0.0"))
+	if status := d.tool("status").done(t); status.is("facts", "agents_can") != "unknown" {
+		t.Errorf("status vouches for a LoopX that cannot use the Goal: %s", status.text)
+	}
 	freeze := withAccepted([]string{"freeze", "--to", "sqlite:"}, "loopx_too_old")
 	d.refuses(freeze, "writers_not_stopped", "LoopX "+d.release+" can write to a frozen Goal")
 	d.execute(append(freeze, "--writers-stopped")...).done(t)

@@ -122,7 +122,7 @@ func servedRows() []Row {
 			Ways:  "restore the newer store, then `status`; or `adopt`",
 			when:  func(p Position) bool { return p.lacks != 0 },
 			ways: func(p Position) []Way {
-				return []Way{way(CommandAdopt, ""), way(commandStatus, p.leading().Kind).once("restore the store that has them")}
+				return []Way{way(CommandAdopt, ""), way(commandStatus, p.leading().Kind).once("restore the store that has the missing commits")}
 			}},
 		{ID: "seen_unreadable", Name: "seen.json unreadable",
 			Means: "seen.json is damaged, so missing commits cannot be detected",

@@ -190,7 +190,7 @@ func mayMove(ctx context.Context, g *Goal, there manifest.Binding, lead *manifes
 	}
 	said := refused.Detail
 	if now, err := g.Stores.Glance(ctx, ref); err == nil && refused.Reason == hold.LedElsewhere {
-		said = "the goal is led by " + now.LeadName + ", whose last step there was on " + now.LeadAt.UTC().Format("2006-01-02 15:04 MST") + "; nothing was changed"
+		said = "the Goal is owned by " + now.LeadName + ", whose last step there was on " + now.LeadAt.UTC().Format("2006-01-02 15:04 MST") + "; nothing was changed"
 		if now.Went != "" {
 			said = hold.Gone(now.Went) + "; " + said
 		}

@@ -34,7 +34,7 @@ func (l Location) Own() bool { return l.Path == "" && l.Server == "" && l.Workbe
 func Parse(text string) (Location, error) {
 	scheme, path, found := strings.Cut(text, ":")
 	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
-		return Location{}, invalid("a store is named by a URL such as sqlite: or file:DIR; this has no scheme")
+		return Location{}, invalid("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")
 	}
 	var kind authority.Kind
 	switch strings.ToLower(scheme) {

@@ -54,7 +54,7 @@ func findingFacts(f legacy.Finding) map[string]any {
 func Legacy(g *legacy.Goal) screen.Table {
 	counts := g.Counts()
 	return screen.Pairs("LEGACY FILES (the authority)", "user todos", countsText(counts.Active[legacy.RoleUser]), "agent todos", countsText(counts.Active[legacy.RoleAgent]),
-		"archived", countsText(counts.Archived), "outside any head", strconv.Itoa(counts.Outside), "leases", countsText(counts.Leases),
+		"archived", countsText(counts.Archived), "not migrated", strconv.Itoa(counts.Outside), "leases", countsText(counts.Leases),
 		"clock", g.Clock.UTC().Format(time.RFC3339), "digest", g.Files.Digest().String())
 }
 

@@ -98,7 +98,11 @@ func frozenSince(m *manifest.Manifest, leg position.Leg) time.Time {
 
 // Facts are the same for machines, names before values.
 func (n Night) Facts(now time.Time) []any {
-	facts := []any{"live", n.word == wordLive, "agents_can", string(n.p.Agents())}
+	agents := n.p.Agents()
+	if n.Unusable != "" && agents == position.AgentsWork {
+		agents = position.AgentsUnknown // they may use another installation
+	}
+	facts := []any{"live", n.word == wordLive, "agents_can", string(agents)}
 	if !n.since.IsZero() {
 		facts = append(facts, "since", n.since.UTC().Format(time.RFC3339))
 		if n.word == wordFrozen {
@@ -163,7 +167,7 @@ func moment(at, now time.Time) string {
 func (n Night) Screen(now time.Time, commands []string, color bool) []string {
 	word, rest := n.headline(now)
 	code := screen.Red
-	if n.word == wordLive {
+	if n.word == wordLive && n.Unusable == "" {
 		code = screen.Green
 	}
 	first := strings.Split(screen.Wrap(word+rest, screen.Width), "\n")
@@ -207,6 +211,9 @@ func (n Night) lines(commands []string) []string {
 	for i, w := range n.ways {
 		switch name := n.label(w); {
 		case w.Need != "" && w.Do.Command == "status":
+			if i > 0 {
+				lines = append(lines, "or")
+			}
 			lines = append(lines, first(w.Need)...)
 			lines = append(lines, "then:  "+commands[i])
 		case w.Need != "":

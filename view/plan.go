@@ -35,7 +35,7 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	}
 	if steps == nil {
 		for i, effect := range p.Effects {
-			tables[0].Add(fmt.Sprintf("%d.", i+1), effect)
+			tables[0].Add(fmt.Sprintf("%d.", i+1), wording.Plain(effect))
 		}
 	}
 	if !details {
@@ -63,7 +63,7 @@ func planOverview(p cutover.Plan) screen.Table {
 		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
 	}
 	for _, note := range p.Notes {
-		t.Add(note.Label, note.Text)
+		t.Add(note.Label, wording.Plain(note.Text))
 	}
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {

@@ -21,7 +21,7 @@ func Accepted(m *manifest.Manifest) screen.Table {
 // RecordSides are both sides of a record as they were proved, for programs and for people, and what is
 // wrong with the last one that does not hold.
 func RecordSides(proof side.RecordProof) (sides []map[string]any, b screen.Table, problem string) {
-	b = screen.Table{Title: "MANIFEST " + proof.Manifest.MigrationID, Head: []string{"side", "retained prefix", "later rows", "holds", "where"}}
+	b = screen.Table{Title: "MANIFEST " + proof.Manifest.MigrationID, Head: []string{"side", "retained prefix", "later rows", "intact", "where"}}
 	for _, s := range proof.Sides {
 		facts := map[string]any{"side": s.Side, "kind": s.Kind, "where": s.Where, "retained_prefix": s.RetainedPrefix.String(), "later_rows": s.Later}
 		holds := "yes"

@@ -88,11 +88,11 @@ func (s Seen) pending() bool { return s.Committed > s.Shown }
 
 // behind says what the state file lacks, and what brings it up to date.
 func (s Seen) behind() string {
-	text := "what came after cursor " + s.Shown.String() + "; "
+	text := "the commits after cursor " + s.Shown.String() + ". "
 	if !s.Served {
-		text += "LoopX's next write shows it, or "
+		text += "LoopX's next write shows them, or "
 	}
-	return text + "project does, or names what prevents it"
+	return text + "`loopx-migrate project --confirm` updates the file"
 }
 
 // Facts are what machines are told of it beside the state and the authority, names before values.

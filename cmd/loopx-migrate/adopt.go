@@ -75,7 +75,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		a.Fact(host.Facts()...)
 	}
 	if a != nil && a.Status == answer.Done {
-		a.Sentence = "The server knows this runtime root; its manifest continues from the current state."
+		a.Sentence = "The Goal continues from its current state. Run status before you start agents."
 		if r.To.Kind != "" {
 			a.Sentence = "This host has joined the Goal. Run its agents with loopx-migrate exec or gateway."
 		}

@@ -66,15 +66,15 @@ func (e *env) rollbackCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "rollback",
 		Usage: "revert a migration, keeping all later commits",
-		Description: "The target is fenced inside itself, its later transactions are exported into the\n" +
-			"source's journal, both sides are compared in full, and only then the source is the\n" +
-			"authority again. A step that fails before that is undone by itself; after a kill, abort does it.",
+		Description: "Copies the commits made since the migration to the original store, compares both,\n" +
+			"and only then makes the original the authority again. A failure before that is\n" +
+			"undone automatically. After a kill, run resume or abort.",
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{
 				Name:  "max-stall",
 				Usage: "undo the move if the downtime exceeds this `TIME` (default: after 30s without progress)",
 			},
-			&cli.BoolFlag{Name: "upgrade-journal", Usage: "write a v0 journal in format v1, which is much shorter; LoopX 2.1.1 reads it"},
+			&cli.BoolFlag{Name: "upgrade-journal", Usage: "write a v0 journal in format v1, which is much shorter; needs LoopX 1.2.1 or later"},
 			waitFlag(), writersStoppedFlag(), allFlag(),
 			&cli.StringFlag{Name: "since", Usage: "with --all: only migrations since this `DATE` or age (2026-03-01, 2h, 3d)"},
 		}, append(acceptFlags(), executeFlags()...)...),
@@ -102,7 +102,7 @@ func (e *env) cutoverCommand() *cli.Command {
 func rehearsalFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "rehearsal", Usage: "the result of a rehearsal, a `FILE`"},
-		&cli.BoolFlag{Name: "require-rehearsal", Usage: "refuse without a rehearsal; PostgreSQL always needs one"},
+		&cli.BoolFlag{Name: "require-rehearsal", Usage: "refuse without a rehearsal; the default for PostgreSQL"},
 		&cli.DurationFlag{Name: "rehearsal-max-age", Usage: "how old the rehearsal may be (default 24h)"},
 		&cli.StringFlag{Name: "qualification", Usage: "the ledger.json of qualify, a `FILE`; a long history needs one"},
 	}

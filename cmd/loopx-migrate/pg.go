@@ -116,7 +116,7 @@ func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, r
 	if err := run(); err != nil {
 		return nil, err
 	}
-	a.Status, a.Sentence = answer.Done, plan.Title+" is done; it may be run again and then changes nothing."
+	a.Status, a.Sentence = answer.Done, plan.Title+" is done."
 	return a, nil
 }
 

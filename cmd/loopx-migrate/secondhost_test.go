@@ -69,7 +69,7 @@ func TestASecondHostJoins(t *testing.T) {
 	s.leaves(t, g, second, leads)
 }
 
-// leaves: the Goal went back to the journal of the host that leads it. Every command of the second host says so,
+// leaves: the Goal went back to the journal of the host that owns it. Every command of the second host says so,
 // and adopt takes its selector away, until the Goal is in the server again.
 func (c *serverCase) leaves(t *testing.T, first, second []string, leads string) {
 	t.Helper()
@@ -77,7 +77,7 @@ func (c *serverCase) leaves(t *testing.T, first, second []string, leads string) 
 	if exit != 6 || gone.Facts.Position != "taken out of the server from another root" || len(gone.Ways) != 2 || !strings.Contains(gone.Ways[0].Need, leads) {
 		t.Fatalf("after the rollback status of the second host exits with %d at %q, and leads to %+v", exit, gone.Facts.Position, gone.Ways)
 	}
-	const where = "went to the file store of the host that leads it"
+	const where = "went to the file store of the host that owns it"
 	for _, line := range [][]string{{"status"}, {"inspect"}, {"rollback"}, {"freeze", "--to", "sqlite:"}, {"resume"}, {"abort"}, {"adopt"}} {
 		said := run(t, with(second, line...)...)
 		if words := strings.Join(strings.Fields(said.stdout+said.stderr), " "); said.exit == 0 || !strings.Contains(words, where) {

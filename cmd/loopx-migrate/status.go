@@ -95,8 +95,8 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 		a.Fact("stuck_locks", stuck)
 	}
 	a.Night, a.Color = &night, g.color
-	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
 	unusable := e.showRuntime(ctx, a, flow, s)
+	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
 	if e.details {
 		a.Show(seen.Details()...)
 	}
@@ -130,6 +130,7 @@ func (e *env) showRuntime(ctx context.Context, a *answer.Answer, flow *cutover.F
 		a.Fact("loopx", report)
 		if report.Unusable() {
 			a.Night.Unusable = report.Summary
+			a.Night.Notes = append(a.Night.Notes, "Agents that use this LoopX cannot work on the Goal.")
 		} else if report.Status != loopx.NotChecked || e.globals.checkLoopX {
 			a.Night.Notes = append(a.Night.Notes, view.Sentence(report.Summary))
 		}

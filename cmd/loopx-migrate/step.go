@@ -159,7 +159,9 @@ func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 		unable := slices.DeleteFunc(local(), func(p programs.Program) bool { return p.Reason == "" })
 		if len(unable) > 0 {
 			a.Fact("local_programs", unable)
-			a.Show(view.Programs(unable))
+			if local()[0].Reason != "" || e.details { // LoopX runs the first on PATH
+				a.Show(view.Programs(unable))
+			}
 		}
 	}
 	return a, err

@@ -67,5 +67,5 @@ func Hold(group hold.Group) string {
 	if group.Code == "needs_service_runtime" {
 		return sharedgoal.NeedsGateway
 	}
-	return strings.TrimSpace(group.Means() + " " + group.Holds[0].Local)
+	return strings.TrimSpace(Plain(group.Means()) + " " + group.Holds[0].Local)
 }

@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"strings"
@@ -92,7 +93,7 @@ func (d *doctor) privileges(ctx context.Context, role string) error {
 	if err != nil {
 		return err
 	}
-	d.note("runtime_privileges", len(excess) == 0, "run pg install, which revokes them", "more than it needs: %s", strings.Join(excess, ", "))
+	d.note("runtime_privileges", len(excess) == 0, "run pg install, which revokes them", "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
 	var creates bool
 	err = d.conn.QueryRow(ctx, `SELECT coalesce(bool_or(has_schema_privilege($1, oid, 'CREATE')), FALSE) FROM pg_catalog.pg_namespace
 		WHERE nspname = 'loopx_control_plane'`, role).Scan(&creates)

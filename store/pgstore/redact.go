@@ -49,7 +49,7 @@ func (e *serverError) SQLState() string { return e.code }
 
 // whatToDo says for the errors that an operator meets what they come from, and what helps.
 var whatToDo = map[string]string{
-	codeNoPrivilege: "the role lacks a privilege; pg doctor says which, and pg install grants it",
+	codeNoPrivilege: "the role lacks a privilege; pg doctor says which. pg install grants it when run as the database owner, who needs CREATEROLE if a named role does not exist",
 	"28000":         "the server does not let this role log in from this host or in this way; check its pg_hba.conf",
 	"28P01":         "the password is wrong or missing, or there is no such role; check PGPASSFILE or PGPASSWORD",
 	"3D000":         "there is no such database; check the last part of the URL",
