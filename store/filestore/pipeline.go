@@ -138,7 +138,7 @@ func (p *pipeline) cut(ctx context.Context, c *cutter) {
 
 func (b *batch) fill(c *cutter) {
 	if b.text == nil { // growing it by steps would copy it many times
-		b.text = make([]byte, 0, min(batchSize+batchSize/4, c.end-c.offset()))
+		b.text = make([]byte, 0, min(batchSize+batchSize/4, max(0, c.end-c.offset())))
 	}
 	b.rows, b.text, b.err = b.rows[:0], b.text[:0], nil
 	for b.err == nil && len(b.text) < batchSize {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -89,12 +90,14 @@ func TestResumeNoticesRewriting(t *testing.T) {
 		}[format], 100)
 		upgraded, err := os.ReadFile(other.Path())
 		must(t, err)
+		shorter := slices.Concat(text[:bytes.Index(text, []byte(`,{"cursor":"3","events"`))], text[bytes.LastIndex(text, []byte(`],"cursor":"`)):])
 		for what, document := range map[string][]byte{
-			"moved by one byte": bytes.Replace(text, []byte(`{"committed":[`), []byte(`{"committed":[ `), 1),
-			"remembered row":    bytes.Replace(text, []byte(`"cursor":"100"`), []byte(`"cursor":"101"`), 1),
-			"another format":    upgraded,
-			"cut off":           text[:len(text)/8],
-			"empty":             nil,
+			"ends before the bookmark": shorter,
+			"moved by one byte":        bytes.Replace(text, []byte(`{"committed":[`), []byte(`{"committed":[ `), 1),
+			"remembered row":           bytes.Replace(text, []byte(`"cursor":"100"`), []byte(`"cursor":"101"`), 1),
+			"another format":           upgraded,
+			"cut off":                  text[:len(text)/8],
+			"empty":                    nil,
 		} {
 			must(t, os.WriteFile(store.Path(), document, 0o600))
 			_, err := store.Audit(context.Background(), &mark, nil)
