@@ -201,7 +201,7 @@ func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 	if err := fits(size, row.OperationID); err != nil {
 		return placed(err, uint64(row.Cursor))
 	}
-	parcel := c.line.blank(size)
+	parcel := c.line.blank(ctx, size)
 	parcel.take(c.session.identity, row)
 	if err := c.line.send(ctx, parcel); err != nil {
 		return err

@@ -79,12 +79,14 @@ func (l *line) breaks(err error) {
 }
 
 // blank is a parcel to fill, with the buffers of one that has arrived.
-func (l *line) blank(size int) *parcel {
+func (l *line) blank(ctx context.Context, size int) *parcel {
 	if size > largeRow {
 		select {
 		case p := <-l.large:
 			return p
 		case <-l.broken:
+			return &parcel{}
+		case <-ctx.Done():
 			return &parcel{}
 		}
 	}
@@ -114,7 +116,15 @@ func (l *line) send(ctx context.Context, p *parcel) error {
 	case <-l.broken:
 		return l.fault
 	case <-ctx.Done():
+		p.recycle()
 		return ctx.Err()
+	}
+}
+
+func (p *parcel) recycle() {
+	select {
+	case p.home <- p:
+	default:
 	}
 }
 
@@ -174,10 +184,7 @@ func (l *line) write(w *batch) {
 			continue
 		}
 		if before != nil {
-			select {
-			case before.home <- before:
-			default:
-			}
+			before.recycle()
 		}
 		before = p
 		if err := w.add(&p.newCommit); err != nil {
