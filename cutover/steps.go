@@ -94,7 +94,7 @@ func (l leg) bind(ctx context.Context) error {
 		l.w.m.Fence.Consumers = side.Consumers(l.w.g, l.w.m, behind.Newest())
 	}
 	l.w.old = &behind
-	if l.w.joins {
+	if l.w.unsaved = l.w.joins; l.w.unsaved {
 		return nil // prove saves it before a store moves; a run that dies earlier binds again
 	}
 	return l.w.save()

@@ -165,6 +165,9 @@ func (w *walk) giveUp(ctx context.Context, failure error) error {
 // and what was loaded is there to go on with, where anything can.
 func (w *walk) giveBack(ctx context.Context, why error) error {
 	ctx = context.WithoutCancel(ctx)
+	if w.unsaved {
+		_ = w.save() // lets resume recognise an interrupted undo; a full disk must not prevent the undo
+	}
 	to := side.Staged
 	if l := w.leg(); l.back || l.from.Traits().Files {
 		to = side.Discarded

@@ -32,6 +32,8 @@ type walk struct {
 	// joins says that both were compared before the fence: behind it, equal digests of what came
 	// since join that verdict.
 	joins bool
+	// unsaved says that the end is bound in memory only.
+	unsaved bool
 	// resumed is when a command that had died was taken up again, zero for one that did not.
 	resumed time.Time
 	// writer is who has to be refused behind the fence, nil as long as nobody stands ready.
@@ -174,6 +176,7 @@ func (w *walk) save() error {
 	if err != nil {
 		return err
 	}
+	w.unsaved = false
 	*w.m = *snap.Manifest // the stores of the leg hold on to the same record
 	w.snap = manifest.Snapshot{Manifest: w.m, Digest: snap.Digest}
 	return nil

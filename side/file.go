@@ -240,6 +240,9 @@ func (s file) vacant(from, path string, to Place) (string, error) {
 	if to == Quarantine && staged && taken && from != s.ownPlace(AccessUntouched).Path {
 		return s.path(Discarded)
 	}
+	if to == Discarded && staged && taken { // a resumed command is undone a second time
+		return s.aside(s.episode() + "-" + strconv.FormatInt(s.g.now().UnixMilli(), 10) + "-"), nil
+	}
 	return path, errors.Join(errStaged, errTaken)
 }
 
