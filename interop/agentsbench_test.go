@@ -17,7 +17,7 @@ func BenchmarkInteropFailedCommands(b *testing.B) {
 		for range 25 {
 			for _, move := range [][]string{{"sqlite_v0", "cutover", "--to", "sqlite:"}, {"file_v0", "rollback"}} {
 				had := w.count(move[0])
-				g.pastes(withoutLoopX(g.lineOf(program(b, built), move[1:]...)))
+				g.pastes(ignoringLoopX(g.lineOf(program(b, built), move[1:]...)))
 				until(b, "LoopX adds a Todo", func() bool { return w.count(move[0]) > had })
 				time.Sleep(time.Duration(len(w.seen)*137%1000) * time.Millisecond) // so that moves meet every phase of a command
 			}

@@ -129,13 +129,13 @@ func BenchmarkInteropFiles(b *testing.B) {
 	text, err := os.ReadFile(state)
 	must(b, err)
 	must(b, os.WriteFile(state, bytes.Replace(text, []byte("\n## Next Action"), []byte(todos.String()+"\n## Next Action"), 1), 0o600))
-	line, before := withoutLoopX(g.proposed("sqlite")), g.save()
+	line, before := ignoringLoopX(g.proposed("sqlite")), g.save()
 	var loopx, there, back spent
 	for b.Loop() {
 		loopx.on(b, func() { g.loopxImports("sqlite", "soft_claim") })
 		g.restore(before)
 		there.on(b, func() { g.pastes(line) })
-		home := withoutLoopX(g.migrate("rollback").next(b))
+		home := ignoringLoopX(g.migrate("rollback").next(b))
 		back.on(b, func() { g.pastes(home) })
 		g.restore(before)
 	}
@@ -147,8 +147,8 @@ func BenchmarkInteropFiles(b *testing.B) {
 	b.ReportMetric(loopx.processors.Seconds()/(there.processors+back.processors).Seconds(), "x-there-and-back-cpu")
 }
 
-// withoutLoopX keeps a command from running LoopX as its probe and check, which BenchmarkInteropCheck times.
-func withoutLoopX(argv []string) []string {
+// ignoringLoopX keeps a command from running LoopX as its probe and check, which BenchmarkInteropCheck times.
+func ignoringLoopX(argv []string) []string {
 	for i, word := range argv {
 		argv[i] = strings.Replace(word, installed.loopx, "none", 1)
 	}
