@@ -36,8 +36,13 @@ type rig struct {
 // newRig makes a short Goal: most tests ask what happens, and not how long a history is.
 func newRig(t *testing.T, name string) *rig {
 	t.Helper()
-	r := &rig{T: t, rows: fixture.ShortRows}
-	r.moveTo(filepath.Join(fixture.ShortCopy(t, name), "runtime"))
+	return rigAt(t, name, fixture.ShortRows)
+}
+
+func rigAt(t *testing.T, name string, rows int) *rig {
+	t.Helper()
+	r := &rig{T: t, rows: rows}
+	r.moveTo(filepath.Join(fixture.CopyAt(t, name, rows), "runtime"))
 	return r
 }
 
@@ -222,7 +227,7 @@ func (r *rig) receipts(kind authority.Kind, fixtureName string) {
 func TestForwardAndBackRepeatedly(t *testing.T) {
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, name)
+			r := rigAt(t, name, 70)
 			for round := range fixture.Scale(2, 5) {
 				r.forward()
 				r.receipts(authority.KindSQLite, name)

@@ -195,7 +195,7 @@ func TestDisplayOfAStoreThatIsGone(t *testing.T) {
 
 // A quick look at a database, which `status` takes thrice, counts only the commits that came since the last one.
 func TestQuickLookCountsWhatIsNew(t *testing.T) {
-	r := newRig(t, "goal-file-v1")
+	r := rigAt(t, "goal-file-v1", 70)
 	r.forward()
 	r.commits(authority.KindSQLite, "since", 5)
 	status, err := r.flow.Status(t.Context())

@@ -73,7 +73,7 @@ var asideEdits = []struct{ name, edit, undo, problem string }{
 }
 
 func TestWhatIsSetAsideOnTheServerIsProved(t *testing.T) {
-	r := newRig(t, "goal-file-v1")
+	r := rigAt(t, "goal-file-v1", 70)
 	db := r.onServerAsOperator()
 	r.forwardToServer()
 	r.commits(authority.KindPostgreSQL, "pg", 2)

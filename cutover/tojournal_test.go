@@ -13,7 +13,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -83,7 +82,7 @@ func TestSQLiteToFileAndBack(t *testing.T) {
 			r.forwardToFile()
 			r.revisions(name)
 			head, err := r.open(authority.KindFile, side.AccessUntouched).Load(context.Background())
-			if err != nil || head.Cursor != authority.Cursor(r.rows+60) {
+			if err != nil || head.Cursor != authority.Cursor(r.rows+20*fixture.Scale(2, 3)) {
 				t.Fatalf("head %s, %v", head.Cursor, err)
 			}
 			r.forward()
@@ -225,12 +224,15 @@ func TestWriteOnTheTargetJournalBehindTheFence(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.forwardToFile()
-	good := r.flow.Probes
-	r.flow.Probes = func(arm authority.Kind) fence.Prober {
-		return meanwhile{good(arm), func() { r.stranger(r.flow.Place.Journal()) }}
-	}
+	good, written := r.flow.Stores, false
+	r.flow.Stores = afterReading{good, r.flow.Place, func() {
+		if !written {
+			written = true
+			r.stranger(r.flow.Place.Journal())
+		}
+	}}
 	_, err := r.try(onlyRollback())
-	r.flow.Probes = good
+	r.flow.Stores = good
 	if got := hold.AsRefusal(err); got.Kind != hold.KindUnproved || got.Reason != "target_moved_while_frozen" {
 		t.Fatalf("a write behind the fence: %v", err)
 	}
@@ -245,15 +247,29 @@ func TestWriteOnTheTargetJournalBehindTheFence(t *testing.T) {
 	}
 }
 
-// meanwhile lets something else happen while a writer's try is made.
-type meanwhile struct {
-	fence.Prober
+// afterReading calls do when a journal is closed that was opened while frozen.
+type afterReading struct {
+	side.Stores
+	place authority.Place
+	do    func()
+}
+
+func (s afterReading) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	store, err := s.Stores.Open(ctx, ref)
+	if err == nil && ref.Kind == authority.KindFile && fence.ReadSelector(s.place).State == fence.SelectorFrozen {
+		store = afterClose{store, s.do}
+	}
+	return store, err
+}
+
+type afterClose struct {
+	side.History
 	do func()
 }
 
-func (m meanwhile) Probe(ctx context.Context) (manifest.Probe, error) {
-	m.do()
-	return m.Prober.Probe(ctx)
+func (h afterClose) Close() error {
+	defer h.do()
+	return h.History.Close()
 }
 
 // meddling lets a stranger write on the journal as soon as the comparison has looked at it
@@ -347,7 +363,7 @@ func TestRoomOfTheWayBack(t *testing.T) {
 // A journal of format v0 comes back in format v1 where that is asked for: with every row, every
 // revision and every receipt.
 func TestJournalComesBackUpgraded(t *testing.T) {
-	r := newRig(t, "goal-file-v0")
+	r := rigAt(t, "goal-file-v0", 70)
 	before, err := os.Stat(r.flow.Place.Journal())
 	if err != nil {
 		t.Fatal(err)

@@ -145,7 +145,7 @@ func TestARefusedCommandStandsInTheServer(t *testing.T) {
 // A journal that came back from the server takes two commits, and turns out to be another one. The server goes on
 // without them, and refuses a retry of either.
 func TestWhatWasGivenUpIsNotDoneAgain(t *testing.T) {
-	r := newRig(t, "goal-file-v1")
+	r := rigAt(t, "goal-file-v1", 70)
 	r.onServer()
 	older, err := os.ReadFile(r.flow.Place.Journal())
 	must(t, err)

@@ -262,7 +262,7 @@ func TestResumeFinishesARollback(t *testing.T) {
 // A plan over a live source stays valid while the history passes through (N, r): a
 // commit after the preview is bound too.
 func TestPlanSurvivesACommitAndNotARewrite(t *testing.T) {
-	r := newRig(t, "goal-file-v1")
+	r := rigAt(t, "goal-file-v1", 70)
 	freeze := cutover.Request{Command: cutover.CommandFreeze, OperationID: "op-freeze", To: cutover.Target{Kind: authority.KindSQLite}}
 	preview, err := r.flow.Run(context.Background(), freeze)
 	if err != nil {

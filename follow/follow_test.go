@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-const rows = authority.Cursor(fixture.ShortRows)
+var rows = authority.Cursor(fixture.ShortRows)
 
 // A coverage gate counts what was committed since the copy follows, and nothing that was copied before.
 func TestOnlyWhatWasFollowedCounts(t *testing.T) {
@@ -146,7 +146,7 @@ func TestReadsWhileBothAreTheSame(t *testing.T) {
 	_ = refused(t, err, "todo_unknown")
 	r.commits(authority.KindFile, "newer", 2)
 	_, err = follow.Read(t.Context(), r.flow, id)
-	if said := refused(t, err, "candidate_behind").Sentence; !strings.Contains(said, "cursor 70 and the source at cursor 72") {
+	if said := refused(t, err, "candidate_behind").Sentence; !strings.Contains(said, "cursor "+rows.String()+" and the source at cursor "+(rows+2).String()) {
 		t.Error(said)
 	}
 }

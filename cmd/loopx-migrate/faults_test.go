@@ -123,7 +123,7 @@ func (r ready) copy(t *testing.T) ready {
 }
 
 // stride is from one broken effect to the next: make crash breaks every one of them.
-const stride = 5
+var stride = fixture.Scale(11, 5)
 
 // TestCase67PromoteGivesUpCleanly breaks a promotion at each of its effects, in turn
 // by a kill and by an error, and finishes it or takes it back.

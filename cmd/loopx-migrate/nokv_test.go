@@ -204,7 +204,7 @@ func TestRehearsalWithNoKV(t *testing.T) {
 	said := answeredBy(t, program, 0, flags(nokvtest.New(t), rehearse...)...)
 	r := said.Facts.Rehearsal
 	compared := slices.ContainsFunc(r.Verdicts, func(v evidence.CheckVerdict) bool {
-		return slices.Equal(v.Arms, []string{"file", "nokv"}) && v.Outcome == parity.Equal && v.Compared > fixture.ShortRows
+		return slices.Equal(v.Arms, []string{"file", "nokv"}) && v.Outcome == parity.Equal && int(v.Compared) > fixture.ShortRows
 	})
 	if r.Result != evidence.Passed || len(r.Arms) != 3 || !compared || slices.Contains(r.Plan.Targets, authority.KindNoKV) {
 		t.Errorf("%s %v, arms %+v, targets %v, compared %t", r.Result, r.Reasons, r.Arms, r.Plan.Targets, compared)

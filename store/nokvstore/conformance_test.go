@@ -2,6 +2,7 @@ package nokvstore_test
 
 import (
 	"context"
+	"flag"
 	"iter"
 	"os"
 	"testing"
@@ -15,6 +16,9 @@ import (
 
 func TestMain(m *testing.M) {
 	nokvtest.Child()
+	if err := flag.Set("rapid.checks", fixture.Scale("25", "100")); err != nil { // each check starts a process
+		panic(err)
+	}
 	os.Exit(m.Run())
 }
 
