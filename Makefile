@@ -45,6 +45,8 @@ test-long crash compat interop: export LOOPX_MIGRATE_LONG := 1
 # Tools are pinned here and not in go.mod, because their dependencies are not ours.
 LINT_VERSION := 2.12.2
 LINT := .tools/lint-$(LINT_VERSION)/bin/golangci-lint
+# The linter's cache holds absolute paths, so a shared one reports findings of other clones.
+export GOLANGCI_LINT_CACHE := $(CURDIR)/.tools/lint-cache
 GOTESTSUM_VERSION := v1.13.0
 export GOTESTSUM := .tools/gotestsum-$(GOTESTSUM_VERSION)/gotestsum
 
