@@ -152,16 +152,17 @@ func TestUnknownReleaseIsTriedOnACopy(t *testing.T) {
 	preview := d.tool(cutoverTo("sqlite:")...).done(t)
 	preview.saysOfLoopX(t, "compatible", "worked on a disposable copy")
 	fixture.Unchanged(t, d.root, before)
-	if !fixture.Long() {
-		return
+	if fixture.Long() {
+		d.run(preview.next(t)...).done(t).saysOfLoopX(t, "checked", "2.4.0")
+		d.tool("rollback").done(t).saysOfLoopX(t, "compatible", "worked on a disposable copy")
 	}
-	d.run(preview.next(t)...).done(t).saysOfLoopX(t, "checked", "2.4.0")
-	d.tool("rollback").done(t).saysOfLoopX(t, "compatible", "worked on a disposable copy")
 
 	files := markdownDesk(t, newest)
 	files.wrap(posesAs("2.2.0") + `case "$*" in *loopx-source*|*loopx-legacy*|*loopx-back*) echo '{"ok":false}'; exit 1; esac; exec "$real" "$@"`)
 	files.tool(cutoverTo("sqlite:", "--writers-stopped", "--handoff-mode", "soft_claim")...).done(t).saysOfLoopX(t, "compatible", "worked on a disposable copy")
-	files.rehearses().done(t) // although this release refuses every copy in the Markdown files
+	if fixture.Long() {
+		files.rehearses().done(t) // although this release refuses every copy in the Markdown files
+	}
 }
 
 func (d *desk) rehearses() answer {

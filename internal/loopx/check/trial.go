@@ -78,6 +78,9 @@ func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err e
 			return goal, err
 		}
 	}
+	if err := os.MkdirAll(filepath.Dir(place.WriterFence()), 0o700); err != nil {
+		return goal, err
+	}
 	switch writers := (fence.ColdImport{OperationID: trialName}); {
 	case fence.ReadWriterFence(place).State != fence.WriterFenceAbsent:
 		return goal, nil
