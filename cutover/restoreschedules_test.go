@@ -49,6 +49,9 @@ func TestRestoreSchedules(t *testing.T) {
 			l := &timeline{rig: r, dir: filepath.Dir(r.flow.Place.Root()), admin: db.Connect(t, pgtest.Admin)}
 			l.record(func() { l.live(life.commands) })
 			t.Logf("%d moments", len(l.moments))
+			if life.name == "local" {
+				l.oldestStoreAtEveryMoment()
+			}
 			for seed := range fixture.Scale(8, life.long) {
 				t.Run(fmt.Sprint(seed), func(t *testing.T) {
 					l.T = t
@@ -158,6 +161,21 @@ func (l *timeline) schedule(rng *rand.Rand, local bool) {
 		l.hasAlone(survive)
 	default:
 		l.hasAlone(nil)
+	}
+}
+
+// oldestStoreAtEveryMoment restores the first journal and writes past the cursor of the commits that it lacks.
+func (l *timeline) oldestStoreAtEveryMoment() {
+	for _, now := range l.moments {
+		l.Logf("the first journal restored after %s", now.label)
+		l.layOut(l.withStores(now, l.moments[0]), now.rows)
+		fixture.SamePlace(l, l.flow.Place.Root())
+		for n := range 5 {
+			l.offer(l.selected(), fmt.Sprint("past-", n))
+		}
+		if reported, done := l.recover(rand.New(rand.NewPCG(1, 0)), "store"); done && !reported {
+			l.hasAlone(now.acked[:now.seen])
+		}
 	}
 }
 

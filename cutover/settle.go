@@ -181,6 +181,9 @@ func (l leg) cameBack(ctx context.Context) error {
 	if err := errors.Join(side.List(ctx, l.w.g, l.w.m, l.from, l.rest), l.to.Settle(ctx)); err != nil {
 		return err
 	}
+	if l.to.Traits().Ahead {
+		l.remember(ctx, inPlace)
+	}
 	back := l.w.m.Rollback
 	back.StallMillis = stall(back.FrozenAt, back.RestoredAt)
 	l.w.m.Tripwires, l.w.m.Phase = nil, manifest.PhaseRolledBack
@@ -192,6 +195,18 @@ func (l leg) cameBack(ctx context.Context) error {
 		l.w.facts["archive"], l.w.facts["archive_sha256"] = a.Where, a.SHA256.String()
 	}
 	return nil
+}
+
+// remember notes the head of a file that came back, before the manifest is closed. The manifest does not have
+// its revision, so after a crash nothing else would tell it from an older backup that was written to.
+func (l leg) remember(ctx context.Context, ref side.Ref) {
+	if now, err := l.w.g.Stores.Glance(ctx, ref); err == nil {
+		seen := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark}
+		if l.to.Traits().Bare {
+			seen.Mark = string(now.End.Revision)
+		}
+		_ = side.Remember(ctx, l.w.g, seen) // the Goal is live, and the command tries again at its end
+	}
 }
 
 // carries refuses a source that comes back unless it holds what the target held.
