@@ -1,6 +1,8 @@
 package bench
 
 import (
+	"fmt"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -21,6 +23,9 @@ func (g goal) whole(b *testing.B, path string, words ...string) perf.Cost {
 func BenchmarkWholeCutover(b *testing.B) {
 	l := load{format: "v0", rows: 6000, todos: 15, text: 550}
 	g, current := newGoal(b, l), program(b, released)
+	journal, err := os.Stat(g.journal)
+	must(b, err)
+	fmt.Printf("journal-MiB: %d\n", journal.Size()>>20)
 	b.Run("yes", func(b *testing.B) {
 		against(b, g, func() perf.Cost {
 			_, cost := run(b, g.copied(b).line(current, append(l.cutover(), "--yes")...), "PATH=")

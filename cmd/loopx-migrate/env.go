@@ -34,6 +34,7 @@ type env struct {
 	now     func() time.Time
 	random  io.Reader
 	stores  side.Stores
+	opener  store.Opener // beneath stores; a subcommand shares what it has proved
 	getenv  func(name string) string
 	// probe runs the writer that a fence is tried with; nil starts a process.
 	probe func(ctx context.Context, command []string) ([]byte, error)
@@ -66,8 +67,9 @@ type env struct {
 }
 
 func newEnv(arg0 string, stdout, stderr io.Writer) *env {
+	opener := store.Remembering()
 	return &env{program: invoked(arg0), self: executable(arg0), stdout: stdout, stderr: stderr,
-		now: time.Now, random: rand.Reader, stores: store.Remembering(), progress: screen.NewMeter(stderr, time.Now),
+		now: time.Now, random: rand.Reader, stores: opener, opener: opener, progress: screen.NewMeter(stderr, time.Now),
 		terminal: terminal(stderr), installed: &installed{}, getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
 }
 

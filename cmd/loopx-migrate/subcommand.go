@@ -57,6 +57,7 @@ func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	e := newEnv(p.self, p.stdout, p.stderr)
 	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
 	e.progress, e.installed, e.within = p.progress, p.installed, s
+	e.stores, e.opener = p.opener, p.opener
 	a := e.evaluate(ctx, slices.Concat(s.given, s.words))
 	e.progress.Done()
 	s.choice = cmp.Or(e.globals.Choice, s.choice)
