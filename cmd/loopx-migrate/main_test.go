@@ -122,6 +122,13 @@ func TestScripts(t *testing.T) {
 	trees := map[string]fixture.Tree{}
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script", UpdateScripts: *update, RequireExplicitExec: true, ContinueOnError: *update,
+		Condition: func(name string) (bool, error) {
+			if name != "mount" {
+				return false, errors.New("unknown condition " + name)
+			}
+			dir := t.TempDir()
+			return exec.Command("mount", "--bind", dir, dir).Run() == nil && exec.Command("umount", dir).Run() == nil, nil
+		},
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("TMPDIR", env.WorkDir)
 			env.Setenv("ME", manifest.Principal())
@@ -307,8 +314,7 @@ func scriptShown(ts *testscript.TestScript, _ bool, _ []string) {
 func scriptReadonly(ts *testscript.TestScript) {
 	goal := ts.Getenv("GOAL")
 	if out, err := exec.Command("mount", "--bind", goal, goal).CombinedOutput(); err != nil {
-		ts.Logf("SKIPPED: a read-only mount is not permitted here: %s", out)
-		ts.Fatalf("skip needs a mount; run as root in a mount namespace")
+		ts.Fatalf("mount: %s", out)
 	}
 	ts.Defer(func() { _ = exec.Command("umount", goal).Run() })
 	out, err := exec.Command("mount", "-o", "remount,ro,bind", goal).CombinedOutput()
@@ -335,6 +341,7 @@ var changing = []struct {
 	{regexp.MustCompile(`sqlite:[0-9a-f]{32}`), "sqlite:(identity)"},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?Z?`), "(time)"},
 	{regexp.MustCompile(`os:[a-z_][a-z0-9_-]*`), "os:(user)"},
+	{regexp.MustCompile(`(principal|os:\(user\))  +`), "$1  "}, // the column is as wide as the user's name
 	{regexp.MustCompile(` since (\d+ \w+ )?\d\d:\d\d \([^)]*\)`), " since (time)"},
 	{regexp.MustCompile(`(outage[_ ]ms"?:? *"?)\d+`), "${1}(n)"},
 	{regexp.MustCompile(`(?i)(downtime:? +(about )?)[0-9.]+ m?s`), "${1}(n) ms"},
