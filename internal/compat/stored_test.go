@@ -23,7 +23,7 @@ var handovers = []struct {
 	{"copied/finish", "ahead", "cutover", false},
 	{"copied/abort", "ahead", "abort", false},
 	{"frozen/finish", "freeze", "import compare promote", false},
-	{"frozen/abort", "freeze", "abort", false},
+	{"frozen/abort", "freeze", "abort", true},
 	{"imported/finish", "freeze import", "compare promote", true},
 	{"imported/abort", "freeze import", "abort", false},
 	{"verified/finish", "freeze import compare", "promote", false},

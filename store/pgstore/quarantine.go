@@ -20,6 +20,9 @@ import (
 // set aside and nothing was.
 func (s *Store) SetAside(ctx context.Context, fenceID string) (string, error) {
 	id, err := s.call(ctx, "set aside", fenceID, "loopx_migrate_set_aside", fenceID)
+	if codeOf(err) == codeUndefinedFunction {
+		err = refuse(authority.ClassFailed, ReasonNotInstalled, "the database has the objects of an earlier release; run pg install").Because(err)
+	}
 	return id, s.answer("quarantine", err, unwritten)
 }
 
