@@ -1,16 +1,19 @@
 package pgurl
 
-// SameDatabase reports whether two connection strings differ in nothing but the role.
+import (
+	"cmp"
+	"net/url"
+	"strings"
+)
+
+// SameDatabase reports whether two connection strings name one database, whatever their roles and TLS settings.
 func SameDatabase(a, b string) bool {
-	var bare [2]string
-	for i, text := range []string{a, b} {
-		u := parse(fromKeywords(text))
-		if u == nil {
-			return false
-		}
-		query := u.Query()
-		query.Del("user")
-		bare[i] = u.Host + u.Path + "?" + query.Encode()
-	}
-	return bare[0] == bare[1]
+	first, second := parse(fromKeywords(a)), parse(fromKeywords(b))
+	return first != nil && second != nil && location(first) == location(second)
+}
+
+func location(u *url.URL) [4]string {
+	q := u.Query()
+	return [4]string{cmp.Or(q.Get("host"), u.Hostname()), cmp.Or(q.Get("port"), u.Port()),
+		cmp.Or(q.Get("dbname"), strings.TrimPrefix(u.Path, "/")), q.Get("service")}
 }
