@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// longTransactions is past two checkpoints of the delta formats (1, 65), and in the long run a third.
-var longTransactions = fixture.Scale(70, 140)
+// longTransactions is past three checkpoints of the delta formats (1, 65, 129).
+const longTransactions = 140
 
 // longHistory commits a realistic history and reads it in every way.
 func longHistory(t testing.TB, h Harness) {
@@ -44,7 +44,7 @@ func longHistory(t testing.TB, h Harness) {
 func (m *model) pages(t reporter, reader authority.Reader) {
 	t.Helper()
 	limits := []int{1, 2, 7, 64, 1000}
-	if testing.Short() || !fixture.Long() && len(m.rows) > 64 {
+	if testing.Short() {
 		limits = limits[2:]
 	}
 	for _, limit := range limits {
