@@ -137,14 +137,12 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 // load takes the head of every arm. An arm without one is a failure: an empty
 // answer can stand for a tenant that was not set.
 func (c *comparison) load(ctx context.Context) {
-	var projecting sync.WaitGroup
-	defer projecting.Wait()
 	for _, s := range c.sides {
 		if !s.journal() {
 			projection, err := s.Head(ctx)
 			s.head.Projection = projection
 			if !c.unread(CheckHead, s, err) {
-				projecting.Go(s.project)
+				s.project()
 			}
 			continue
 		}
@@ -161,7 +159,7 @@ func (c *comparison) load(ctx context.Context) {
 		}
 		s.head = head
 		if !c.unread(CheckHead, s, err) {
-			projecting.Go(s.project)
+			s.project()
 		}
 	}
 }
