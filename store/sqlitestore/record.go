@@ -201,8 +201,7 @@ type request struct {
 func (q request) pieces() [10][]byte {
 	expected := []byte("null")
 	if q.cursor > 1 {
-		expected = append(append(make([]byte, 0, 64), '"'), q.identity...)
-		expected = append(strconv.AppendUint(append(expected, ':'), q.cursor-1, 10), '"')
+		expected = append(append([]byte{'"'}, revision(q.identity, q.cursor-1)...), '"')
 	}
 	return [10][]byte{
 		requestKeys[0], q.events, requestKeys[1], expected, requestKeys[2], q.projection,
