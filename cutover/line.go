@@ -31,8 +31,8 @@ const (
 	StepSettled  = "settled"
 )
 
-// Line is every step of a migration, in order, and just so every step of the way back. Each is
-// durable when the next begins. A process may die anywhere: what is done is seen and not done
+// Line is every step of a migration, in order, and just so every step of the way back. A step's effects on
+// stores are durable when the next begins. A process may die anywhere: what is done is seen and not done
 // again. Two rules keep the order: the record says what is begun before anything changes, and
 // the selector turns before a store's own fence does, to close as well as to open.
 func Line() []Step {

@@ -39,6 +39,7 @@ type (
 	AcceptanceError evidence.AcceptanceError
 )
 
+// Error forwards to [evidence.AcceptanceError].
 func (e *AcceptanceError) Error() string { return (*evidence.AcceptanceError)(e).Error() }
 
 // ReadAcceptance calls [evidence.ReadAcceptance].

@@ -50,7 +50,10 @@ type RunError struct {
 	Err error
 }
 
+// Error returns Why without the cause.
 func (e *RunError) Error() string { return e.Why }
+
+// Unwrap returns the cause.
 func (e *RunError) Unwrap() error { return e.Err }
 
 // Owner is the account that LoopX has to run as so that it leaves no file of

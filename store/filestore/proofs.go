@@ -15,8 +15,8 @@ import (
 // that holds the same bytes under the same identity need not be proved again. Stores that
 // share one, and goroutines, may use it at once. The zero value has met nothing.
 //
-// An audit is remembered, unless its caller reads only once. Anything else is when a journal of its length is proved a second
-// time, so that a single question pays nothing.
+// An audit is remembered at once. A plain read, or an audit by a caller that reads only once, is
+// remembered the second time, so that a single question pays for no checksum.
 type Proofs struct {
 	mu    sync.Mutex
 	met   []meeting // the newest last
