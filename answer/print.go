@@ -115,7 +115,7 @@ func (p Printer) complain(a *Answer) error {
 		_, err := io.WriteString(p.Stderr, screen.Wrap(view.Sentence(r.Sentence)+" "+a.Effect, screen.Width)+"\n"+p.goOn(a))
 		return err
 	}
-	problem := screen.Problem{Action: wording.Failure(a.Command, a.Goal), Cause: reason.Cause(r.Sentence), Code: r.Reason,
+	problem := screen.Problem{Action: wording.Failure(a.Command, a.Goal), Cause: r.Sentence, Code: r.Reason,
 		State: a.state(), Wrap: screen.Terminal(p.Stderr)}
 	if r.Reason == "goals_blocked" {
 		problem.Action = "Incomplete"

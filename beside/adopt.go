@@ -293,7 +293,7 @@ func (a *adoption) rotated(ctx context.Context, now authority.Identity) error {
 	})
 	if err == nil && !had {
 		err = hold.Refuse(hold.KindUnproved, "selected_store_mismatch",
-			"the selector names %s, and the database is %s and never was that one; nothing was changed", a.named, now)
+			"the selector names %s, and the database is %s and never was that one", a.named, now)
 	}
 	if err != nil {
 		return err

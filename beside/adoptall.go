@@ -55,7 +55,7 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		each = append(each, func() error { _, err := Adopt(ctx, flow, one); return err })
 	}
 	if len(each) == 0 {
-		return nil, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no goal of the registry has anything to adopt; nothing was changed")
+		return nil, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no goal of the registry has anything to adopt")
 	}
 	sum, err := manifest.DigestOf(digests)
 	if err != nil {
@@ -70,12 +70,12 @@ func (all *Adoptions) decide(r, again cutover.Request, each []func() error) (*Ad
 	switch {
 	case len(again.Accept) > len(r.Accept):
 		again.OperationID, all.Next = "", &again
-		return all, hold.Refuse(hold.KindRefused, again.Accept[len(r.Accept)].Hold, "each hold must be accepted, with your name and a reason; nothing was changed")
+		return all, hold.Refuse(hold.KindRefused, again.Accept[len(r.Accept)].Hold, "each hold must be accepted, with your name and a reason")
 	case !r.Execute:
 		again.Execute, again.PlanDigest, all.Next = true, all.Digest, &again
 		return all, nil
 	case r.PlanDigest != all.Digest:
-		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the goals are not as they were previewed; nothing was changed")
+		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the goals are not as they were previewed")
 	}
 	for _, adopt := range each {
 		if err := adopt(); err != nil {

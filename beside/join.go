@@ -43,8 +43,7 @@ func (a *adoption) join(ctx context.Context) error {
 		if others != "" {
 			others = ", and there is one under " + others
 		}
-		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "tenant %s has no goal %s in that server which takes writes%s; "+
-			"nothing was changed", to.Tenant, a.plan.GoalID, others)
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "tenant %s has no goal %s in that server which takes writes%s", to.Tenant, a.plan.GoalID, others)
 	}
 	a.standing, a.heads, a.host.Left = seen, joins, nil
 	a.plan.Target.Identity = seen.Identity
@@ -179,7 +178,7 @@ func (a *adoption) leave(seen authority.Glance) (is bool, err error) {
 	}
 	if o.Journal || o.Database {
 		return false, hold.Refuse(hold.KindRefused, "place_taken", "%s took the goal out of the server, and a store stands here that would be "+
-			"the authority without a selector; nothing was changed", seen.LeadName)
+			"the authority without a selector", seen.LeadName)
 	}
 	said := "it may still arrive there, or come back"
 	if gone := hold.Gone(seen.Went); gone != "" {

@@ -90,11 +90,11 @@ func planGrants(f *Flow, r Request) (Plan, error) {
 	standing := grants.Standing(r.Principal)
 	switch {
 	case r.Principal == owner:
-		return p, hold.Refuse(hold.KindRefused, "owner_grant", "%s owns the runtime root: that grant follows from the file system, is not given and cannot be withdrawn; nothing was changed", owner)
+		return p, hold.Refuse(hold.KindRefused, "owner_grant", "%s owns the runtime root: that grant follows from the file system, is not given and cannot be withdrawn", owner)
 	case r.Command == CommandGrant && standing != nil:
-		return p, hold.Refuse(hold.KindRefused, "already_granted", "%s holds a grant already; nothing was changed", r.Principal)
+		return p, hold.Refuse(hold.KindRefused, "already_granted", "%s holds a grant already", r.Principal)
 	case r.Command == CommandRevoke && standing == nil:
-		return p, hold.Refuse(hold.KindRefused, "no_such_grant", "%s holds no grant; nothing was changed", r.Principal)
+		return p, hold.Refuse(hold.KindRefused, "no_such_grant", "%s holds no grant", r.Principal)
 	}
 	p.Effects = []string{"from then on " + r.Principal + " may run every mutating command on this goal, this one too"}
 	if r.Command == CommandRevoke {

@@ -86,7 +86,7 @@ func lookInto(ctx context.Context, f *Flow, r Request) (headChange, error) {
 	case v.Blocked:
 		return headChange{}, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail)
 	case !f.InStore(now):
-		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the legacy files are the authority, and hold no such head; nothing was changed")
+		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the legacy files are the authority, and hold no such head")
 	}
 	ref := f.Goal().Live(now.Authority(), side.AccessUntouched)
 	identity, head, err := headOf(ctx, f, ref)
@@ -121,7 +121,7 @@ func headOf(ctx context.Context, f *Flow, ref side.Ref) (identity authority.Iden
 func upgrade(f *Flow, c headChange, head authority.Head, r Request) (headChange, error) {
 	if r.Store != c.plan.Source.Identity {
 		return c, hold.Refuse(hold.KindRefused, string(coordination.ReasonLineage),
-			"--store-identity names %s, and the authority is %s; nothing was changed", r.Store, c.plan.Source.Identity)
+			"--store-identity names %s, and the authority is %s", r.Store, c.plan.Source.Identity)
 	}
 	request := coordination.UpgradeRequest{Actor: declarer, GoalID: f.Place.GoalID(), Store: r.Store}
 	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
@@ -142,10 +142,10 @@ func rebind(f *Flow, c headChange, head authority.Head, now Seen) (headChange, e
 	m, identity := now.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
 	case m == nil:
-		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no manifest that a binding could name; nothing was changed")
+		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no manifest that a binding could name")
 	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity, m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
 	default:
-		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "in phase %s migration %s has not made %s the authority; nothing was changed", m.Phase, m.MigrationID, identity)
+		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "in phase %s migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)
 	}
 	request := coordination.RebindRequest{Actor: declarer, GoalID: f.Place.GoalID(), Store: identity, MigrationID: m.MigrationID, ManifestDigest: now.Snapshot.Digest}
 	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
@@ -195,7 +195,7 @@ func declaredBefore(ctx context.Context, f *Flow, operation string) (receipt coo
 	}
 	receipts := slices.Collect(canonical.Elements(stored.Receipts))
 	if len(receipts) != 1 {
-		return receipt, false, hold.Refuse(hold.KindUnproved, "receipt_malformed", "the transaction of this operation has %d receipts; nothing was changed", len(receipts))
+		return receipt, false, hold.Refuse(hold.KindUnproved, "receipt_malformed", "the transaction of this operation has %d receipts", len(receipts))
 	}
 	receipt, err = coordination.ParseReceipt(receipts[0])
 	return receipt, err == nil, err
@@ -221,11 +221,11 @@ func undeclared(err error) error {
 	var head *coordination.HeadError
 	switch {
 	case errors.As(err, &head):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: string(head.Reason), Sentence: "the head is refused; nothing was changed", Err: err}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: string(head.Reason), Sentence: "the head is refused", Err: err}
 	case !errors.As(err, &refusal):
 		return err
 	}
-	said := &hold.Refusal{Reason: string(refusal.Reason), Sentence: "the command is refused; nothing was changed", Err: err}
+	said := &hold.Refusal{Reason: string(refusal.Reason), Sentence: "the command is refused", Err: err}
 	switch refusal.Outcome {
 	case coordination.Rejected:
 		said.Kind = hold.KindRefused

@@ -166,7 +166,7 @@ func (a asked) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]h
 func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 	if a.r.Command == CommandImport {
 		return p, hold.Refuse(hold.KindRefused, "source_not_frozen",
-			"legacy files have no history to follow while they are live: freeze them first; nothing was changed")
+			"legacy files have no history to follow while they are live: freeze them first")
 	}
 	live, err := a.f.Goal().LoadFiles()
 	if err != nil {
@@ -251,7 +251,7 @@ func (a asked) retained(ctx context.Context, m *manifest.Manifest) (*manifest.Ar
 	}
 	if err != nil || seal.SHA256 != archive.SHA256 {
 		return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "retained_history_damaged", Err: err,
-			Sentence: "the archive " + archive.Where + " is not what was written when the goal came back to its files; its receipts would be lost, and nothing was changed"}
+			Sentence: "the archive " + archive.Where + " is not what was written when the goal came back to its files; its receipts would be lost"}
 	}
 	return archive, nil
 }

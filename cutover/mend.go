@@ -169,7 +169,7 @@ func (f *Flow) withoutRecord(ctx context.Context) (authority.Kind, error) {
 	before, _ := position.Record{}.Stores(o)
 	if o.Selector.State != fence.SelectorFrozen || before.Kind == "" || before.Tenant != "" {
 		return "", hold.Refuse(hold.KindRefused, "record_missing", "--without-record gives a frozen goal back to the store "+
-			"from before the freeze, and that store is not at its default location, or is in PostgreSQL; nothing was changed")
+			"from before the freeze, and that store is not at its default location, or is in PostgreSQL")
 	}
 	store := g.Store(&manifest.Manifest{Source: before}, side.Source)
 	if store.Traits().Follows {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -76,7 +77,7 @@ func (op Operation) replay(ctx context.Context) (Result, bool, error) {
 	}
 	if stored.Fingerprint != op.Fingerprint || stored.Command != op.Kind {
 		return Result{}, true, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
-			"operation %s was a %s with other content; nothing was changed", op.OperationID, stored.Command)
+			"operation %s was a %s with other content", op.OperationID, stored.Command)
 	}
 	if err := op.contradicted(stored); err != nil {
 		return Result{}, true, err
@@ -84,7 +85,9 @@ func (op Operation) replay(ctx context.Context) (Result, bool, error) {
 	result := Result{Command: stored.Command, Status: "replayed", OperationID: stored.OperationID,
 		MigrationID: stored.MigrationID, Phase: stored.Phase, Facts: stored.Facts, Observed: op.observed(ctx)}
 	if stored.Exit != 0 {
-		refusal := hold.Refuse(hold.Kind(stored.Exit), stored.ReasonCode, "%s", stored.Sentence)
+		// Earlier releases stored this ending with the cause.
+		cause := strings.TrimSuffix(strings.TrimSuffix(stored.Sentence, "; nothing was changed"), "; nothing was done")
+		refusal := hold.Refuse(hold.Kind(stored.Exit), stored.ReasonCode, "%s", cause)
 		refusal.Holds = stored.Holds
 		return result, true, refusal
 	}
@@ -160,7 +163,7 @@ func (f *Flow) identify(r Request) (Operation, error) {
 	}
 	if !operationShape().MatchString(r.OperationID) {
 		return Operation{}, hold.Refuse(hold.KindUsage, "operation_id_invalid",
-			"an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores; nothing was changed")
+			"an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
 	}
 	arguments := map[string]string{"plan": r.PlanDigest, "place": r.To.Place(), "parity": parityText(r.Parity), "to": string(r.To.Kind), "tenant": r.To.Tenant, "through": strconv.FormatUint(uint64(r.Through), 10)}
 	for name, set := range map[string]bool{"writers_stopped": r.WritersStopped, "without_record": r.WithoutRecord,

@@ -178,7 +178,7 @@ func published(is bool, reason, sentence string) error {
 	if !is {
 		return nil
 	}
-	return hold.Refuse(hold.KindRefused, reason, "%s; nothing was changed", sentence)
+	return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
 }
 
 func originalState(s manifest.Selector) string {
@@ -354,7 +354,7 @@ func original(v fence.SelectorView, m *manifest.Manifest) bool {
 // be working behind it.
 func selectorMoved(v fence.SelectorView) error {
 	return hold.Refuse(hold.KindUnproved, "selector_changed",
-		"the selector is neither this migration's nor what it was before (%s): somebody changed it; nothing was changed now", v.State)
+		"the selector is neither this migration's nor what it was before (%s): somebody changed it", v.State)
 }
 
 // frozenAs refuses a step behind the fence when the fence is not there.
@@ -363,5 +363,5 @@ func frozenAs(now Seen, m *manifest.Manifest) error {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "fence_lost",
-		"the goal is not frozen by migration %s any more (%s); nothing was changed", m.MigrationID, now.Verdict.Row)
+		"the goal is not frozen by migration %s any more (%s)", m.MigrationID, now.Verdict.Row)
 }

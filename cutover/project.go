@@ -65,16 +65,16 @@ func shown(ctx context.Context, f *Flow) (d display, err error) {
 		return d, err
 	}
 	if !f.InStore(now) {
-		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "only a goal in a store has a display: %s; nothing was changed", now.Verdict.Row)
+		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "only a goal in a store has a display: %s", now.Verdict.Row)
 	}
 	if f.Registration.Outside() {
-		return d, hold.Refuse(hold.KindRefused, hold.StateOutside, "the state file is outside the project's folder; nothing was changed")
+		return d, hold.Refuse(hold.KindRefused, hold.StateOutside, "the state file is outside the project's folder")
 	}
 	if d.before, err = f.Goal().LoadFiles(); err != nil {
 		return d, err
 	}
 	if d.before.StateMissing {
-		return d, hold.Refuse(hold.KindRefused, legacy.CodeStateMissing, "%s; nothing was changed", legacy.Moved)
+		return d, hold.Refuse(hold.KindRefused, legacy.CodeStateMissing, "%s", legacy.Moved)
 	}
 	d.kept = beforeProject(f, now, d.before)
 	d.from = side.Beside(f.Goal(), now.Authority())
@@ -142,11 +142,11 @@ func undisplayed(err error) error {
 	switch {
 	case errors.As(err, &render) && render.Reason == "field_not_expressible":
 		return hold.Refuse(hold.KindRefused, render.Reason, "no state file can hold the %s of %s: change it with LoopX's todo update, "+
-			"which then shows all that is committed; nothing was changed", render.Field, render.TodoID)
+			"which then shows all that is committed", render.Field, render.TodoID)
 	case errors.As(err, &render):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: "the head cannot be shown in this file; nothing was changed", Err: err}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: "the head cannot be shown in this file", Err: err}
 	case errors.As(err, &syntax):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: legacy.CodeStateUnreadable, Sentence: "the state file cannot be read; nothing was changed", Err: err}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: legacy.CodeStateUnreadable, Sentence: "the state file cannot be read", Err: err}
 	}
 	return err
 }
@@ -217,7 +217,7 @@ func writeDisplay(ctx context.Context, f *Flow, r Request, d display) (_ Result,
 		return Result{}, err
 	}
 	if string(again.before.State) != string(d.before.State) || again.head.Revision != d.head.Revision {
-		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "head or state file changed meanwhile; nothing was changed")
+		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "head or state file changed meanwhile")
 	}
 	if err := replaceDisplay(f, r, d); err != nil {
 		return Result{}, err

@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
-	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -182,7 +181,7 @@ func (op Operation) execute(ctx context.Context, c command, r Request) (Result, 
 	if step := w.m.StepOf(op.Principal, r.OperationID); step != nil { // it died between its record and its outcome
 		if step.Command != r.Command || step.Fingerprint != op.Fingerprint {
 			return Result{}, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
-				"operation %s was a %s with other content; nothing was changed", r.OperationID, step.Command)
+				"operation %s was a %s with other content", r.OperationID, step.Command)
 		}
 		w.facts = step.Facts
 		return op.finish(ctx, w, step.Phase)
@@ -214,7 +213,7 @@ func (op Operation) ended(ctx context.Context, err error, w *walk) error {
 	}
 	left := &hold.Refusal{Kind: hold.KindUnproved, Reason: refusal.Reason, Sentence: refusal.Sentence, Holds: refusal.Holds, Err: err}
 	if refusal.Kind != hold.KindUnproved {
-		left.Sentence = w.request.Command + " did not finish (" + reason.Cause(refusal.Sentence) + "); its outcome is unknown"
+		left.Sentence = w.request.Command + " did not finish (" + refusal.Sentence + "); its outcome is unknown"
 	}
 	return left
 }
@@ -299,7 +298,7 @@ func SamePlan(p Plan, r Request) error {
 		return err
 	}
 	return hold.Refuse(hold.KindConflict, "plan_changed",
-		"the plan is now %s, not the one that was previewed; nothing was changed", digest)
+		"the plan is now %s, not the one that was previewed", digest)
 }
 
 // checkAuthority refuses to go on if the authority changed while the plan was made.
@@ -311,7 +310,7 @@ func (f *Flow) checkAuthority(ctx context.Context, before Seen) error {
 	if now.Verdict.Row != before.Verdict.Row || now.Verdict.Identity != before.Verdict.Identity ||
 		!bytes.Equal(now.Observation.Selector.Text, before.Observation.Selector.Text) {
 		return hold.Refuse(hold.KindConflict, "authority_changed",
-			"the authority was %q and is now %q; nothing was changed", before.Verdict.Row, now.Verdict.Row)
+			"the authority was %q and is now %q", before.Verdict.Row, now.Verdict.Row)
 	}
 	return nil
 }

@@ -270,7 +270,7 @@ func (l leg) nothingCommitted(ctx context.Context) error {
 		}
 		return err
 	}
-	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s; nothing was changed", ends)
+	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s", ends)
 }
 
 // committedSince is where a store ends that took commits after it was opened and is to be given

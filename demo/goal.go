@@ -66,7 +66,7 @@ func Server(ctx context.Context) (*pgserver.Cluster, error) {
 	programs := pgserver.Programs()
 	if programs == "" {
 		return nil, hold.Refuse(hold.KindUnreachable, "server_programs_missing",
-			"no PostgreSQL server programs were found (Debian: apt-get install postgresql); sqlite needs none; nothing was changed")
+			"no PostgreSQL server programs were found (Debian: apt-get install postgresql); sqlite needs none")
 	}
 	cluster, err := pgserver.New(programs)
 	if err != nil {

@@ -40,7 +40,7 @@ func oneByOne(a manifest.Accepted) error {
 		return nil
 	}
 	return Refuse(KindUsage, "hold_accepted_by_record",
-		"a hold %s must be accepted together with its record, as --accept %s:RECORD; nothing was changed", a.Hold, a.Hold)
+		"a hold %s must be accepted together with its record, as --accept %s:RECORD", a.Hold, a.Hold)
 }
 
 // Accept marks the holds that were accepted, and returns them as they go on record: one by one,

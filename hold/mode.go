@@ -28,9 +28,9 @@ func FilesAlone(writersStopped bool, mode string) error {
 	switch {
 	case writersStopped:
 		return Refuse(KindUsage, "flag_without_effect", "--writers-stopped is only for a goal in the legacy files; "+
-			"LoopX's own locks keep the writers of a store out; nothing was done")
+			"LoopX's own locks keep the writers of a store out")
 	case mode != "":
-		return Refuse(KindUsage, "flag_without_effect", "--handoff-mode is only for a goal in the legacy files; a store keeps its mode; nothing was done")
+		return Refuse(KindUsage, "flag_without_effect", "--handoff-mode is only for a goal in the legacy files; a store keeps its mode")
 	}
 	return nil
 }

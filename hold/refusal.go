@@ -62,7 +62,7 @@ func Refuse(kind Kind, reason, format string, args ...any) *Refusal {
 
 // Unreachable words the refusal of a command that could not read what it was given.
 func Unreachable(reason, sentence string, err error) *Refusal {
-	return &Refusal{Kind: KindUnreachable, Reason: reason, Sentence: sentence + "; nothing was changed", Err: err}
+	return &Refusal{Kind: KindUnreachable, Reason: reason, Sentence: sentence, Err: err}
 }
 
 // AsRefusal sorts any error of the flow into its kind, with a reason code. It is
@@ -103,7 +103,7 @@ func ofGoal(err error) *Refusal {
 
 func ofLock(err error) *Refusal {
 	if _, is := errors.AsType[*lockfile.BusyError](err); is {
-		return &Refusal{Kind: KindUnreachable, Reason: "lock_timeout", Sentence: "another process holds a lock; nothing was changed", Err: err}
+		return &Refusal{Kind: KindUnreachable, Reason: "lock_timeout", Sentence: "another process holds a lock", Err: err}
 	}
 	return nil
 }
@@ -118,13 +118,13 @@ func ofManifest(err error) *Refusal {
 	var principal *manifest.PrincipalError
 	switch {
 	case errors.As(err, &principal) && principal.Unknown:
-		return &Refusal{Kind: KindRefused, Reason: "principal_unknown", Sentence: principal.Error() + "; nothing was changed"}
+		return &Refusal{Kind: KindRefused, Reason: "principal_unknown", Sentence: principal.Error()}
 	case errors.As(err, &principal):
-		return &Refusal{Kind: KindUsage, Reason: "principal_invalid", Sentence: principal.Error() + "; nothing was changed"}
+		return &Refusal{Kind: KindUsage, Reason: "principal_invalid", Sentence: principal.Error()}
 	case errors.As(err, &probe):
 		return &Refusal{Kind: KindUnproved, Reason: "probe_failed", Sentence: "the test write that must be refused could not be run: " + probe.Detail, Err: err}
 	case errors.As(err, &tampered):
-		return &Refusal{Kind: KindUnproved, Reason: "record_tampered", Sentence: "a file of this tool cannot be trusted; nothing was changed", Err: err}
+		return &Refusal{Kind: KindUnproved, Reason: "record_tampered", Sentence: "a file of this tool cannot be trusted", Err: err}
 	case errors.Is(err, manifest.ErrStale):
 		return &Refusal{Kind: KindConflict, Reason: "manifest_changed", Sentence: "another command changed the migration meanwhile", Err: err}
 	case errors.Is(err, manifest.ErrGrantsStale):
@@ -140,7 +140,7 @@ func ofStore(err error) *Refusal {
 	if !is {
 		return nil
 	}
-	r := &Refusal{Reason: string(e.Reason), Sentence: "a store refused the request; nothing was changed", Err: err}
+	r := &Refusal{Reason: string(e.Reason), Sentence: "a store refused the request", Err: err}
 	switch e.Class {
 	case authority.ClassMissing:
 		r.Kind, r.Reason = KindRefused, "store_missing"
@@ -149,7 +149,7 @@ func ofStore(err error) *Refusal {
 	case authority.ClassAmbiguous:
 		r.Kind, r.Sentence = KindUnproved, "a store cannot tell whether it committed"
 	case authority.ClassUnavailable:
-		r.Kind, r.Sentence = KindUnreachable, "a store does not answer; nothing was changed"
+		r.Kind, r.Sentence = KindUnreachable, "a store does not answer"
 	case authority.ClassFailed:
 		r.Kind = KindRefused
 		if e.Reason == authority.ReasonLockTimeout || e.Reason == authority.ReasonReadUnavailable {

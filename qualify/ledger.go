@@ -135,7 +135,7 @@ func Named(path, root string, here evidence.Environment) (*hold.Qualified, error
 	}
 	l, readable := decode(text)
 	if !readable {
-		return nil, hold.Refuse(hold.KindRefused, "qualification_invalid", "%s is no result of qualify; nothing was changed", filepath.Base(path))
+		return nil, hold.Refuse(hold.KindRefused, "qualification_invalid", "%s is no result of qualify", filepath.Base(path))
 	}
 	l.Judge()
 	kind, _, _ := strings.Cut(strings.ToLower(l.Profile.Store), " ") // the rest is its version

@@ -70,10 +70,10 @@ func (r *run) lay(ctx context.Context) error {
 			a.role = control
 		case kind == authority.KindLegacy:
 			return hold.Refuse(hold.KindUsage, "arm_not_possible",
-				"a legacy arm needs a source that is legacy files; this goal's authority is %s; nothing was changed", string(r.kind))
+				"a legacy arm needs a source that is legacy files; this goal's authority is %s", string(r.kind))
 		case kind == authority.KindPostgreSQL && r.Server == nil:
 			return hold.Refuse(hold.KindUsage, "server_required",
-				"a postgresql arm needs a server for copies; nothing was changed")
+				"a postgresql arm needs a server for copies")
 		case !fence.Selects(kind):
 			a.role = aside
 			if err := asidePossible(r.kind, kind); err != nil {
@@ -92,7 +92,7 @@ func (r *run) lay(ctx context.Context) error {
 	}
 	if len(r.migrated()) == 0 {
 		return hold.Refuse(hold.KindUsage, "arm_required",
-			"no arm would be migrated: give --arms another kind of store than the source; nothing was changed")
+			"no arm would be migrated: give --arms another kind of store than the source")
 	}
 	return nil
 }

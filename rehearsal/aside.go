@@ -26,7 +26,7 @@ func asidePossible(source, kind authority.Kind) error {
 		return nil
 	}
 	return hold.Refuse(hold.KindUsage, "arm_not_possible",
-		"an arm of %s is a copy of a store's history, and this goal is in legacy files; nothing was changed", string(kind))
+		"an arm of %s is a copy of a store's history, and this goal is in legacy files", string(kind))
 }
 
 // holds refuses an arm whose store cannot hold the source's history, before anything is written there.
@@ -40,7 +40,7 @@ func (a *arm) holds(ctx context.Context, source, to side.Ref) error {
 	if err != nil || len(found.Oversized) == 0 {
 		return err
 	}
-	refusal := hold.Refuse(hold.KindRefused, found.Oversized[0].Code, "an arm of %s cannot hold this goal: %s; nothing was changed", string(a.kind), found.Oversized[0].Detail)
+	refusal := hold.Refuse(hold.KindRefused, found.Oversized[0].Code, "an arm of %s cannot hold this goal: %s", string(a.kind), found.Oversized[0].Detail)
 	refusal.Holds = found.Oversized
 	return refusal
 }

@@ -93,7 +93,7 @@ func cloneSource(ctx context.Context, place authority.Place, registration fence.
 		}
 	}
 	return c, before, bytes, &hold.Refusal{Kind: hold.KindUnreachable, Reason: "source_busy", Err: err,
-		Sentence: "the source was written to during every copy, so no copy is consistent; nothing was changed"}
+		Sentence: "the source was written to during every copy, so no copy is consistent"}
 }
 
 // sorted words what keeps a source from being copied.
@@ -101,7 +101,7 @@ func sorted(err error) error {
 	var link *linkError
 	if errors.As(err, &link) {
 		return hold.Refuse(hold.KindRefused, "source_holds_link",
-			"a copied link would still point to the source: %s is not a regular file; nothing was changed", link.rel)
+			"a copied link would still point to the source: %s is not a regular file", link.rel)
 	}
 	return err
 }

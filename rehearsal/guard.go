@@ -44,7 +44,7 @@ func (e *GuardError) Error() string { return e.Detail }
 
 func (e *GuardError) refusal() error {
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_on_production", Err: e,
-		Sentence: "a copy would be production itself (" + e.Way + "): " + e.Detail + "; nothing was changed"}
+		Sentence: "a copy would be production itself (" + e.Way + "): " + e.Detail}
 }
 
 // see resolves every path and takes the inodes of what is there, files below folders

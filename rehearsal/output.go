@@ -19,7 +19,7 @@ func Vacant(out string) error {
 	}
 	if info, err := os.Stat(filepath.Dir(out)); errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "folder_missing", Err: err,
-			Sentence: "--out names a file in a folder that does not exist; nothing was done"}
+			Sentence: "--out names a file in a folder that does not exist"}
 	} else if err != nil {
 		return err
 	}

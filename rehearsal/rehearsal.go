@@ -281,7 +281,7 @@ func (r *run) lineage(ctx context.Context, store side.History, seen cutover.Insp
 // rehearsable refuses a Goal that cannot be copied whole or is in the middle of something.
 func (r *run) rehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
 	refuse := func(reason, sentence string) error {
-		return hold.Refuse(hold.KindRefused, reason, "%s; nothing was changed", sentence)
+		return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
 	}
 	snap, err := flow.Folder.Load()
 	if err != nil {

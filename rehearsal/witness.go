@@ -140,7 +140,7 @@ func (t Testimony) Refusal() error {
 	for _, v := range t.Verdicts {
 		if v.Outcome != parity.Equal {
 			return hold.Refuse(hold.KindDiffers, "parity_differs",
-				"the witness finds that the stores differ in %s; nothing was changed", v.Check)
+				"the witness finds that the stores differ in %s", v.Check)
 		}
 	}
 	return nil

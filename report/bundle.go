@@ -59,7 +59,7 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 }
 
 func unreachable(reason, sentence string, err error) error {
-	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: reason, Sentence: sentence + "; nothing was changed", Err: err}
+	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: reason, Sentence: sentence, Err: err}
 }
 
 // beside refuses a bundle inside the runtime root: whoever shares it would share a

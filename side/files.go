@@ -200,7 +200,7 @@ func (g *Goal) LoadFiles() (legacy.Files, error) {
 	live.LockHolder = hold.ForeignHolder(live.LockHolder)
 	if errors.Is(err, legacy.ErrMoving) {
 		return live, &hold.Refusal{Kind: hold.KindUnreachable, Reason: "source_busy",
-			Sentence: "the legacy files are being written; nothing was changed", Err: err}
+			Sentence: "the legacy files are being written", Err: err}
 	}
 	return live, err
 }

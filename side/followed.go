@@ -116,7 +116,7 @@ func CannotFollow(follow bool) error {
 	if !follow {
 		return nil
 	}
-	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen: nothing is committed that could be followed; nothing was changed")
+	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen: nothing is committed that could be followed")
 }
 
 // ProveOn is ProveLive of the source of a migration. Where a candidate follows it, only what came since is read, and the

@@ -36,7 +36,7 @@ func Authorize(g *Goal, principal string) error {
 	if err != nil {
 		why = "cannot read the grants on this goal, which may hold one"
 	}
-	refusal := hold.Refuse(hold.KindRefused, hold.Denied, "the runtime root belongs to %s and %s %s; nothing was changed", owner, principal, why)
+	refusal := hold.Refuse(hold.KindRefused, hold.Denied, "the runtime root belongs to %s and %s %s", owner, principal, why)
 	refusal.Err = err
 	return refusal
 }

@@ -53,7 +53,7 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	}
 	if copied && InServer(g, snap.Manifest).Identity != "" {
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this runtime root is a copy, or was moved or restored: %s has owned the "+
-			"goal in its server since %s; nothing was changed", root.Name, root.At.Format("2006-01-02 15:04 MST"))
+			"goal in its server since %s", root.Name, root.At.Format("2006-01-02 15:04 MST"))
 	}
 	there := manifest.Binding{}
 	if selected := fence.ReadSelector(g.Place).Selection; moves != Enters && selected != nil {
@@ -190,7 +190,7 @@ func mayMove(ctx context.Context, g *Goal, there manifest.Binding, lead *manifes
 	}
 	said := refused.Detail
 	if now, err := g.Stores.Glance(ctx, ref); err == nil && refused.Reason == hold.LedElsewhere {
-		said = "the Goal is owned by " + now.LeadName + ", whose last step there was on " + now.LeadAt.UTC().Format("2006-01-02 15:04 MST") + "; nothing was changed"
+		said = "the Goal is owned by " + now.LeadName + ", whose last step there was on " + now.LeadAt.UTC().Format("2006-01-02 15:04 MST")
 		if now.Went != "" {
 			said = hold.Gone(now.Went) + "; " + said
 		}

@@ -33,7 +33,7 @@ func Returning(m *manifest.Manifest, upgrade bool) (manifest.Binding, error) {
 		return b, nil
 	case b.Format != authority.FormatFileV0:
 		return b, hold.Refuse(hold.KindUsage, "flag_without_effect",
-			"--upgrade-journal is only for a rollback to a journal in format v0; nothing was done")
+			"--upgrade-journal is only for a rollback to a journal in format v0")
 	}
 	b.Format, b.Cursor, b.Revision, b.Bytes = authority.FormatFileV1, 0, "", 0
 	return b, nil

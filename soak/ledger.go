@@ -95,7 +95,7 @@ func readLedger(dir string, visit func(Entry)) (last string, whole int64, err er
 		var e Entry
 		if err := json.Unmarshal(line, &e); err != nil || e.Previous != last {
 			return "", 0, hold.Refuse(hold.KindUnproved, "soak_ledger_damaged",
-				"line %d of the ledger is not what was written there; nothing was changed", n)
+				"line %d of the ledger is not what was written there", n)
 		}
 		visit(e)
 		last, whole = authority.DigestOf(line[:len(line)-1]).String(), whole+int64(len(line))

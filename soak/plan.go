@@ -93,7 +93,7 @@ func ReadPlan(dir string) (p Plan, err error) {
 		err = p.check()
 	}
 	if err != nil {
-		return p, &hold.Refusal{Kind: hold.KindUnproved, Reason: "soak_plan_unreadable", Sentence: "the plan of the soak cannot be read; nothing was changed", Err: err}
+		return p, &hold.Refusal{Kind: hold.KindUnproved, Reason: "soak_plan_unreadable", Sentence: "the plan of the soak cannot be read", Err: err}
 	}
 	return p, nil
 }
@@ -109,7 +109,7 @@ func Begin(dir string, p Plan) error {
 	if err == nil {
 		there.Run, there.Started = p.Run, p.Started
 		if there != p {
-			return hold.Refuse(hold.KindConflict, "soak_differs", "the folder has a soak that was begun with other flags; nothing was changed")
+			return hold.Refuse(hold.KindConflict, "soak_differs", "the folder has a soak that was begun with other flags")
 		}
 		return nil
 	}

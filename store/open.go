@@ -323,7 +323,7 @@ func (o Opener) Suits(dir string) error { return sqlitestore.CheckFolder(dir) }
 
 func unsupported(kind authority.Kind) error {
 	return hold.Refuse(hold.KindRefused, "store_kind_not_supported",
-		"this build has no %s store to do that with; nothing was changed", kind)
+		"this build has no %s store to do that with", kind)
 }
 
 // Witness names a history for the witness, which reads it without the stores of this

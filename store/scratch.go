@@ -30,7 +30,7 @@ func (s *Scratch) Choose(ctx context.Context, name string, start func(context.Co
 	stop = func() error { return nil }
 	kind, _ := storename.Parse(name)
 	if s.Server != "" && kind != authority.KindPostgreSQL {
-		return "", nil, hold.Refuse(hold.KindUsage, "flag_without_effect", "--server goes with --store postgres only; nothing was done")
+		return "", nil, hold.Refuse(hold.KindUsage, "flag_without_effect", "--server goes with --store postgres only")
 	}
 	if at, err := Parse(s.Server); s.Server != "" && (err != nil || at.Server == "") {
 		return "", nil, errors.Join(err, hold.Refuse(hold.KindUsage, "flag_value", "--server names a server: postgres://HOST/DATABASE"))

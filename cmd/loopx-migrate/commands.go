@@ -115,7 +115,7 @@ func demandOf(c *cli.Context) (hold.Demand, error) {
 	case d.MaxAge < 0:
 		return d, usage("flag_value", "--rehearsal-max-age must not be negative")
 	case d.MaxAge != 0 && d.File == "":
-		return d, usage("flag_without_effect", "--rehearsal-max-age goes with --rehearsal only; nothing was done")
+		return d, usage("flag_without_effect", "--rehearsal-max-age goes with --rehearsal only")
 	}
 	var err error
 	d.Rehearsed, err = rehearsal.Read(d.File)

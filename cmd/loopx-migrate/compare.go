@@ -41,11 +41,11 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 	left, right := c.String("left"), c.String("right")
 	switch {
 	case c.Bool("witness") && (left == "" || r.Parity.MinimumOperations > 0 || len(r.Parity.RequireEventKinds) > 0 || c.IsSet("page")):
-		return nil, usage("flag_without_effect", "--witness goes with --left and --right, and not with --page or a coverage gate; nothing was done")
+		return nil, usage("flag_without_effect", "--witness goes with --left and --right, and not with --page or a coverage gate")
 	case left == "" && right == "":
 		return e.step(ctx, c, g, r)
 	case r.Parity.Gated():
-		return nil, usage("flag_without_effect", "a coverage counts what was committed since a copy follows, and two stores by URL have no such time; nothing was done")
+		return nil, usage("flag_without_effect", "a coverage counts what was committed since a copy follows, and two stores by URL have no such time")
 	case left == "" || right == "":
 		return nil, usage("arm_required", "--left and --right go together")
 	case r.Execute || c.IsSet("operation-id"):

@@ -76,7 +76,7 @@ func readGlobals(c *cli.Context) (globals, error) {
 	}
 	if g.GoalID != "" {
 		if err := authority.CheckGoalID(g.GoalID); err != nil {
-			return g, usage("goal_id_not_one_segment", "the goal id %q is not one path segment; nothing was looked at or changed", g.GoalID)
+			return g, usage("goal_id_not_one_segment", "the goal id %q is not one path segment", g.GoalID)
 		}
 	}
 	if g.timeout < 0 || g.lockTimeout <= 0 {

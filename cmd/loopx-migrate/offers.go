@@ -8,7 +8,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
@@ -72,7 +71,7 @@ func (d *dialog) offerRehearsal(ctx context.Context, s *subcommand, plan cutover
 		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
 		s.add("--rehearsal=" + result)
 	case a.Refusal.Reason == "server_programs_missing":
-		d.say(view.Sentence(reason.Cause(a.Refusal.Sentence)))
+		d.say(view.Sentence(a.Refusal.Sentence))
 		a = nil
 	}
 	d.say("")

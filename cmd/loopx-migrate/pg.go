@@ -111,7 +111,7 @@ func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, r
 	}
 	if r.PlanDigest != digest {
 		return nil, hold.Refuse(hold.KindConflict, "plan_changed",
-			"the SQL or the database is now %s, not the one that was previewed; nothing was changed", digest)
+			"the SQL or the database is now %s, not the one that was previewed", digest)
 	}
 	if err := run(); err != nil {
 		return nil, err

@@ -174,7 +174,7 @@ func armsOf(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Wor
 	for name := range strings.SplitSeq(text, ",") {
 		if at, err := store.Parse(strings.TrimSpace(name)); err == nil && at.Workbench != "" {
 			if nokvConfig == "" {
-				return nil, nil, usage("server_required", "an arm of NoKV needs --nokv-config FILE, which says how NoKV is reached; nothing was changed")
+				return nil, nil, usage("server_required", "an arm of NoKV needs --nokv-config FILE, which says how NoKV is reached")
 			}
 			arms, nokv = append(arms, at.Kind), &rehearsal.Workbench{Name: at.Workbench, Config: nokvConfig}
 			continue
@@ -201,7 +201,7 @@ func workloadOf(c *cli.Context, now func() time.Time) (rehearsal.Source, error) 
 	case named == "recorded":
 		return rehearsal.FromHistory(n, now), nil
 	case named != "" && c.IsSet("operations"):
-		return nil, usage("flag_without_effect", "--operations goes with the built-in and the recorded workload only; nothing was done")
+		return nil, usage("flag_without_effect", "--operations goes with the built-in and the recorded workload only")
 	case named != "":
 		return rehearsal.FromFile(named)
 	}

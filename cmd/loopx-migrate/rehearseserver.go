@@ -67,7 +67,7 @@ func rehearsalServer(ctx context.Context, given string, config *rehearsal.Config
 	wanted := slices.Contains(config.Arms, authority.KindPostgreSQL)
 	switch {
 	case !wanted && given != "":
-		return stop, usage("flag_without_effect", "--server goes with --arms postgresql only; nothing was done")
+		return stop, usage("flag_without_effect", "--server goes with --arms postgresql only")
 	case !wanted:
 		return stop, nil
 	}

@@ -41,7 +41,7 @@ func (e *env) statusCommand() *cli.Command {
 func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if !c.Bool("watch") {
 		if c.IsSet("every") {
-			return nil, usage("flag_without_effect", "--every goes with --watch only; nothing was done")
+			return nil, usage("flag_without_effect", "--every goes with --watch only")
 		}
 		return e.statusOnce(ctx, g)
 	}

@@ -109,7 +109,7 @@ func (e *env) request(c *cli.Context) (cutover.Request, error) {
 func pairedFlags(c *cli.Context, r cutover.Request) error {
 	for _, name := range []string{"plan-digest", "through"} {
 		if c.String(name) != "" && !r.Execute {
-			return usage("flag_without_effect", "--%s goes with --execute only; nothing was done", name)
+			return usage("flag_without_effect", "--%s goes with --execute only", name)
 		}
 	}
 	if c.Bool("all") && slices.Contains(takesAll, r.Command) {
@@ -121,10 +121,10 @@ func pairedFlags(c *cli.Context, r cutover.Request) error {
 	}
 	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
 		return usage(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, "+
-			"and why in place of %s; nothing was done", answer.OwnerToFill, answer.ReasonToFill)
+			"and why in place of %s", answer.OwnerToFill, answer.ReasonToFill)
 	}
 	if (c.String("owner") != "" || c.String("reason") != "") && !accepting {
-		return usage("flag_without_effect", "--owner and --reason go with --accept only; nothing was done")
+		return usage("flag_without_effect", "--owner and --reason go with --accept only")
 	}
 	if id := r.OperationID; id != "" && (!canonical.ValidID(id) || len(id) > 200 || strings.ContainsAny(id, "\n\r\x00")) {
 		return usage("operation_id_invalid", "--operation-id must be one trimmed line of at most 200 bytes")

@@ -44,7 +44,7 @@ func (e *env) settings(program cmdline.Command, given []string) (words []string,
 	}
 	set, err := config.Settings(config.Files(program.Name), e.getenv, globalNames(), typed)
 	if err != nil {
-		return nil, usage("config_refused", "the configuration is not used, and nothing was done: %s", err)
+		return nil, usage("config_refused", "the configuration is not used: %s", err)
 	}
 	// A configured password also serves a typed URL of the same server and role.
 	configured, _ := config.Settings(config.Files(program.Name), e.getenv, globalNames(), func(name string) (string, bool) {

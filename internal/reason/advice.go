@@ -71,9 +71,3 @@ func Advise(code string) Advice {
 	}
 	return Advice{}
 }
-
-// Cause returns a message without the closing assurance that stored outcomes and some errors carry,
-// for a caller that reports the effect itself. It affects the display only.
-func Cause(sentence string) string {
-	return strings.TrimSuffix(strings.TrimSuffix(sentence, "; nothing was changed"), "; nothing was done")
-}

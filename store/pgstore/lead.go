@@ -37,17 +37,17 @@ func led(err error) error {
 	field := "loopx_migrate_fences.lead"
 	switch word {
 	case "elsewhere":
-		return refuse(authority.ClassConflict, ReasonLedElsewhere, "the goal is led by "+name+"; nothing was changed").Field(field)
+		return refuse(authority.ClassConflict, ReasonLedElsewhere, "the goal is led by "+name+"").Field(field)
 	case "nobody":
-		return refuse(authority.ClassConflict, ReasonNotLed, "nobody leads the goal in the server yet; nothing was changed").Field(field)
+		return refuse(authority.ClassConflict, ReasonNotLed, "nobody leads the goal in the server yet").Field(field)
 	case "outdated":
 		return refuse(authority.ClassConflict, ReasonOutdated,
-			"the record is from before the last change in the server; nothing was changed").Field("loopx_migrate_fences.epoch")
+			"the record is from before the last change in the server").Field("loopx_migrate_fences.epoch")
 	case "copy":
-		return refuse(authority.ClassConflict, ReasonCopy, "the database is a copy that was restored from a dump; nothing was changed").
+		return refuse(authority.ClassConflict, ReasonCopy, "the database is a copy that was restored from a dump").
 			Field("loopx_migrate_home.place")
 	case "bound":
-		return refuse(authority.ClassFailed, ReasonBound, "the role is bound to other tenants; nothing was changed").Field("tenant_id")
+		return refuse(authority.ClassFailed, ReasonBound, "the role is bound to other tenants").Field("tenant_id")
 	case "nothing":
 		return authority.Missing()
 	}

@@ -196,7 +196,7 @@ func (s *Store) FenceCandidateOf(ctx context.Context, candidateID string, releas
 // goalLive refuses to take an open Goal out of use that took commits.
 func goalLive(head authority.Applied) error {
 	live := refuse(authority.ClassConflict, ReasonGoalLive,
-		"the goal is open and its head is not the one it was released with; nothing was changed").
+		"the goal is open and its head is not the one it was released with").
 		Field("authority_heads.provider_revision").At(uint64(head.Cursor))
 	live.Made.Current = head
 	return live
