@@ -10,10 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// Final are refusals that may have no line to run next: goal_not_found where no other Goal has a name
-// like the one that was given, and record_tampered, since every command
-// reads the record and none can tell what it said.
-var Final = []string{"goal_not_found", "record_tampered"}
+// Final are the refusals that may have no command to run next.
+var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == reason.None })
 
 // After chooses the line to run next for an answer that was refused and names none. It may stand alone, without
 // the global flags, one of which may be what is wrong.
@@ -29,11 +27,11 @@ func (l Lines) After(a *Answer) {
 	switch {
 	case r.Reason == string(pgstore.ReasonTenant) && l.Tenant == "" && tenant != "":
 		a.Next = slices.Concat([]string{"--tenant=" + tenant}, l.Words)
-	case slices.Contains(Final, r.Reason), r.Reason == "not_confirmed":
+	case advice.Step == reason.None:
 	case r.Reason == Unowned:
 		a.Next = ToFill(l.Words)
-	case r.Reason == "claims_unverified" || r.Reason == "claims_pending":
-		a.Next = append(slices.Clone(l.Words), "--allow-"+strings.TrimPrefix(r.Reason, "claims_"))
+	case advice.Step == reason.Repeat:
+		a.Next = append(slices.Clone(l.Words), advice.Flag)
 	case r.Reason == "soak_running":
 		folder := slices.DeleteFunc(slices.Clone(l.Words), func(word string) bool { return !strings.HasPrefix(word, "--dir=") })
 		a.Next, a.Alone = append([]string{"soak", "status"}, folder...), true

@@ -5,24 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// byRecord are the kinds of holds that are accepted one by one. Each stands for commits that may
-// be lost, or for the question which store or which root is the right one: whoever accepts it has
-// to have read what it says.
-var byRecord = []string{
-	CommitsLost, CommitsMissing, OtherCommits, TargetRewound, RetiredWritten,
-	IdentityRotated, LedElsewhere, NotLed, Outdated, Unsealed,
-	"seen_unreadable", "owner_step_unfinished", "goal_id_shared", "state_file_shows_store", "work_outside_authority",
-}
-
-// conditional are holds that depend on the host or on the release of this program. A script may
-// accept them where they are not raised.
-var conditional = []string{"legacy_read_only_in_loopx_2_1", "loopx_too_old", "loopx_trial_failed", "node_cannot_open_sqlite"}
-
 // ByRecord reports whether holds of a kind are accepted one by one only.
-func ByRecord(code string) bool { return slices.Contains(byRecord, code) }
+func ByRecord(code string) bool { return reason.Of(code).ByRecord }
 
 // ParseAccepted reads CODE:RECORD, which accepts one hold, or CODE, which accepts all holds of that
 // kind in one plan. A record may hold colons.
@@ -60,10 +48,10 @@ func Accept(holds []Hold, asked []manifest.Accepted) ([]manifest.Accepted, error
 			met, may = true, may || h.Acceptable
 			if h.Acceptable && !h.Accepted {
 				holds[i].Accepted = true
-				accepted = append(accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.Owner, Reason: a.Reason, Detail: cmp.Or(meanings[h.Code], h.Detail)})
+				accepted = append(accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.Owner, Reason: a.Reason, Detail: cmp.Or(reason.Of(h.Code).Summary, h.Detail)})
 			}
 		}
-		if !met && slices.Contains(conditional, a.Hold) {
+		if !met && reason.Of(a.Hold).Conditional {
 			continue
 		}
 		if !met {

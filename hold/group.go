@@ -1,9 +1,12 @@
 package hold
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
 // Group is all holds of one kind that stand alike: all final, all acceptable, or all accepted.
@@ -51,20 +54,7 @@ func (g Group) Means() string {
 	if !slices.ContainsFunc(g.Holds, func(h Hold) bool { return h.Detail != first }) {
 		return first
 	}
-	if means := meanings[g.Code]; means != "" {
-		return means
-	}
-	return "for example: " + first
-}
-
-// meanings of the kinds whose details name what differs from record to record.
-var meanings = map[string]string{
-	"text_over_500":              "LoopX's views cut a text at 500 characters, and a later one may refuse to project it",
-	"lease_active":               "an agent holds a lease: it has to release it, or complete the Todo",
-	"lease_expired_still_active": "the lease has expired, and is still marked active: its agent may still be working",
-	"commit_too_large":           "LoopX's SQLite store takes no commit of that size",
-	"source_written":             "somebody committed behind the fence; abort keeps that, then migrate again",
-	"field_not_expressible":      "Markdown cannot hold the value of a field",
+	return cmp.Or(reason.Of(g.Code).Summary, "for example: "+first)
 }
 
 // OncePerRecord keeps the first hold of each code and record.

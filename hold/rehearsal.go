@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
 // Holds about rehearsals. A missing rehearsal may be accepted by name; one that is named
@@ -91,9 +92,7 @@ func (d Demand) Line() []string {
 }
 
 // OfPromotion reports whether no other command asks for what a kind of hold stands for.
-func OfPromotion(code string) bool {
-	return slices.Contains([]string{RehearsalMissing, RehearsalOutdated, QualificationMissing, QualificationUnsuitable}, code)
-}
+func OfPromotion(code string) bool { return reason.Of(code).OfPromotion }
 
 // Promotion is what is about to be done.
 type Promotion struct {

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -240,16 +241,13 @@ func (e *env) leadOn(p fleet.Plan, found fleet.Forecast) {
 	}
 }
 
-// answers are the flags of a plan that answer what a hold asks.
-var answers = map[string][]string{"handoff_mode_unsaid": {"--handoff-mode", "soft_claim"}, "writers_not_stopped": {"--writers-stopped"}, hold.RehearsalMissing: {"--rehearse"}}
-
 // solve prints the lines after which fewer Goals are held.
 func (e *env) solve(p fleet.Plan, holds []fleet.HoldCount) {
 	change, accept := []string{"plan", p.Name}, []string{"accept", p.Name}
 	draft := p.Phase == fleet.Draft
 	for _, h := range holds {
 		if draft {
-			change = append(change, answers[h.Code]...)
+			change = append(change, reason.Of(h.Code).PlanFlags...)
 		}
 		if h.Acceptable && !hold.ByRecord(h.Code) && (draft || !p.Limits.Second) {
 			accept = append(accept, h.Code)

@@ -65,8 +65,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	if len(back.Holds) > 0 {
 		holds := screen.Table{Head: []string{"hold", "Goals", "meaning"}}
 		for _, code := range slices.Sorted(maps.Keys(back.Holds)) {
-			entry, _ := reason.Lookup(code) // an agent may be newer than this program
-			holds.Add(code, strconv.Itoa(back.Holds[code]), entry.Meaning)
+			holds.Add(code, strconv.Itoa(back.Holds[code]), reason.Of(code).Meaning)
 		}
 		e.answer.tables = append(e.answer.tables, holds)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
 // checkLoopX has status ask the installed LoopX to read the Goal.
@@ -66,5 +67,5 @@ func inconclusive(answer child.Answer) bool {
 	case hold.KindUnreachable, hold.KindConflict, hold.KindInterrupted, child.Killed:
 		return true
 	}
-	return slices.Contains(solved, answer.Code) || slices.Contains([]string{unused, "state_folder", "fleet_error", "unknown_flag"}, answer.Code)
+	return reason.Of(answer.Code).Recheck || slices.Contains([]string{unused, "state_folder", "fleet_error", "unknown_flag"}, answer.Code)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -27,20 +28,13 @@ const (
 	longest = 10 * time.Minute  // between two tries
 )
 
-// busy are refusals that come of what else a machine does: nothing was lost, and the same command may pass
-// a minute later.
-var busy = []string{"stall_too_long", "stall_exceeded", "database_open", "provider_write_unavailable"}
-
-// solved are holds that somebody may solve without a word to the fleet: a disk is freed, an agent is done.
-var solved = []string{"no_space", "database_open", hold.LeaseActive, hold.ConsumerBehind, "lifecycle_fence_held", "shadow_outbox_pending", "provider_write_unavailable"}
-
-// held is after which pause a held Goal is looked at again: never, unless all that holds it may be solved so.
+// held is after which pause a held Goal is looked at again: never, unless all that holds it can clear by itself.
 func held(answer child.Answer) time.Duration {
 	codes := []string{answer.Code}
 	for _, h := range answer.Standing() {
 		codes = append(codes, h.Code)
 	}
-	if slices.ContainsFunc(codes, func(code string) bool { return !slices.Contains(solved, code) }) {
+	if slices.ContainsFunc(codes, func(code string) bool { return !reason.Of(code).Recheck }) {
 		return never
 	}
 	return longest / 2

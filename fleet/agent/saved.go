@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -73,8 +74,8 @@ func (s *saved) begun() bool { return len(s.Line) > 0 && s.Outcome == nil }
 
 // retries reports whether a refusal comes of a busy machine and has not been retried too often.
 func (s *saved) retries(answer child.Answer) bool {
-	others := slices.ContainsFunc(answer.Standing(), func(h hold.Hold) bool { return !slices.Contains(busy, h.Code) })
-	return !others && slices.Contains(busy, answer.Code) && s.try <= patience
+	others := slices.ContainsFunc(answer.Standing(), func(h hold.Hold) bool { return !reason.Of(h.Code).Transient })
+	return !others && reason.Of(answer.Code).Transient && s.try <= patience
 }
 
 // route names a Goal and its target. Only an earlier move on the same route says how long the next one stalls.

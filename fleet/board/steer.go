@@ -119,10 +119,7 @@ func (s *steering) describeRollback(ctx context.Context, l *ledger.Ledger, text 
 	return err
 }
 
-func meaning(code string) string {
-	entry, _ := reason.Lookup(code) // an agent may be newer than its server
-	return entry.Meaning
-}
+func meaning(code string) string { return reason.Of(code).Meaning }
 
 func goalOf(values url.Values) (fleet.Key, error) {
 	key, err := fleet.ParseKey(values.Get("goal"))

@@ -1,16 +1,14 @@
 package reason
 
-import (
-	"strings"
-	"testing"
-)
+import "testing"
 
-func TestAdviceNamesEachKnownCodeOnce(t *testing.T) {
-	for _, row := range advice {
-		for _, code := range strings.Fields(row.codes) {
-			if _, listed := Lookup(code); !listed || Advise(code) != row.Advice {
-				t.Errorf("%s: in the catalogue: %t; advice %+v and %+v", code, listed, Advise(code), row.Advice)
-			}
+func TestPoliciesFitTheirClass(t *testing.T) {
+	for _, e := range registered {
+		if (e.ByRecord || e.Conditional) && e.Class != Acceptable {
+			t.Errorf("%s has a rule for its acceptance, but is a %s", e.Code, e.Class)
+		}
+		if (e.OfLoopX || e.OfPromotion || e.PlanFlags != nil) && e.Class != Acceptable && e.Class != Hold {
+			t.Errorf("%s has the policy of a hold, but is a %s", e.Code, e.Class)
 		}
 	}
 }

@@ -7,7 +7,7 @@ func init() {
 			"Use `--yes` in scripts."),
 		failure("not_confirmed", 3,
 			"A question of `--confirm` was answered with no.",
-			"Run the command again when you are ready."),
+			"Run the command again when you are ready.").final(),
 		failure("goals_blocked", 3,
 			"`--all` left blocked Goals alone.",
 			"Resolve each Goal's reason, then run the command again."),

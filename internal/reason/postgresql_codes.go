@@ -16,10 +16,11 @@ func init() {
 			"Follow the advice of `pg doctor`."),
 		failure("server_programs_missing", 7,
 			"No PostgreSQL server programs are installed.",
-			"Install PostgreSQL 15 or later."),
+			"Install PostgreSQL 15 or later.").help(),
 		failure("loopx_migrate_not_installed", 3,
 			"This tool's database objects are missing or outdated.",
-			"Run `pg install`."),
+			"Run `pg install`.").
+			retryAfter("run pg install again, with the role of this tool as --operator-role"),
 		acceptable("needs_service_runtime",
 			"Plain LoopX cannot open PostgreSQL.",
 			"Run agents through `exec` or `gateway`."),
@@ -31,7 +32,8 @@ func init() {
 			"Connect as the tables' owner."),
 		failure("database_copy", 5,
 			"The database was restored from a dump.",
-			"Run `pg rotate-identity`; after pg_upgrade, `pg install --same-database`."),
+			"Run `pg rotate-identity`; after pg_upgrade, `pg install --same-database`.").
+			retryAfter("have the owner of the tables run pg rotate-identity; or pg install --same-database after pg_upgrade"),
 		failure("goal_live", 5,
 			"The Goal in the server is open and has newer commits.",
 			"Run `status` on the host that owns it."),

@@ -1,6 +1,6 @@
 // Package reason is the catalogue of reason codes: the codes of refusals, holds and
 // notes that both programs print. The explain command and docs/errors.md are
-// generated from it.
+// generated from it, and whatever treats one code differently from another reads its Policy.
 //
 // Each file registers one topic. A test in internal/archtest fails when the source
 // uses a code, or an exit status for a code, that the catalogue lacks.
@@ -31,6 +31,7 @@ type Entry struct {
 	Exits   []int  `json:"exit_statuses"` // the usual one first
 	Meaning string `json:"meaning"`
 	Remedy  string `json:"remedy"`
+	Policy  `json:"-"`
 }
 
 var catalogue = map[string]Entry{}
@@ -41,13 +42,21 @@ func Lookup(code string) (Entry, bool) {
 	return entry, ok
 }
 
+// Of returns the entry of a code. A code from a newer release has an empty one.
+func Of(code string) Entry { return catalogue[code] }
+
+// Select returns the codes whose entries match, sorted.
+func Select(match func(Entry) bool) []string {
+	return slices.DeleteFunc(Codes(), func(code string) bool { return !match(catalogue[code]) })
+}
+
 // Codes returns all codes, sorted.
 func Codes() []string { return slices.Sorted(maps.Keys(catalogue)) }
 
 // registered holds the entries as they were written, for the reference page.
 var registered []Entry
 
-// register adds entries. Codes that share a meaning and a remedy may share an entry,
+// register adds entries. Codes that share a meaning, a remedy and a policy may share an entry,
 // separated by spaces.
 func register(topic string, entries ...Entry) {
 	for _, entry := range entries {

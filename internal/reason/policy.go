@@ -1,0 +1,39 @@
+package reason
+
+// Policy is how the programs treat a code. An entry sets each field with the method of the same name.
+type Policy struct {
+	Advice Advice
+	// Summary describes a group of holds whose details differ, and goes on record when one is accepted.
+	Summary string
+	// ByRecord holds are accepted one by one. Each stands for commits that may be lost, or for the
+	// question which store or root is the right one, so the operator has to read it.
+	ByRecord bool
+	// Conditional holds depend on the host or the release. A script may accept them where they are not raised.
+	Conditional bool
+	// OfPromotion holds are raised by a promotion and by no other command.
+	OfPromotion bool
+	// OfLoopX holds say that the installed LoopX could not use the Goal.
+	OfLoopX bool
+	// Transient failures come from load on the host. The fleet repeats the command.
+	Transient bool
+	// Recheck holds can clear without a change of the plan. The fleet previews the Goal again.
+	Recheck bool
+	// PlanFlags are the flags of "loopx-fleet plan" that clear the hold.
+	PlanFlags []string
+}
+
+func (e Entry) summary(text string) Entry { e.Summary = text; return e }
+
+func (e Entry) byRecord() Entry { e.ByRecord = true; return e }
+
+func (e Entry) conditional() Entry { e.Conditional = true; return e }
+
+func (e Entry) ofPromotion() Entry { e.OfPromotion = true; return e }
+
+func (e Entry) ofLoopX() Entry { e.OfLoopX = true; return e }
+
+func (e Entry) transient() Entry { e.Transient = true; return e }
+
+func (e Entry) recheck() Entry { e.Recheck = true; return e }
+
+func (e Entry) planFlags(flags ...string) Entry { e.PlanFlags = flags; return e }
