@@ -2,6 +2,7 @@ package view
 
 import (
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -14,7 +15,7 @@ func Holds(holds []hold.Hold, details bool) screen.Table {
 	}
 	b := screen.Table{Title: "Holds", Head: []string{"hold", "record", "blocks", "detail"}}
 	for _, h := range holds {
-		b.Mark(!h.Accepted, h.Code, h.Record, weight(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), wording.Hold(hold.Group{Code: h.Code, Holds: []hold.Hold{h}}))
+		b.Mark(!h.Accepted, h.Code, h.Record, weight(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), wording.Hold(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})+remedy(h))
 	}
 	return b
 }
@@ -25,9 +26,17 @@ func Kinds(title string, holds []hold.Hold) screen.Table {
 	b := screen.Table{Title: title}
 	for _, kind := range hold.ByKind(holds) {
 		h := kind.Holds[0]
-		b.Mark(!h.Accepted, h.Code, weight(h, "may be accepted", "has to be cleared")+": "+wording.Hold(kind)+" ("+kind.Examples()+")")
+		b.Mark(!h.Accepted, h.Code, weight(h, "may be accepted", "has to be cleared")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+remedy(h))
 	}
 	return b
+}
+
+// remedy ends the row of a hold that still blocks.
+func remedy(h hold.Hold) string {
+	if text := reason.Of(h.Code).Remedy; text != "" && !h.Accepted {
+		return ". " + text
+	}
+	return ""
 }
 
 // weight says of a hold that it was accepted, or else one of the two texts.
