@@ -31,14 +31,14 @@ func (l Lines) After(a *Answer) {
 	case r.Reason == Unowned:
 		a.Next = ToFill(l.Words)
 	case advice.Step == reason.Repeat:
-		a.Next = append(slices.Clone(l.Words), advice.Flag)
+		a.Next = slices.Concat(l.Words, advice.Flags)
 	case r.Reason == "soak_running":
 		folder := slices.DeleteFunc(slices.Clone(l.Words), func(word string) bool { return !strings.HasPrefix(word, "--dir=") })
 		a.Next, a.Alone = append([]string{"soak", "status"}, folder...), true
 	case r.Kind == hold.KindUsage || advice.Step == reason.Help:
 		a.Next, a.Alone = append(strings.Fields(a.Command), "--help"), true
-	case advice.Step == reason.Run && l.Placed:
-		a.Next = []string{advice.Command}
+	case advice.Step == reason.Run && (l.Placed || strings.HasPrefix(advice.Command, "pg ")): // these need no Goal
+		a.Next = strings.Fields(advice.Command)
 	case advice.Need != "":
 		a.Follow(Way{Argv: Previewed(l.Words), Need: advice.Need})
 	case r.Kind == hold.KindConflict:

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
@@ -55,15 +56,38 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 		result.Status = "replayed"
 		return result, nil
 	}
+	return result, copyAndVerify(ctx, *g, from, to)
+}
+
+// copyAndVerify reports a failure after the first write as copy_unfinished.
+func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
+	var written atomic.Bool
+	caller := g
+	g.Watch = func(p side.Progress) { written.Store(true); caller.Tell(p) }
 	copied, err := g.CopyInto(ctx, side.Rows{From: from}, to)
+	// A target with another history is refused before a row is added to it.
+	if _, foreign := errors.AsType[*bootstrap.DivergedError](err); foreign || err != nil && !written.Load() {
+		return err
+	}
 	if err != nil {
-		return Result{}, err
+		return unfinishedCopy(err, "the copy in "+to.Kind.Called()+" is incomplete and must not be used")
 	}
 	proved, err := g.Prove(ctx, to, nil, authority.Bookmark{})
-	if err != nil {
-		return Result{}, err
+	if err == nil {
+		err = bootstrap.Done(copied, proved.Lineage)
 	}
-	return result, bootstrap.Done(copied, proved.Lineage)
+	return unfinishedCopy(err, "the copy in "+to.Kind.Called()+" was written but is not verified")
+}
+
+// unfinishedCopy wraps a failure that left something in the target. An interruption keeps its exit status.
+func unfinishedCopy(err error, left string) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, context.Canceled):
+		return &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: "stopped: " + left, Err: err}
+	}
+	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "copy_unfinished", Sentence: hold.AsRefusal(err).Sentence + "; " + left, Err: err}
 }
 
 // planCopy binds the head; a history that goes on meanwhile is copied at least that far.
@@ -95,6 +119,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 		return Result{}, err
 	}
 	status, seal := "done", export.Seal{}
+	_, before := os.Lstat(path)
 	err = f.Goal().With(ctx, from, func(store side.History) error {
 		seal, err = export.WriteArchive(ctx, path, store)
 		return err
@@ -105,6 +130,8 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 		if end := seal.Lineage.End; err == nil && (end.Revision != plan.Source.Revision || end.Cursor != plan.Source.Cursor) {
 			err = hold.Refuse(hold.KindConflict, "archive_exists", "there is already another archive; nothing is ever overwritten")
 		}
+	} else if _, after := os.Lstat(path); before != nil && after == nil {
+		err = unfinishedCopy(err, "the archive was written but is not verified")
 	}
 	if err != nil {
 		return Result{}, err

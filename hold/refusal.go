@@ -130,7 +130,7 @@ func ofManifest(err error) *Refusal {
 	case errors.Is(err, manifest.ErrGrantsStale):
 		return &Refusal{Kind: KindConflict, Reason: "grants_changed", Sentence: "another command changed the grants meanwhile", Err: err}
 	case errors.As(err, &diverged):
-		return &Refusal{Kind: KindConflict, Reason: "candidate_diverged", Sentence: "abort this migration and begin a new one", Err: err}
+		return &Refusal{Kind: KindConflict, Reason: "candidate_diverged", Sentence: "the target holds another history than the source", Err: err}
 	}
 	return nil
 }
@@ -139,6 +139,10 @@ func ofStore(err error) *Refusal {
 	e, is := errors.AsType[*authority.Error](err)
 	if !is {
 		return nil
+	}
+	// LoopX's helper has no code for this case, and the store answers as LoopX's does.
+	if e.Kind == authority.KindNoKV && e.Detail == "workbench did not resolve to one incarnation identity" {
+		return Refuse(KindRefused, "nokv_workbench_missing", "the workbench was not found in NoKV")
 	}
 	r := &Refusal{Reason: string(e.Reason), Sentence: "a store refused the request", Err: err}
 	switch e.Class {

@@ -53,7 +53,7 @@ func Unqualified(report *parity.Report) error {
 	case report.Verdict == parity.InsufficientEvidence:
 		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", tooLittle(report.Coverage))
 	}
-	return hold.Refuse(hold.KindDiffers, "parity_differs", "the arms differ; the source stays the authority")
+	return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ")
 }
 
 // tooLittle says what a comparison was asked to find and did not.

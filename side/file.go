@@ -137,7 +137,13 @@ func (s file) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	return s.g.CopyInto(ctx, rows, staged)
 }
 
+// publisher is a candidate that collects rows in memory and writes them when it is sealed.
+type publisher interface {
+	WatchPublishes(func(done, total uint64))
+}
+
 // CopyInto brings a candidate to the end of another history and returns that history's.
+// It reports a "copy" as soon as the target may have changed.
 func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authority.Lineage, err error) {
 	if to.Path != "" {
 		if err := g.Stores.Suits(Nearest(filepath.Dir(to.Path))); err != nil {
@@ -153,8 +159,15 @@ func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authori
 	if len(rows.Proved) > 0 {
 		from = &rows.Proved[0]
 	}
-	watch := func(row authority.Row) {
-		g.Tell(Progress{Act: "copy", Arm: string(to.Kind), Done: uint64(row.Cursor)})
+	tell := func(done, total uint64) {
+		g.Tell(Progress{Act: "copy", Arm: string(to.Kind), Done: done, Total: total})
+	}
+	var watch bootstrap.Watch
+	if p, ok := candidate.(publisher); ok {
+		p.WatchPublishes(tell)
+	} else {
+		tell(0, 0)
+		watch = func(row authority.Row) { tell(uint64(row.Cursor), 0) }
 	}
 	err = g.With(ctx, rows.From, func(source History) error {
 		lineage, err = bootstrap.Copy(ctx, source, from, candidate, watch)

@@ -138,7 +138,7 @@ func TestExportToNoKVKilled(t *testing.T) {
 		killed = run(t, preview.Next.Argv[1:]...).exit < 0
 		server.Break(t) // one that nothing came to
 		if server.Generation(t, at) == 1 {
-			if half := run(t, append(slices.Clone(u.flags), "verify", "nokv:loopx")...); half.exit != 3 || !strings.Contains(half.stdout, "interrupted") {
+			if half := run(t, append(slices.Clone(u.flags), "verify", "nokv:loopx")...); half.exit != 3 || !strings.Contains(half.stdout, "nokv_export_unfinished") {
 				t.Errorf("%s: verify of an unfinished export: exit %d, %s", fault, half.exit, half.stdout)
 			}
 		}
@@ -159,6 +159,52 @@ func TestExportToNoKVKilled(t *testing.T) {
 	}
 	if request <= 3*rows {
 		t.Errorf("an export had %d requests", request-1)
+	}
+}
+
+// Whichever request fails, an export says that nothing was changed exactly when it has published nothing.
+func TestExportThatLosesNoKV(t *testing.T) {
+	journal, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 2, 1, 10))
+	exits := map[int]bool{}
+	for request := 1; ; request++ {
+		server := nokvtest.New(t)
+		preview, _ := newNokvUser(t, server).runs("export", "--from", "file:"+journal, "--to", "nokv:loopx")
+		command := slices.DeleteFunc(preview.Next.Argv[1:], func(word string) bool { return strings.HasPrefix(word, "--output") || word == "json" })
+		server.Break(t, fmt.Sprintf("#%d:unavailable", request))
+		said := run(t, command...)
+		if server.Waits(t) {
+			break
+		}
+		exits[said.exit] = true
+		written := server.Generation(t, nokvstore.Path("harbour", nokvGoal)) > 0
+		unchanged := strings.Contains(said.stderr, "Nothing was changed")
+		if said.exit != 0 && (written && said.exit != 6 || unchanged == (said.exit == 6) || len(server.Publishes(t)) == 0 && !unchanged) {
+			t.Errorf("request %d fails, written %t: exit %d\n%s", request, written, said.exit, said.stderr)
+		}
+		if said.exit == 6 && (!strings.Contains(said.stderr, "--execute") || run(t, command...).exit != 0) {
+			t.Errorf("request %d fails: the same command must be printed and finish the copy\n%s", request, said.stderr)
+		}
+	}
+	if !exits[6] || !exits[7] {
+		t.Errorf("exit statuses %v, want failures before and after the first publish", exits)
+	}
+}
+
+func TestNoKVAdviceFitsTheCase(t *testing.T) {
+	server := nokvtest.New(t)
+	u := newNokvUser(t, server)
+	journal, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 2, 1, 10))
+	longer, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 3, 1, 10))
+	for _, command := range [][]string{{"verify", "nokv:absent"}, {"export", "--from", "file:" + journal, "--to", "nokv:absent"}} {
+		// The answer of LoopX 2.1.1's helper.
+		server.Break(t, `store_identity:say {"status":"failed","reason_code":"provider_protocol_violation","reason":"workbench did not resolve to one incarnation identity"}`)
+		if said := run(t, slices.Concat(u.flags[1:], command)...); said.exit != 3 || !strings.Contains(said.stderr, "workbench_create") || strings.Contains(said.stderr, "backup") {
+			t.Errorf("%v: exit %d\n%s", command, said.exit, said.stderr)
+		}
+	}
+	u.exports("file:"+journal, "nokv:loopx")
+	if said := run(t, append(u.flags[1:], "compare", "--left", "file:"+longer, "--right", "nokv:loopx")...); said.exit != 4 || strings.Contains(said.stderr, "abort") {
+		t.Errorf("compare outside a migration: exit %d\n%s", said.exit, said.stderr)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -56,11 +55,7 @@ func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r cuto
 		return nil, err
 	}
 	if err := pgstore.CheckUninstall(ctx, server); err != nil {
-		a := &answer.Answer{}
-		if hold.AsRefusal(err).Reason == string(pgstore.ReasonInUse) {
-			a.Next = []string{"pg", "goals"}
-		}
-		return a, err
+		return nil, err
 	}
 	return e.administer(r, pgstore.UninstallPlan(), []string{"pg", "uninstall"}, func() error { return pgstore.Uninstall(ctx, server) })
 }

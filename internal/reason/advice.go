@@ -10,7 +10,7 @@ const (
 	Abort        // the open migration cannot succeed
 	Run          // run Advice.Command, which moves no Goal
 	Help         // an argument is wrong: the same command would fail again
-	Repeat       // run the same command with Advice.Flag
+	Repeat       // run the same command with Advice.Flags added
 	None         // no command helps, unless the failing command names one
 )
 
@@ -18,7 +18,7 @@ const (
 type Advice struct {
 	Step    Step
 	Command string
-	Flag    string
+	Flags   []string
 	Need    string // what a person has to do first
 }
 
@@ -36,6 +36,9 @@ func (e Entry) run(command string) Entry { e.Advice = Advice{Step: Run, Command:
 
 func (e Entry) help() Entry { e.Advice = Advice{Step: Help}; return e }
 
-func (e Entry) repeatWith(flag string) Entry { e.Advice = Advice{Step: Repeat, Flag: flag}; return e }
+func (e Entry) repeatWith(flags ...string) Entry {
+	e.Advice = Advice{Step: Repeat, Flags: flags}
+	return e
+}
 
 func (e Entry) final() Entry { e.Advice = Advice{Step: None}; return e }

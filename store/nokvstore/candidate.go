@@ -27,6 +27,7 @@ type Candidate struct {
 	generation int64
 	rows       []authority.Row
 	measure    authority.NoKVDocument
+	watch      func(done, total uint64)
 }
 
 // OpenCandidate looks at the place. One that holds neither this Goal's history nor an import that
@@ -37,7 +38,7 @@ func OpenCandidate(ctx context.Context, options Options) (*Candidate, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Candidate{store: store}
+	c := &Candidate{store: store, watch: func(_, _ uint64) {}}
 	if err := c.look(ctx); err != nil {
 		store.client.close()
 		return nil, store.answer("bulk_load", err)
@@ -104,6 +105,9 @@ func (c *Candidate) Append(_ context.Context, row authority.Row) error {
 // Flush keeps nothing: a part of a history would have to be published over and over again.
 func (c *Candidate) Flush(context.Context) error { return nil }
 
+// WatchPublishes has Seal call watch before each publish and after the last one.
+func (c *Candidate) WatchPublishes(watch func(done, total uint64)) { c.watch = watch }
+
 // Seal publishes the history. One that stood there whole before grows by one transaction at a time, so
 // that it is whole at every moment.
 func (c *Candidate) Seal(ctx context.Context) error { return c.store.answer("bulk_load", c.seal(ctx)) }
@@ -126,10 +130,12 @@ func (c *Candidate) seal(ctx context.Context) error {
 		if len(c.base.rows) > 0 || c.generation+1 == end {
 			text = c.base.spell(c.rows[:c.generation+1])
 		}
+		c.watch(uint64(c.generation), uint64(end))
 		if err := c.put(ctx, text); err != nil {
 			return err
 		}
 	}
+	c.watch(uint64(end), uint64(end))
 	return nil
 }
 

@@ -62,7 +62,7 @@ func (o owner) prove(text []byte, generation int64) (*history, error) {
 	}
 	m := canonical.MapOf(document)
 	if m.Text("schema_version") == fillerSchema {
-		return nil, violation("an export to this place was interrupted; run the same export again to finish it").Field("schema_version")
+		return nil, refuse(authority.ClassFailed, reasonUnfinished, "an export to this place was interrupted").Field("schema_version")
 	}
 	if !hasExactly(m, documentKeys) || m.Text("schema_version") != documentSchema {
 		return nil, violation("NoKV authority store schema mismatch").Field("schema_version")

@@ -21,6 +21,9 @@ const (
 	ReasonIdentityMismatch authority.Reason = "store_identity_mismatch"
 )
 
+// reasonUnfinished: the document is a placeholder of an export that did not finish.
+const reasonUnfinished authority.Reason = "nokv_export_unfinished"
+
 var refuse, violation = authority.Refuse, authority.Violation
 
 // answer words what leaves a verb. A commit never answers unavailable: nothing was written.
