@@ -38,15 +38,11 @@ func (w *walk) ahead(ctx context.Context) error {
 		}
 		return w.predict(ctx, 5, time.Since(begun), 0)
 	}
-	w.new = side.FollowedCandidate(ctx, w.g, w.m)
-	compared := w.new != nil
-	if err := l.load(ctx); err != nil {
+	if err := l.load(ctx); err != nil { // it reads all of a copy that an earlier process left
 		return err
 	}
-	if !compared {
-		if err := w.verdict(ctx); err != nil {
-			return err
-		}
+	if err := w.verdict(ctx); err != nil {
+		return err
 	}
 	begun, copied := time.Now(), w.m.Target.Cursor
 	if err := l.load(ctx); err != nil { // what came meanwhile, to see what a tail costs
@@ -246,5 +242,6 @@ func (w *walk) proveBoth(ctx context.Context) error {
 			return err
 		}
 	}
+	w.reread = true
 	return nil
 }

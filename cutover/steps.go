@@ -321,6 +321,8 @@ func (l leg) leave(ctx context.Context) error {
 			return l.carries(ctx, inPlace)
 		}
 		proved = l.w.new.Bound(l.w.m.Source)
+	} else if l.w.new == nil && l.w.report == nil && !l.w.reread { // it was compared by a run that died
+		return l.w.g.Holds(ctx, inPlace, proved)
 	}
 	l.w.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
 	if err := l.w.g.EndsAsBound(ctx, inPlace, proved); waitedFor(err) != nil {

@@ -32,6 +32,8 @@ type walk struct {
 	// joins says that both were compared before the fence: behind it, equal digests of what came
 	// since join that verdict.
 	joins bool
+	// reread says that this run has read both stores in full since an earlier one compared them.
+	reread bool
 	// unsaved says that the end is bound in memory only.
 	unsaved bool
 	// resumed is when a command that had died was taken up again, zero for one that did not.

@@ -17,8 +17,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damagetest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -151,79 +153,47 @@ func TestReadsWhileBothAreTheSame(t *testing.T) {
 	}
 }
 
-// wholeReads lists which stores are read from their beginning before the selector names the new one.
-type wholeReads struct {
-	side.Stores
-	place authority.Place
-	seen  *[]string
-}
-
-func (s wholeReads) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	opened, err := s.Stores.Open(ctx, ref)
-	return wholeRead{opened, s, ref}, err
-}
-
-type wholeRead struct {
-	side.History
-	in  wholeReads
-	ref side.Ref
-}
-
-func (h wholeRead) note(how string) {
-	if fence.ReadSelector(h.in.place).State != fence.SelectorSelection {
-		*h.in.seen = append(*h.in.seen, how+" "+filepath.Base(h.ref.Path))
+func TestCutoverFromAFollowingCopy(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
+	r.through(rows)
+	r.commits(authority.KindFile, "since", 3)
+	got := r.do(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute})
+	if got.Facts["cursor"] != (rows + 3).String() {
+		t.Errorf("promoted at cursor %s", got.Facts["cursor"])
 	}
+	r.commits(authority.KindSQLite, "after", 1)
 }
 
-// Load of a journal reads all of it, and so does Scan.
-func (h wholeRead) Load(ctx context.Context) (authority.Head, error) {
-	if h.Kind() == authority.KindFile {
-		h.note("load")
-	}
-	return h.History.Load(ctx)
-}
-
-func (h wholeRead) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
-	if h.Kind() == authority.KindFile {
-		h.note("scan")
-	}
-	return h.History.Scan(ctx, after, limit)
-}
-
-func (h wholeRead) View(ctx context.Context) (authority.View, error) {
-	h.note("view")
-	return h.History.View(ctx)
-}
-
-func (h wholeRead) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
-	if from == nil {
-		h.note("audit")
-	}
-	return h.History.Audit(ctx, from, visit)
-}
-
-// A cutover from a copy that follows reads only what came since, from its preview to the publication. Without a
-// comparison of both it reads everything.
-func TestCutoverReadsOnlyWhatCameSince(t *testing.T) {
-	for name, followed := range map[string]bool{"followed": true, "copied": false} {
+// An old row of either store is damaged, and size and modification time are what the follower recorded.
+func TestDamageAfterFollowingIsFoundBeforeTheFreeze(t *testing.T) {
+	for name, c := range map[string]struct {
+		end    side.End
+		place  side.Place
+		spoil  func(testing.TB, side.Stores, side.Ref, authority.Cursor) bool
+		reason string
+	}{
+		"a byte of the copy":   {side.Target, side.Staged, damagetest.Byte, "candidate_diverged"},
+		"a row of the copy":    {side.Target, side.Staged, damagetest.Rewrite, "candidate_diverged"},
+		"a byte of the source": {side.Source, side.OwnPlace, damagetest.Byte, "provider_protocol_violation"},
+		"a row of the source":  {side.Source, side.OwnPlace, damagetest.Rewrite, "candidate_diverged"},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: followed})
-			if followed {
-				r.through(rows)
+			r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
+			r.through(rows)
+			ref, err := r.flow.Goal().Store(r.record(), c.end).Ref(c.place, side.AccessUntouched)
+			must(t, err)
+			if !c.spoil(t, r.flow.Stores, ref, 3) {
+				t.Fatal("nothing was damaged")
 			}
-			r.commits(authority.KindFile, "since", 3)
-			var seen []string
-			r.flow.Stores = wholeReads{r.flow.Stores, r.flow.Place, &seen}
-			got := r.do(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute})
-			if followed != (len(seen) == 0) {
-				t.Errorf("read from the beginning: %s", strings.Join(seen, ", "))
+			_, err = r.try(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute})
+			_ = refused(t, err, c.reason)
+			if m := r.record(); m.Fence != nil || slices.ContainsFunc(m.Undone, func(u manifest.Undone) bool { return !u.FrozenAt.IsZero() }) {
+				t.Error("the Goal was frozen")
 			}
-			if got.Facts["cursor"] != (rows + 3).String() {
-				t.Errorf("promoted at cursor %s", got.Facts["cursor"])
-			}
-			r.commits(authority.KindSQLite, "after", 1)
 		})
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -16,7 +15,7 @@ import (
 
 // Followed is what is proved of a live source and of the candidate that follows it: both were read in
 // full and compared, and hold the same rows up to where the candidate ends. Both are nil where nothing
-// follows, or the last comparison did not pass. What is proved here is read again after a promotion.
+// follows, or the last comparison did not pass. Neither is read now, so no authority may be moved on their word.
 func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	if m == nil || m.Phase != manifest.PhasePlanned || m.Following == nil || m.Copied == nil {
 		return nil, nil
@@ -30,7 +29,8 @@ func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	return &read, candidate
 }
 
-// FollowedCandidate is what is proved of the candidate alone, nil also where it was changed since.
+// FollowedCandidate is Followed for the candidate alone, nil also where Changed shows an edit. That spares a follower
+// a second reading; it is no proof.
 func FollowedCandidate(ctx context.Context, g *Goal, m *manifest.Manifest) *Proof {
 	if _, candidate := Followed(m); candidate != nil && unchanged(ctx, g, m) {
 		return candidate
@@ -119,57 +119,19 @@ func CannotFollow(follow bool) error {
 	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen: nothing is committed that could be followed")
 }
 
-// ProveOn is ProveLive of the source of a migration. Where a candidate follows it, only what came since is read, and the
-// place that a plan binds is the one where the following began: the record knows its revision. Through is then how far the
-// candidate had come at the preview, and the length of the history that counts.
+// ProveOn is ProveLive of the source of a migration. Where a candidate follows it, a plan binds the cursor that the
+// candidate had reached at the preview.
 func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, onto manifest.Binding, through authority.Cursor) (LiveProof, error) {
 	earlier, _ := Followed(m)
 	if earlier == nil || inPlace.Kind != m.Source.Kind {
 		return ProveLive(ctx, g, inPlace, onto, through)
 	}
-	found, err := Patiently(ctx, inPlace, func(inPlace Ref) (found LiveProof, err error) {
-		unholdable := g.unholdable(onto, inPlace.Goal)
-		found.Longest = m.Target.Bytes
-		err = g.With(ctx, inPlace, func(store History) error {
-			found.Lineage, err = g.Audit(ctx, store, &earlier.End, func(row authority.Row) error {
-				found.Oversized = append(found.Oversized, unholdable(row)...)
-				found.Longest += LongestPrint(row)
-				found.Head = append(found.Head[:0], row.Projection...)
-				return nil
-			})
-			return err
-		})
-		return found, err
-	})
-	if _, reason := authority.ReasonOf(err); reason == authority.ReasonRewritten {
+	found, err := ProveLive(ctx, g, inPlace, onto, cmp.Or(through, earlier.End.Cursor))
+	if found.End.Cursor > 0 && found.End.Cursor < earlier.End.Cursor { // an older source was restored, which the import reports
 		return ProveLive(ctx, g, inPlace, onto, through)
 	}
-	if err == nil && len(found.Head) == 0 {
-		found.Head, err = g.sharedHead(ctx, m, inPlace)
-	}
-	found.Lineage, found.Fields = joined(earlier.Lineage, found.Lineage), head.FieldManifest(found.Head)
-	found.At = authority.Bookmark{Cursor: m.Following.Since, Revision: m.Following.Revision}
-	found.Copied = cmp.Or(through, earlier.End.Cursor)
+	found.Copied = found.At.Cursor
 	return found, err
-}
-
-// sharedHead is the state of two stores that end at the same row, from the one that is a database: a journal is read as
-// a whole for it. The source has it in any case.
-func (g *Goal) sharedHead(ctx context.Context, m *manifest.Manifest, source Ref) (authority.Canonical, error) {
-	newest := func(ref Ref) (authority.Head, error) {
-		return Patiently(ctx, ref, func(ref Ref) (authority.Head, error) { return Ask(ctx, g.Stores, ref, History.Load) })
-	}
-	if g.Store(m, Source).Traits().Bare {
-		candidate, err := g.Store(m, Target).Ref(Staged, AccessUntouched)
-		if err != nil {
-			return nil, err
-		}
-		if head, err := newest(candidate); err == nil && head.Cursor == m.Copied.Bookmark.Cursor && authority.DigestOf(head.Projection) == m.Copied.Bookmark.StateDigest {
-			return head.Projection, nil
-		}
-	}
-	head, err := newest(source)
-	return head.Projection, err
 }
 
 // Parity compares source and candidate of a migration, check by check. A live source is compared as far as it was
