@@ -158,7 +158,7 @@ func TestAPlanIsExecutedOnce(t *testing.T) {
 	goal := open(t)
 	plan, err := goal.Preview(t.Context(), toSQLite)
 	must(t, err)
-	for _, want := range [][2]string{{"done", "rollback"}, {"replayed", "status"}} {
+	for _, want := range [][2]string{{"done", "rollback"}, {"replayed", "cutover"}} {
 		result, err := goal.Execute(t.Context(), plan)
 		must(t, err)
 		if got := [2]string{result.Status, result.Next[0].Do.Command}; got != want {

@@ -52,7 +52,7 @@ func (p Position) answered(a answer) []Way {
 	switch {
 	case p.died != "" && (p.died == CommandAbort || a.request.Command != CommandAbort):
 		again = p.resume() // the step stands in the record, and no new one can begin
-	case p.atRest() && p.achieved(a):
+	case p.atRest() && a.request.Command == CommandResume && !undone(a):
 		again = way(commandStatus, p.leading().Kind)
 	case p.died == "" && a.request.Command == CommandResume: // it was taken back
 		again = p.Row().ways(p)[0]
@@ -102,15 +102,9 @@ func (p Position) answered(a answer) []Way {
 // atRest reports whether agents can write and no move is under way.
 func (p Position) atRest() bool { return p.takes() && !p.open() && p.died == "" }
 
-// achieved reports whether a request has nothing left to do on a Goal at rest.
-func (p Position) achieved(a answer) bool {
-	switch a.request.Command {
-	case CommandResume: // unless it undid the move, which the operator did ask for
-		return len(a.holds) == 0 && !slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, a.reason)
-	case CommandCutover, CommandPromote, CommandRollback:
-		return a.reason == ReasonReplayed && p.ends(a.request) == p.leading().Kind
-	}
-	return false
+// undone reports whether a command undid the move that the operator asked for.
+func undone(a answer) bool {
+	return len(a.holds) > 0 || slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, a.reason)
 }
 
 // withoutMoves is the advice after a failure on a Goal at rest. Its state offers a migration or a
