@@ -79,7 +79,11 @@ func (op Operation) replay(ctx context.Context) (Result, bool, error) {
 		return Result{}, true, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
 			"operation %s was a %s with other content", op.OperationID, stored.Command)
 	}
-	if err := op.contradicted(stored); err != nil {
+	m, err := op.manifestOf(stored)
+	if err == nil && stored.Exit == 0 {
+		err = op.sameStore(ctx, m, stored.Facts)
+	}
+	if err != nil {
 		return Result{}, true, err
 	}
 	result := Result{Command: stored.Command, Status: "replayed", OperationID: stored.OperationID,
@@ -105,35 +109,35 @@ func (f *Flow) answered(ctx context.Context, r Request, refused error) (Result, 
 	return f.addNext(ctx, r, Result{}, refused)
 }
 
-// contradicted refuses an outcome that the record of its migration contradicts: then one
-// of the two is not what this tool wrote, and neither is believed.
-func (op Operation) contradicted(o *manifest.Outcome) error {
+// manifestOf is the record of an outcome's migration, nil if this host has none. It refuses an outcome that the
+// record contradicts: then one of the two is not what this tool wrote, and neither is believed.
+func (op Operation) manifestOf(o *manifest.Outcome) (*manifest.Manifest, error) {
 	if o.MigrationID == "" || o.Host != "" {
-		return nil
+		return nil, nil
 	}
 	snap, err := op.f.Folder.Load()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if snap.Manifest == nil || snap.Manifest.MigrationID != o.MigrationID {
 		if snap, err = op.f.Folder.LoadClosed(o.MigrationID); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	contradiction := func(format string, args ...any) error {
 		return &manifest.TamperedError{File: "the outcome of operation " + o.OperationID, Detail: fmt.Sprintf(format, args...)}
 	}
 	if snap.Manifest == nil {
-		return contradiction("there is no manifest of migration %s", o.MigrationID)
+		return nil, contradiction("there is no manifest of migration %s", o.MigrationID)
 	}
 	if o.Command == CommandResume {
-		return nil // it finished another operation's step and has none of its own
+		return snap.Manifest, nil // it finished another operation's step and has none of its own
 	}
 	step := snap.Manifest.StepOf(o.Principal, o.OperationID)
 	if step == nil || step.Command != o.Command || step.Fingerprint != o.Fingerprint {
-		return contradiction("the manifest of migration %s has no such step", o.MigrationID)
+		return nil, contradiction("the manifest of migration %s has no such step", o.MigrationID)
 	}
-	return nil
+	return snap.Manifest, nil
 }
 
 // observed is what a fresh look says of the Goal: facts of today, not of the outcome

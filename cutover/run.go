@@ -183,6 +183,9 @@ func (op Operation) execute(ctx context.Context, c command, r Request) (Result, 
 			return Result{}, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
 				"operation %s was a %s with other content", r.OperationID, step.Command)
 		}
+		if err := op.sameStore(ctx, w.m, step.Facts); err != nil {
+			return Result{}, err
+		}
 		w.facts = step.Facts
 		return op.finish(ctx, w, step.Phase)
 	}

@@ -1,0 +1,56 @@
+package cutover
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// sameStore refuses to repeat a success whose store has been replaced by another identity. A store that was
+// only retired or quarantined, or does not answer now, takes nothing from the outcome. m may be nil.
+func (op Operation) sameStore(ctx context.Context, m *manifest.Manifest, facts map[string]string) error {
+	g := op.f.Goal()
+	for _, named := range op.named(m, facts) {
+		if named.Kind == authority.KindPostgreSQL && named.Tenant == "" {
+			named.Tenant = side.InServer(g, m).Tenant
+		}
+		now, err := g.Stores.Glance(ctx, g.Live(named, side.AccessUntouched))
+		if err != nil || now.Identity == "" || now.Identity == named.Identity {
+			continue
+		}
+		const replaced = "the outcome of operation %s is for the store %s, which has been replaced by %s"
+		if seen, err := op.f.Look(ctx); err == nil && seen.Verdict.Reason == "selected_store_mismatch" {
+			return hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, replaced, op.OperationID, named.Identity, now.Identity)
+		}
+		return hold.Refuse(hold.KindConflict, "operation_identity_mismatch", replaced, op.OperationID, named.Identity, now.Identity)
+	}
+	return nil
+}
+
+// named are the stores at LoopX's locations for which an outcome holds.
+func (op Operation) named(m *manifest.Manifest, facts map[string]string) []manifest.Binding {
+	if id := cmp.Or(facts["store_identity"], facts["store_binding"]); id != "" {
+		kind, _, _ := strings.Cut(id, ":")
+		return []manifest.Binding{{Kind: authority.Kind(kind), Identity: authority.Identity(id)}}
+	}
+	if m == nil {
+		return nil
+	}
+	var named []manifest.Binding
+	for _, b := range []manifest.Binding{m.Source, m.Target} {
+		// An old store may stand at the location of a local target that is still staged.
+		counts := b.Kind == m.Source.Kind || b.Tenant != ""
+		if live := facts["authority"]; live != "" {
+			counts = live == string(b.Kind)
+		}
+		if counts && b.Identity != "" {
+			named = append(named, b)
+		}
+	}
+	return named
+}
