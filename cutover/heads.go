@@ -89,31 +89,22 @@ func lookInto(ctx context.Context, f *Flow, r Request) (headChange, error) {
 		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the legacy files are the authority, and hold no such head")
 	}
 	ref := f.Goal().Live(now.Authority(), side.AccessUntouched)
-	identity, head, err := headOf(ctx, f, ref)
+	found, err := f.Goal().Prove(ctx, ref, nil, authority.Bookmark{})
 	if err != nil {
 		return headChange{}, err
 	}
+	if found.End.Cursor == 0 {
+		return headChange{}, authority.Missing()
+	}
+	head := found.Newest()
 	ref.Access = side.AccessWrite
 	c := headChange{ref: ref, plan: Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Phase: now.Snapshot.Phase(),
-		Source: PlanSide{Kind: ref.Kind, Identity: identity, Tenant: ref.Tenant, Cursor: head.Cursor, Revision: head.Revision,
+		Source: PlanSide{Kind: ref.Kind, Identity: found.Identity, Tenant: ref.Tenant, Cursor: head.Cursor, Revision: head.Revision, Logical: found.Logical,
 			Place: Target{Path: f.Place.Root()}.Place()}}}
 	if r.Command == CommandUpgradeHead {
 		return upgrade(f, c, head, r)
 	}
 	return rebind(f, c, head, now)
-}
-
-func headOf(ctx context.Context, f *Flow, ref side.Ref) (identity authority.Identity, head authority.Head, err error) {
-	store, err := f.Stores.Open(ctx, ref)
-	if err != nil {
-		return "", head, err
-	}
-	defer side.Closing(store, &err)
-	if identity, err = store.Identity(ctx); err != nil {
-		return "", head, err
-	}
-	head, err = store.Load(ctx)
-	return identity, head, err
 }
 
 // upgrade looks into a head of schema v0. The identity it is bound to is the one the

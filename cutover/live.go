@@ -39,8 +39,12 @@ func (a asked) live(ctx context.Context) (Plan, error) {
 	}
 	p.Target.Cursor, p.Target.Revision, p.Target.Copied = 0, "", found.Copied // a candidate that follows goes on meanwhile
 	p.proved = &found.Proof
-	p.Source = PlanSide{Kind: source.Kind, Identity: found.Identity, Tenant: source.Tenant, Cursor: found.At.Cursor, Revision: found.At.Revision,
+	p.Source = PlanSide{Kind: source.Kind, Identity: found.Identity, Tenant: source.Tenant,
 		Place: Target{Path: a.f.Place.Root()}.Place()} // a copy of the folder has the same store
+	p.bind(&p.Source, found.At)
+	if m := a.now.Snapshot.Manifest; found.Copied != 0 {
+		p.Source.Cursor, p.Source.Revision = m.Following.Since, m.Following.Revision
+	}
 	p.Holds, err = a.holdsAgainst(ctx, p, found)
 	return p, err
 }

@@ -16,8 +16,8 @@ import (
 const PlanSchema = "loopx_migrate_plan_v1"
 
 // Plan is what a command would do. The preview shows it, the execution does it, and
-// its digest is its name. Over a live source it binds the place (N, r) that the
-// history must still pass through; over a frozen one, the exact manifest.
+// its digest is its name. Over a live source it binds a cursor, its revision and the digest
+// of the history up to it; over a frozen one, the exact manifest.
 type Plan struct {
 	SchemaVersion string              `json:"schema_version"`
 	Command       string              `json:"command"`
@@ -41,11 +41,12 @@ type Plan struct {
 	Notes   []Note  `json:"-"`
 	Summary Summary `json:"-"`
 
-	files    *side.Proof       // what was read of legacy files
-	retained *manifest.Archive // what the history of legacy files begins with
-	proved   *side.Proof       // what was proved of the live store while the plan was made
-	stall    time.Duration     // the longest write stall that a cutover may cause
-	report   *Report           // the comparison, where the plan is one
+	files    *side.Proof        // what was read of legacy files
+	retained *manifest.Archive  // what the history of legacy files begins with
+	proved   *side.Proof        // what was proved of the live store while the plan was made
+	through  authority.Bookmark // the place that is bound in a live history; none in legacy files
+	stall    time.Duration      // the longest write stall that a cutover may cause
+	report   *Report            // the comparison, where the plan is one
 }
 
 // PlanSide is one side as a plan binds it.
@@ -58,6 +59,17 @@ type PlanSide struct {
 	Cursor    authority.Cursor   `json:"cursor,omitempty"`
 	Revision  authority.Revision `json:"revision,omitempty"`
 	Copied    authority.Cursor   `json:"copied,omitempty"` // how far a copy that follows had come at the preview
+	// Logical is the digest of a live history through Cursor, or as far as a copy has followed it. A database's
+	// revision only counts commits.
+	Logical authority.Digest `json:"logical_digest,omitzero"`
+}
+
+// bind makes one side of the plan name a place in a live history.
+func (p *Plan) bind(s *PlanSide, at authority.Bookmark) {
+	s.Cursor, s.Revision, p.through = at.Cursor, at.Revision, at
+	if rows, err := authority.ResumeLogicalHash(at.Logical); err == nil && at.Cursor != 0 {
+		s.Logical = rows.Digest()
+	}
 }
 
 // live is the side of a plan whose store takes writes.
@@ -66,16 +78,6 @@ func (p Plan) live() PlanSide {
 		return p.Target
 	}
 	return p.Source
-}
-
-// boundBookmark is the place in a live history that a plan binds, zero over a frozen one, and
-// over legacy files, which have no place that could be bound.
-func (p Plan) boundBookmark() authority.Bookmark {
-	live := p.live()
-	if !p.Manifest.IsZero() || live.Revision == "" {
-		return authority.Bookmark{}
-	}
-	return authority.Bookmark{Cursor: live.Cursor, Revision: live.Revision}
 }
 
 // Digest names the plan: sha256: and 64 hexadecimal digits.

@@ -215,7 +215,7 @@ func (a asked) rollback(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	p.Manifest, p.proved = authority.Digest{}, &found.Proof
-	p.Target.Cursor, p.Target.Revision = found.At.Cursor, found.At.Revision
+	p.bind(&p.Target, found.At)
 	if p.Holds, err = a.rollbackHolds(ctx, m, found, onto); err != nil {
 		return p, err
 	}

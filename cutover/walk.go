@@ -141,7 +141,7 @@ func (w *walk) intend(plan Plan, fingerprint authority.Digest) error {
 	}
 	w.m.Begin(manifest.Intent{Command: w.request.Command, OperationID: w.request.OperationID, Fingerprint: fingerprint,
 		Principal: w.f.Principal, PlanDigest: planDigest, MaxStallMillis: w.request.MaxStall.Milliseconds(),
-		Through: plan.boundBookmark(), Parity: intentParity(w.request.Parity), UpgradeJournal: w.request.UpgradeJournal, At: w.f.Now()})
+		Through: plan.through, Parity: intentParity(w.request.Parity), UpgradeJournal: w.request.UpgradeJournal, At: w.f.Now()})
 	w.chooseFormats()
 	return w.save()
 }

@@ -1,7 +1,6 @@
 package follow_test
 
 import (
-	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damagetest"
@@ -177,7 +175,7 @@ func TestDamageAfterFollowingIsFoundBeforeTheFreeze(t *testing.T) {
 		"a byte of the copy":   {side.Target, side.Staged, damagetest.Byte, "candidate_diverged"},
 		"a row of the copy":    {side.Target, side.Staged, damagetest.Rewrite, "candidate_diverged"},
 		"a byte of the source": {side.Source, side.OwnPlace, damagetest.Byte, "provider_protocol_violation"},
-		"a row of the source":  {side.Source, side.OwnPlace, damagetest.Rewrite, "candidate_diverged"},
+		"a row of the source":  {side.Source, side.OwnPlace, damagetest.Rewrite, "commits_missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -12,7 +12,7 @@ import (
 // LiveProof is what was proved of a store while it takes writes.
 type LiveProof struct {
 	Proof
-	At        authority.Bookmark // the bound cursor and its revision
+	At        authority.Bookmark // the bound cursor, with its revision and logical state
 	Copied    authority.Cursor   // where a candidate ends that follows the store, 0 for none
 	Oversized []hold.Hold        // records that the other store cannot hold
 	Longest   int64              // what the rows after the other store's cursor take in a journal, at most
@@ -23,10 +23,14 @@ type LiveProof struct {
 func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (LiveProof, error) {
 	return Patiently(ctx, inPlace, func(inPlace Ref) (found LiveProof, err error) {
 		unholdable := g.unholdable(onto, inPlace.Goal)
+		rows := authority.NewLogicalHash()
 		err = g.With(ctx, inPlace, func(store History) error {
 			found.Lineage, err = g.Audit(ctx, store, nil, func(row authority.Row) error {
+				if row.Cursor <= through {
+					rows.Add(row)
+				}
 				if row.Cursor == through {
-					found.At = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision}
+					found.At = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision, Logical: rows.State()}
 				}
 				if row.Cursor > onto.Cursor {
 					found.Oversized = append(found.Oversized, unholdable(row)...)
@@ -42,7 +46,7 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 		}
 		end := found.End
 		if through == 0 {
-			found.At = authority.Bookmark{Cursor: end.Cursor, Revision: end.Revision}
+			found.At = authority.Bookmark{Cursor: end.Cursor, Revision: end.Revision, Logical: end.Logical}
 		}
 		if found.At.Cursor != through && through != 0 {
 			return found, hold.Refuse(hold.KindConflict, "plan_changed",

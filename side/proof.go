@@ -79,7 +79,7 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 	if earlier != nil {
 		from = &earlier.End
 	}
-	pass := &passes{through: through}
+	pass := &passes{through: through, rows: authority.NewLogicalHash()}
 	p.Lineage, err = g.AuditAgain(ctx, store, from, func(row authority.Row) error {
 		pass.row(row)
 		p.Head = append(p.Head[:0], row.Projection...)
@@ -131,11 +131,15 @@ func joined(before, tail authority.Lineage) authority.Lineage {
 type passes struct {
 	through authority.Bookmark
 	seen    authority.Revision
-	whole   bool // it was read from its beginning, and not on from a bookmark behind the place
+	rows    *authority.LogicalHash // through that place
+	whole   bool                   // it was read from its beginning, and not on from a bookmark behind the place
 }
 
 func (p *passes) row(row authority.Row) {
 	p.whole = p.whole || row.Cursor == 1
+	if p.whole && row.Cursor <= p.through.Cursor {
+		p.rows.Add(row)
+	}
 	if row.Cursor == p.through.Cursor {
 		p.seen = row.Revision
 	}
@@ -143,7 +147,12 @@ func (p *passes) row(row authority.Row) {
 
 // passed is false for a history that was read from its beginning and does not pass through.
 func (p *passes) passed() bool {
-	return !p.whole || p.through.Cursor == 0 || p.seen == p.through.Revision
+	if !p.whole || p.through.Cursor == 0 {
+		return true
+	}
+	bound, err := authority.ResumeLogicalHash(p.through.Logical)
+	unbound := len(p.through.Logical) == 0 // by an earlier release
+	return p.seen == p.through.Revision && (unbound || err == nil && bound.Digest() == p.rows.Digest())
 }
 
 // Through audits a store and returns the digest of its rows through a cursor, with the
