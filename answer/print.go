@@ -130,8 +130,8 @@ func (p Printer) complain(a *Answer) error {
 		problem.Details = append(problem.Details, "at "+screen.Clean(where))
 	}
 	if len(a.Tables) == 0 {
-		for _, kind := range hold.ByKind(r.Holds) {
-			problem.Details = append(problem.Details, screen.Clean(kind.Code+" "+kind.Examples()+": "+wording.Hold(kind)))
+		for _, row := range view.Holds(r.Holds, false).Rows {
+			problem.Details = append(problem.Details, screen.Clean(strings.Join(row.Cells, " ")))
 		}
 	}
 	if len(a.Next) > 0 {
@@ -160,7 +160,7 @@ func (a *Answer) state() string {
 	if !a.moved {
 		parts = append(parts, agentsCan[a.agents])
 	}
-	if entry, listed := reason.Lookup(a.Refusal.Reason); listed {
+	if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // a hold's row has its remedy
 		parts = append(parts, entry.Remedy)
 	}
 	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
