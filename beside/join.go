@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/registryedit"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -158,6 +159,11 @@ func (a *adoption) joined(ctx context.Context, op cutover.Operation) error {
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
 	if err := a.led(ctx, ref, func(led side.Led) error { return led.Use(ctx, true) }); err != nil {
 		return err
+	}
+	if registry := a.f.Registration.Path; registry != "" {
+		if err := registryedit.DropStorageTarget(ctx, registry, a.f.Place.GoalID(), a.f.LockWait); err != nil {
+			return err
+		}
 	}
 	if len(a.now.Observation.Stores()) > 0 {
 		if err := a.replaceUnused(ctx); err != nil {

@@ -1,0 +1,34 @@
+package registryedit
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestOnlyTheStorageTargetOfThatGoalGoes(t *testing.T) {
+	const other = `{"id": "other", "coordination": {"storage_target": 1}}`
+	for before, after := range map[string]string{
+		`{"storage_target": {"a": [1]}}`:                     `{}`,
+		`{"storage_target": {} , "z": "\u00e9,"}`:            `{ "z": "\u00e9,"}`,
+		"{\n \"b\": 1.0,\n \"storage_target\": {}\n}":        "{\n \"b\": 1.0\n}",
+		"{\"b\": 1,\n \"storage_target\": null,\n \"a\": 2}": "{\"b\": 1,\n \"a\": 2}",
+		`{"b": {"storage_target": 1}}`:                       `{"b": {"storage_target": 1}}`,
+		`null`:                                               `null`,
+	} {
+		registry := func(coordination string) string {
+			return `{"goals": [7, ` + other + `, {"coordination": ` + coordination + `, "id": "shop"}]}` + "\n"
+		}
+		path := filepath.Join(t.TempDir(), "registry.json")
+		if err := os.WriteFile(path, []byte(registry(before)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := DropStorageTarget(t.Context(), path, "shop", time.Second); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(path); err != nil || string(got) != registry(after) {
+			t.Errorf("%s became %s (%v)", before, got, err)
+		}
+	}
+}
