@@ -6,13 +6,16 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func (e *env) gatewayCommand() *cli.Command {
@@ -69,11 +72,21 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	e.progress.Mute() // a signal is the normal end
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
+	go gateway.GuardAgents(ctx)
 	log.Info("listening", "socket", socket, "runtime_root", served.Root)
 	if err := gateway.Serve(ctx, listener, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil
+}
+
+// storesOf opens the stores of a Goal. Commands that only read its current state also work on a
+// host where only a gateway has the database credential.
+func (e *env) storesOf(place authority.Place) side.Stores {
+	if len(e.words) > 0 && slices.Contains([]string{"status", "goals", "project"}, e.words[0]) {
+		return gateway.Fallback(e.stores, place, e.getenv)
+	}
+	return e.stores
 }
 
 func (e *env) gatewayEnvironment(c *cli.Context, g globals) (*answer.Answer, error) {

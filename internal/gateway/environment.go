@@ -2,11 +2,13 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	_ "embed"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -23,17 +25,17 @@ import (
 var hook []byte
 
 const (
-	hookName = "hook.cjs"
+	hookName     = "hook.cjs"
+	settingsName = "gateway.json"
 	// addressVariable names a socket, or a directory of interchangeable sockets.
 	addressVariable = "LOOPX_MIGRATE_GATEWAY"
 )
 
-func installHook(dir string) error {
-	path := filepath.Join(dir, hookName)
-	if installed, err := system.ReadFile(path); err == nil && bytes.Equal(installed, hook) {
+func install(path string, content []byte) error {
+	if installed, err := system.ReadFile(path); err == nil && bytes.Equal(installed, content) {
 		return nil
 	}
-	if err := atomicfile.Replace(path, 0o644, hook); err != nil {
+	if err := atomicfile.Replace(path, 0o644, content); err != nil {
 		return err
 	}
 	return os.Chmod(path, 0o644) // whatever the umask: Start may serve another user
@@ -42,12 +44,27 @@ func installHook(dir string) error {
 // hookVariables preload the hook. Unlike --import, --require does not change how Node.js loads
 // the main script of other programs.
 func hookVariables(env []string, dir, address string) []string {
-	preload := `--require="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(filepath.Join(dir, hookName)) + `"`
-	options := lookup(env, "NODE_OPTIONS")
+	preload, options := preloadOption(dir), lookup(env, "NODE_OPTIONS")
 	if !strings.Contains(options, preload) {
 		options = strings.TrimSpace(preload + " " + options)
 	}
 	return []string{"NODE_OPTIONS=" + options, addressVariable + "=" + address}
+}
+
+func preloadOption(dir string) string {
+	return `--require="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(filepath.Join(dir, hookName)) + `"`
+}
+
+// WithoutHook undoes what exec did to an environment. A LoopX that tests a fence has to be
+// refused at once, and must not leave a waiting write in the agents' background process.
+func WithoutHook(env []string) []string {
+	preload, options := preloadOption(filepath.Dir(lookup(env, "TMPDIR"))), lookup(env, "NODE_OPTIONS")
+	if !strings.Contains(options, preload) {
+		return env
+	}
+	return append(slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
+		return strings.HasPrefix(entry, "TMPDIR=") || strings.HasPrefix(entry, "NODE_OPTIONS=")
+	}), "NODE_OPTIONS="+strings.TrimSpace(strings.Replace(options, preload, "", 1)))
 }
 
 // agentVariables add a TMPDIR. LoopX keeps one background process for each temporary directory,
@@ -81,8 +98,9 @@ func agentEnvironment(env, variables []string) []string {
 }
 
 // prepare creates the directory with the hook and TMPDIR for agents with the same settings.
-// Its name is a keyed hash, because the settings can include a password.
-func prepare(base string, settings []string) (string, error) {
+// Its name is a keyed hash, because the settings can include a password. Without a socket, the
+// hook looks for gateways in the directory itself.
+func prepare(base, socket string, settings []string) (string, error) {
 	if err := privateDir(base); err != nil {
 		return "", err
 	}
@@ -98,12 +116,16 @@ func prepare(base string, settings []string) (string, error) {
 	}
 	sum := hmac.New(sha256.New, key)
 	sum.Write(hook)
-	sum.Write([]byte(strings.Join(settings, "\x00")))
+	sum.Write([]byte(socket + "\x00" + strings.Join(settings, "\x00")))
 	dir := filepath.Join(base, hex.EncodeToString(sum.Sum(nil)[:5]))
 	if err := os.MkdirAll(filepath.Join(dir, "tmp"), 0o700); err != nil {
 		return "", err
 	}
-	return dir, installHook(dir)
+	text, err := json.Marshal(map[string]any{"address": cmp.Or(socket, dir), "wait": true})
+	if err != nil {
+		return "", err
+	}
+	return dir, errors.Join(install(filepath.Join(dir, settingsName), text), install(filepath.Join(dir, hookName), hook))
 }
 
 // privateDir creates a directory that only this user can change: Node.js runs code from it.

@@ -48,7 +48,7 @@ func TestTheHookNeedsAPrivateDirectory(t *testing.T) {
 	must(t, os.Chmod(open, 0o777))
 	must(t, os.Symlink(t.TempDir(), link))
 	for _, base := range []string{open, link} {
-		_, err := prepare(base, nil)
+		_, err := prepare(base, "", nil)
 		refusedAs(t, "gateway_directory_unusable", err)
 	}
 }

@@ -1,35 +1,83 @@
 // Installed by loopx-migrate and preloaded through NODE_OPTIONS. In LoopX's own Node.js processes
-// it supplies the PostgreSQL store factory; in every other program it does nothing.
+// it supplies the store factory for shared Goals; in every other program it does nothing.
 "use strict";
 
-/** @typedef {{status: string, reason_code?: string, reason?: string}} Answer */
+/** @typedef {{todo_id: string, owner: string, status: string, version: number}} Lease */
+/** @typedef {{leases?: Lease[]}} State */
+/** @typedef {{status: string, reason_code?: string, reason?: string, conflict_kind?: string, head?: State}} Answer */
 /** @typedef {{goal_id: string, tenant_id: string, store_identity: string}} Selection */
 /** @typedef {{sent: boolean, answer?: Answer, problem?: string}} Exchange */
-/** @typedef {(root: string, goal: string, dependencies?: object, ...rest: unknown[]) => unknown} Open */
+/** @typedef {(...args: any[]) => any} AnyFunction */
+/**
+ * One run of a LoopX write, from taking the maintenance lock to releasing it.
+ * @typedef {object} Attempt
+ * @property {number} deadline when to stop waiting and repeating, by performance.now
+ * @property {Lease[]} leases the active leases of the state that was loaded last
+ * @property {Set<string>} foreign lease owners who are not registered on this host
+ * @property {boolean} repeat it lost a collision or met a freeze
+ * @property {boolean} written a commit was applied, or may have been
+ */
 
-const PROVIDER = "/loopx/control_plane/coordination/local_authority_provider.ts";
+const PACKAGE = "/loopx/control_plane/";
 const WRAP = "loopx-migrate.withGateway";
-// LoopX gives up after 15 s (reads) and 45 s (writes); our reason has to arrive before that.
+// LoopX gives up after 10 to 15 s (reads) and 45 s (writes); our reason has to arrive before that.
 const READ_TIMEOUT_MS = 12000;
 const COMMIT_TIMEOUT_MS = 30000;
+const READ_WAIT_MS = 8000;
+const WRITE_WAIT_MS = 25000;
+const POLL_MS = 150;
 
+/** @type {import("node:async_hooks").AsyncLocalStorage<Attempt> | undefined} */
+let attempts;
 /**
- * Lists the sockets to try: that of a service, or those of all running `exec` commands.
- * @returns {string[]}
+ * From gateway.json beside this file. A command that checks LoopX writes none: it expects the
+ * refusal of a frozen Goal at once.
+ * @type {{address?: string, wait?: boolean}}
  */
-function sockets() {
-  const address = process.env.LOOPX_MIGRATE_GATEWAY;
-  if (!address) return [];
-  try {
-    return require("node:fs").readdirSync(address).filter((name) => name.endsWith(".sock"))
-      .toSorted().map((name) => `${address}/${name}`);
-  } catch {
-    return [address];
-  }
+let settings = {};
+
+/** @param {number} ms */
+const sleep = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
+
+/** When a command that meets a freeze gives up. */
+function waitUntil() {
+  if (!settings.wait) return 0;
+  return attempts?.getStore()?.deadline ?? performance.now() + READ_WAIT_MS;
 }
 
 /**
- * Sends a request once the gateway is ready for it. Never rejects.
+ * Lists the sockets to try: that of a service, or those of all running `exec` commands. The
+ * variable comes second, because it is that of whichever agent started this process.
+ * @returns {string[]}
+ */
+function sockets() {
+  return [...new Set([settings.address, process.env.LOOPX_MIGRATE_GATEWAY])].flatMap((address) => {
+    if (!address) return [];
+    try {
+      return require("node:fs").readdirSync(address).filter((name) => /\.(sock|port)$/.test(name))
+        .toSorted().map((name) => `${address}/${name}`);
+    } catch {
+      return [address];
+    }
+  });
+}
+
+/**
+ * Connects to a gateway. On Windows a private file names a loopback port and a key for each end.
+ * @param {string} path
+ * @returns {{socket: import("node:net").Socket, key?: string}}
+ */
+function connect(path) {
+  const net = require("node:net");
+  if (!path.endsWith(".port")) return {socket: net.connect({path})};
+  const {port, client_key, gateway_key} = JSON.parse(require("node:fs").readFileSync(path, "utf8"));
+  const socket = net.connect({host: "127.0.0.1", port, noDelay: true});
+  socket.write(client_key);
+  return {socket, key: gateway_key};
+}
+
+/**
+ * Sends a request once the gateway is ready for it. Rejects only before anything was sent.
  * @param {string} path
  * @param {string} request
  * @param {number} timeout
@@ -37,8 +85,9 @@ function sockets() {
  */
 function exchange(path, request, timeout) {
   return new Promise((resolve) => {
-    const socket = require("node:net").connect({path}).setEncoding("utf8");
+    const {socket, key} = connect(path);
     const timer = setTimeout(() => finish({problem: "timed out"}), timeout);
+    let proof = key ?? "";
     let sent = false;
     let line = "";
     /** @param {Omit<Exchange, "sent">} result */
@@ -47,20 +96,25 @@ function exchange(path, request, timeout) {
       socket.destroy();
       resolve({sent, ...result});
     }
+    socket.setEncoding("utf8");
     socket.on("error", (error) => finish({problem: error.message}));
     socket.on("close", () => finish({problem: "connection closed"}));
     socket.on("data", (/** @type {string} */ chunk) => {
       line += chunk;
       if (!chunk.endsWith("\n")) return;
+      if (!line.startsWith(proof)) {
+        finish({problem: "another program has its port"});
+        return;
+      }
       try {
         /** @type {Answer} */
-        const answer = JSON.parse(line);
+        const answer = JSON.parse(line.slice(proof.length));
         if (sent || answer.status !== "ready") {
           finish({answer});
           return;
         }
         sent = true;
-        line = "";
+        line = proof = "";
         socket.write(request);
       } catch {
         finish({problem: "malformed answer"});
@@ -70,17 +124,18 @@ function exchange(path, request, timeout) {
 }
 
 /**
- * Calls a store method. As LoopX requires, failures are answers and not exceptions.
+ * Asks the first gateway that answers. As LoopX requires, failures are answers and not exceptions.
  * @param {string} method
  * @param {object} fields
  * @returns {Promise<Answer>}
  */
-async function call(method, fields) {
+async function ask(method, fields) {
   const commit = method === "commit";
   const request = `${JSON.stringify({...fields, protocol: 1, method})}\n`;
   let problem = "none is running";
   for (const path of sockets()) {
-    const result = await exchange(path, request, commit ? COMMIT_TIMEOUT_MS : READ_TIMEOUT_MS);
+    const result = await exchange(path, request, commit ? COMMIT_TIMEOUT_MS : READ_TIMEOUT_MS)
+      .catch(() => /** @type {Exchange} */ ({sent: false}));
     if (result.answer) return result.answer;
     if (commit && result.sent) {
       return {status: "ambiguous", reason_code: "commit_outcome_unknown",
@@ -93,48 +148,221 @@ async function call(method, fields) {
 }
 
 /**
+ * Calls a store method, and waits while the Goal is frozen or the gateway busy. Neither wrote anything.
+ * @param {string} method
+ * @param {object} fields
+ * @returns {Promise<Answer>}
+ */
+async function call(method, fields) {
+  for (const until = waitUntil(); ; await sleep(POLL_MS)) {
+    const answer = await ask(method, fields);
+    if (!["goal_frozen", "gateway_busy"].includes(answer.reason_code ?? "") || performance.now() >= until) return answer;
+  }
+}
+
+/** @param {State | undefined} state */
+const activeLeases = (state) => Array.isArray(state?.leases) ? state.leases.filter((lease) => lease?.status === "active") : [];
+
+/**
+ * @param {object} goal
+ * @param {{next_projection?: State}} request
+ * @returns {Promise<Answer>}
+ */
+async function commitTo(goal, request) {
+  const attempt = attempts?.getStore();
+  if (!attempt) return call("commit", {...request, ...goal});
+  // Counting a foreign owner as registered protects the lease; it must not let this host extend one.
+  const granted = activeLeases(request.next_projection).find((lease) => attempt.foreign.has(lease.owner) &&
+    !attempt.leases.some((old) => old.todo_id === lease.todo_id && old.version === lease.version));
+  if (granted) {
+    return {status: "failed", reason_code: "agent_not_listed", reason: `agent ${granted.owner} is not registered on this host`};
+  }
+  const answer = await call("commit", {...request, ...goal});
+  attempt.repeat = answer.conflict_kind === "provider_revision_mismatch";
+  attempt.written ||= answer.status === "applied" || answer.status === "ambiguous";
+  return answer;
+}
+
+/**
  * @param {string} root
  * @param {Selection} selection
+ * @param {() => Promise<Record<string, AnyFunction>>} [reopen] opens the store that the selector names now
  */
-function openStore(root, {goal_id, tenant_id, store_identity}) {
+function openStore(root, {goal_id, tenant_id, store_identity}, reopen) {
   const goal = {runtime_root: root, goal_id, tenant_id, store_identity};
+  /**
+   * A read holds no lock, so this host can move the Goal to a local store in the middle of it.
+   * @param {Promise<Answer>} asked
+   * @param {(store: Record<string, AnyFunction>) => Promise<Answer>} again
+   */
+  async function follow(asked, again) {
+    const answer = await asked;
+    return answer.reason_code === "goal_left_server" && reopen ? reopen().then(again, () => answer) : answer;
+  }
   return {
     providerKind: "postgresql",
-    storeIdentity: () => call("identity", goal),
-    loadAuthority: () => call("load", goal),
-    readReceipt: (/** @type {string} */ operation_id) => call("receipt", {operation_id, ...goal}),
+    storeIdentity: async () => await mismatch() ?? call("identity", goal),
+    async loadAuthority() {
+      const answer = await follow(call("load", goal), (store) => store.loadAuthority());
+      const attempt = attempts?.getStore();
+      if (attempt && answer.head) attempt.leases = activeLeases(answer.head);
+      return answer;
+    },
+    readReceipt: (/** @type {string} */ operation_id) =>
+      follow(call("receipt", {operation_id, ...goal}), (store) => store.readReceipt(operation_id)),
     scanCommitted: (/** @type {string | null} */ after_cursor, /** @type {number} */ limit) =>
-      call("scan", {after_cursor, limit, ...goal}),
-    commitAuthority: (/** @type {object} */ commit) => call("commit", {...commit, ...goal}),
+      follow(call("scan", {after_cursor, limit, ...goal}), (store) => store.scanCommitted(after_cursor, limit)),
+    commitAuthority: (/** @type {object} */ request) => commitTo(goal, request),
   };
 }
 
 /**
- * Adds the factory to LoopX's opening function. A caller's own factory wins.
- * @param {Open} open
- * @returns {Open}
+ * @param {string} root
+ * @param {string} goal
+ * @returns {string} the text of the Goal's selector, empty if there is none
  */
-function withGateway(open) {
-  return (root, goal, dependencies, ...rest) => open(root, goal,
-    {openPostgresqlStore: (/** @type {Selection} */ selection) => openStore(root, selection), ...dependencies}, ...rest);
+function readSelector(root, goal) {
+  try {
+    const hash = require("node:crypto").createHash("sha256").update(goal).digest("hex");
+    return require("node:fs").readFileSync(`${root}/authority/provider-${hash}.json`, "utf8");
+  } catch {
+    return "";
+  }
 }
 
-// All of LoopX's ways to open a store end in one function, which is rebound as its module loads.
+/**
+ * Adds the factory to LoopX's opening function, and waits while this host has frozen the Goal.
+ * A caller's own factory wins.
+ * @param {AnyFunction} open
+ * @returns {AnyFunction}
+ */
+function withGateway(open) {
+  return async (root, goal, dependencies, ...rest) => {
+    const reopen = async () => (await open(root, goal, {}, ...rest)).store;
+    const openPostgresqlStore = (/** @type {Selection} */ selection) => openStore(root, selection, reopen);
+    for (const until = waitUntil(); ; await sleep(POLL_MS)) {
+      const before = readSelector(root, goal);
+      try {
+        return await open(root, goal, {openPostgresqlStore, ...dependencies}, ...rest);
+      } catch (error) {
+        const moving = before.includes("loopx_migrate_frozen_selector_v1") || before !== readSelector(root, goal);
+        if (!moving || performance.now() >= until) throw error;
+        const attempt = attempts?.getStore();
+        if (!attempt) continue;
+        attempt.repeat = true; // a write must wait outside the lock, which the migration needs
+        throw error;
+      }
+    }
+  };
+}
+
+/**
+ * Runs a write again after it lost a collision with another host or met a freeze. LoopX then
+ * reloads the state and decides anew.
+ * @param {AnyFunction} write
+ * @returns {AnyFunction}
+ */
+function withRetry(write) {
+  return async (...args) => {
+    const deadline = performance.now() + WRITE_WAIT_MS;
+    for (let round = 1; ; round++) {
+      /** @type {Attempt} */
+      const attempt = {deadline, leases: [], foreign: new Set(), repeat: false, written: false};
+      const final = () => !attempt.repeat || attempt.written || performance.now() >= deadline;
+      try {
+        const result = await attempts?.run(attempt, write, ...args);
+        if (final()) return result;
+      } catch (error) {
+        if (final()) throw error;
+      }
+      await sleep(Math.random() * Math.min(40 * 2 ** round, 640));
+    }
+  };
+}
+
+/**
+ * LoopX ignores a lease whose owner is not registered on the deciding host. In a shared Goal
+ * that owner works on another host, so during a write the holder of a lease counts as registered.
+ * @param {readonly string[]} registered
+ * @param {string} owner
+ */
+function withHolder(registered, owner) {
+  const attempt = attempts?.getStore();
+  if (!attempt?.leases.some((lease) => lease.owner === owner) || registered.includes(owner)) return registered;
+  attempt.foreign.add(owner);
+  return [...registered, owner];
+}
+
+/**
+ * The LoopX functions that are rebound as their modules load. CheckLoopX in release.go has the same list.
+ * @type {Record<string, {name: string, wrap: (original: AnyFunction) => AnyFunction, bound?: boolean}>}
+ */
+const REBOUND = {
+  "coordination/local_authority_provider.ts": {name: "openLocalAuthorityStoreHandle", wrap: withGateway},
+  "coordination/local_authority_write.ts": {name: "withCanonicalWriter", wrap: withRetry},
+  "work_items/task_lease_eligibility.ts": {name: "leaseOwnerRejection",
+    wrap: (rejection) => (todo, owner, registered, ...rest) => rejection(todo, owner, withHolder(registered, owner), ...rest)},
+  "coordination/todo_lifecycle_decision.ts": {name: "ownerIdentityEligible",
+    wrap: (eligible) => (request, owner, ...rest) =>
+      eligible({...request, registered_agents: withHolder(request.registered_agents, owner)}, owner, ...rest)},
+};
+
+/** The URL of LoopX's package, once one of its modules has loaded. */
+let packageURL = "";
+
+/**
+ * Refuses a shared Goal to a LoopX in which a function could not be rebound.
+ * @returns {Promise<Answer | undefined>}
+ */
+async function mismatch() {
+  if (!packageURL) return undefined;
+  for (const [file, target] of Object.entries(REBOUND)) {
+    if (!target.bound) await import(packageURL + file).catch(() => {}); // LoopX loads modules on demand
+    if (!target.bound) {
+      return {status: "failed", reason_code: "loopx_hook_mismatch",
+        reason: `this LoopX release lacks ${target.name}, which loopx-migrate needs to share a Goal safely`};
+    }
+  }
+  return undefined;
+}
+
+/** Tells gateways that the background process with this token has the hook; see runtime.go. */
+function announce() {
+  const locator = process.argv.indexOf("--info") + 1;
+  const token = process.env.LOOPX_EFFECT_RUNTIME_TOKEN;
+  if (locator && token) require("node:fs").writeFileSync(`${process.argv[locator]}.hook`, token, {mode: 0o600});
+}
+
 function install() {
   const {registerHooks} = require("node:module");
   if (!registerHooks || Symbol.for(WRAP) in globalThis) return;
-  Object.defineProperty(globalThis, Symbol.for(WRAP), {value: withGateway});
+  attempts = new (require("node:async_hooks").AsyncLocalStorage)();
+  try {
+    settings = JSON.parse(require("node:fs").readFileSync(`${__dirname}/gateway.json`, "utf8"));
+    announce();
+  } catch {
+    // Without settings the variable names the gateway.
+  }
+  Object.defineProperty(globalThis, Symbol.for(WRAP), {
+    value(/** @type {string} */ file, /** @type {AnyFunction} */ original, /** @type {(f: AnyFunction) => void} */ assign) {
+      assign(REBOUND[file].wrap(original));
+      REBOUND[file].bound = true;
+    },
+  });
   registerHooks({
     load(url, context, nextLoad) {
       const loaded = nextLoad(url, context);
-      if (!url.endsWith(PROVIDER) || !loaded.source) return loaded;
+      const file = Object.keys(REBOUND).find((name) => url.endsWith(PACKAGE + name));
+      if (!file || !loaded.source) return loaded;
+      packageURL = url.slice(0, -file.length);
+      const {name} = REBOUND[file];
       // A release without that function must still open its other Goals.
       return {...loaded, source: `${loaded.source}
-;try { openLocalAuthorityStoreHandle = globalThis[Symbol.for("${WRAP}")](openLocalAuthorityStoreHandle); } catch {}\n`};
+;try { globalThis[Symbol.for("${WRAP}")]("${file}", ${name}, (wrapped) => { ${name} = wrapped; }); } catch {}\n`};
     },
   });
 }
 
-if ((process.argv[1] || "").includes("/loopx/control_plane/")) install();
+if ((process.argv[1] || "").replaceAll("\\", "/").includes(PACKAGE)) install();
 
 module.exports = {openStore};

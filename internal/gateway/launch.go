@@ -38,7 +38,9 @@ func (l Launch) Exec() error {
 	if err != nil {
 		return err
 	}
-	err = replaceProcess(l.Path, l.Argv, agentEnvironment(l.Env, variables))
+	env := agentEnvironment(l.Env, variables)
+	evictUnhooked(lookup(env, "TMPDIR"))
+	err = replaceProcess(l.Path, l.Argv, env)
 	return hold.Refuse(hold.KindUsage, "command_not_executable", "cannot run %q: %s", l.Argv[0], err)
 }
 
@@ -47,7 +49,7 @@ func (l Launch) connect() (variables []string, err error) {
 		if err := ping(l.Socket); err != nil {
 			return nil, hold.Refuse(hold.KindUnreachable, "gateway_unreachable", "no gateway answers: %s", err)
 		}
-		return serviceVariables(l.Env, l.Socket)
+		return serviceVariables(l.Env, execDir(), l.Socket)
 	}
 	if l.inherits() {
 		return nil, nil
@@ -55,10 +57,10 @@ func (l Launch) connect() (variables []string, err error) {
 	// Commands with the same settings share LoopX's background process, which takes long to
 	// start. It can use any of their gateways, so they may end in any order.
 	settings := slices.DeleteFunc(slices.Clone(l.Env), func(entry string) bool {
-		return !isCredential(entry) && !strings.HasPrefix(entry, "PG") && !strings.HasPrefix(entry, "HOME=")
+		return !isCredential(entry) && !strings.HasPrefix(entry, "PG") && !strings.HasPrefix(entry, "HOME=") && !strings.HasPrefix(entry, "TMPDIR=")
 	})
 	slices.Sort(settings)
-	dir, err := prepare(filepath.Join(shortTempDir(), "loopx-migrate-"+strconv.Itoa(os.Geteuid())), append(settings, l.Server))
+	dir, err := prepare(execDir(), "", append(settings, l.Server))
 	if err != nil {
 		return nil, err
 	}
@@ -121,6 +123,7 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 		defer cancel()
 		var touched time.Time
 		for ; os.Getppid() == parent && ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			evictUnhooked(filepath.Join(filepath.Dir(listener.Addr().String()), "tmp"))
 			if time.Since(touched) > time.Hour {
 				touched = time.Now()
 				keep(listener.Addr().String(), touched)
@@ -133,7 +136,7 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 // keep protects a running gateway's files from cleaners of the temporary directory, which go by age.
 func keep(socket string, now time.Time) {
 	dir := filepath.Dir(socket)
-	for _, path := range []string{socket, filepath.Join(dir, hookName), filepath.Join(dir, "tmp")} {
+	for _, path := range []string{socket, filepath.Join(dir, hookName), filepath.Join(dir, settingsName), filepath.Join(dir, "tmp")} {
 		_ = os.Chtimes(path, now, now) // the next exec creates what is gone
 	}
 }

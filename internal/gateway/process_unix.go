@@ -9,7 +9,11 @@ import (
 	"os/exec"
 	"os/signal"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
+
+func writable(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }
 
 // detach keeps the terminal's Ctrl-C and Ctrl-Z from a child.
 func detach(child *exec.Cmd) { child.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 )
 
+func writable(string) bool { return false }
+
 func detach(*exec.Cmd) {}
 
 func replaceProcess(string, []string, []string) error { return Supported() }

@@ -11,6 +11,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
+// rebound are the LoopX functions that the hook wraps, by file.
+var rebound = map[string]string{
+	"coordination/local_authority_provider.ts": "openLocalAuthorityStoreHandle(",
+	"coordination/local_authority_write.ts":    "withCanonicalWriter<",
+	"work_items/task_lease_eligibility.ts":     "leaseOwnerRejection(",
+	"coordination/todo_lifecycle_decision.ts":  "ownerIdentityEligible(",
+}
+
 // CheckLoopX refuses an installation of LoopX that lacks the names the hook relies on. It reads
 // the installed source, because running LoopX would double the cost of a command. A program
 // whose package is not found beside it (a wrapper script, an editable installation) passes.
@@ -21,13 +29,17 @@ func CheckLoopX(program string) error {
 	}
 	for _, dir := range packages {
 		has := func(file, name string) bool {
-			source, err := fs.ReadFile(installation, path.Join(dir, "control_plane/coordination", file))
+			source, err := fs.ReadFile(installation, path.Join(dir, "control_plane", file))
 			return err == nil && bytes.Contains(source, []byte(name))
 		}
-		const provider, client = "local_authority_provider.ts", "local_authority.py"
+		const provider, client = "coordination/local_authority_provider.ts", "coordination/local_authority.py"
 		// LoopX 1.x has the factory, but its Python side accepts answers from local stores only.
 		localOnly := has(client, `"sqlite_v0"`) && !has(client, `"postgresql_v0"`)
-		if has(provider, "function openLocalAuthorityStoreHandle(") && has(provider, "openPostgresqlStore") && !localOnly {
+		fits := has(provider, "openPostgresqlStore") && !localOnly
+		for file, function := range rebound {
+			fits = fits && has(file, "function "+function)
+		}
+		if fits {
 			return nil
 		}
 	}
@@ -46,5 +58,6 @@ func packagesOf(program string) (fs.FS, []string) {
 	}
 	installation := os.DirFS(filepath.Dir(filepath.Dir(found)))
 	packages, _ := fs.Glob(installation, "lib/python*/*-packages/loopx") // fails only for a bad pattern
-	return installation, packages
+	windows, _ := fs.Glob(installation, "Lib/site-packages/loopx")
+	return installation, append(packages, windows...)
 }

@@ -25,24 +25,24 @@ func UserSocket() (string, error) {
 	return filepath.Join(dir, "gateway.sock"), privateDir(dir)
 }
 
-// serviceVariables installs the hook for this user's agents of the service at a socket.
-func serviceVariables(env []string, socket string) ([]string, error) {
-	base, err := stateDir()
-	if err != nil {
-		return nil, err
-	}
+// serviceVariables installs the hook under base for this user's agents of the service at a socket.
+func serviceVariables(env []string, base, socket string) ([]string, error) {
 	host, err := os.Hostname() // hosts can share a home, but not LoopX's background process
 	if err != nil {
 		return nil, err
 	}
-	dir, err := prepare(base, []string{host, socket})
+	dir, err := prepare(base, socket, []string{host})
 	return agentVariables(env, dir, socket), err
 }
 
 // EnvironmentFile installs the hook and returns the variables that agents of a service need,
 // as sh, cron and systemd's EnvironmentFile read them.
 func EnvironmentFile(env []string, socket string) (string, error) {
-	variables, err := serviceVariables(env, socket)
+	base, err := stateDir()
+	if err != nil {
+		return "", err
+	}
+	variables, err := serviceVariables(env, base, socket)
 	if err != nil {
 		return "", err
 	}

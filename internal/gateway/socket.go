@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -81,12 +82,20 @@ func sockets(address string) (paths []string) {
 	return paths
 }
 
-// shortTempDir is the temporary directory, unless its name leaves no room for our sockets.
+// shortTempDir is the temporary directory, unless its name is long. The agents' TMPDIR is about
+// 35 bytes longer, and their tools put sockets there.
 func shortTempDir() string {
-	if dir := os.TempDir(); filepath.IsAbs(dir) && len(dir) <= maxSocketPath-53 {
+	const short = 20
+	dir := os.TempDir()
+	if runtime.GOOS == "windows" || filepath.IsAbs(dir) && (len(dir) <= short || !writable("/tmp")) {
 		return dir
 	}
 	return "/tmp"
+}
+
+// execDir holds the directories of this user's exec commands.
+func execDir() string {
+	return filepath.Join(shortTempDir(), "loopx-migrate-"+strconv.Itoa(os.Geteuid()))
 }
 
 // Start serves in this process until stop is called. It returns env with the hook added and
@@ -104,7 +113,7 @@ func Start(c Config, env []string) (_ []string, stop func() error, err error) {
 		return nil, nil, err
 	}
 	socket := filepath.Join(dir, "gateway.sock")
-	if err := errors.Join(os.Chmod(dir, 0o755), installHook(dir)); err != nil {
+	if err := errors.Join(os.Chmod(dir, 0o755), install(filepath.Join(dir, hookName), hook)); err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	listener, err := Listen(socket)

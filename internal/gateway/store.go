@@ -38,6 +38,8 @@ func (s *server) call(ctx context.Context, out io.Writer, r request) error {
 		answer, err = receipt(ctx, store, r.arguments)
 	case "commit":
 		answer, err = commit(ctx, store, r.arguments)
+	case "describe":
+		answer, err = s.describe(ctx, ref, r)
 	case "scan":
 		return s.scan(ctx, out, store, r)
 	}
@@ -92,6 +94,16 @@ func (s *server) identity(ctx context.Context, store authority.Store, ref side.R
 		return nil, err
 	}
 	return reply("available").text("store_identity", string(seen.Identity)), unreadable(seen)
+}
+
+// describe is not one of LoopX's methods. It answers status on a host that has no database credential.
+func (s *server) describe(ctx context.Context, ref side.Ref, r request) (object, error) {
+	ref.Marked, _ = authority.ParseCursor(r.arguments.Text("marked")) // optional
+	seen, err := s.Stores.Glance(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	return Description{Glance: seen}.answer()
 }
 
 // unreadable refuses rows that may not be the Goal's current state. A cutover out of PostgreSQL

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -30,6 +31,7 @@ type Report struct {
 	missing   []string      // Todos whose validation command is not on this host
 	directory string        // where those belong, relative to the runtime root
 	skew      time.Duration // the server's clock minus this host's; zero within maxSkew
+	unhooked  bool          // agents would meet a background process of LoopX that lacks the hook
 }
 
 // Check examines the Goal if its selector names PostgreSQL. An unreachable server gives an
@@ -39,7 +41,9 @@ func Check(ctx context.Context, g *side.Goal) Report {
 	if s == nil || s.Provider != authority.KindPostgreSQL {
 		return Report{}
 	}
-	return CheckTenant(ctx, g, s.TenantID)
+	r := CheckTenant(ctx, g, s.TenantID)
+	r.unhooked = gateway.Unhooked()
+	return r
 }
 
 // CheckTenant is Check for a host that has not joined yet.
@@ -105,6 +109,10 @@ func (r Report) Warnings() (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("This host's clock is %s %s the server's. Each host expires leases by its own clock; synchronize them.",
 			r.skew.Abs().Round(time.Second), direction))
 	}
+	if r.unhooked {
+		warnings = append(warnings, "An agent that replaces NODE_OPTIONS has started LoopX's background process without the hook. "+
+			"Agents that use that process fail until loopx-migrate exec runs again. Append to NODE_OPTIONS instead.")
+	}
 	return warnings
 }
 
@@ -115,6 +123,9 @@ func (r Report) Facts() (facts []any) {
 	}
 	if r.skew != 0 {
 		facts = append(facts, "server_clock_offset_ms", r.skew.Milliseconds())
+	}
+	if r.unhooked {
+		facts = append(facts, "hook_missing", true)
 	}
 	return facts
 }

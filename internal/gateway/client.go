@@ -1,0 +1,225 @@
+package gateway
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Description is what a gateway says of a Goal.
+type Description struct {
+	Glance authority.Glance `json:"glance"`
+}
+
+func (d Description) answer() (object, error) {
+	text, err := json.Marshal(d)
+	return reply("described").raw("description", text), err
+}
+
+// transport sends a request to a gateway and returns its answer, each a line of JSON.
+type transport func(ctx context.Context, request []byte) ([]byte, error)
+
+// client is a shared Goal as this program's own commands read it through a gateway. It commits nothing.
+type client struct {
+	authority.Named
+	send     transport
+	root     string
+	tenant   string
+	identity authority.Identity
+}
+
+func newClient(send transport, root string, s fence.Selection) *client {
+	return &client{Named: authority.Name(s.Provider, s.GoalID), send: send, root: root, tenant: s.TenantID, identity: s.StoreIdentity}
+}
+
+func (c *client) request(method string) object {
+	return object("{").raw("protocol", []byte("1")).text("method", method).text("runtime_root", c.root).
+		text("goal_id", c.GoalID()).text("tenant_id", c.tenant).text("store_identity", string(c.identity))
+}
+
+// ask returns an answer with the expected status, and turns any other into a store's error.
+func (c *client) ask(ctx context.Context, request object, expected string) (canonical.Map, error) {
+	line, err := c.send(ctx, append(request, "}\n"...))
+	if err == nil {
+		line, err = canonical.Append(nil, line)
+	}
+	if err == nil && canonical.Kind(line) != canonical.Object {
+		err = errors.New("malformed answer")
+	}
+	failure := &authority.Error{Verb: "read", Kind: c.Kind(), Goal: c.GoalID(), Class: authority.ClassUnavailable, Reason: "gateway_unreachable", Err: err}
+	if refused, is := errors.AsType[*authority.Error](err); is {
+		failure.Class, failure.Reason, failure.Detail, failure.Err = refused.Class, refused.Reason, refused.Detail, refused.Err
+	}
+	if err != nil {
+		return nil, failure
+	}
+	answer := canonical.MapOf(line)
+	if answer.Text("status") == expected {
+		return answer, nil
+	}
+	failure.Class, failure.Reason, failure.Detail = authority.Class(answer.Text("status")), authority.Reason(answer.Text("reason_code")), answer.Text("reason")
+	return nil, failure
+}
+
+func (c *client) describe(ctx context.Context, marked authority.Cursor) (d Description, err error) {
+	answer, err := c.ask(ctx, c.request("describe").cursor("marked", marked), "described")
+	if err != nil {
+		return d, err
+	}
+	return d, json.Unmarshal(answer["description"], &d)
+}
+
+func position(answer canonical.Map) (authority.Cursor, authority.Revision) {
+	cursor, _ := authority.ParseCursor(answer.Text("cursor")) // zero in the answer to a failure
+	return cursor, authority.Revision(answer.Text("provider_revision"))
+}
+
+func (c *client) Identity(ctx context.Context) (authority.Identity, error) {
+	d, err := c.describe(ctx, 0)
+	return d.Glance.Identity, err
+}
+
+func (c *client) Load(ctx context.Context) (authority.Head, error) {
+	answer, err := c.ask(ctx, c.request("load"), "loaded")
+	cursor, revision := position(answer)
+	return authority.Head{Cursor: cursor, Revision: revision, Projection: answer["head"]}, err
+}
+
+func (c *client) Receipt(ctx context.Context, operation string) (authority.Receipt, error) {
+	answer, err := c.ask(ctx, c.request("receipt").text("operation_id", operation), "found")
+	cursor, revision := position(answer)
+	return authority.Receipt{Cursor: cursor, Revision: revision, Receipts: answer["receipts"]}, err
+}
+
+func (c *client) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
+	answer, err := c.ask(ctx, c.request("scan").cursor("after_cursor", after).raw("limit", []byte(strconv.Itoa(limit))), "page")
+	page := authority.Page{Next: after, HasMore: string(answer["has_more"]) == "true"}
+	if err != nil {
+		return page, err
+	}
+	for text := range canonical.Elements(answer["transactions"]) {
+		row := canonical.MapOf(text)
+		t := authority.Transaction{OperationID: row.Text("operation_id"), Events: row["events"], Projection: row["projection"], Receipts: row["receipts"]}
+		t.Cursor, t.Revision = position(row)
+		page.Transactions, page.Next = append(page.Transactions, t), t.Cursor
+	}
+	return page, nil
+}
+
+// CheckCommit reports whether the Goal takes commits. The request itself is not examined.
+func (c *client) CheckCommit(ctx context.Context, _ authority.CommitRequest) error {
+	d, err := c.describe(ctx, 0)
+	if err == nil && !d.Glance.Open {
+		return frozen(d.Glance)
+	}
+	return err
+}
+
+func notThroughGateway() error {
+	return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this host reaches the Goal through a gateway; run this command on the host that owns the Goal")
+}
+
+func (c *client) Commit(context.Context, authority.CommitRequest) (authority.Applied, error) {
+	return authority.Applied{}, notThroughGateway()
+}
+
+func (c *client) Audit(context.Context, *authority.Bookmark, func(authority.Row) error) (authority.Lineage, error) {
+	return authority.Lineage{}, notThroughGateway()
+}
+
+func (c *client) View(context.Context) (authority.View, error) { return nil, notThroughGateway() }
+
+func (c *client) Close() error { return nil }
+
+// overSocket speaks to the first gateway at an address that is ready, as the hook does.
+func overSocket(address string) transport {
+	return func(ctx context.Context, request []byte) (answer []byte, err error) {
+		err = fmt.Errorf("no gateway runs at %s", address)
+		for _, path := range sockets(address) {
+			if answer, err = exchange(ctx, path, request); err == nil {
+				break
+			}
+		}
+		return answer, err
+	}
+}
+
+func exchange(ctx context.Context, path string, request []byte) ([]byte, error) {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close() }() // the answer is complete or has failed
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if err := conn.SetDeadline(time.Now().Add(2 * callTimeout)); err != nil {
+		return nil, err
+	}
+	in := bufio.NewReader(conn)
+	greeting, err := in.ReadBytes('\n')
+	if err != nil || string(greeting) != string(reply("ready"))+"}\n" {
+		return greeting, err
+	}
+	if _, err := conn.Write(request); err != nil {
+		return nil, err
+	}
+	return in.ReadBytes('\n')
+}
+
+// Fallback returns stores that read a Goal in PostgreSQL through the gateway of the environment
+// if this process cannot reach the server itself.
+func Fallback(stores side.Stores, place authority.Place, getenv func(string) string) side.Stores {
+	selected, address := fence.ReadSelector(place).Selection, getenv(addressVariable)
+	if address == "" || selected == nil || selected.TenantID == "" {
+		return stores
+	}
+	return &routed{Stores: stores, client: newClient(overSocket(address), place.Root(), *selected)}
+}
+
+// routed are stores of which one is behind a gateway.
+type routed struct {
+	side.Stores
+	client *client
+	decide sync.Once
+	direct bool // this process reaches the server itself, and then sees more
+}
+
+func (r *routed) serves(ctx context.Context, ref side.Ref) bool {
+	if ref.Tenant != r.client.tenant || ref.Goal != r.client.GoalID() || ref.Quarantine != "" {
+		return false
+	}
+	r.decide.Do(func() {
+		_, err := r.Stores.Glance(ctx, ref)
+		if r.direct = err == nil; !r.direct {
+			_, err = r.client.describe(ctx, 0)
+			r.direct = err != nil // the server's own error says more
+		}
+	})
+	return !r.direct
+}
+
+func (r *routed) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if !r.serves(ctx, ref) {
+		return r.Stores.Open(ctx, ref)
+	}
+	return r.client, nil
+}
+
+func (r *routed) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	if !r.serves(ctx, ref) {
+		return r.Stores.Glance(ctx, ref)
+	}
+	d, err := r.client.describe(ctx, ref.Marked)
+	return d.Glance, err
+}

@@ -1,0 +1,103 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// LoopX keeps one background process for each temporary directory and finds it through a locator
+// file. An agent that replaces NODE_OPTIONS can start that process without the hook, and every
+// other agent would then use it. Removing its locator makes the next command start a new one;
+// the old process finishes its requests and ends when it has been idle.
+
+// unhooked lists the locators of running background processes that lack the hook. tmp is a
+// TMPDIR that prepare made.
+func unhooked(tmp string) (locators []string) {
+	if _, err := os.Lstat(filepath.Join(filepath.Dir(tmp), settingsName)); err != nil {
+		return nil // the hook of an earlier release does not announce itself
+	}
+	for _, path := range glob(tmp, "loopx-effect-runtime-*/runtime-*.json") {
+		var locator struct {
+			PID   int    `json:"pid"`
+			Token string `json:"token"`
+		}
+		text, err := system.ReadAtMost(path, system.MaxMarker)
+		if err != nil || json.Unmarshal(text, &locator) != nil || locator.PID <= 0 {
+			continue
+		}
+		if announced, _ := system.ReadAtMost(path+".hook", system.MaxMarker); string(announced) != locator.Token && system.Alive(locator.PID) {
+			locators = append(locators, path)
+		}
+	}
+	return locators
+}
+
+// evictUnhooked removes those locators. The command that started the process polls for its
+// locator and keeps all others waiting until it has seen it, so a new one is left for a moment.
+func evictUnhooked(tmp string) {
+	const grace = 400 * time.Millisecond
+	for _, path := range unhooked(tmp) {
+		before, err := os.Lstat(path)
+		if err != nil {
+			continue
+		}
+		time.Sleep(min(grace, grace-time.Since(before.ModTime())))
+		if now, err := os.Lstat(path); err == nil && now.ModTime().Equal(before.ModTime()) {
+			_ = os.Remove(path) // status reports one that stays
+		}
+	}
+}
+
+// agentTempDirs lists every TMPDIR that this user's agents may have been given.
+func agentTempDirs() []string {
+	dirs := glob(execDir(), "*/tmp")
+	if base, err := stateDir(); err == nil {
+		dirs = append(dirs, glob(base, "*/tmp")...)
+	}
+	return dirs
+}
+
+// Unhooked reports whether agents of this user would meet a background process without the hook.
+func Unhooked() bool {
+	for _, tmp := range agentTempDirs() {
+		if len(unhooked(tmp)) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// GuardAgents evicts such processes until ctx ends. It is for a gateway service, whose agents do not run exec.
+func GuardAgents(ctx context.Context) {
+	every(ctx, 500*time.Millisecond, func() {
+		for _, tmp := range agentTempDirs() {
+			evictUnhooked(tmp)
+		}
+	})
+}
+
+// every calls do now, and again after each pause until ctx ends.
+func every(ctx context.Context, pause time.Duration, do func()) {
+	for ctx.Err() == nil {
+		do()
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+	}
+}
+
+// glob matches a pattern below a directory whose own name may hold pattern characters.
+func glob(dir, pattern string) []string {
+	paths, _ := fs.Glob(os.DirFS(dir), pattern) // fails only for a bad pattern
+	for i, path := range paths {
+		paths[i] = filepath.Join(dir, filepath.FromSlash(path))
+	}
+	return paths
+}
