@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -120,7 +121,7 @@ func (e *env) flow(g globals) (*cutover.Flow, error) {
 func (e *env) flowAt(g globals, h goals.Home) *cutover.Flow {
 	e.progress.Mode(g.progress) // on a copy of a demo there is none
 	flow := migrate.At(h, g.options()).Flow
-	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.stores, e.probes(g, h), e.now, e.watchGoal(h.Place)
+	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.storesOf(h.Place), e.probes(g, h), e.now, e.watchGoal(h.Place)
 	flow.Principal, flow.Program = g.who, environment().Build()
 	flow.LoopX = nil // no agent works on a copy
 	return flow
@@ -144,7 +145,7 @@ func (e *env) alone() *cutover.Flow {
 // else this program's model of one, in a process of its own.
 func (e *env) probes(g globals, h goals.Home) cutover.Probes {
 	return func(arm authority.Kind) fence.Prober {
-		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: childEnvironment(), Run: e.probe, Command: []string{
+		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: gateway.WithoutHook(childEnvironment()), Run: e.probe, Command: []string{
 			e.self, "--output=json", "--runtime-root=" + h.Place.Root(), "--goal-id=" + g.GoalID, "--postgres=" + g.postgres, "probe-writer"}, Wait: "--on-input"}
 		if g.loopx != "" {
 			probe.By, probe.Wait = "loopx", ""
