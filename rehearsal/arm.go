@@ -92,7 +92,7 @@ func (r *run) lay(ctx context.Context) error {
 	}
 	if len(r.migrated()) == 0 {
 		return hold.Refuse(hold.KindUsage, "arm_required",
-			"no arm would be migrated: give --arms another kind of store than the source")
+			"no arm would be migrated: add file, sqlite or postgresql to --arms, whichever differs from the source; a NoKV arm is only copied")
 	}
 	return nil
 }
