@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
 // Release is a LoopX version as LoopX prints it, such as "1.2.4".
@@ -136,9 +137,7 @@ const (
 )
 
 // IsProblem reports whether a hold is about the installed LoopX.
-func IsProblem(code string) bool {
-	return slices.Contains([]string{TooOld, JournalOutdated, LegacyReadOnly, NodeTooOld, ShadowMoved, TrialFailed}, code)
-}
+func IsProblem(code string) bool { return reason.Of(code).OfLoopX }
 
 // Problem says why the release cannot work on a Goal stored so, or nil if it can.
 func (r Release) Problem(l Layout) *Problem {
