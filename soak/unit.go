@@ -1,51 +1,21 @@
 package soak
 
 import (
-	"fmt"
 	"os"
+	"slices"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/systemd"
 )
 
-// A soak that failed, or a wrong flag, is not tried again.
-const unit = `# Save this as ~/.config/systemd/user/loopx-soak.service. Then start it, also after each reboot:
-#   systemctl --user enable --now loopx-soak
-#   loginctl enable-linger
-[Unit]
-Description=Soak of loopx-migrate
-
-[Service]
-WorkingDirectory=%s
-ExecStart=%s
-Restart=on-failure
-RestartSec=30
-SuccessExitStatus=130
-RestartPreventExitStatus=2 3 4
-KillMode=mixed
-
-[Install]
-WantedBy=default.target
-`
-
-// Unit is a unit of systemd for a user that runs a command line in the present folder.
+// Unit is a systemd user unit that runs a command in the current directory.
 func Unit(argv []string) (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", err
 	}
-	var quoted []string
-	for _, word := range argv {
-		if !strings.HasPrefix(word, "--print-unit") { // it is how this unit was asked for
-			quoted = append(quoted, quote(word))
-		}
-	}
-	return fmt.Sprintf(unit, strings.ReplaceAll(dir, "%", "%%"), strings.Join(quoted, " ")), nil
-}
-
-// quote writes a word as systemd.service(5) reads it.
-func quote(word string) string {
-	word = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$", "\n", `\n`).Replace(word)
-	if strings.ContainsAny(word, " \t;'") || word == "" {
-		return `"` + word + `"`
-	}
-	return word
+	argv = slices.DeleteFunc(slices.Clone(argv), func(word string) bool { return strings.HasPrefix(word, "--print-unit") })
+	// A soak that failed, or a wrong flag, is not tried again.
+	settings := []string{"RestartSec=30", "SuccessExitStatus=130", "RestartPreventExitStatus=2 3 4", "KillMode=mixed"}
+	return systemd.Service{Name: "loopx-soak", Description: "Soak of loopx-migrate", Argv: argv, Dir: dir, Settings: settings}.Unit(), nil
 }

@@ -11,7 +11,7 @@ import (
 
 func TestUnit(t *testing.T) {
 	unit, err := soak.Unit([]string{"/opt/my tools/loopx-migrate", "soak", "start", "--dir=100%", "--print-unit", "--postgres=postgres://$HOST/db"})
-	if want := "\nExecStart=\"/opt/my tools/loopx-migrate\" soak start --dir=100%% --postgres=postgres://$$HOST/db\n"; err != nil || !strings.Contains(unit, want) {
+	if want := `ExecStart="/opt/my tools/loopx-migrate" "soak" "start" "--dir=100%%" "--postgres=postgres://$$HOST/db"` + "\n"; err != nil || !strings.Contains(unit, want) {
 		t.Errorf("%v\n%s", err, unit)
 	}
 }

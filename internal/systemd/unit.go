@@ -1,0 +1,55 @@
+// Package systemd writes the service units that the programs print.
+package systemd
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Service is a command that systemd restarts when it fails.
+type Service struct {
+	Name        string // of the unit, without ".service"
+	Description string
+	Argv        []string
+	Dir         string   // the working directory, if it matters
+	User        string   // the account of a system unit; empty for a user unit
+	Settings    []string // further lines of the [Service] section
+}
+
+// Unit is the unit file. Its first lines say how to install it.
+func (s Service) Unit() string {
+	folder, enable, target := "~/.config/systemd/user", "systemctl --user enable --now "+s.Name+" && loginctl enable-linger", "default.target"
+	words := make([]string, len(s.Argv))
+	for i, word := range s.Argv {
+		words[i] = `"` + argument.Replace(word) + `"`
+	}
+	lines := []string{"ExecStart=" + strings.Join(words, " "), "Restart=on-failure"}
+	if s.Dir != "" {
+		lines = append(lines, "WorkingDirectory="+value.Replace(s.Dir))
+	}
+	if s.User != "" {
+		folder, enable, target = "/etc/systemd/system", "systemctl enable --now "+s.Name, "multi-user.target"
+		lines = append(lines, "User="+value.Replace(s.User))
+	}
+	return fmt.Sprintf(unit, folder, s.Name, enable, s.Description, strings.Join(append(lines, s.Settings...), "\n"), target)
+}
+
+const unit = `# Save as %s/%s.service, then run:
+#   %s
+[Unit]
+Description=%s
+
+[Service]
+%s
+
+[Install]
+WantedBy=%s
+`
+
+var (
+	// argument escapes a quoted word of a command; see "Command lines" in systemd.service(5).
+	argument = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$", "\n", `\n`, "\r", `\r`)
+	// value escapes other settings, which expand specifiers only. They cannot hold a line break, and it must
+	// not start another setting.
+	value = strings.NewReplacer("%", "%%", "\n", `\n`, "\r", `\r`)
+)
