@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/systemd"
 )
 
 // SystemSocket is the socket in the runtime directory of a system unit.
@@ -54,42 +56,15 @@ func EnvironmentFile(env []string, socket string) (string, error) {
 	return text.String(), nil
 }
 
-const unit = `# Save as %s/loopx-gateway.service, then run:
-#   %s
-[Unit]
-Description=Gateway from LoopX to PostgreSQL
-
-[Service]
-ExecStart=%s
-Restart=on-failure
-RestartSec=1
-RestartPreventExitStatus=2
-NoNewPrivileges=yes
-%s
-[Install]
-WantedBy=%s
-`
-
-const systemService = `User=%s
-RuntimeDirectory=loopx-gateway
-# The database password belongs in this file, owned by that user, mode 0600.
-Environment=PGPASSFILE=/etc/loopx-gateway/pgpass
-ProtectSystem=full
-PrivateDevices=yes
-`
-
 // Unit is a systemd unit that runs argv: a system unit for an account, or else a user unit.
 func Unit(argv []string, account string) string {
-	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$", "\n", `\n`, "\r", `\r`)
-	words := make([]string, len(argv))
-	for i, word := range argv {
-		words[i] = `"` + escape.Replace(word) + `"`
-	}
-	command := strings.Join(words, " ")
+	settings := []string{"RestartSec=1", "RestartPreventExitStatus=2", "NoNewPrivileges=yes"}
 	if account == "" {
-		return fmt.Sprintf(unit, "~/.config/systemd/user", "systemctl --user enable --now loopx-gateway && loginctl enable-linger",
-			command, "# The database password belongs in ~/.pgpass, mode 0600.\n", "default.target")
+		settings = append(settings, "# The database password belongs in ~/.pgpass, mode 0600.")
+	} else {
+		settings = append(settings, "RuntimeDirectory=loopx-gateway",
+			"# The database password belongs in this file, owned by that user, mode 0600.",
+			"Environment=PGPASSFILE=/etc/loopx-gateway/pgpass", "ProtectSystem=full", "PrivateDevices=yes")
 	}
-	return fmt.Sprintf(unit, "/etc/systemd/system", "systemctl enable --now loopx-gateway",
-		command, fmt.Sprintf(systemService, escape.Replace(account)), "multi-user.target")
+	return systemd.Service{Name: "loopx-gateway", Description: "Gateway from LoopX to PostgreSQL", Argv: argv, User: account, Settings: settings}.Unit()
 }
