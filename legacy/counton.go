@@ -1,6 +1,7 @@
 package legacy
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -21,28 +22,35 @@ func CountOn(files, store authority.Canonical) authority.Canonical {
 			now.Members[key], changed = value, true
 		}
 	}
+	active, leases := map[string]bool{}, map[string]int{} // Records takes linear time to miss an id
+	for _, todo := range now.Todos {
+		active[todo.TodoID] = canonical.Text(canonical.Member(todo.Text, "archive_state")) != "archive"
+	}
+	for i, lease := range now.Leases {
+		leases[lease.TodoID] = i
+	}
 	for _, known := range before.Leases {
-		if todo := now.Todos.Of(known.TodoID); len(todo) == 0 || todo.Text("archive_state") == "archive" {
+		if !active[known.TodoID] {
 			continue // LoopX keeps no lease of such a Todo in a head
 		}
-		last, lease := Lease{Record: known.Text}, Lease{Record: now.Leases.Text(known.TodoID)}
-		record := canonical.MapOf(lease.Record)
-		switch {
-		case lease.Record == nil:
-			record = canonical.MapOf(known.Text)
+		i, filed := leases[known.TodoID]
+		if !filed {
+			record := canonical.MapOf(known.Text)
 			record.SetText("status", "released")
-		case lease.follows(last):
+			now.Leases, changed = append(now.Leases, head.Record{TodoID: known.TodoID, Text: record.Spell()}), true
 			continue
-		default:
+		}
+		if last, lease := (Lease{Record: known.Text}), (Lease{Record: now.Leases[i].Text}); !lease.follows(last) {
+			record := canonical.MapOf(lease.Record)
 			record["lease_epoch"] = strconv.AppendInt(nil, last.Epoch()+lease.Epoch(), 10)
 			record["version"] = strconv.AppendInt(nil, last.Version()+lease.Version(), 10)
+			now.Leases[i].Text, changed = record.Spell(), true
 		}
-		now.Leases.Put(known.TodoID, record.Spell())
-		changed = true
 	}
 	if !changed {
 		return files
 	}
+	slices.SortFunc(now.Leases, func(a, b head.Record) int { return canonical.CompareKeys(a.TodoID, b.TodoID) })
 	return now.Spell()
 }
 

@@ -53,7 +53,7 @@ func Display(state []byte, head authority.Canonical, revision authority.Revision
 		return Shown{}, err
 	}
 	before := d.rowsIn(regions)
-	r := renderer{revision: string(revision), newline: d.newline(), known: append(validations(before), known...), digests: map[Role]string{}}
+	r := renderer{revision: string(revision), newline: d.newline(), known: byDigest(append(validations(before), known...)), digests: map[Role]string{}}
 	todos := todosOf(head)
 	sections, err := r.sections(todos, slices.ContainsFunc(regions, func(s section) bool { return s.role == RoleArchive }))
 	if err != nil {
@@ -183,7 +183,7 @@ func replace(src []byte, spans []extent, sections map[Role][]byte) []byte {
 
 type renderer struct {
 	revision, newline string
-	known             []Validation
+	known             map[string]Validation
 	digests           map[Role]string
 }
 

@@ -27,11 +27,14 @@ func Inspect(files Files, now time.Time) *Goal {
 	g := &Goal{Files: files, Clock: now}
 	g.inspectState()
 	g.Leases, g.Findings = appendLeases(g.Findings, files)
-	active := g.activeIDs()
+	active, claimants := g.activeIDs(), g.claimants()
 	for _, lease := range g.Leases {
 		if f := judgeLease(lease, now); f != nil {
 			g.Findings = append(g.Findings, *f)
-			g.inspectOwner(lease)
+			if claimant := claimants[lease.TodoID]; claimant != "" && claimant != lease.Owner() {
+				g.note(Finding{Code: CodeLeaseNotClaimant, File: lease.File, TodoID: lease.TodoID,
+					Detail: "one agent claimed the Todo and another one holds its lease: the claim blocks what the holder does"})
+			}
 		}
 		if g.Listing != nil && !active[lease.TodoID] {
 			g.note(Finding{Code: CodeLeaseOutside, File: lease.File, TodoID: lease.TodoID,
@@ -48,17 +51,18 @@ func Inspect(files Files, now time.Time) *Goal {
 	return g
 }
 
-// inspectOwner compares who holds a lease with who claimed its Todo.
-func (g *Goal) inspectOwner(lease Lease) {
+// claimants are the agents that claimed Todos, by Todo id.
+func (g *Goal) claimants() map[string]string {
+	claimants := map[string]string{}
 	if g.Listing == nil {
-		return
+		return claimants
 	}
 	for _, row := range g.Listing.Rows {
-		if claimant := row.Fields.Text("claimed_by"); row.TodoID == lease.TodoID && claimant != "" && claimant != lease.Owner() {
-			g.note(Finding{Code: CodeLeaseNotClaimant, File: lease.File, TodoID: lease.TodoID,
-				Detail: "one agent claimed the Todo and another one holds its lease: the claim blocks what the holder does"})
+		if claimant := row.Fields.Text("claimed_by"); claimant != "" {
+			claimants[row.TodoID] = claimant
 		}
 	}
+	return claimants
 }
 
 func appendLeases(findings []Finding, files Files) ([]Lease, []Finding) {
@@ -173,7 +177,7 @@ func (e *HoldError) Error() string {
 // list by id in code points; records are of [head.LegacyContract], leases verbatim. A blocking
 // finding of any kind refuses it, with a *HoldError; acceptable ones are the caller's.
 func (g *Goal) Projection() (authority.Canonical, error) {
-	blocking := slices.DeleteFunc(g.Holds(), func(f Finding) bool { return f.Weight < Blocking || leaseLiveness(f.Code) })
+	blocking := slices.DeleteFunc(g.Holds(), func(f Finding) bool { return !f.preventsHead() })
 	if len(blocking) > 0 {
 		return nil, &HoldError{Holds: blocking}
 	}
@@ -198,9 +202,9 @@ func (l *Listing) todos() []byte {
 	return canonical.List(todos...)
 }
 
-// leaseLiveness: an active lease holds a freeze, but a head can be read beside it.
-func leaseLiveness(code string) bool {
-	return code == CodeLeaseActive || code == CodeLeaseExpired || code == CodeLeaseExpiry
+// preventsHead reports whether the files give no head. An active lease holds a freeze, but a head can be read beside it.
+func (f Finding) preventsHead() bool {
+	return f.Weight == Blocking && f.Code != CodeLeaseActive && f.Code != CodeLeaseExpiry
 }
 
 // Outside lists, one by one, the archived rows that no head has: they stay verbatim in

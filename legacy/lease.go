@@ -8,7 +8,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
 // Lease is one record task_lease_v0 as a file holds it. Nothing is filled in: what an
@@ -170,24 +169,4 @@ func judgeLease(l Lease, now time.Time) *Finding {
 		f.Code, f.Weight, f.Detail = CodeLeaseExpired, Acceptable, "expired and still marked active: "+who
 	}
 	return f
-}
-
-// overlaps names the pairs of active leases that may write the same path.
-func overlaps(leases []Lease) []Finding {
-	var findings []Finding
-	for i, a := range leases {
-		for _, b := range leases[i+1:] {
-			if a.Status() != "active" || b.Status() != "active" || otherRepository(a, b) || !coordination.ScopesOverlap(a.Scopes(), b.Scopes()) {
-				continue
-			}
-			findings = append(findings, Finding{Code: CodeLeaseOverlap, File: a.File, TodoID: a.TodoID, Key: b.TodoID,
-				Detail: "active leases of two Todos may write the same path; both are carried"})
-		}
-	}
-	return findings
-}
-
-func otherRepository(a, b Lease) bool {
-	x, y := a.text("write_repository"), b.text("write_repository")
-	return x != "" && y != "" && x != y
 }

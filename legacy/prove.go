@@ -25,15 +25,18 @@ func (e *editor) prove(r Returned) error {
 
 // newlyBlocked is what blocks the files that were made and did not block those that were kept, nil for nothing.
 func (e *editor) newlyBlocked(made *Goal) *Finding {
-	var before []Finding
+	var before map[[2]string]bool
 	for _, f := range made.Holds() {
-		if f.Weight < Blocking || leaseLiveness(f.Code) {
+		if !f.preventsHead() {
 			continue
 		}
 		if before == nil { // seldom: to read the files again takes as long as all the rest
-			before = Inspect(e.kept, e.now).Holds()
+			before = map[[2]string]bool{}
+			for _, b := range Inspect(e.kept, e.now).Holds() {
+				before[[2]string{b.Code, b.TodoID}] = true
+			}
 		}
-		if !slices.ContainsFunc(before, func(b Finding) bool { return b.Code == f.Code && b.TodoID == f.TodoID }) {
+		if !before[[2]string{f.Code, f.TodoID}] {
 			return &f
 		}
 	}
@@ -42,10 +45,20 @@ func (e *editor) newlyBlocked(made *Goal) *Finding {
 
 // overlay is a folder after some of its files were written.
 func overlay(kept, changed []LeaseEntry) []LeaseEntry {
+	written := bytesByName(changed)
 	out := slices.DeleteFunc(slices.Clone(kept), func(k LeaseEntry) bool {
-		return slices.ContainsFunc(changed, func(c LeaseEntry) bool { return c.Name == k.Name })
+		_, replaced := written[k.Name]
+		return replaced
 	})
 	return append(out, changed...)
+}
+
+func bytesByName(entries []LeaseEntry) map[string][]byte {
+	files := make(map[string][]byte, len(entries))
+	for _, e := range entries {
+		files[e.Name] = e.Bytes
+	}
+	return files
 }
 
 // sameProse reports whether every line of a file that is no Todo of a head stands in another

@@ -55,7 +55,7 @@ func Return(kept Files, projection authority.Canonical, known []Validation, now 
 	}
 	e.now = now
 	findings := e.judge()
-	blocking := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Weight < Blocking || leaseLiveness(f.Code) })
+	blocking := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return !f.preventsHead() })
 	if len(blocking) > 0 {
 		return Returned{}, &HoldError{Holds: blocking}
 	}
@@ -81,7 +81,7 @@ type editor struct {
 	rows    map[string]*Row // those that can be in a head, by id
 	head    canonical.Map
 	records []canonical.Map // in display order
-	known   []Validation
+	known   map[string]Validation
 	now     time.Time
 
 	edits []edit
@@ -109,7 +109,7 @@ func newEditor(kept Files, head authority.Canonical, known []Validation) (*edito
 		}
 		e.rows[row.TodoID] = row
 	}
-	e.known = append(validations(e.listing.Rows), known...)
+	e.known = byDigest(append(validations(e.listing.Rows), known...))
 	e.records = inDisplayOrder(todosOf(head))
 	return e, nil
 }
@@ -205,15 +205,13 @@ func (e *editor) headLeases() []Lease {
 // leases renders the lease files that change.
 func (e *editor) leases() ([]LeaseEntry, error) {
 	var files []LeaseEntry
+	kept := bytesByName(e.kept.Leases)
 	for _, lease := range e.headLeases() {
 		if !leaseName().MatchString(lease.File) {
 			return nil, &RenderError{Reason: "field_not_expressible", TodoID: lease.TodoID, Field: "todo_id"}
 		}
-		i := slices.IndexFunc(e.kept.Leases, func(k LeaseEntry) bool { return k.Name == lease.File })
-		if i >= 0 {
-			if before, err := canonical.Append(nil, e.kept.Leases[i].Bytes); err == nil && bytes.Equal(before, lease.Record) {
-				continue
-			}
+		if before, err := canonical.Append(nil, kept[lease.File]); err == nil && bytes.Equal(before, lease.Record) {
+			continue
 		}
 		rendered := LeaseEntry{Name: lease.File, Regular: true, Bytes: renderLease(lease.Record)}
 		if again, found := parseLease(e.kept.Goal, rendered); found != nil || !bytes.Equal(again.Record, lease.Record) {

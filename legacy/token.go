@@ -1,6 +1,7 @@
 package legacy
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -114,16 +115,23 @@ func (e *RenderError) Error() string {
 	return out
 }
 
+// byDigest indexes declarations. Of those with one digest the first counts.
+func byDigest(all []Validation) map[string]Validation {
+	known := map[string]Validation{}
+	for _, v := range slices.Backward(all) {
+		known[v.Digest()] = v
+	}
+	delete(known, "")
+	return known
+}
+
 // declaration finds the private declaration that a record's digest stands for.
-func declaration(m canonical.Map, known []Validation) (Validation, error) {
+func declaration(m canonical.Map, known map[string]Validation) (Validation, error) {
 	if string(m["completion_validation_required"]) != "true" {
 		return Validation{}, nil
 	}
-	digest := m.Text("completion_validation_sha256")
-	for _, v := range known {
-		if digest != "" && v.Digest() == digest {
-			return v, nil
-		}
+	if v, found := known[m.Text("completion_validation_sha256")]; found {
+		return v, nil
 	}
 	return Validation{}, &RenderError{Reason: "validation_missing", TodoID: m.Text("todo_id"), Field: "completion_validation_sha256"}
 }

@@ -243,10 +243,11 @@ func (s files) Enter(context.Context) error {
 // put writes the state file and the named lease files as they are in files; one that files
 // do not have is taken away. What stands there already is no write.
 func (s files) put(as legacy.Files, leases []string) error {
+	entries := leasesByName(as)
 	for _, name := range leases {
 		path := filepath.Join(s.g.Place.LeaseDir(), name)
 		put := dropFile
-		if entry, there := as.Lease(name); there {
+		if entry, there := entries[name]; there {
 			put = func(path string) error { return PutFile(path, entry.Bytes) }
 		}
 		if err := put(path); err != nil {

@@ -37,11 +37,21 @@ func FilesAreNewer(g *Goal, m *manifest.Manifest, stored authority.Digest) bool 
 		return false
 	}
 	was, is := head.Of(before), head.Of(now)
-	gone := func(todo head.Record) bool {
-		_, leaseFile := live.Lease(todo.TodoID + ".json")
-		return is.Todos.Text(todo.TodoID) == nil || !leaseFile && was.Leases.Text(todo.TodoID) != nil
+	leaseFiles := leasesByName(live)
+	todoGone := func(todo head.Record) bool { return is.Todos.Text(todo.TodoID) == nil }
+	leaseGone := func(lease head.Record) bool {
+		_, there := leaseFiles[lease.TodoID+".json"]
+		return !there
 	}
-	return !slices.ContainsFunc(was.Todos, gone)
+	return !slices.ContainsFunc(was.Todos, todoGone) && !slices.ContainsFunc(was.Leases, leaseGone)
+}
+
+func leasesByName(f legacy.Files) map[string]legacy.LeaseEntry {
+	entries := make(map[string]legacy.LeaseEntry, len(f.Leases))
+	for _, e := range f.Leases {
+		entries[e.Name] = e
+	}
+	return entries
 }
 
 // keepsNewer reports whether this rollback was accepted to write no legacy file.
@@ -56,9 +66,10 @@ func restoreLeases(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) 
 	h := hold.Hold{Code: "lease_files_written", Record: "task-leases", Acceptable: true,
 		Detail: "lease files were written since the freeze; accepted, the store's leases replace them, and a copy stays in the migration's folder"}
 	var names []string
+	live, frozen := leasesByName(*base), leasesByName(kept)
 	for _, e := range slices.Concat(base.Leases, kept.Leases) {
-		now, isThere := base.Lease(e.Name)
-		then, wasThere := kept.Lease(e.Name)
+		now, isThere := live[e.Name]
+		then, wasThere := frozen[e.Name]
 		if !strings.HasSuffix(e.Name, ".json") || strings.Contains(e.Name, ".lock") || isThere == wasThere && bytes.Equal(now.Bytes, then.Bytes) {
 			continue
 		}
