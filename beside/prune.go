@@ -60,6 +60,9 @@ func Leftovers(ctx context.Context, f *cutover.Flow) (all []Leftover, err error)
 			if l.Bytes == 0 {
 				continue
 			}
+			if l.rendered() {
+				l.What = "a copy of the legacy files that a rollback wrote"
+			}
 			if l.Needed, err = needed(ctx, f, now, entry.Name(), &l); err != nil {
 				return nil, err
 			}
@@ -94,6 +97,13 @@ func (l *Leftover) measure() error {
 	return err
 }
 
+// rendered reports whether a leftover holds nothing but the legacy files that a rollback made from a store's head.
+func (l *Leftover) rendered() bool {
+	return slices.Equal(l.paths, []string{l.renderedFiles(), filepath.Dir(l.renderedFiles()), l.dir})
+}
+
+func (l *Leftover) renderedFiles() string { return filepath.Join(l.dir, "return", "files.json") }
+
 // needed says why a leftover may not go. What cannot be proved to be superfluous is needed.
 func needed(ctx context.Context, f *cutover.Flow, now cutover.Seen, migration string, l *Leftover) (string, error) {
 	current := now.Snapshot.Manifest
@@ -110,7 +120,7 @@ func needed(ctx context.Context, f *cutover.Flow, now cutover.Seen, migration st
 		return "its migration is open or can be rolled back", nil
 	case migration != current.MigrationID && mayReturn(closed.Manifest, current, now.Authority().Identity):
 		return "it may be needed for a rollback: no later migration is known to be promoted", nil
-	case !f.InStore(now):
+	case !f.InStore(now) && !l.rendered():
 		return "no store has the goal now, and the legacy files hold no receipts", nil
 	}
 	return onlyCopy(ctx, f, now, l)
@@ -147,6 +157,8 @@ func onlyCopy(ctx context.Context, f *cutover.Flow, now cutover.Seen, l *Leftove
 		}
 		ref := side.Ref{Goal: f.Place.GoalID(), Path: path, Access: side.AccessUntouched}
 		switch {
+		case path == l.renderedFiles():
+			continue // it holds no receipts, and the archive has the head that it was made from
 		case strings.HasSuffix(path, ".sqlite"):
 			ref.Kind = authority.KindSQLite
 		case strings.HasSuffix(path, ".json"):
