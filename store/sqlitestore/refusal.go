@@ -48,7 +48,7 @@ func (s *Store) answer(verb string, err error, otherwise authority.Error) error 
 }
 
 func answerAs(verb, goal string, err error, otherwise authority.Error) error {
-	return authority.Speaker{Kind: authority.KindSQLite, Goal: goal}.Answer(verb, err, otherwise)
+	return authority.Speaker{Kind: authority.KindSQLite, Goal: goal, Share: markFullDisk}.Answer(verb, err, otherwise)
 }
 
 // reply puts a question to one state of the database, which read gives, and words the refusal.
