@@ -1,16 +1,21 @@
 package cutover
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -27,6 +32,8 @@ type display struct {
 	// kept is where the state file as it is goes before another replaces it, named after
 	// its bytes.
 	kept string
+	// rebuilt is a file that was removed, emptied or cut before its Todo sections.
+	rebuilt bool
 }
 
 // Project renders the Todo sections of a promoted Goal once, as LoopX's projection does:
@@ -73,7 +80,7 @@ func shown(ctx context.Context, f *Flow) (d display, err error) {
 	if d.before, err = f.Goal().LoadFiles(); err != nil {
 		return d, err
 	}
-	if d.before.StateMissing {
+	if d.before.StateMissing && !pathname.Exists(cmp.Or(f.Registration.Project, filepath.Dir(f.Registration.StateFile))) {
 		return d, hold.Refuse(hold.KindRefused, legacy.CodeStateMissing, "%s", legacy.Moved)
 	}
 	d.kept = beforeProject(f, now, d.before)
@@ -84,8 +91,44 @@ func shown(ctx context.Context, f *Flow) (d display, err error) {
 	if err := side.OtherProject(f.Goal(), now.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), now.Authority(), d.head)) > 0 {
 		return d, err
 	}
-	d.shown, err = legacy.Display(d.before.State, d.head.Projection, d.head.Revision, d.before.Declarations())
-	return d, undisplayed(err)
+	return d, d.render(f.Goal())
+}
+
+// render makes the new state file, and refuses one that could not be written.
+func (d *display) render(g *side.Goal) (err error) {
+	base := d.before.State
+	found := legacy.Inspect(legacy.Files{State: base}, time.Time{})
+	for _, finding := range found.Findings {
+		if finding.Code == legacy.CodeStateConflict {
+			return hold.Refuse(hold.KindRefused, legacy.CodeStateConflict, "a merge conflict begins in line %d of the state file", finding.Line)
+		}
+	}
+	show := func(base []byte) (legacy.Shown, error) {
+		return legacy.Display(base, d.head.Projection, d.head.Revision, d.before.Declarations())
+	}
+	d.shown, err = show(base)
+	hasRows := found.Listing != nil && len(found.Listing.Rows)+found.Counts().Outside > 0
+	// Rows under another heading are left to the user: new sections would show those Todos twice.
+	if missing, is := errors.AsType[*legacy.RenderError](err); is && missing.Reason == "section_missing" && !hasRows {
+		d.rebuilt = true
+		d.shown, err = show(withSection(base))
+	}
+	if err != nil || !d.shown.Changed {
+		return undisplayed(err)
+	}
+	if holds := side.Irreplaceable(g); len(holds) > 0 {
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: holds[0].Code, Sentence: holds[0].Detail, Err: errors.New(holds[0].Local)}
+	}
+	return nil
+}
+
+// withSection appends an empty Todo section to a state file.
+func withSection(state []byte) []byte {
+	section := []byte("## " + legacy.HeadingAgent + "\n")
+	if len(state) > 0 && !bytes.HasSuffix(state, []byte("\n")) {
+		section = append([]byte("\n"), section...)
+	}
+	return slices.Concat(state, legacy.WithLineEndsOf(state, section))
 }
 
 // Displayed is what the state file shows of a Goal in a store.
@@ -111,6 +154,11 @@ func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 		return nil, err
 	}
 	state, err := legacy.ReadState(f.Registration.StateFile)
+	if !f.InStore(now) && f.Registration.StateFile != "" {
+		if remark := tooLargeToMove(f.Goal()); remark != nil {
+			return &Displayed{Remarks: remark}, nil
+		}
+	}
 	switch {
 	case !f.InStore(now) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
 		return &Displayed{Missing: true}, nil
@@ -135,11 +183,24 @@ func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 	return d, nil
 }
 
+// tooLargeToMove is the remark on legacy files with which no migration begins.
+func tooLargeToMove(g *side.Goal) []hold.Hold {
+	_, err := g.AdmitFiles()
+	if limit, is := errors.AsType[*system.LimitError](err); is {
+		return []hold.Hold{{Code: "file_too_large", Record: limit.Name, Detail: "the Goal is too large to migrate: " + limit.Sentence()}}
+	}
+	return nil
+}
+
 // undisplayed words why there is no display. LoopX leaves the file alone then, too.
 func undisplayed(err error) error {
 	var render *legacy.RenderError
 	var syntax *legacy.SyntaxError
 	switch {
+	case errors.As(err, &render) && render.Reason == "section_missing":
+		return hold.Refuse(hold.KindRefused, render.Reason, "LoopX updates no section of the state file")
+	case errors.As(err, &render) && render.Reason == legacy.CodeSectionRepeated:
+		return hold.Refuse(hold.KindRefused, legacy.CodeSectionRepeated, "the state file has two sections of %s Todos", render.Field)
 	case errors.As(err, &render) && render.Reason == "field_not_expressible":
 		return hold.Refuse(hold.KindRefused, render.Reason, "no state file can hold the %s of %s: change it with LoopX's todo update, "+
 			"which then shows all that is committed", render.Field, render.TodoID)
@@ -166,6 +227,9 @@ func planProject(f *Flow, r Request, d display) Plan {
 		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
 		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.shown.State).String()}}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the display there is " + staleness(d)}
+	if d.rebuilt {
+		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
+	}
 	for _, row := range d.shown.Vanished {
 		p.Effects = append(p.Effects, vanishes(row))
 	}

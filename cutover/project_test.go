@@ -173,7 +173,9 @@ func TestDisplayOfARenamedProject(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.forward()
-	r.remove(r.state())
+	if err := os.Rename(r.flow.Registration.Project, r.flow.Registration.Project+"-renamed"); err != nil {
+		t.Fatal(err)
+	}
 	_, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show"})
 	if refusal := hold.AsRefusal(err); refusal.Reason != legacy.CodeStateMissing {
 		t.Errorf("%v", err)

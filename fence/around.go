@@ -191,7 +191,7 @@ func secondHome(place authority.Place, registered Registration) ([]Remark, error
 		if pathname.Same(pathname.Resolve(path, ""), registered.StateFile) {
 			continue
 		}
-		text, err := system.ReadAtMost(path, system.MaxState)
+		text, err := system.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

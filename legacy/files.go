@@ -52,13 +52,24 @@ type EventLog struct {
 
 // Load reads the files of a Goal. The state file is the one the registry names; logs
 // are paths from the registry by key (see Registered). It reads twice and compares, so
-// that a writer at work is an error and not half an answer.
+// that a writer at work is an error and not half an answer. It refuses files
+// beyond the limits in docs/locations.md, with which no migration begins.
 func Load(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
-	first, err := loadOnce(place, stateFile, logs)
+	return admitted.load(place, stateFile, logs)
+}
+
+// LoadUnlimited is Load for a Goal whose migration has begun. An earlier release may have
+// admitted larger files, and a state file grows after its Goal has moved.
+func LoadUnlimited(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
+	return begun.load(place, stateFile, logs)
+}
+
+func (l limits) load(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
+	first, err := l.loadOnce(place, stateFile, logs)
 	if err != nil {
 		return Files{}, err
 	}
-	second, err := loadOnce(place, stateFile, logs)
+	second, err := l.loadOnce(place, stateFile, logs)
 	if err != nil {
 		return Files{}, err
 	}
@@ -71,10 +82,10 @@ func Load(place authority.Place, stateFile string, logs map[string]string) (File
 // ErrMoving: the files changed while they were read.
 var ErrMoving = errors.New("the legacy files are being written")
 
-func loadOnce(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
+func (l limits) loadOnce(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
 	f := Files{Goal: place.GoalID()}
 	var err error
-	f.State, err = ReadState(stateFile)
+	f.State, err = l.readState(stateFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		f.StateMissing, err = true, nil
 	}
@@ -84,15 +95,15 @@ func loadOnce(place authority.Place, stateFile string, logs map[string]string) (
 	if f.LockHolder, err = optional(system.HolderPath(stateFile + ".lock")); err != nil {
 		return f, err
 	}
-	if f.Leases, err = folder(place.LeaseDir()); err != nil {
+	if f.Leases, err = l.readFolder(place.LeaseDir()); err != nil {
 		return f, err
 	}
-	if f.LifecycleFences, err = folder(filepath.Join(place.LeaseDir(), ".lifecycle-fences")); err != nil {
+	if f.LifecycleFences, err = l.readFolder(filepath.Join(place.LeaseDir(), ".lifecycle-fences")); err != nil {
 		return f, err
 	}
 	declarations := filepath.Join(place.Root(), "goals", place.GoalID(), "todo-validation-declarations")
 	for _, dir := range []string{declarations, filepath.Join(declarations, "blobs")} {
-		found, err := folder(dir)
+		found, err := l.readFolder(dir)
 		if err != nil {
 			return f, err
 		}
@@ -133,9 +144,9 @@ func optional(path string) ([]byte, error) {
 // litterName matches what operating systems and editors leave in any folder that they open.
 var litterName = pattern(`^(\._.*|\.#.*|#.*#|\..*\.sw[a-p]|.*~|.*:Zone\.Identifier|\.DS_Store|\.directory|(?i:thumbs\.db|desktop\.ini))$`)
 
-// folder reads a folder by name. Links are not followed, also not when one is put in
+// readFolder reads a folder by name. Links are not followed, also not when one is put in
 // the place of a file between the look and the read.
-func folder(dir string) ([]LeaseEntry, error) {
+func (l limits) readFolder(dir string) ([]LeaseEntry, error) {
 	listed, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -145,37 +156,41 @@ func folder(dir string) ([]LeaseEntry, error) {
 	}
 	var entries []LeaseEntry
 	size := 0
-	for _, l := range listed {
-		if litterName().MatchString(l.Name()) {
+	for _, found := range listed {
+		if litterName().MatchString(found.Name()) {
 			continue
 		}
-		e := LeaseEntry{Name: l.Name(), Regular: l.Type().IsRegular(), Folder: l.IsDir()}
+		e := LeaseEntry{Name: found.Name(), Regular: found.Type().IsRegular(), Folder: found.IsDir()}
 		if e.Regular {
-			e.Bytes, err = readPlain(system.HolderPath(filepath.Join(dir, e.Name)))
+			record, limit := strings.HasSuffix(e.Name, ".json"), system.MaxMarker
+			if record {
+				limit = l.lease
+			}
+			e.Bytes, err = readPlain(system.HolderPath(filepath.Join(dir, e.Name)), limit)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue // a lock or a temporary file, also of a writer that a fence refuses; Load notices a lease
 			}
-			if errors.Is(err, system.ErrTooLong) && !strings.HasSuffix(e.Name, ".json") {
+			if errors.Is(err, system.ErrTooLong) && !record {
 				err = nil // a log or an archive is no record; only its name is reported
 			}
 			if err != nil {
 				return nil, err
 			}
 		}
-		if size += len(e.Bytes); size > system.MaxFolder {
-			return nil, system.TooLarge(dir, system.MiB(system.MaxFolder)+" a folder")
+		if size += len(e.Bytes); l.folder > 0 && size > l.folder {
+			return nil, system.TooLarge(dir, system.MiB(l.folder)+" a folder")
 		}
 		entries = append(entries, e)
 	}
 	return entries, nil
 }
 
-func readPlain(path string) ([]byte, error) {
+func readPlain(path string, limit int) ([]byte, error) {
 	f, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if err != nil {
 		return nil, err
 	}
-	text, err := system.ReadAll(f, system.MaxMarker)
+	text, err := system.ReadAll(f, limit)
 	return text, errors.Join(err, f.Close())
 }
 

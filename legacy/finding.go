@@ -38,6 +38,8 @@ const (
 	CodeStateMissing       = "state_file_missing"
 	CodeStateEmpty         = "state_file_empty"          // what a killed writer of 0.5.1 leaves
 	CodeStateUnreadable    = "state_file_unreadable"     // a *SyntaxError; Key is its reason
+	CodeStateConflict      = "state_file_conflict"       // Line is that of the first marker
+	CodeRowsUnlisted       = "rows_unlisted"             // rows with Todo ids outside the sections; Value is their heading
 	CodeWriterDied         = "state_writer_died"         // lock holder without released_at, process gone
 	CodeSectionMissing     = "agent_section_missing"     // a truncated file looks like a Goal without work
 	CodeSectionRepeated    = "section_repeated"          // editors and projection know only one of a role

@@ -20,6 +20,8 @@ type Goal struct {
 	Leases   []Lease // by Todo id; files that are no lease are in Findings
 	Findings []Finding
 	Clock    time.Time // against which leases were judged
+
+	unlisted []unlisted
 }
 
 // Inspect judges the files. It never fails: what cannot be read is a finding.
@@ -119,13 +121,13 @@ func (g *Goal) Holds() []Finding {
 type Counts struct {
 	Active   map[Role]map[string]int // by role and status
 	Archived map[string]int          // by status
-	Outside  int                     // archived rows that no head can have
+	Outside  int                     // archived rows that no head can have, and rows with Todo ids outside the sections
 	Leases   map[string]int          // by status
 }
 
 // Counts counts. Of a file that cannot be read there are none.
 func (g *Goal) Counts() Counts {
-	c := Counts{Active: map[Role]map[string]int{RoleUser: {}, RoleAgent: {}}, Archived: map[string]int{}, Leases: map[string]int{}}
+	c := Counts{Active: map[Role]map[string]int{RoleUser: {}, RoleAgent: {}}, Archived: map[string]int{}, Leases: map[string]int{}, Outside: len(g.unlisted)}
 	for _, lease := range g.Leases {
 		c.Leases[lease.Status()]++
 	}
@@ -203,8 +205,9 @@ func (l *Listing) todos() []byte {
 }
 
 // preventsHead reports whether the files give no head. An active lease holds a freeze, but a head can be read beside it.
+// So does a merge conflict, with which earlier releases began migrations.
 func (f Finding) preventsHead() bool {
-	return f.Weight == Blocking && f.Code != CodeLeaseActive && f.Code != CodeLeaseExpiry
+	return f.Weight == Blocking && f.Code != CodeLeaseActive && f.Code != CodeLeaseExpiry && f.Code != CodeStateConflict
 }
 
 // Outside lists, one by one, the archived rows that no head has: they stay verbatim in

@@ -29,6 +29,7 @@ func (g *Goal) inspectState() {
 		g.note(Finding{Code: CodeWriterDied, Weight: Acceptable, Detail: "the last writer did not record that it finished: it is still running, or it died and may have truncated the file"})
 	}
 	g.Listing, g.Findings = g.Files.listed(said.Listing), append(g.Findings, said.Findings...)
+	g.unlisted = said.unlisted
 }
 
 // inspected is what the text of a state file said last. A migration judges the same text seven times, and nothing but
@@ -58,6 +59,7 @@ func inspectText(state []byte) Goal {
 	defer inspected.Unlock()
 	if g := &inspected.said; g.Document == nil || !bytes.Equal(g.Document.src, state) {
 		*g, inspected.todos = Goal{Document: Parse(state)}, nil
+		g.inspectConflict()
 		g.inspectTodos()
 	}
 	return inspected.said
@@ -79,6 +81,7 @@ func (g *Goal) inspectTodos() {
 	for _, row := range later.Rows {
 		g.inspectRow(row)
 	}
+	g.inspectUnlisted()
 	g.inspectSections()
 	if old != nil {
 		g.inspectReadings(old)
@@ -241,9 +244,9 @@ func (g *Goal) inspectSections() {
 	}
 	switch {
 	case len(seen) == 0:
-		g.note(Finding{Code: CodeSectionMissing, Weight: Blocking, Detail: "there is no Todo section: the file may be truncated"})
+		g.note(g.missingSection(Blocking, "there is no Todo section"))
 	case !seen[RoleAgent]:
-		g.note(Finding{Code: CodeSectionMissing, Weight: Acceptable, Detail: "there is no section of agent Todos: the file may be truncated"})
+		g.note(g.missingSection(Acceptable, "there is no section of agent Todos"))
 	}
 }
 

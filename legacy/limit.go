@@ -6,32 +6,46 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Limits of a state file beside its size. Parsing costs memory for each line and each Todo, however short.
-const (
-	maxLine  = 1 << 20
-	maxLines = 1_000_000
-	maxTodos = 50_000
+// limits bound the memory that legacy files take: parsing costs some for each line and each Todo,
+// however short. The zero count is no limit.
+type limits struct {
+	state, lease, folder   int // bytes
+	lines, boxes, metadata int // metadata is the bytes of one line
+}
+
+var (
+	// admitted are the files that a migration may begin with (docs/locations.md).
+	admitted = limits{state: system.MaxState, lease: system.MaxMarker, folder: system.MaxFolder, lines: 1_000_000, boxes: 50_000, metadata: 1 << 20}
+	// watched leaves room for a display's markers and for later Todos.
+	watched = limits{state: 2 * admitted.state, lines: 2 * admitted.lines, boxes: 2 * admitted.boxes, metadata: 2 * admitted.metadata}
+	// begun is what any release read. It must never be lowered: a migration could not be finished or rolled back.
+	begun = limits{state: system.MaxFile, lease: system.MaxFile}
 )
 
-// ReadState reads a state file, and refuses one beyond the limits in docs/locations.md unparsed.
-func ReadState(path string) ([]byte, error) {
-	text, err := system.ReadAtMost(path, system.MaxState)
-	if err != nil {
-		return nil, err
+// ReadState reads a state file for a report. It refuses one of more than twice the limits in docs/locations.md unparsed.
+func ReadState(path string) ([]byte, error) { return watched.readState(path) }
+
+func (l limits) readState(path string) ([]byte, error) {
+	text, err := system.ReadAtMost(path, l.state)
+	if err != nil || l.lines == 0 {
+		return text, err
 	}
 	ends := count(text, "\n", "\r", "\v", "\f", "\x1c", "\x1d", "\x1e", "\u0085", "\u2028", "\u2029") - count(text, "\r\n")
-	if ends > maxLines {
-		return nil, system.TooLarge(path, decimal(maxLines)+" lines")
+	if ends > l.lines {
+		return nil, system.TooLarge(path, decimal(l.lines)+" lines")
 	}
-	if count(text, "[ ]", "[x]", "[X]", "[-]") > maxTodos {
-		return nil, system.TooLarge(path, decimal(maxTodos)+" Todos")
+	if count(text, "[ ]", "[x]", "[X]", "[-]") > l.boxes {
+		return nil, system.TooLarge(path, decimal(l.boxes)+" Todos")
 	}
-	if len(text) <= maxLine {
+	if len(text) <= l.metadata {
 		return text, nil
 	}
-	for i, l := range splitLines(text) {
-		if l.end-l.start > maxLine {
-			return nil, system.TooLarge(path, system.MiB(maxLine)+" a line in line "+decimal(i+1))
+	for i, line := range splitLines(text) {
+		if line.end-line.start <= l.metadata {
+			continue
+		}
+		if _, is := metadataBody(string(text[line.start:line.end])); is {
+			return nil, system.TooLarge(path, system.MiB(l.metadata)+" of Todo metadata in line "+decimal(i+1))
 		}
 	}
 	return text, nil

@@ -155,6 +155,9 @@ func (s files) Open(context.Context, string) error {
 // WriteKept writes a document of kept files.
 func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) {
 	text, err := kept.Encode()
+	if err == nil {
+		err = readable(path, text)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -182,21 +185,26 @@ func readKept(path string, digest authority.Digest) (legacy.Kept, error) {
 
 // SuggestMode is the handoff mode to ask for when the Goal leaves its files, empty where it can keep its own.
 func SuggestMode(g *Goal) string {
-	live, err := g.LoadFiles()
+	live, err := g.AdmitFiles()
 	if err != nil {
 		return "" // whoever asks for more will hear of it
 	}
 	return hold.SuggestMode(live)
 }
 
-// LoadFiles reads the live legacy files. Who holds their lock is of no interest to a
+// LoadFiles reads the live legacy files, whatever their size. Who holds their lock is of no interest to a
 // caller that holds it itself.
-func (g *Goal) LoadFiles() (legacy.Files, error) {
+func (g *Goal) LoadFiles() (legacy.Files, error) { return g.loadFiles(legacy.LoadUnlimited) }
+
+// AdmitFiles is LoadFiles for a migration that has not begun: it refuses files beyond the limits.
+func (g *Goal) AdmitFiles() (legacy.Files, error) { return g.loadFiles(legacy.Load) }
+
+func (g *Goal) loadFiles(load func(authority.Place, string, map[string]string) (legacy.Files, error)) (legacy.Files, error) {
 	if g.Registration.StateFile == "" {
 		return legacy.Files{}, hold.Refuse(hold.KindUsage, "state_file_required",
 			"the place of the goal's state file is unknown: give --registry or --state-file")
 	}
-	live, err := legacy.Load(g.Place, g.Registration.StateFile, g.Registration.EventLogs)
+	live, err := load(g.Place, g.Registration.StateFile, g.Registration.EventLogs)
 	live.LockHolder = hold.ForeignHolder(live.LockHolder)
 	if errors.Is(err, legacy.ErrMoving) {
 		return live, &hold.Refusal{Kind: hold.KindUnreachable, Reason: "source_busy",

@@ -1,11 +1,11 @@
 package side
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -65,6 +64,9 @@ func (s files) wayBack(head authority.Canonical) (w wayBack, err error) {
 		w.holds = append(w.holds, hold.OfFinding(finding, s.g.Place.GoalID()))
 	}
 	w.files = base.With(w.back)
+	if !bytes.Equal(w.files.State, w.live.State) {
+		w.holds = append(w.holds, Irreplaceable(s.g)...)
+	}
 	if strays := legacy.Strays(w.live.State, w.files.State, head); len(strays) > 0 && !slices.ContainsFunc(w.holds, edited) {
 		w.holds = append(w.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: fmt.Sprintf("%d Todo(s) in the state file are not in the store (first at line %d); "+
@@ -125,6 +127,11 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 			Detail: "a writer of the state file " + describeStray(legacy.Stray{Changed: changed}) +
 				"; accepted, the store's version wins, and the file as it is stays in the migration's folder"})
 	}
+	room, err := g.roomToReturn(way, head.Projection)
+	if err != nil {
+		return nil, err
+	}
+	open = append(open, room...)
 	open = append(open, hold.OpenWork(head.Projection, g.now())...)
 	holds := append(append(open, way.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
@@ -255,21 +262,6 @@ func (s files) put(as legacy.Files, leases []string) error {
 		}
 	}
 	return PutFile(s.g.Registration.StateFile, as.State)
-}
-
-// PutFile writes a file with the owner and mode it has, or a new one for its owner alone.
-func PutFile(path string, text []byte) error {
-	now, err := system.ReadFile(path)
-	if err == nil && string(now) == string(text) {
-		return nil
-	}
-	if info, err := os.Stat(path); err == nil {
-		return atomicfile.ReplaceLike(path, info, text)
-	}
-	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Replace(path, 0o600, text)
 }
 
 func dropFile(path string) error {

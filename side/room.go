@@ -2,29 +2,32 @@ package side
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/diskspace"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Room is what stands against a target of a kind for want of what it needs: space, a suitable
 // file system, a LoopX that can open it.
 func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.Hold, error) {
-	var holds []hold.Hold
-	folder := g.Folder.Dir()
-	free, err := freeSpace(folder)
+	size := source.Bytes
+	if info, err := os.Stat(g.Registration.StateFile); err == nil && strings.HasPrefix(string(source.Identity), string(authority.KindLegacy)) {
+		size += info.Size() // its prose is kept too
+	}
+	holds, err := g.noSpace(diskspace.ForMigration(size), "the migration and a rollback")
 	if err != nil {
 		return nil, err
 	}
-	if free < 3*uint64(max(source.Bytes, 1<<20)) {
-		holds = append(holds, hold.Hold{Code: "no_space", Record: g.Place.Rel(folder),
-			Detail: "the migration and a rollback need free disk space of three times the size of the source"})
-	}
+	folder := g.Folder.Dir()
 	if err := g.Stores.Suits(Nearest(folder)); err != nil {
 		holds = append(holds, hold.Hold{Code: "file_system_unsuitable", Record: g.Place.Rel(folder), Detail: hold.FirstLine(err)})
 	}
@@ -39,13 +42,23 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	return holds, nil
 }
 
-// freeSpace is what a place has left for this user, in bytes.
-func freeSpace(dir string) (uint64, error) {
-	free, err := system.FreeSpace(Nearest(dir))
-	if err != nil {
-		return 0, fmt.Errorf("free space of %s: %w", filepath.Base(dir), err)
+// roomToReturn holds a rollback to the legacy files that would fill the disk while the Goal is frozen. It
+// counts only what is certain to be written: the head in an archive, and copies of the old and the new files.
+func (g *Goal) roomToReturn(way wayBack, head authority.Canonical) ([]hold.Hold, error) {
+	const records = 64 << 10 // the selector, the manifest and the outcome
+	size := len(way.live.State) + len(way.files.State)
+	for _, lease := range slices.Concat(way.live.Leases, way.files.Leases) {
+		size += len(lease.Bytes)
 	}
-	return free, nil
+	return g.noSpace(uint64(base64.StdEncoding.EncodedLen(size)+len(head)+records), "the rollback")
+}
+
+func (g *Goal) noSpace(needed uint64, purpose string) ([]hold.Hold, error) {
+	space, err := diskspace.Check(Nearest(g.Folder.Dir()), needed)
+	if err != nil || !space.Short() {
+		return nil, err
+	}
+	return []hold.Hold{{Code: "no_space", Record: g.Place.Rel(g.Folder.Dir()), Detail: "the disk is too full for " + purpose + ": " + space.String()}}, nil
 }
 
 // unholdable names what a store cannot hold exactly of each transaction of a Goal. It is shown all of

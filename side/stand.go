@@ -2,9 +2,11 @@ package side
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -126,11 +128,15 @@ func (s files) stand(seen Stand) Stand {
 	if back := s.m.Rollback; back != nil && (s.m.Phase == manifest.PhaseExported || s.m.Phase == manifest.PhaseRolledBack) {
 		seen.End = authority.Applied{Cursor: back.RolledBackFrom.Cursor}
 	}
-	live, err := s.g.LoadFiles()
-	if seen.Err = err; err != nil {
-		return seen
+	frozen, load := s.m.Kept != nil && s.m.Promotion == nil, s.g.AdmitFiles
+	if frozen {
+		load = s.g.LoadFiles
 	}
-	if s.m.Kept != nil && s.m.Promotion == nil && live.Digest() != s.m.Kept.Files {
+	live, err := load()
+	tooLarge := errors.Is(err, system.ErrTooLong) // LoopX has no such limits, so that is no damage
+	if err != nil && !tooLarge {
+		seen.Err = err
+	} else if frozen && (tooLarge || live.Digest() != s.m.Kept.Files) {
 		seen.End = authority.Applied{Cursor: s.b.Cursor + 1}
 	}
 	return seen

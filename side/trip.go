@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -73,6 +74,9 @@ func (s files) tripped() ([]Trip, error) {
 		return nil, nil
 	}
 	live, err := s.g.LoadFiles()
+	if errors.Is(err, system.ErrTooLong) {
+		return []Trip{{Where: "legacy files", Detail: "a file has grown behind the fence until it cannot be read"}}, nil
+	}
 	if err != nil {
 		return nil, err
 	}

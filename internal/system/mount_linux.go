@@ -10,3 +10,10 @@ func mountOf(path string) uint64 {
 	}
 	return info.Mnt_id
 }
+
+// MountPoint reports whether something is mounted on a path. It is false before Linux 5.8. Device
+// numbers would not do: a bind mount may keep them, and overlayfs gives files other ones than folders.
+func MountPoint(path string) bool {
+	var info unix.Statx_t
+	return unix.Statx(unix.AT_FDCWD, path, 0, 0, &info) == nil && info.Attributes&info.Attributes_mask&unix.STATX_ATTR_MOUNT_ROOT != 0
+}

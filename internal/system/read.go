@@ -15,8 +15,8 @@ const (
 	MaxRecord   = 4 << 20  // a record of LoopX's own migrations
 	MaxState    = 16 << 20 // a state file
 	MaxRegistry = 32 << 20
-	MaxFolder   = 32 << 20  // all files of a lease folder together
-	MaxFile     = 256 << 20 // any other file
+	MaxFolder   = 32 << 20 // all files of a lease folder together
+	MaxFile     = 1 << 30  // any other file; the first releases wrote and read that much
 )
 
 // What can stand in the place of a file, beside a file.

@@ -1,0 +1,40 @@
+package cutover
+
+import (
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diskspace"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// nameFullDisk words an error that a full disk caused, with the space that the command needs. A store
+// may be unsure whether its last commit happened, but only copies take commits in a walk, and
+// a copy is verified before it is used.
+func (w *walk) nameFullDisk(err error) error {
+	if _, worded := errors.AsType[*hold.Refusal](err); worded || w == nil || w.m == nil || !system.DiskFull(err) {
+		return err
+	}
+	size := max(w.m.Source.Bytes, w.m.Target.Bytes)
+	if w.old != nil {
+		size = max(size, w.old.Bytes)
+	}
+	sentence := "the disk is full"
+	space, unknown := diskspace.Check(side.Nearest(w.f.Folder.Dir()), diskspace.ForMigration(size))
+	switch {
+	case unknown != nil:
+	case space.Short():
+		sentence += ": " + space.String()
+	default:
+		sentence = "a disk was full, or a quota or the inodes ran out; the runtime root's disk now shows " + space.String()
+	}
+	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: "no_space", Sentence: sentence, Err: diskError{err}}
+}
+
+// diskError keeps a store's advice about its commit off the screen.
+type diskError struct{ cause error }
+
+func (e diskError) Error() string { return "no space left on device" }
+
+func (e diskError) Is(target error) bool { return errors.Is(e.cause, target) }

@@ -1,0 +1,41 @@
+// Package diskspace compares the space that a command needs with what a disk has free.
+package diskspace
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// Space is in bytes.
+type Space struct{ Needed, Free uint64 }
+
+// ForMigration is what a migration of a source of this size needs: the copy, its write-ahead log,
+// and the copy that a rollback makes. The minimum covers an empty database and the manifest.
+func ForMigration(source int64) uint64 { return 3 * uint64(max(source, 1<<20)) }
+
+// Check looks at the disk of an existing directory.
+func Check(dir string, needed uint64) (Space, error) {
+	free, err := system.FreeSpace(dir)
+	if err != nil {
+		return Space{}, fmt.Errorf("free space of %s: %w", filepath.Base(dir), err)
+	}
+	return Space{Needed: needed, Free: free}, nil
+}
+
+// Short reports whether less is free than is needed.
+func (s Space) Short() bool { return s.Free < s.Needed }
+
+// String gives both figures: "3.0 MiB needed, 80 KiB free".
+func (s Space) String() string { return size(s.Needed) + " needed, " + size(s.Free) + " free" }
+
+func size(bytes uint64) string {
+	switch {
+	case bytes < 1<<20:
+		return fmt.Sprintf("%d KiB", bytes>>10)
+	case bytes < 10<<30:
+		return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
+	}
+	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
+}

@@ -1,0 +1,36 @@
+package legacy
+
+import "strings"
+
+// inspectConflict reports the first merge conflict. LoopX reads both of its sides as one Goal.
+func (g *Goal) inspectConflict() {
+	if line := g.Document.conflict(); line > 0 {
+		g.note(Finding{Code: CodeStateConflict, Weight: Blocking, Line: line, Detail: "a merge conflict begins here"})
+	}
+}
+
+// conflict is the line, counted from 1, of the first conflict marker outside code fences, or 0.
+// A row of equals signs is no sign of one: it also underlines a heading.
+func (d *Document) conflict() int {
+	const usual = 7
+	opened := map[int]int{} // lines of markers of another size, which count only in pairs
+	for i, l := range d.lines {
+		if l.end-l.start < usual || d.src[l.start] != '<' && d.src[l.start] != '>' {
+			continue
+		}
+		text := d.text(i)
+		label := strings.TrimLeft(text, text[:1])
+		size := len(text) - len(label)
+		switch {
+		case size < usual || label != "" && label[0] != ' ':
+		case text[0] == '>' && opened[size] > 0:
+			return opened[size]
+		case d.kinds[i] == kindFence:
+		case size == usual && label != "":
+			return i + 1
+		case text[0] == '<' && opened[size] == 0:
+			opened[size] = i + 1
+		}
+	}
+	return 0
+}
