@@ -143,7 +143,7 @@ func (f *Flow) inspectFiles(now Seen, found *Inspection) error {
 	if now.Verdict.Blocked || f.InStore(now) || f.Registration.StateFile == "" {
 		return nil
 	}
-	files, err := f.Goal().LoadFiles()
+	files, err := f.Goal().AdmitFiles()
 	if err != nil {
 		return err
 	}

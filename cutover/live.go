@@ -172,7 +172,7 @@ func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 		return p, hold.Refuse(hold.KindRefused, "source_not_frozen",
 			"legacy files have no history to follow while they are live: freeze them first")
 	}
-	live, err := a.f.Goal().LoadFiles()
+	live, err := a.f.Goal().AdmitFiles()
 	if err != nil {
 		return p, err
 	}
@@ -181,7 +181,7 @@ func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 	}
 	live.Mode = a.r.HandoffMode
 	goal := legacy.Inspect(live, a.f.Now())
-	p.Mode = hold.ChangeOfMode(goal)
+	p.Mode, p.Notes = hold.ChangeOfMode(goal), fileNotes(a.f.Goal(), goal)
 	holds, err := a.fileHolds(goal)
 	if err != nil {
 		return p, err

@@ -207,6 +207,7 @@ func (op Operation) execute(ctx context.Context, c command, r Request) (Result, 
 // ended says what an error comes to. While an intent stands no refusal can be the outcome:
 // the same command, or resume, goes on from it.
 func (op Operation) ended(ctx context.Context, err error, w *walk) error {
+	err = w.nameFullDisk(err)
 	if w == nil || w.m == nil || w.m.Intent == nil {
 		return op.keepDecided(ctx, err)
 	}

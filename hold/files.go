@@ -69,7 +69,11 @@ func OfFinding(finding legacy.Finding, id string) Hold {
 	if finding.Key != "" {
 		record += "." + finding.Key
 	}
-	return Hold{Code: finding.Code, Record: record, Detail: finding.Detail, Acceptable: finding.Weight == legacy.Acceptable}
+	h := Hold{Code: finding.Code, Record: record, Detail: finding.Detail, Acceptable: finding.Weight == legacy.Acceptable}
+	if finding.Code == legacy.CodeSectionMissing && finding.Value != "" {
+		h.Local = strconv.Quote(finding.Value) // the user's own heading
+	}
+	return h
 }
 
 // oldRelease reports whether LoopX 1.1.0 or earlier wrote last: only later lock records name a host.

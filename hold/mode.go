@@ -65,13 +65,25 @@ func mode(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
 	if goal.Listing == nil || registered.Path == "" {
 		return holds
 	}
+	return append(holds, unregisteredOwners(goal, registered.Agents)...)
+}
+
+// unregisteredOwners holds the claims of agents that the Goal does not have. LoopX's command replaces
+// the list of agents, so it has to name them all.
+func unregisteredOwners(goal *legacy.Goal, agents []string) (holds []Hold) {
+	var claims []*legacy.Row
+	all := slices.Clone(agents)
 	for _, row := range goal.Listing.Rows {
-		owner := row.Fields.Text("claimed_by")
-		if owner != "" && !row.Archived && !row.Done && !slices.Contains(registered.Agents, owner) {
-			holds = append(holds, Hold{Code: "claim_owner_not_registered", Record: row.TodoID,
-				Detail: fmt.Sprintf("%s claimed it and is not an agent of the Goal: loopx configure-goal --goal-id %s --registered-agent %s --execute",
-					owner, goal.Files.Goal, owner)})
+		if owner := row.Fields.Text("claimed_by"); owner != "" && !row.Archived && !row.Done && !slices.Contains(agents, owner) {
+			claims, all = append(claims, row), append(all, owner)
 		}
+	}
+	slices.Sort(all)
+	flags := strings.Join(slices.Compact(all), " --registered-agent ")
+	for _, row := range claims {
+		holds = append(holds, Hold{Code: "claim_owner_not_registered", Record: row.TodoID,
+			Detail: fmt.Sprintf("%s claimed it and is not an agent of the Goal: loopx configure-goal --goal-id %s --registered-agent %s --execute",
+				row.Fields.Text("claimed_by"), goal.Files.Goal, flags)})
 	}
 	return holds
 }

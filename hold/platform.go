@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
@@ -14,7 +15,7 @@ func ofPlatform(err error) *Refusal {
 	var busy *lockfile.BusyError
 	var failed *trial.Error
 	switch {
-	case system.DiskFull(err) && ofStore(err) == nil:
+	case system.DiskFull(err) && !errors.Is(err, authority.ErrAmbiguous):
 		return &Refusal{Kind: KindUnreachable, Reason: "no_space", Sentence: "the disk is full", Err: err}
 	case errors.As(err, &failed):
 		return &Refusal{Kind: KindRefused, Reason: "platform_unsupported", Err: err,

@@ -169,11 +169,13 @@ func ofDisk(err error) *Refusal {
 		return &Refusal{Kind: KindUnreachable, Reason: "no_space", Sentence: "the disk is full", Err: err}
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		return &Refusal{Kind: KindUnreachable, Reason: "no_permission", Sentence: "this user cannot read or write this path", Err: err}
-	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.EISDIR):
+	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.EISDIR), errors.Is(err, system.ErrNotRegular):
 		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Sentence: "something else is in the place of a file or folder of the goal", Err: err}
 	case errors.Is(err, fs.ErrNotExist):
 		return &Refusal{Kind: KindRefused, Reason: "file_missing", Sentence: "a required file is missing", Err: err}
-	case errors.Is(err, syscall.EIO):
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.EFBIG), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.ENAMETOOLONG):
+		return &Refusal{Kind: KindUnreachable, Reason: "system_limit", Sentence: "a limit of the operating system was reached", Err: err}
+	case errors.Is(err, syscall.EIO), errors.Is(err, syscall.ESTALE):
 		return &Refusal{Kind: KindUnreachable, Reason: "io_error", Sentence: "the disk reported an error", Err: err}
 	}
 	return nil

@@ -179,7 +179,7 @@ func whatIsPrivate(flow *cutover.Flow, seen cutover.Inspection) (private evidenc
 // is no proof.
 func textsOfFiles(flow *cutover.Flow, goal *legacy.Goal) ([]string, error) {
 	if known := flow.Registration.StateFile; goal == nil && known != "" {
-		files, err := legacy.Load(flow.Place, known, flow.Registration.EventLogs)
+		files, err := legacy.LoadUnlimited(flow.Place, known, flow.Registration.EventLogs)
 		if err != nil {
 			return nil, unreachable("privacy_scan_incomplete", "the legacy files cannot be read, so their texts cannot be looked for", err)
 		}

@@ -201,7 +201,7 @@ func (o Opener) legacy(ref side.Ref) (side.History, error) {
 			return nil, err
 		}
 		options.Live = func() (legacy.Files, error) {
-			files, err := legacy.Load(place, ref.Live.StateFile, ref.Live.EventLogs)
+			files, err := legacy.LoadUnlimited(place, ref.Live.StateFile, ref.Live.EventLogs)
 			files.Mode = ref.Live.Mode
 			return files, err
 		}

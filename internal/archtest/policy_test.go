@@ -15,7 +15,7 @@ const (
 )
 
 // everyone may import these: they depend on nothing but the standard library and internal/system.
-const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/pgurl"
+const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl"
 
 var layers = []layer{
 	{".", nouns + "manifest fence hold position side cutover beside follow goals store store/... internal/loopx internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},

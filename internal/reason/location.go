@@ -8,7 +8,7 @@ func init() {
 		acceptable("goal_id_shared", "Another project uses this Goal id under the same runtime root, and would lose its Todos.", "Give this Goal another id. Accept only if the other project is a leftover copy.").byRecord(),
 		acceptable("state_file_shows_store", "The state file was rendered from a store that this runtime root does not have.", "Use the runtime root that has the store. Accept only if that store is gone.").byRecord(),
 		hold("different_file_systems", "A store and the migration's folder are on different file systems.", "Move authority-transition/loopx-migrate to the store's disk and link to it."),
-		failure("file_too_large", 3, "A file exceeds a limit listed in locations.md.", "Restore or shorten the file that the message names.").help(),
+		failure("file_too_large", 3, "A file exceeds a limit listed in locations.md.", "Shorten the file that the message names, for example by moving prose or old Todos to another file.").help(),
 	)
 	register("Legacy files",
 		acceptable("work_outside_authority", "The legacy files hold work that the store lacks. LoopX's next write discards it.", "Copy the state file, then follow the advice of status.").or(6).byRecord(),

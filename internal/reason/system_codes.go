@@ -15,11 +15,11 @@ func init() {
 			"Another process holds a lock.",
 			"Wait for that process, or raise `--lock-timeout`; `status` names a stuck lock.").retry(),
 		hold("no_space",
-			"The disk is full, or has less than three times the source's size free.",
+			"The disk is full, or has less space free than the message says is needed.",
 			"Free space; see `prune`.").or(7).retryAfter("free some disk space").recheck(),
 		failure("no_permission", 7,
 			"This user cannot access a path.",
-			"Run as the owner of the runtime root.").
+			"Run as the owner of the runtime root and the project.").or(3).
 			retryAfter("give this user access to the files of the Goal"),
 		failure("place_taken", 7,
 			"Something else occupies a path of the Goal.",
@@ -31,6 +31,9 @@ func init() {
 		failure("folder_missing", 3,
 			"A required directory is missing.",
 			"Check the path.").help(),
+		failure("system_limit", 7,
+			"A limit on open files, file size, memory or path length was reached.",
+			"Raise it (`ulimit -a`), or use a shorter path."),
 		failure("io_error", 7,
 			"The disk reported an error.",
 			"Check the disk, then run `status`."),
