@@ -206,7 +206,7 @@ func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 		return p, err
 	}
 	attested := hold.Hold{Code: hold.WritersRunning, Record: "operator",
-		Detail: "LoopX 0.5, editors and scripts ignore fences: stop every writer, then confirm it with --writers-stopped"}
+		Detail: "LoopX 0.5, editors and scripts ignore fences"}
 	if a.r.WritersStopped {
 		attested.Accepted, attested.Detail = true, "attested with --writers-stopped"
 		p.Accepted = []manifest.Accepted{{Hold: attested.Code, Record: attested.Record, Owner: a.f.Principal, Reason: attested.Detail}}
