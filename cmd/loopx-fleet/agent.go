@@ -32,7 +32,7 @@ func (e *env) agentCommand() *cli.Command {
 			&cli.StringFlag{Name: "program", EnvVars: []string{"LOOPX_FLEET_PROGRAM"}, Usage: "`PATH` of loopx-migrate; by default the one beside this program, or on PATH"},
 			&cli.StringFlag{Name: "postgres", EnvVars: []string{"LOOPX_FLEET_POSTGRES"}, Usage: "`URL` of the target of migrations to PostgreSQL, without a password; it needs loopx-migrate pg install"},
 			&cli.StringFlag{Name: "tenant", EnvVars: []string{"LOOPX_FLEET_TENANT"}, Usage: "their tenant's `ID` there"},
-			&cli.StringFlag{Name: "rehearsal-server", EnvVars: []string{"LOOPX_FLEET_REHEARSAL_SERVER"}, Usage: "`URL` of a disposable PostgreSQL server for rehearsals; by default each starts a private one"},
+			&cli.StringFlag{Name: "rehearsal-server", EnvVars: []string{"LOOPX_FLEET_REHEARSAL_SERVER"}, Usage: "`URL` of a disposable PostgreSQL server for rehearsals, prepared with loopx-migrate pg install; by default each starts a private one"},
 			&cli.IntFlag{Name: "slots", Value: 2, Usage: "how many Goals it works on at a time, `N`"},
 			&cli.DurationFlag{Name: "frozen-at-most", Value: 10 * time.Minute, Usage: "unfreeze Goals that somebody else froze this `TIME` ago; 0 leaves them alone"},
 		},

@@ -46,13 +46,22 @@ func (e *env) app() *cli.App {
 
 // commands in the order in which people meet them.
 func (e *env) commands() []*cli.Command {
-	return []*cli.Command{
+	return withoutHelp([]*cli.Command{
 		e.demoCommand(), e.installCommand(), e.hostCommand(),
 		e.agentCommand(),
 		e.planCommand(), e.acceptCommand(), e.approveCommand(), e.startCommand(),
 		e.pauseCommand(), e.continueCommand(), e.stopCommand(), e.skipCommand(), e.retryCommand(), e.rollbackCommand(),
 		e.statusCommand(), e.goalsCommand(), e.serveCommand(), e.reportCommand(), e.verifyCommand(), e.versionCommand(),
+	})
+}
+
+// withoutHelp keeps the library from taking a plan or host named h or help for its own command.
+func withoutHelp(commands []*cli.Command) []*cli.Command {
+	for _, c := range commands {
+		c.HideHelp = true
+		withoutHelp(c.Subcommands)
 	}
+	return commands
 }
 
 // tasks are the commands by what somebody wants to do.

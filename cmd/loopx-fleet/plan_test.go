@@ -77,6 +77,8 @@ func TestMistypedPlans(t *testing.T) {
 		"plan spring --soak 1h":                      {3, "plan_unknown"},
 		"plan spring --host north":                   {2, "chosen when it is made"},
 		"plan spring --to sqlite":                    {3, "no_goals"},
+		"plan h --to sqlite":                         {3, "no_goals"},
+		"retry help held":                            {3, "plan_unknown"},
 		"plan spring --to mysql":                     {2, "must be one of sqlite, file, postgresql"},
 		"plan spring --to sqlite --again":            {2, "flag_without_effect"},
 		"plan spring --to sqlite --hours 22-5":       {2, "22:00-05:30"},

@@ -33,6 +33,9 @@ func (a *agent) rehearse(ctx context.Context, g goal, target string) child.Answe
 	a.Log.Info("a command ended", "goal", g.name(), "command", "rehearse", "exit", answer.Exit, "reason", answer.Code)
 	if answer.Exit != 0 {
 		answer.Sentence = "the rehearsal failed: " + answer.Sentence
+		if slices.Contains(words, "--server") {
+			answer.Sentence += "; check that the agent's --rehearsal-server was prepared with loopx-migrate pg install"
+		}
 	}
 	return answer
 }

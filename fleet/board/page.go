@@ -128,6 +128,8 @@ func Summary(states map[fleet.State]int) string {
 // WaveName is what people call a wave.
 func WaveName(w fleet.Wave) string {
 	switch {
+	case w.Number == 0 && w.States[fleet.Skipped] > 0 && w.States[fleet.Skipped] == w.Goals():
+		return "left out"
 	case w.Number == 0:
 		return "no wave yet"
 	case w.Verb == fleet.Rollback:

@@ -70,6 +70,13 @@ func (s *steering) describe(ctx context.Context, l *ledger.Ledger, action string
 	switch action {
 	case "pause":
 		s.Button, s.Effect = "Pause", "No further Goal starts to move. Migrations in progress finish."
+	case "stop":
+		s.Button, s.Effect = "Stop", "No further Goal starts to move. Migrations in progress finish, and nothing is rolled back."
+	case "skip":
+		s.Button, s.Effect, s.Reason = "Skip", "This Goal is taken out of the plan and stays as it is.", true
+		key, err := goalOf(query)
+		s.Goals = []fleet.Key{key}
+		return err
 	case "continue":
 		s.Button, s.Effect = "Continue", "Released Goals start to move. The next wave begins when all earlier Goals pass a new health check."
 	case "retry":
@@ -159,6 +166,14 @@ func (s *steering) apply(ctx context.Context, l *ledger.Ledger, action string, f
 	switch action {
 	case "pause":
 		err = control.Pause(ctx, l, s.Plan)
+	case "stop":
+		err = control.Stop(ctx, l, s.Plan)
+	case "skip":
+		key, err := goalOf(form)
+		if err != nil {
+			return err
+		}
+		return control.Skip(ctx, l, s.Plan, key, form.Get("reason"))
 	case "continue":
 		_, err = control.Continue(ctx, l, s.Plan)
 	case "retry":

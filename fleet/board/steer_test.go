@@ -46,7 +46,8 @@ const until = async (text, state) => {
  await act('Approve'); sees('somebody else has to approve');
  await signIn(approver, 'spring');
  await act('Approve', '1,rest', 'stall limit', 'east/harbour/crane');
- await act('Start'); await act('Pause'); sees('waits for an operator: the plan is paused'); await act('Continue');
+ sees('approved by'); if (page().querySelector('a[href$=approve]')) throw new Error('it can be approved twice');
+ await act('Start'); await act('Stop'); sees('is stopped'); await act('Continue'); await act('Pause'); sees('waits for an operator: the plan is paused'); await act('Continue');
  await until('1 Goal failed its health check', 'unhealthy');
  await signIn(viewer, 'spring'); sees('selected_store_missing');
  if (page().querySelector('.action, main form[method=post]')) throw new Error('a viewer has a button');
@@ -122,6 +123,22 @@ func (w *world) drafted(t *testing.T) ledgertest.Agents {
 	must(t, err)
 	play(t, agents, fleet.Ready)
 	return agents
+}
+
+func TestSkippingOnThePage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.drafted(t)
+	operator, action := w.signedIn(t, ledgertest.Operator), "/plans/spring/skip?goal=east/harbour/crane"
+	_, form := operator.get(action)
+	_, token, _ := strings.Cut(form, `name="token" value="`)
+	token, _, _ = strings.Cut(token, `"`)
+	if status, _ := operator.post(action, "token", token); status == http.StatusOK {
+		t.Error("a Goal was skipped without a reason")
+	}
+	if _, page := operator.post(action, "token", token, "reason", "it moves later"); !strings.Contains(page, "skipped east/harbour/crane: it moves later") {
+		t.Error(page)
+	}
 }
 
 func TestWhoCanPress(t *testing.T) {

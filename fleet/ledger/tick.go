@@ -29,6 +29,7 @@ func (l *Ledger) Sweep(ctx context.Context) error {
 	run(outlived)
 	run(settled)
 	run(superseded)
+	run(advanced)
 	requests, err := read[task](ctx, l.Pool, lost)
 	errs = append(errs, refused(err))
 	checks, err := read[task](ctx, l.Pool, recheck(broken))
@@ -47,6 +48,9 @@ func (l *Ledger) Sweep(ctx context.Context) error {
 	}
 	return errors.Join(errs...)
 }
+
+// advanced removes the server's own jobs, one each second, which would bury those of the Goals in River's list.
+const advanced = `DELETE FROM loopx_fleet_river.river_job WHERE kind = 'loopx_fleet_advance' AND state = 'completed'`
 
 const outlived = `WITH older AS (UPDATE loopx_fleet.plan p SET phase = 'stopped', why = loopx_fleet.shown(p)->>'why'
 		WHERE phase = 'running' AND life <> loopx_fleet.life() RETURNING name, why)
