@@ -69,14 +69,16 @@ type Goal struct {
 	Key
 	Authority    string         `json:"authority"`              // kind of store, as `loopx-migrate goals` names it
 	Phase        string         `json:"phase"`                  // of its migration, "none" without one
-	Live         bool           `json:"live"`                   // agents can write
+	Live         bool           `json:"live"`                   // its store takes writes
 	Frozen       *time.Time     `json:"frozen_since,omitempty"` // by the host's clock, where a migration keeps agents out
 	Bytes        int64          `json:"bytes,omitempty"`        // of its store; 0 until that was read
 	Transactions int64          `json:"transactions,omitempty"`
 	Holds        map[string]int `json:"holds,omitempty"`     // what stands against a migration: how many of each kind
 	Elsewhere    string         `json:"elsewhere,omitempty"` // who has it, where that is another host or runtime root
 	Orphan       string         `json:"orphan,omitempty"`    // OrphanStore or OrphanEntry; never moved
-	Problem      string         `json:"problem,omitempty"`   // reason code of why it could not be looked at
+	Problem      string         `json:"problem,omitempty"`   // reason code of why it could not be looked at, or needs attention
+	// AgentsCanWork is the answer of `loopx-migrate status`: yes, no or unknown. Earlier releases give none.
+	AgentsCanWork string `json:"agents_can_work,omitempty"`
 }
 
 // What is no whole Goal.

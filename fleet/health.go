@@ -10,7 +10,7 @@ type Health struct {
 	Round int `json:"round"` // counts the checks that were requested
 	// Pending is set until the agent has a result. Code then says why it has none yet.
 	Pending bool `json:"pending"`
-	// Failed stays set until a later check passes.
+	// Failed stays set until a later check passes. A check that has had no result for a minute is both.
 	Failed   bool      `json:"failed"`
 	Code     string    `json:"reason_code,omitempty"`
 	Sentence string    `json:"sentence,omitempty"`

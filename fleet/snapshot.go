@@ -17,7 +17,7 @@ const (
 	GoalElsewhere  Standing = "elsewhere"  // another host or runtime root has it
 	GoalLive       Standing = "live"       // agents can write
 	GoalBlocked    Standing = "blocked"    // they cannot, and no migration is the reason
-	GoalUnknown    Standing = "unknown"    // it was live when its agent stopped reporting
+	GoalUnknown    Standing = "unknown"    // it was live, but that is old news, or its LoopX is missing or unchecked
 )
 
 // Standings are all of them, those that need somebody first.

@@ -156,7 +156,7 @@ func (o *operator) plans() {
 // lead tries again what was held or went wrong.
 func (o *operator) lead(f fleet.Snapshot, d *damage) {
 	for _, p := range f.Plans {
-		if p.Phase == fleet.Stopped && !slices.ContainsFunc(f.Trouble, func(t fleet.Trouble) bool { return t.Plan == p.Name && t.State.Surprise() }) {
+		if (p.Phase == fleet.Stopped || p.Phase == fleet.Paused) && !slices.ContainsFunc(f.Trouble, func(t fleet.Trouble) bool { return t.Plan == p.Name && t.State.Surprise() }) {
 			o.run("continue", p.Name)
 		}
 	}

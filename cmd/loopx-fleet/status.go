@@ -20,7 +20,7 @@ import (
 func (e *env) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "show problems and the progress of plans", ArgsUsage: "[PLAN]",
-		Description: "It exits with status 6 if a Goal has been frozen for over a minute, failed a health check, could be neither moved nor reverted, " +
+		Description: "It exits with status 6 if a Goal has been frozen for over a minute, has moved and is not live in its target, failed a health check, could be neither moved nor reverted, " +
 			"or was being moved or checked when its agent stopped reporting.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"}},
 		Action: e.withLedger(e.status),

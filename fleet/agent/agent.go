@@ -55,6 +55,8 @@ type agent struct {
 	busy    sync.Map        // *sync.Mutex by fleet.Key: one thing at a time happens to a Goal
 	working sync.Map        // the requests that a job works on
 	seen    *inventory
+	// downSince is when the checks of a request first found its store unusable.
+	downSince sync.Map
 }
 
 // Run works until the context ends, and then lets what runs come to an end. Open connects to the fleet's

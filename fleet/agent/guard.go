@@ -76,12 +76,14 @@ func (a *agent) guarded(g goal, request string, limit time.Duration) child.Progr
 // lock itself, because a command that hangs reports nothing. Same says that the process id is still the command's.
 func (a *agent) guard(ctx context.Context, c command, place authority.Place, same func() bool) {
 	var since time.Time
+	defer a.seen.freezing(c.Goal, time.Time{})
 	for ; ctx.Err() == nil && same(); wait(ctx, 100*time.Millisecond) {
 		now := time.Now()
 		selector, err := os.Stat(place.Selector())
 		frozen := fence.ReadSelector(place).State == fence.SelectorFrozen
 		if !frozen && lockfile.Running(place.TodoWriterLock()).PID != c.PID {
 			since = time.Time{}
+			a.seen.freezing(c.Goal, since)
 			continue
 		}
 		since = cmp.Or(since, now)
@@ -91,6 +93,9 @@ func (a *agent) guard(ctx context.Context, c command, place authority.Place, sam
 			if at := selector.ModTime(); at.After(c.Began) && at.Before(since) {
 				since = at // a restart of the agent does not extend the limit
 			}
+		}
+		if now.Sub(since) > time.Second { // an ordinary move is over before anybody could read it
+			a.seen.freezing(c.Goal, since)
 		}
 		if now.Sub(since) > c.Limit+overrun && same() {
 			process, err := os.FindProcess(c.PID)

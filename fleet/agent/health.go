@@ -37,10 +37,31 @@ func (a *agent) observe(ctx context.Context, item fleet.Item, plan fleet.Plan) t
 	if answer.Exit != 0 {
 		h.Pending, h.Failed, h.Code, h.Sentence = inconclusive(answer), !inconclusive(answer), answer.Code, answer.Sentence
 	}
+	if a.lasts(item.ID, h.Pending && down(status)) {
+		h.Failed = !item.Health.Failed // the database keeps it until a check passes
+	}
 	if a.ledger.ReportHealth(ctx, item.ID, h) != nil || h.Pending {
 		return retry
 	}
 	return never // the server makes a new job if the request has more to do
+}
+
+// outage is how long a moved Goal's store may be unusable before its check counts as failed. It is still repeated.
+const outage = time.Minute
+
+// down reports whether a status without a result is about the Goal's store, and not about the command.
+func down(status child.Answer) bool {
+	return status.Exit != 0 && (status.Facts.Health.Answer != "" || status.Exit == int(hold.KindUnreachable) && status.Code != "goal_running")
+}
+
+// lasts reports whether the checks of a request have found its store down for longer than outage.
+func (a *agent) lasts(request string, down bool) bool {
+	if !down {
+		a.downSince.Delete(request)
+		return false
+	}
+	since, _ := a.downSince.LoadOrStore(request, a.now())
+	return a.now().Sub(since.(time.Time)) >= outage
 }
 
 // live is the status of a moved Goal. Its exit status is 0 only if agents can work on it in the plan's target.
@@ -56,8 +77,14 @@ func (a *agent) live(ctx context.Context, g goal, item fleet.Item, plan fleet.Pl
 	case item.Verb == fleet.Cutover && f.Authority.Kind != "" && f.Authority.Kind != plan.Target:
 		// As after a rollback by hand, or one that a restored database does not know.
 		return child.Answer{Exit: int(hold.KindRefused), Code: "moved_elsewhere", Sentence: "the Goal is in " + f.Authority.Kind + " now, and not in " + plan.Target}
+	case f.Health.Answer == "no" && !accepted(item, f.Health.Code):
+		return child.Answer{Exit: int(hold.KindUnproved), Code: f.Health.Code, Sentence: f.Health.Summary}
 	}
 	return status
+}
+
+func accepted(item fleet.Item, code string) bool {
+	return slices.ContainsFunc(item.Accepted, func(f fleet.Finding) bool { return f.Code == code })
 }
 
 // inconclusive reports whether a command failed for a reason that says nothing about the Goal. A flag is unknown to a
@@ -67,5 +94,6 @@ func inconclusive(answer child.Answer) bool {
 	case hold.KindUnreachable, hold.KindConflict, hold.KindInterrupted, child.Killed:
 		return true
 	}
-	return reason.Of(answer.Code).Recheck || slices.Contains([]string{unused, "state_folder", "fleet_error", "unknown_flag"}, answer.Code)
+	return answer.Facts.Health.Answer == "unknown" && answer.Code == answer.Facts.Health.Code || reason.Of(answer.Code).Recheck ||
+		slices.Contains([]string{unused, "state_folder", "fleet_error", "unknown_flag"}, answer.Code)
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -25,6 +26,8 @@ type inventory struct {
 	goals       map[fleet.Key]fleet.Goal
 	lost        map[string][]fleet.Goal // strays, by registry
 	problem     string
+	surveyed    time.Time
+	frozen      map[fleet.Key]time.Time // by a command that a guard watches
 	read        map[fleet.Key]reading
 	loopx, node string // versions that the last reading found
 	stalls      map[string]int64
@@ -45,7 +48,7 @@ type reading struct {
 
 func newInventory(stalls map[string]int64) *inventory {
 	return &inventory{read: map[fleet.Key]reading{}, lost: map[string][]fleet.Goal{}, stalls: stalls, unused: map[fleet.Key]fs.FileInfo{},
-		freezes: map[string][]span{}, updated: map[fleet.Key]fleet.Goal{},
+		freezes: map[string][]span{}, updated: map[fleet.Key]fleet.Goal{}, frozen: map[fleet.Key]time.Time{},
 		moved: make(chan struct{}, 1), news: make(chan struct{}, 1)}
 }
 
@@ -92,7 +95,7 @@ func (i *inventory) set(goals map[fleet.Key]fleet.Goal, problem string) {
 	i.Lock()
 	defer i.Unlock()
 	maps.Copy(goals, i.updated)
-	i.goals, i.problem = goals, problem
+	i.goals, i.problem, i.surveyed = goals, problem, time.Now()
 	signal(i.news)
 }
 
@@ -138,8 +141,45 @@ func (i *inventory) freed(key fleet.Key) {
 	i.Lock()
 	defer i.Unlock()
 	one := i.goals[key]
-	one.Live, one.Frozen, one.Problem = true, nil, ""
+	one.Live, one.Frozen, one.Problem, one.AgentsCanWork = true, nil, "", ""
 	i.goals[key] = one
+}
+
+// freezing notes since when a running command has kept writers out; the zero time ends that.
+func (i *inventory) freezing(key fleet.Key, since time.Time) {
+	i.Lock()
+	defer i.Unlock()
+	if i.frozen[key].Equal(since) {
+		return
+	}
+	if i.frozen[key] = since; since.IsZero() {
+		delete(i.frozen, key)
+	}
+	signal(i.news)
+}
+
+// noLoopX is the reason code of a host on which loopx-migrate finds no LoopX.
+const noLoopX = "loopx_unreachable"
+
+const noLoopXDetail = "no LoopX is on the agent's PATH, so nothing shows that agents can work; correct PATH, or set LOOPX_MIGRATE_LOOPX=none"
+
+// trouble is the host's problem, "" without one.
+func (i *inventory) trouble() string {
+	i.Lock()
+	defer i.Unlock()
+	if i.outdated() {
+		return fmt.Sprintf("its survey of the Goals is taking over %s, as when a disk or a server does not answer", outdatedAfter)
+	}
+	for _, one := range i.goals {
+		if one.Problem == noLoopX {
+			return cmp.Or(i.problem, noLoopXDetail)
+		}
+	}
+	return i.problem
+}
+
+func (i *inventory) outdated() bool {
+	return !i.surveyed.IsZero() && time.Since(i.surveyed) > outdatedAfter
 }
 
 // size is that of a Goal's store, 0 before it was read.
@@ -186,6 +226,11 @@ func (i *inventory) all() (all []fleet.Goal) {
 		if read.empty && read.at == at(one) && one.Orphan == "" {
 			one.Orphan = fleet.OrphanEntry
 		}
+		if since, is := i.frozen[key]; is {
+			one.Live, one.Frozen, one.AgentsCanWork = false, &since, "no"
+		} else if i.outdated() && one.Live && one.Problem == "" {
+			one.AgentsCanWork, one.Problem = "unknown", "inventory_outdated"
+		}
 		all = append(all, one)
 	}
 	return all
@@ -217,10 +262,15 @@ func (a *agent) report(ctx context.Context) {
 	me := fleet.Agent{Host: a.host, Version: a.Version, Slots: a.Slots, Started: a.started, FrozenAtMost: a.FrozenAtMost, Program: a.program.Run(ctx, "version").Facts.Version}
 	for a.ledger.speaks(ctx) == nil {
 		a.seen.Lock()
-		me.LoopX, me.Node, me.Problem = a.seen.loopx, a.seen.node, a.seen.problem
+		me.LoopX, me.Node = a.seen.loopx, a.seen.node
 		a.seen.Unlock()
+		before := me.Problem
+		me.Problem = a.seen.trouble()
 		if unseen, err := a.ledger.Unseen(ctx, a.host); err == nil && len(unseen) > 0 && me.Problem == "" {
 			me.Problem = fmt.Sprintf("Goals of open requests are not there any more: %d, the first is %s; was a --registry forgotten?", len(unseen), unseen[0])
+		}
+		if me.Problem != before && me.Problem != "" {
+			a.Log.Warn("this host has a problem", "problem", me.Problem)
 		}
 		next, began := reportEvery, time.Now()
 		if err := a.ledger.Report(ctx, me, a.seen.all()); away(err) {

@@ -136,10 +136,20 @@ func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet
 		refusal := hold.AsRefusal(err)
 		return child.Answer{Exit: int(refusal.Kind), Code: refusal.Reason, Sentence: refusal.Sentence}, nil
 	}
+	// This hold is the fleet's own: loopx-migrate leaves that decision to the person who runs it.
+	withoutLoopX := item.Verb == fleet.Rollback || accepted(item, noLoopX)
+	item.Accepted = slices.DeleteFunc(slices.Clone(item.Accepted), func(f fleet.Finding) bool { return f.Code == noLoopX })
 	preview := func(flags ...string) (child.Answer, []string) {
 		answer, line := previewAccepted(ctx, program, slices.Concat(words, more, flags), item)
 		if answer.Exit == int(hold.KindUnreachable) && a.destination(item, plan) != "" {
 			answer.Sentence += "; check the target with loopx-migrate pg doctor: a new database needs loopx-migrate pg install"
+		}
+		if l := answer.Facts.LoopX; !withoutLoopX && l.Status == "not_checked" && l.Version == "" && g.Run(ctx, "status").Facts.Health.Code == noLoopX {
+			answer.Facts.Holds = append(answer.Standing(), hold.Hold{Code: noLoopX, Record: a.host, Acceptable: true, Detail: noLoopXDetail})
+			if line != nil {
+				answer.Exit, answer.Code = int(hold.KindRefused), noLoopX
+			}
+			return answer, nil
 		}
 		return answer, line
 	}

@@ -49,8 +49,9 @@ func (a *agent) settle(ctx context.Context, g goal, item fleet.Item, plan fleet.
 			return a.missed(ctx, item.Health.Round, &p, answer)
 		}
 	}
+	var answer child.Answer
 	for len(p.Missing) > 0 {
-		if answer := a.check(ctx, g, &p, plan); answer.Exit != 0 {
+		if answer = a.check(ctx, g, &p, plan); answer.Exit != 0 {
 			if len(p.Missing) == before && p.Code == answer.Code && inconclusive(answer) {
 				return pauseAfter(p, a.now()) // nothing new to say
 			}
@@ -59,6 +60,9 @@ func (a *agent) settle(ctx context.Context, g goal, item fleet.Item, plan fleet.
 		p.Missing = p.Missing[1:]
 	}
 	p.State, p.Exit, p.Code, p.Sentence = fleet.Settled, 0, "done", ""
+	if answer.Code == unused {
+		p.Code, p.Sentence = answer.Code, answer.Sentence
+	}
 	return a.tell(ctx, &p, never)
 }
 
@@ -132,16 +136,22 @@ func passable(h hold.Hold) bool {
 	return h.Code == "database_open" || h.Code == hold.LeaseActive || h.Acceptable && !hold.ByRecord(h.Code)
 }
 
-// use passes when there are commits after the move, or when the Goal was watched for long enough.
+// use passes when there are commits after the move, or when the Goal was watched for long enough. In PostgreSQL it
+// then still says that nothing was written: so it would be if agents ran plain LoopX, which cannot open it.
 func (a *agent) use(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan) child.Answer {
-	if watched(p, plan, a.now()) {
+	over := watched(p, plan, a.now())
+	if over && (p.Destination == "" || plan.Limits.Soak == 0) {
 		return child.Answer{}
 	}
 	moved, err := strconv.ParseUint(p.Cursor, 10, 64)
 	if err == nil && a.newest(ctx, g) > moved {
 		return child.Answer{}
 	}
-	return child.Answer{Exit: int(hold.KindRefused), Code: unused, Sentence: "its agents have not written since the move"}
+	answer := child.Answer{Code: unused, Sentence: "its agents have not written since the move"}
+	if !over {
+		answer.Exit = int(hold.KindRefused)
+	}
+	return answer
 }
 
 // unused is the reason code of a Goal that moved and whose agents have not written since.

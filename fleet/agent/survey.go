@@ -15,9 +15,12 @@ import (
 
 const (
 	// surveyEvery is how often the Goals are looked at. Where that takes long it is done less often, so that
-	// it takes a twentieth of the time at most.
+	// it takes a twentieth of the time, but the rest is bounded: a slow survey may only have waited for a server.
 	surveyEvery = 30 * time.Second
 	share       = 20
+	longestRest = time.Minute
+	// outdatedAfter is the age at which a survey no longer says that agents can work.
+	outdatedAfter = 3 * time.Minute
 	// straysEvery is how many surveys there are to a search for stores that no registry names.
 	straysEvery = 20
 	// inTime ends a look that hangs, as on a disk that is away: no other Goal would be freed or read meanwhile.
@@ -28,7 +31,7 @@ const (
 // before.
 func (a *agent) watch(ctx context.Context, took time.Duration) {
 	for n := 1; ctx.Err() == nil; n++ {
-		wait(ctx, max(soon, share*took))
+		a.pause(ctx, min(max(soon, share*took), longestRest))
 		if await(ctx, surveyEvery, a.seen.moved); ctx.Err() == nil {
 			took = a.survey(ctx, n%straysEvery == 0)
 		}
@@ -48,7 +51,7 @@ func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
 			problem = "the registry " + registry + " cannot be read"
 			a.Log.Warn(problem, "cause", cause(err))
 			for key, one := range a.seen.of(registry) { // they stay listed, but not as live
-				one.Problem = cmp.Or(one.Problem, "registry_unreadable")
+				one.Problem, one.AgentsCanWork = cmp.Or(one.Problem, "registry_unreadable"), ""
 				goals[key] = one
 			}
 			continue
@@ -82,7 +85,7 @@ func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
 // is then looked at by itself. Trouble is why the program gave no answer at all.
 func (a *agent) list(ctx context.Context, registry string, ids []string) (all []child.Goal, trouble string) {
 	answer := a.program.With("--registry="+a.Registries[registry], inTime).Run(ctx, "goals")
-	if answer.Exit == 0 || answer.Code == "goals_not_live" || ctx.Err() != nil {
+	if answer.Exit == 0 || len(answer.Facts.Goals) > 0 || ctx.Err() != nil {
 		return answer.Facts.Goals, ""
 	}
 	a.Log.Warn("a registry cannot be listed", "registry", registry, "reason", answer.Code)
@@ -106,7 +109,7 @@ func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool)
 		return one, false
 	}
 	if found.Live && found.State != "unfinished" {
-		return one, false
+		return judged(one, found.Health), false
 	}
 	status := g.With(inTime).Run(ctx, "status")
 	return described(one, status), status.Frozen()
@@ -118,11 +121,22 @@ func described(one fleet.Goal, status child.Answer) fleet.Goal {
 	if status.Facts.FrozenFor != nil {
 		one.Frozen = &status.Facts.Since
 	}
-	if status.Exit != 0 {
+	if one = judged(one, status.Facts.Health); status.Exit != 0 {
 		one.Problem = status.Code
 	}
 	if status.Code == "authority_missing" && status.Facts.Running == nil {
 		one.Orphan = fleet.OrphanEntry
+	}
+	return one
+}
+
+// judged adds loopx-migrate's answer to a Goal.
+func judged(one fleet.Goal, h child.Health) fleet.Goal {
+	one.AgentsCanWork, one.Problem = h.Answer, h.Code
+	for _, w := range h.Warnings {
+		if w.Code == "work_outside_authority" { // LoopX's next write discards it
+			one.Problem = w.Code
+		}
 	}
 	return one
 }

@@ -73,6 +73,7 @@ func Terms(p fleet.Plan, accepted []fleet.Acceptance) (terms [][2]string) {
 	}
 	l := p.Limits
 	add(p.Reverts != "", "rolls back", p.Reverts)
+	add(p.Target == "postgresql", "after the move", "agents must run under loopx-migrate exec or with the gateway; plain LoopX cannot open PostgreSQL")
 	add(p.Began == nil || p.Approved != "", "waves", cmp.Or(l.Waves, "chosen at the start"))
 	add(l.Stall > 0, "stall limit", screen.Flag(l.Stall))
 	add(l.Soak > 0, "soak", screen.Flag(l.Soak)+" for each wave, or until its Goals are written to")

@@ -81,7 +81,7 @@ func writeMetrics(out *bytes.Buffer, s fleet.Snapshot) {
 		g.add(float64(c.Goals), "host", c.Host, "authority", c.Authority, "state", string(c.Standing))
 	}
 	gauge(out, "frozen_goals", "Goals to which nobody can write because of a migration.").add(float64(frozenGoals(s)))
-	gauge(out, "unknown_goals", "Goals whose agents have stopped reporting. They may be frozen.").add(float64(unknownGoals(s)))
+	gauge(out, "unknown_goals", "Goals of which it is unknown whether agents can work. They may be frozen.").add(float64(unknownGoals(s)))
 	alarm := 0.0
 	if Alarm(s) != nil {
 		alarm = 1

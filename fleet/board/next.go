@@ -64,6 +64,8 @@ func Outcome(i fleet.Item) string {
 		return text
 	case i.Health.Waived != "":
 		return "It moved, and its remaining checks were skipped: " + i.Health.Waived + "."
+	case i.Health.Pending && i.Health.Code != "":
+		return fmt.Sprintf("It moved. Its health check is being repeated: %s (%s).", strings.TrimSuffix(i.Health.Sentence, "."), i.Health.Code)
 	case i.Health.Pending:
 		return "It moved. Its health is unknown until its agent answers."
 	case s == fleet.Settled && !i.Health.At.IsZero():

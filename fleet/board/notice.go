@@ -43,6 +43,12 @@ func Notices(s fleet.Snapshot) []Notice {
 		}
 		all = append(all, n)
 	}
+	for _, standing := range []fleet.Standing{fleet.GoalUnreadable, fleet.GoalBlocked} {
+		if n := s.Count(func(c fleet.GoalCount) bool { return c.Standing == standing }); n > 0 {
+			all = append(all, Notice{Title: goals(n, "is ", "are ") + string(standing), Wrong: true, See: &fleet.Filter{State: string(standing)},
+				Text: "The list gives the reason of loopx-migrate status, which says more on the host."})
+		}
+	}
 	for _, queue := range s.Paused {
 		n := Notice{Title: "The queue " + queue + " is paused", Text: "Its host starts no migration, rollback or check.", Wrong: true}
 		if queue == jobs.Control {
@@ -125,7 +131,7 @@ func frozenNotices(s fleet.Snapshot) (all []Notice) {
 	if len(s.Frozen) > 0 {
 		all = append(all, frozenNotice(s))
 	}
-	n := Notice{Wrong: true, See: &fleet.Filter{State: string(fleet.GoalUnknown)}, Text: "Their agents have stopped reporting."}
+	n := Notice{Wrong: true, See: &fleet.Filter{State: string(fleet.GoalUnknown)}, Text: "Their agents have stopped reporting, or cannot tell whether LoopX can work on them."}
 	if unknown := max(unknownGoals(s), len(s.Unknown)); unknown > 0 {
 		n.Title = "The state of " + fleet.Goals(unknown) + " is unknown"
 		if len(s.Unknown) > 0 {

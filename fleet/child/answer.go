@@ -41,6 +41,7 @@ type Facts struct {
 		Kind string `json:"kind"`
 		Code string `json:"reason_code"` // of why there is none
 	} `json:"authority"`
+	Health    Health     `json:"health"`
 	Live      bool       `json:"live"`
 	Cursor    string     `json:"cursor"` // the newest commit, "" where the Goal is in no database
 	Since     time.Time  `json:"since"`
@@ -88,6 +89,17 @@ type Goal struct {
 	Live       bool   `json:"live"`
 	Position   string `json:"position"`
 	PositionID string `json:"position_id"`
+	Health     Health `json:"health"`
+}
+
+// Health is loopx-migrate's answer to "can agents work?". Earlier releases give none.
+type Health struct {
+	Answer   string `json:"agents_can_work"` // yes, no or unknown
+	Code     string `json:"reason_code"`
+	Summary  string `json:"summary"`
+	Warnings []struct {
+		Code string `json:"reason_code"`
+	} `json:"warnings"`
 }
 
 // Local is a program that is installed beside it.

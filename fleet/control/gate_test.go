@@ -186,3 +186,49 @@ func TestEveryAttemptsStallCounts(t *testing.T) {
 		t.Errorf("%+v, %v", r.Stalls, err)
 	}
 }
+
+func TestAWaveWithoutAWriteWaitsForAnOperator(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2, 1)
+	idle := fleet.Progress{State: fleet.Settled, Code: "not_used_yet"}
+	w.started("spring", "1,rest")
+	w.say(idle, released)
+	w.shut("although nothing was written")
+	if p := w.snapshot("spring").Plans[0]; p.Phase != fleet.Paused || !strings.Contains(p.Why, "loopx-migrate exec") {
+		t.Fatalf("%+v", p)
+	}
+	w.must(second(Continue(t.Context(), w.operator, "spring")))
+	w.pass()
+	w.say(fleet.Progress{State: fleet.Settled, Code: "done"}, is("south", 1))
+	w.say(idle, is("north", 2))
+	if w.pass(); w.phase("spring") != fleet.Done {
+		t.Error("one write in a wave is enough:", w.snapshot("spring").Plans[0].Why)
+	}
+}
+
+func TestAMovedGoalIsWatchedAfterItsPlan(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 0)
+	w.started("spring", "rest")
+	w.say(fleet.Progress{State: fleet.Settled}, released)
+	w.pass()
+	checked := func(g fleet.Goal, h fleet.Health) bool {
+		g.Key = goal("north", 1)
+		w.agents.Report(t, "north", g)
+		w.tick()
+		return w.agents.Check(t, h) == 1
+	}
+	if checked(fleet.Goal{Authority: "sqlite", Live: true}, dead) ||
+		checked(fleet.Goal{Authority: "sqlite", Live: true, AgentsCanWork: "unknown", Problem: "inventory_outdated"}, dead) {
+		t.Error("a Goal in its target was checked again")
+	}
+	if !checked(fleet.Goal{Authority: "legacy", Live: true}, fleet.Health{Pending: true, Failed: true}) || len(w.snapshot("").Trouble) != 1 {
+		t.Error("a Goal outside its target is no problem")
+	}
+	if w.agents.Check(t, fleet.Health{Pending: true}); len(w.snapshot("").Trouble) != 1 {
+		t.Error("a check without a result ended the problem")
+	}
+	if w.agents.Check(t, fleet.Health{}); len(w.snapshot("").Trouble) != 0 {
+		t.Error("the end of an outage needs an operator")
+	}
+}

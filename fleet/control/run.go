@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -129,6 +130,12 @@ func advance(ctx context.Context, l *ledger.Ledger, name string, now time.Time) 
 			return err
 		}
 		if (next.Act == wave.Release || next.Act == wave.Finish) && gate.Goals > 0 {
+			if idle, err := c.IdleWave(ctx); err != nil {
+				return err
+			} else if idle > 0 {
+				return become(ctx, c, fleet.Paused, fmt.Sprintf("No agent wrote to PostgreSQL during the soak of wave %d. "+
+					"Check that agents run under loopx-migrate exec or with the gateway", idle))
+			}
 			if gate.Passed < gate.Goals || gate.Stale {
 				return c.CheckAll(ctx)
 			}

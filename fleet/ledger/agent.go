@@ -53,18 +53,18 @@ func (l *Ledger) Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) 
 }
 
 const reportGoals = `INSERT INTO loopx_fleet.goal AS g
-	(host, registry, goal_id, authority, phase, live, frozen_since, bytes, transactions, holds, elsewhere, orphan, problem)
+	(host, registry, goal_id, authority, phase, live, frozen_since, bytes, transactions, holds, elsewhere, orphan, problem, agents_can_work)
 	SELECT $1, n.registry, n.goal_id, n.authority, n.phase, n.live, n.frozen_since, coalesce(n.bytes, 0), coalesce(n.transactions, 0),
-		coalesce(n.holds, '{}'), coalesce(n.elsewhere, ''), coalesce(n.orphan, ''), coalesce(n.problem, '')
+		coalesce(n.holds, '{}'), coalesce(n.elsewhere, ''), coalesce(n.orphan, ''), coalesce(n.problem, ''), coalesce(n.agents_can_work, '')
 	FROM jsonb_to_recordset($2::jsonb) AS n(registry text, goal_id text, authority text, phase text, live boolean, frozen_since timestamptz,
-		bytes bigint, transactions bigint, holds jsonb, elsewhere text, orphan text, problem text)
+		bytes bigint, transactions bigint, holds jsonb, elsewhere text, orphan text, problem text, agents_can_work text)
 	ON CONFLICT (host, registry, goal_id) DO UPDATE SET
-		(authority, phase, live, frozen_since, bytes, transactions, holds, elsewhere, orphan, problem, changed_at) =
+		(authority, phase, live, frozen_since, bytes, transactions, holds, elsewhere, orphan, problem, agents_can_work, changed_at) =
 		(excluded.authority, excluded.phase, excluded.live, excluded.frozen_since, excluded.bytes, excluded.transactions, excluded.holds,
-		excluded.elsewhere, excluded.orphan, excluded.problem, now())
-	WHERE (g.authority, g.phase, g.live, g.frozen_since, g.bytes, g.transactions, g.holds, g.elsewhere, g.orphan, g.problem) IS DISTINCT FROM
+		excluded.elsewhere, excluded.orphan, excluded.problem, excluded.agents_can_work, now())
+	WHERE (g.authority, g.phase, g.live, g.frozen_since, g.bytes, g.transactions, g.holds, g.elsewhere, g.orphan, g.problem, g.agents_can_work) IS DISTINCT FROM
 		(excluded.authority, excluded.phase, excluded.live, excluded.frozen_since, excluded.bytes, excluded.transactions, excluded.holds,
-		excluded.elsewhere, excluded.orphan, excluded.problem)`
+		excluded.elsewhere, excluded.orphan, excluded.problem, excluded.agents_can_work)`
 
 // item is a request with its progress and what was accepted, as fleet.Item has it.
 const item = `SELECT to_jsonb(r) || jsonb_build_object(

@@ -26,8 +26,11 @@ const silent = `(SELECT a.host FROM loopx_fleet.agent a WHERE a.seen_at < now() 
 	SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id
 	WHERE b.host = a.host AND b.closed_at IS NULL AND b.released_at IS NOT NULL AND q.state = 'running'))`
 
-// standing is that of Goal g now. Old bad news still stands, old good news does not.
-const standing = "CASE WHEN g.standing = 'live' AND g.host IN " + silent + " THEN 'unknown' ELSE g.standing END"
+// standing is that of Goal g now. Where its store takes writes, loopx-migrate's answer decides. Old bad news still
+// stands, old good news does not.
+const standing = `CASE WHEN g.standing <> 'live' AND NOT (g.standing = 'unreadable' AND g.live AND g.agents_can_work <> '') THEN g.standing
+	WHEN g.agents_can_work = 'no' THEN 'blocked'
+	WHEN g.agents_can_work = 'unknown' OR g.host IN ` + silent + ` THEN 'unknown' WHEN g.live THEN 'live' END`
 
 // stalls are the write stalls of all attempts in progress p, as column ms. Earlier agents report only the last one.
 const stalls = `LATERAL (SELECT value::bigint AS ms FROM jsonb_array_elements_text(coalesce(p.said->'stalls_ms', jsonb_build_array(p.said->'stall_ms')))) s`

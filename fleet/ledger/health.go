@@ -19,9 +19,11 @@ const gated = `FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.reque
 const superseded = `UPDATE loopx_fleet.health h SET pending = false, round = round + 1 FROM loopx_fleet.request r
 	WHERE r.id = h.request AND h.pending AND ` + movedSince
 
-// broken narrows gated to Goals that the inventory has shown as unusable since their last check.
-const broken = `AND (h.failed OR h.pending) IS NOT TRUE AND EXISTS (SELECT FROM loopx_fleet.goal g
-	WHERE (g.host, g.registry, g.goal_id) = (r.host, r.registry, r.goal_id) AND g.standing IN ('unreadable', 'blocked', 'orphan')
+// broken narrows gated to Goals that the inventory has shown with a problem, or outside their plan's target, since
+// their last check.
+const broken = `AND (h.failed OR h.pending) IS NOT TRUE AND EXISTS (SELECT FROM loopx_fleet.goal g, loopx_fleet.plan n
+	WHERE (g.host, g.registry, g.goal_id, n.name) = (r.host, r.registry, r.goal_id, r.plan) AND g.problem <> 'inventory_outdated'
+		AND (g.standing IN ('unreadable', 'blocked', 'orphan') OR r.verb = 'cutover' AND g.standing = 'live' AND g.authority <> n.target)
 		AND g.changed_at > coalesce(h.checked_at, r.released_at))`
 
 // recheck is a statement that requests a health check of some gated requests and returns them as tasks.
@@ -45,6 +47,20 @@ const gate = `(SELECT jsonb_build_object('goals', sum(goals), 'passed', sum(pass
 func (v *View) Gate(ctx context.Context) (g fleet.Gate, err error) {
 	err = v.tx.QueryRow(ctx, "SELECT "+gate+" FROM loopx_fleet.plan WHERE name = $1", v.Name).Scan(&g)
 	return g, err
+}
+
+// IdleWave returns the plan's last released wave if none of its Goals was written to during the soak, and otherwise 0.
+// It returns each wave once.
+func (c *Change) IdleWave(ctx context.Context) (int, error) {
+	waves, err := read[int](ctx, c.tx, `UPDATE loopx_fleet.plan SET idle_wave = w.wave FROM (
+			SELECT r.wave, bool_and(coalesce(p.said->>'reason_code', '') = 'not_used_yet') AS idle
+			FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
+			WHERE r.plan = $1 AND r.verb = 'cutover' AND p.state = 'settled' GROUP BY 1 ORDER BY 1 DESC LIMIT 1) w
+		WHERE name = $1 AND w.idle AND w.wave > idle_wave RETURNING to_jsonb(idle_wave)`, c.Name)
+	if len(waves) == 0 {
+		return 0, err
+	}
+	return waves[0], err
 }
 
 // CheckAll asks the agents to check every Goal that the plan has moved.

@@ -222,7 +222,8 @@ func redact(r *fleet.Record) {
 		r.Events[i].What = cleared(r.Events[i].What)
 	}
 	r.Plan.Gate.Sentence = cleared(r.Plan.Gate.Sentence)
-	for _, g := range r.Goals {
+	for i, g := range r.Goals {
+		r.Goals[i].AgentsCanWork = "" // the standing says it, and the report's format has no such key
 		if g.Move != nil {
 			g.Move.Sentence = cleared(g.Move.Sentence)
 		}

@@ -100,7 +100,7 @@ func init() {
 			"Skip it."),
 		failure("not_used_yet", 3,
 			"No agent has written since the move.",
-			"Wait."),
+			"Wait. For PostgreSQL, check that agents run under `loopx-migrate exec` or with the gateway."),
 		failure("evidence_unreadable", 3,
 			"Stored evidence is damaged.",
 			"Run `loopx-migrate report` on the host."),

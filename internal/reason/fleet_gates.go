@@ -4,6 +4,7 @@ func init() {
 	register("Fleet",
 		failure("goal_unhealthy", 6, "A Goal that a plan moved is not live, does not verify, or cannot be used by its host's LoopX.", "Run `status` on its host and repair it. Then run `loopx-fleet retry`, or `skip` it."),
 		failure("goal_state_unknown", 6, "An agent stopped reporting while its Goals were being moved or checked. They may be frozen.", "Start the agent again; it finishes or reverts what was begun."),
+		note("inventory_outdated", "The agent has not finished a survey of its Goals for three minutes.", "Look for a disk or a PostgreSQL server that does not answer on its host."),
 		failure("job_cancelled", 3, "An operator cancelled the Goal's job on the queue page.", "Run `loopx-fleet retry` or `skip` for the Goal."),
 		failure("editor_cannot_approve", 3, "This role changed the plan's limits or waves, or accepted its holds.", "Have another operator approve it."),
 		failure("waves_not_approved", 3, "`start --waves` differs from the waves that were approved.", "Leave out `--waves`, or change them with `plan --waves` and have the plan approved again."),
