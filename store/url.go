@@ -1,7 +1,6 @@
 package store
 
 import (
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -32,6 +31,9 @@ func (l Location) Own() bool { return l.Path == "" && l.Server == "" && l.Workbe
 // *hold.Refusal: KindUsage with store_url_invalid or password_on_command_line. A refused URL is never repeated, since it may hold a
 // password.
 func Parse(text string) (Location, error) {
+	if pgurl.Is(text) {
+		return server(text)
+	}
 	scheme, path, found := strings.Cut(text, ":")
 	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
 		return Location{}, invalid("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")
@@ -42,8 +44,6 @@ func Parse(text string) (Location, error) {
 		kind = authority.KindFile
 	case "sqlite":
 		kind = authority.KindSQLite
-	case "postgres", "postgresql":
-		return server(text)
 	case "nokv":
 		if path == "" {
 			return Location{}, invalid("a Goal in NoKV is named by its workbench: nokv:WORKBENCH")
@@ -75,19 +75,15 @@ func Parse(text string) (Location, error) {
 // server takes a server's URL, which may not hold a password: a command line is seen by
 // every process of the machine. PGPASSFILE, a service file and the environment may.
 func server(text string) (Location, error) {
-	u, err := url.Parse(text)
-	if err != nil && strings.Contains(text, "@") {
-		return Location{}, invalid("the PostgreSQL URL is not valid; special characters in a user name or password must be percent-encoded")
+	at, err := pgurl.Parse(text)
+	if err != nil {
+		return Location{}, invalid(err.Error())
 	}
-	if err != nil || u.Opaque != "" {
-		return Location{}, invalid("a PostgreSQL server is named as postgres://HOST/DATABASE")
-	}
-	_, held := u.User.Password()
-	if held || u.Query().Has("password") {
+	if at.HasPassword() {
 		return Location{}, hold.Refuse(hold.KindUsage, "password_on_command_line",
 			"the URL holds a password, and a command line is no place for one: put the URL into LOOPX_MIGRATE_POSTGRES, or use PGPASSFILE, a service file or PGPASSWORD; nothing was connected to")
 	}
-	return Location{Kind: authority.KindPostgreSQL, Server: pgurl.Conceal(text)}, nil
+	return Location{Kind: authority.KindPostgreSQL, Server: at.Conceal()}, nil
 }
 
 func invalid(sentence string) error {

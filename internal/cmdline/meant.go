@@ -10,6 +10,7 @@ import (
 
 	"github.com/xrash/smetrics"
 
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
@@ -256,8 +257,22 @@ func checkStore(value string) (wrong, meant string) {
 	return "", ""
 }
 
-// HoldsPassword reports whether a word of a line has a password for a server, which no answer may repeat. What begins as
-// a port does and goes on otherwise is one, too, with a character that should have been escaped.
-var HoldsPassword = regexp.MustCompile(`://[^/?@\s]*:[0-9]*([^0-9/?@\s][^@\s]*)?@|(?i)password\s*=`).MatchString
+// HoldsPassword reports whether a word of a line has a password for a server, which no answer may repeat.
+var HoldsPassword = pgurl.MayHoldPassword
 
 func secret(words []string) bool { return slices.ContainsFunc(words, HoldsPassword) }
+
+// masked replaces the words that may hold a password. A flag keeps its name.
+func masked(words []string) []string {
+	words = slices.Clone(words)
+	for i, word := range words {
+		if !HoldsPassword(word) {
+			continue
+		}
+		words[i] = "postgres://***"
+		if flag, _, has := strings.Cut(word, "="); has && strings.HasPrefix(flag, "-") && !strings.Contains(flag, ":") {
+			words[i] = flag + "=" + words[i]
+		}
+	}
+	return words
+}

@@ -58,6 +58,13 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 	if refused == nil {
 		return line, nil
 	}
+	if secret(typed) { // a refusal quotes the word that is wrong
+		if _, again := read(&program, masked(typed), values); again != nil {
+			refused.Sentence = again.Sentence
+		} else {
+			refused.Sentence = "an argument that may hold a password is not valid here"
+		}
+	}
 	// One mistake may hide the next, and a line that would be refused again helps nobody.
 	meant := refused.Meant
 	for range 5 {

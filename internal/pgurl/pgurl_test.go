@@ -2,6 +2,7 @@ package pgurl
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -18,7 +19,7 @@ func TestConcealedPasswordReachesOnlyTheDriver(t *testing.T) {
 		if public != c.public {
 			t.Errorf("%s is shown as %s, want %s", c.given, public, c.public)
 		}
-		config, err := pgconn.ParseConfig(Reveal(public))
+		config, err := pgconn.ParseConfig(reveal(t, public))
 		if err != nil || config.Password != c.password || config.User != "ops" || config.Database != "loopx" {
 			t.Errorf("%s: the driver gets %+v, %v", c.given, config, err)
 		}
@@ -28,12 +29,15 @@ func TestConcealedPasswordReachesOnlyTheDriver(t *testing.T) {
 func TestPasswordIsForOneRoleOnOneServer(t *testing.T) {
 	Conceal("postgres://ops:secret@e.example/loopx")
 	for _, other := range []string{"postgres://ops@f.example/loopx", "postgres://ops@e.example:1/loopx", "postgres://app@e.example/loopx",
-		"postgres://ops@e.example/loopx?host=f.example", "postgres://ops:own@e.example/loopx"} {
-		if got := Reveal(other); got != other {
+		"postgres://ops@e.example/loopx?host=f.example"} {
+		if got := reveal(t, other); got != other {
 			t.Errorf("%s became %s", other, got)
 		}
 	}
-	if got := Reveal("postgres://ops@e.example/scratch"); got != "postgres://ops@e.example/scratch?password=secret" {
+	if got := reveal(t, "postgres://ops:own@e.example/loopx"); got != "postgres://ops@e.example/loopx?password=own" {
+		t.Errorf("a password of its own: %s", got)
+	}
+	if got := reveal(t, "postgres://ops@e.example/scratch"); got != "postgres://ops@e.example/scratch?password=secret" {
 		t.Errorf("another database of the server: %s", got)
 	}
 }
@@ -52,7 +56,60 @@ func TestConcealArguments(t *testing.T) {
 	if want := []string{"--postgres=" + plain, "--to", plain, "postgres://u:p@h/db", "--", keyed}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got := Reveal(plain); got != keyed {
+	if got := reveal(t, plain); got != keyed {
 		t.Errorf("the driver gets %s", got)
+	}
+}
+
+func reveal(t *testing.T, text string) string {
+	t.Helper()
+	a, err := Parse(text)
+	if err != nil {
+		t.Fatalf("%s: %v", text, err)
+	}
+	return a.Reveal()
+}
+
+func TestRefusalsNameTheCause(t *testing.T) {
+	const url = "postgres://ops@db.example/loopx"
+	for text, cause := range map[string]string{
+		url + "?sslmode=no-verify":                "sslmode must be one of disable, allow",
+		url + "?hostaddr=192.0.2.1":               "hostaddr is not supported",
+		url + "?sslcrl=/etc/crl.pem":              "sslcrl is not supported",
+		url + "?ssl_min_protocol_version=TLSv1.3": "ssl_min_protocol_version is not supported",
+		url + "?connect_timeout=5s":               "connect_timeout must be",
+		url + "?sslmode":                          "NAME=VALUE",
+		url + "?password=a&Zq=b":                  "follows a password",
+		url + "?options=-c x":                     "white space",
+		url + "%":                                 "%25",
+		`"` + url:                                 "quotation mark",
+		"jdbc:postgresql://db.example/loopx":      "postgres://HOST/DATABASE",
+		"postgres://ops:2024/Zq@db.example/loopx": "percent-encoded",
+		"postgres://ops:Zq":                       "port",
+		"postgres://[::1/loopx":                   "IPv6",
+		"host=a,b port=1,2,3":                     "one for each host",
+		"host=db password=a Zq":                   "single quotes",
+		"dbname=postgres://ops:Zq@db/loopx":       "dbname",
+	} {
+		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), cause) || strings.Contains(err.Error(), "Zq") {
+			t.Errorf("%s: %v, want %q", text, err, cause)
+		}
+	}
+}
+
+func TestSpellingsThatPeoplePaste(t *testing.T) {
+	const url = "postgres://ops@h.example/loopx"
+	for text, want := range map[string]string{
+		url + "\r": url, " " + url + "\n": url, `"` + url + `"`: url, "'" + url + "'\r\n": url, "\ufeff" + url: url,
+		"POSTGRES://ops@h.example/loopx":                     url,
+		"postgres://ops@tenant:p@ss@h.example/loopx":         "postgres://ops%40tenant@h.example/loopx",
+		"postgres://h.example:5432/loopx?user=ops@a.example": "postgres://h.example:5432/loopx?user=ops@a.example",
+		"postgres://ops@[::1]:1,h.example:2/loopx":           "postgres://ops@[::1]:1,h.example:2/loopx",
+		"postgres://%2Frun%2Fpg/loopx?password=x&work_mem=1": "postgres://%2Frun%2Fpg/loopx?work_mem=1",
+		"user=ops password=x":                                "postgres:///?user=ops",
+	} {
+		if a, err := Parse(text); err != nil || a.Conceal() != want {
+			t.Errorf("%q is %q, %v; want %q", text, a.public, err, want)
+		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
 // ourMark starts every message that functions of ours raise.
@@ -53,6 +54,7 @@ var whatToDo = map[string]string{
 	"28000":         "the server does not let this role log in from this host or in this way; check its pg_hba.conf",
 	"28P01":         "the password is wrong or missing, or there is no such role; check PGPASSFILE or PGPASSWORD",
 	"3D000":         "there is no such database; check the last part of the URL",
+	"53100":         "the disk of the database server is full; free some space there",
 	"53300":         "the server or this role has too many connections; close some, or raise the limit",
 	"57014":         "a statement was cancelled, by a user or by statement_timeout; raise statement_timeout for this role",
 	codeLockTimeout: "another session held a lock for too long; pg_stat_activity lists open transactions",
@@ -140,17 +142,12 @@ func kindOf(err error) string {
 	var timeout net.Error
 	var dns *net.DNSError
 	var errno syscall.Errno
-	var file *fs.PathError
 	var certificate *tls.CertificateVerificationError
 	switch {
-	case errors.As(err, &parse) && errors.As(err, &file):
-		return "a file that the URL or the environment names for TLS (sslrootcert, sslcert, sslkey) cannot be read: " + file.Err.Error()
-	case errors.As(err, &parse) && strings.Contains(err.Error(), "unable to add CA to cert pool"):
-		return "the file that sslrootcert names holds no certificate"
 	case errors.As(err, &certificate):
 		return "the server's certificate could not be verified; check sslrootcert and the host name in the URL"
 	case errors.As(err, &parse):
-		return "the connection string is not valid"
+		return pgurl.Explain(err)
 	case errors.As(err, &dns):
 		return "the host name cannot be resolved"
 	case errors.As(err, &errno):

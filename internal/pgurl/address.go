@@ -1,0 +1,88 @@
+package pgurl
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+	"sync"
+)
+
+// Address is a connection string that was read.
+type Address struct {
+	// public is a URL without secrets. The rest keeps its spelling, because URLs enter plan digests.
+	public   string
+	role     string            // the part of public that names the role, with its @
+	settings map[string]string // decoded; the last of a name counts
+	secrets  map[string]string
+}
+
+var (
+	scheme   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^["']?(jdbc:)?postgres(ql)?(\+\w+)?:`) })
+	keywords = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:^["']?|\s)([\w.]+)\s*=`) })
+)
+
+var errForm = errors.New("a PostgreSQL server is named as postgres://HOST/DATABASE")
+
+// Is reports whether a text is meant as a connection string, valid or not.
+func Is(text string) bool {
+	text = trim(text)
+	if scheme().MatchString(text) {
+		return true
+	}
+	names := keywords().FindAllStringSubmatch(text, -1)
+	for _, name := range names {
+		if known(name[1]) {
+			return strings.HasPrefix(text, names[0][0])
+		}
+	}
+	return false
+}
+
+// trim removes what environment files and editors leave around a value: white space, a byte order mark and quotes.
+func trim(text string) string {
+	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+	if n := len(text); n > 1 && text[0] == text[n-1] && strings.ContainsAny(text[:1], `"'`) {
+		return strings.TrimSpace(text[1 : n-1])
+	}
+	return text
+}
+
+// Parse reads a URL or a keyword/value string. It opens no file and looks up no name.
+func Parse(text string) (a Address, err error) {
+	if !Is(text) {
+		return a, errForm
+	}
+	text = trim(text)
+	switch {
+	case strings.ContainsAny(text[:1], `"'`):
+		return a, errors.New("the connection string begins with a quotation mark that is not closed")
+	case !scheme().MatchString(text):
+		if text, err = fromKeywords(text); err != nil {
+			return a, err
+		}
+	}
+	return parseURL(text)
+}
+
+// Host, Port and Database are empty where the environment or a service file decides.
+func (a Address) Host() string { return a.settings["host"] }
+
+// Port is a list if Host is one.
+func (a Address) Port() string { return a.settings["port"] }
+
+// Database is the name of the database.
+func (a Address) Database() string { return a.settings["dbname"] }
+
+// WithoutRole is the URL without secrets and without the role before its host.
+func (a Address) WithoutRole() string { return strings.Replace(a.public, "://"+a.role, "://", 1) }
+
+// SameDatabase reports whether two connection strings name one database, whatever their roles and TLS settings.
+func SameDatabase(a, b string) bool {
+	first, errFirst := Parse(a)
+	second, errSecond := Parse(b)
+	return errFirst == nil && errSecond == nil && first.location() == second.location()
+}
+
+func (a Address) location() [4]string {
+	return [4]string{a.Host(), a.Port(), a.Database(), a.settings["service"]}
+}
