@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -139,10 +141,12 @@ func (w Workload) Encode() ([]byte, error) {
 // not valid, ids that occur twice and operations that refer to none before are a *WorkloadError.
 func ReadWorkload(in io.Reader) (Workload, error) {
 	lines := bufio.NewScanner(in)
-	lines.Buffer(nil, 16<<20)
+	const longest = 16 << 20
+	lines.Buffer(nil, longest)
 	w := Workload{Origin: "file"}
 	known := map[string]bool{}
-	for n := 1; lines.Scan(); n++ {
+	n := 1
+	for ; lines.Scan(); n++ {
 		if n == 1 {
 			if err := manifest.CheckFormat("the workload", lines.Bytes(), WorkloadSchema); err != nil {
 				return w, err
@@ -164,7 +168,9 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 		known[o.ID] = true
 		w.Operations = append(w.Operations, o)
 	}
-	if err := lines.Err(); err != nil {
+	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
+		return w, &WorkloadError{n, "it exceeds the limit of " + system.MiB(longest) + " a line"}
+	} else if err != nil {
 		return w, err
 	}
 	if len(w.Operations) == 0 {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -122,12 +122,11 @@ func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, r
 
 // database is the URL of a server without the role: a preview may be executed by somebody else, and not elsewhere.
 func database(server string) string {
-	at, err := url.Parse(server)
+	at, err := pgurl.Parse(server)
 	if err != nil {
 		return server
 	}
-	at.User = nil
-	return at.String()
+	return at.WithoutRole()
 }
 
 func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -87,15 +87,15 @@ func stands(answer child.Answer, code string) bool {
 
 // destination is a digest of the database and tenant that a Goal moves to, "" for a store on its host.
 func (a *agent) destination(item fleet.Item, plan fleet.Plan) string {
-	server, err := url.Parse(a.Postgres)
+	server, err := pgurl.Parse(a.Postgres)
 	if err != nil || item.Verb != fleet.Cutover || plan.Target != "postgresql" || a.Postgres == "" {
 		return ""
 	}
-	host := cmp.Or(server.Query().Get("host"), server.Hostname())
+	host := server.Host()
 	if host == "" || host == "localhost" || strings.HasPrefix(host, "/") || net.ParseIP(host).IsLoopback() {
 		host += " on " + system.Host()
 	}
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, host, cmp.Or(server.Query().Get("port"), server.Port(), "5432"), server.Path, a.Tenant)))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, host, cmp.Or(server.Port(), "5432"), strings.TrimSuffix("/"+server.Database(), "/"), a.Tenant)))
 }
 
 func (a *agent) target(kind string) (string, error) {

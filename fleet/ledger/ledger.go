@@ -17,6 +17,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
 // Ledger is an open database of a fleet.
@@ -75,9 +76,17 @@ func config(url string) (*pgxpool.Config, error) {
 	if url == "" {
 		return nil, hold.Refuse(hold.KindUsage, "database_required", "which database? Give --database, or set LOOPX_FLEET_DATABASE")
 	}
-	settings, err := pgxpool.ParseConfig(url)
+	invalid := func(why string) error { return hold.Refuse(hold.KindUsage, "database_url", "--database: %s", why) }
+	at, err := pgurl.Parse(url)
 	if err != nil {
-		return nil, hold.Refuse(hold.KindUsage, "database_url", "--database is no address of a PostgreSQL database") // the error may hold a password
+		return nil, invalid(err.Error())
+	}
+	settings, err := pgxpool.ParseConfig(at.Reveal())
+	if err != nil {
+		return nil, invalid(pgurl.Explain(err))
+	}
+	if err := pgurl.KeepSettings(settings.ConnConfig.RuntimeParams); err != nil {
+		return nil, invalid(err.Error())
 	}
 	settings.ConnConfig.RuntimeParams["application_name"] = "loopx-fleet"
 	// Whoever leaves a transaction open, as a stolen role can, keeps nobody waiting for ever; nor do we.
