@@ -17,8 +17,8 @@ import (
 // Release is a LoopX version as LoopX prints it, such as "1.2.4".
 type Release string
 
-// Newest is the last release that the table describes. Later ones are assumed
-// to keep its capabilities until a trial shows otherwise.
+// Newest is the last release that has been run. Later ones are assumed to keep
+// its capabilities, except as the table says, until a trial shows otherwise.
 const Newest Release = "2.1.1"
 
 // span is the releases from since up to, but not including, until.
@@ -59,6 +59,11 @@ var (
 	}
 	// The last patch release of each series.
 	series = []Release{"1.0.5", "1.1.0", "1.2.4", "1.3.1", "1.4.2", "2.0.0", Newest}
+
+	// The rest of the table is read from LoopX's source and release notes, and has not been run.
+	seriesRead = []Release{"2.2.0", "2.3.0", "2.4.1"}
+	// That these came with 2.3 is inferred, so they are not held against 2.2: its trial decides.
+	fieldsRead = map[string]Release{"material_change_scope": "2.3.0", "material_change_scope_generations": "2.3.0"}
 )
 
 // numbers are major, minor and patch. A suffix such as "rc1" is ignored.
@@ -80,15 +85,29 @@ func (r Release) before(other Release) bool { return slices.Compare(r.numbers(),
 
 func (r Release) in(s span) bool { return !r.before(s.since) && (s.until == "" || r.before(s.until)) }
 
-// Known reports whether the table describes the release. It does not describe
-// pre-releases, development builds or later patch releases.
-func (r Release) Known() bool {
-	n := r.numbers()
-	if string(r) != fmt.Sprintf("%d.%d.%d", n[0], n[1], n[2]) {
-		return false
+// Known reports whether the table is tested for the release, so that it needs no trial.
+func (r Release) Known() bool { return r.among(series) || r.plain() && r.numbers()[0] == 0 }
+
+// Read reports whether the table has the release from LoopX's source alone.
+func (r Release) Read() bool { return r.among(seriesRead) }
+
+// Untested says why a release that is not Known gets a trial.
+func (r Release) Untested() string {
+	if r.Read() {
+		return "LoopX " + string(r) + " is known from its source only"
 	}
-	return n[0] == 0 || slices.ContainsFunc(series, func(last Release) bool {
-		return slices.Equal(n[:2], last.numbers()[:2]) && !last.before(r)
+	return "LoopX " + string(r) + " is not a known release"
+}
+
+// plain is false for pre-releases and development builds.
+func (r Release) plain() bool {
+	n := r.numbers()
+	return string(r) == fmt.Sprintf("%d.%d.%d", n[0], n[1], n[2])
+}
+
+func (r Release) among(lastPatches []Release) bool {
+	return r.plain() && slices.ContainsFunc(lastPatches, func(last Release) bool {
+		return slices.Equal(r.numbers()[:2], last.numbers()[:2]) && !last.before(r)
 	})
 }
 
@@ -134,6 +153,7 @@ const (
 	TrialFailed     = "loopx_trial_failed"
 	CheckFailed     = "loopx_check_failed"
 	NotUsable       = "loopx_not_usable"
+	HookMismatch    = "loopx_hook_mismatch"
 )
 
 // IsProblem reports whether a hold is about the installed LoopX.
@@ -153,6 +173,9 @@ func (r Release) Problem(l Layout) *Problem {
 		return problem(JournalOutdated, "cannot open a journal in format v0; migrate the Goal to SQLite, or run loopx authority-archive upgrade --execute")
 	}
 	if unknown := unknownFields(l.Fields); len(unknown) > 0 && r.Known() {
+		if since := fieldsRead[unknown[0]]; since != "" && !slices.ContainsFunc(unknown, func(field string) bool { return fieldsRead[field] == "" }) {
+			return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade LoopX to "+string(since)+" or later")
+		}
 		return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade to the LoopX that wrote it, which is newer than "+string(Newest))
 	}
 	// The first unmet need is the reason; the remedy has to meet all of them.
