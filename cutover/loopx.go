@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -15,14 +16,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
+// installation is LoopX as it resolves in the Goal's project.
+func (f *Flow) installation() *loopx.Installation { return f.LoopX.In(f.Registration.Project) }
+
 // checker finds the installed LoopX. Its Release is empty if there is none.
 func (f *Flow) checker(ctx context.Context) (check.Checker, error) {
-	program, err := f.LoopX.Find(ctx)
+	program, err := f.installation().Find(ctx)
 	if err != nil && ctx.Err() == nil {
 		err = &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
 			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err)}
 	}
-	return check.Checker{Program: program, Installation: f.LoopX, Goal: f.Goal()}, err
+	return check.Checker{Program: program, Installation: f.installation(), Goal: f.Goal()}, err
 }
 
 // liveForLoopX plans over a live source, with the holds of the installed LoopX.
@@ -51,7 +55,7 @@ func (a asked) liveForLoopX(ctx context.Context) (Plan, error) {
 		l.Fence, projection = fence.WriterFenceSchema, head.WithOldestContract(projection)
 		p.Effects = []string{"write the writer fence and the list of Todo fields as LoopX reads them before 1.4"}
 	}
-	problem, err := c.Planned(ctx, l, projection)
+	problem, err := judgeLoopX(ctx, c, &p, l, projection, files)
 	a.addProblem(&p, c.Release, problem)
 	return p, err
 }
@@ -82,8 +86,10 @@ func (a asked) promotionForLoopX(ctx context.Context, p *Plan, source side.Ref) 
 	if err != nil && Held(*p) == nil {
 		return err
 	}
-	problem, err := c.Planned(ctx, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: a.now.Observation.WriterFence.Schema}, projection)
-	if problem != nil && !waived(a.now.Snapshot.Manifest, c.Release, problem.Code) {
+	m := a.now.Snapshot.Manifest
+	problem, err := judgeLoopX(ctx, c, p, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: a.now.Observation.WriterFence.Schema},
+		projection, a.f.Goal().Store(m, side.Source).Traits().Files)
+	if problem != nil && !waived(m, c.Release, problem.Code) {
 		a.addProblem(p, c.Release, problem)
 	}
 	return err
@@ -96,10 +102,39 @@ func (a asked) rollbackForLoopX(ctx context.Context, c check.Checker, p *Plan, o
 	}
 	// This hold is raised for any LoopX as long as none is known.
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
-	problem, err := c.Planned(ctx, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: a.now.Snapshot.Manifest.Selector.Present,
-		Fence: a.now.Observation.WriterFence.Schema}, projection)
+	problem, err := judgeLoopX(ctx, c, p, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: a.now.Snapshot.Manifest.Selector.Present,
+		Fence: a.now.Observation.WriterFence.Schema}, projection, false)
 	a.addProblem(p, c.Release, problem)
 	return err
+}
+
+// judgeLoopX says why LoopX could not work on a head in a layout: by what is known of its release, and
+// for a release that is not tested by a trial. What the trial shows besides goes into the plan.
+func judgeLoopX(ctx context.Context, c check.Checker, p *Plan, l loopx.Layout, projection authority.Canonical, imported bool) (*loopx.Problem, error) {
+	problem, err := c.Planned(ctx, l, projection)
+	if problem != nil || err != nil || projection == nil {
+		return problem, err
+	}
+	added := slices.IndexFunc(p.Holds, func(h hold.Hold) bool { return h.Code == "contract_unknown" && h.Acceptable && !h.Accepted })
+	if added >= 0 {
+		l = check.Local(l)
+	}
+	if !c.Tries(l.Kind) {
+		return nil, nil
+	}
+	trial, err := c.Try(ctx, l, projection, imported)
+	if trial.Problem != nil || err != nil {
+		return trial.Problem, err
+	}
+	if trial.Untried != "" {
+		p.Notes = append(p.Notes, Note{Label: "Trial", Text: trial.Untried})
+	}
+	if added >= 0 {
+		p.Notes = append(p.Notes, Note{Label: "Fields", Text: strings.ReplaceAll(p.Holds[added].Record, ",", ", ") + " are copied unchanged; " +
+			c.Name() + " reads them, and LoopX " + string(loopx.Newest) + " does not"})
+		p.Holds = slices.Delete(p.Holds, added, added+1)
+	}
+	return nil, nil
 }
 
 // addProblem adds a hold that can be accepted, since agents may use another installation.
@@ -150,7 +185,7 @@ func returning(m *manifest.Manifest, r Request, release loopx.Release) (manifest
 // chooseFormats records in the intent what the plan chose, so that a resumed
 // command writes the same whichever LoopX it finds.
 func (w *walk) chooseFormats() {
-	release, intent := w.f.LoopX.Found(), w.m.Intent
+	release, intent := w.f.installation().Found(), w.m.Intent
 	switch {
 	case release == "" || accepted(w.m, hold.TargetRewound):
 	case intent.Command == CommandRollback:

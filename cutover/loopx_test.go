@@ -33,7 +33,7 @@ func (r *rig) installLoopX(release, body string) {
 		r.Fatal(err)
 	}
 	r.flow.LoopX = &loopx.Installation{Program: path, SkipCheck: body == ""}
-	if _, err := r.flow.LoopX.Find(r.Context()); err != nil {
+	if _, err := r.flow.LoopX.In(r.flow.Registration.Project).Find(r.Context()); err != nil {
 		r.Fatal(err)
 	}
 }

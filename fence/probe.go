@@ -34,6 +34,8 @@ type CommandProbe struct {
 	// Wait is an argument with which the command prints a blank when it has started, and tries when a byte
 	// comes on its standard input. Without that byte it must not write. It is empty for one that cannot wait.
 	Wait string
+	// Dir is the process's working directory; "" is that of this process.
+	Dir string
 }
 
 // probeTime is how long a writer may take to be refused. LoopX waits up to 30 s for a
@@ -106,7 +108,7 @@ func (p CommandProbe) start(ctx context.Context) *started {
 	s := &started{CommandProbe: p, kill: kill, ended: make(chan struct{}), said: printed{first: make(chan struct{})}}
 	cmd := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
 	system.Group(cmd) // Ctrl-Z must not stop a process that the stall waits for
-	cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Environment, &s.said, time.Second
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Dir, p.Environment, &s.said, time.Second
 	if p.Wait != "" {
 		cmd.Args = append(cmd.Args, p.Wait)
 		s.input, s.err = cmd.StdinPipe()

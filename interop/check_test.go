@@ -143,8 +143,8 @@ func TestUnknownReleaseIsTriedOnACopy(t *testing.T) {
 	t.Parallel()
 	d := fixtureDesk(t, promotedV0, newest)
 	d.rewrite(d.registry(), `"status": "active",`, `"status": "active", "activation": {"schema_version": "loopx_goal_activation_v1", "state": "active"},`)
-	d.wrap(posesAs("2.4.0") + `case "$*" in *task-lease*) echo '{"ok":false,"error_code":"lease_schema_retired"}'; exit 1; esac; exec "$real" "$@"`)
-	d.refuses(cutoverTo("sqlite:"), "loopx_trial_failed", "task-lease acquire answered lease_schema_retired")
+	d.wrap(posesAs("2.4.0") + `case "$*" in */sqlite/*task-lease*) echo '{"ok":false,"error_code":"lease_schema_retired","error":"no such lease"}'; exit 1; esac; exec "$real" "$@"`)
+	d.refuses(cutoverTo("sqlite:"), "loopx_trial_failed", "task-lease acquire answered lease_schema_retired: no such lease; LoopX 2.1.1 is tested and can read")
 
 	d.install(newest)
 	d.wrap(posesAs("2.4.0") + `exec "$real" "$@"`)

@@ -73,7 +73,8 @@ func (p *Program) Ask(ctx context.Context) {
 		p.Version = string(loopx.Packaged(p.Path))
 		return
 	}
-	p.Version, p.SQLite = loopx.AskNode(ctx, p.Path)
+	node := loopx.AskNode(ctx, p.Path)
+	p.Version, p.SQLite = node.Version, node.SQLite
 	if !sqlitestore.AdmittedByLoopX(p.SQLite) {
 		p.Reason = "node_cannot_open_sqlite"
 	}

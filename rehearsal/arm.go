@@ -107,9 +107,7 @@ func (r *run) layOne(ctx context.Context, a *arm) (err error) {
 	if a.flow, err = r.Flow(a.at.place, a.at.registration); err != nil {
 		return err
 	}
-	if a.flow.LoopX == nil && r.LoopX != nil {
-		a.flow.LoopX = &loopx.Installation{Program: r.LoopX.Path, SkipCheck: true}
-	}
+	a.flow.LoopX = cmp.Or(a.flow.LoopX, r.installed)
 	a.flow.Tenant = cmp.Or(a.at.tenant, a.flow.Tenant)
 	if a.kind != authority.KindPostgreSQL && a.at.tenant == "" {
 		a.flow.Server, a.flow.Tenant = "", "" // or it would take the PostgreSQL arm for another root's copy of its Goal
@@ -223,10 +221,11 @@ func (r *run) execute(ctx context.Context, a *arm, request cutover.Request) (cut
 	request.OperationID = r.ID + "-" + request.Command // the same in every arm, since an import writes it into its row
 	preview, err := a.flow.Run(ctx, request)
 	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 &&
-		!slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return !h.Acceptable || h.Code == loopx.TooOld }) {
+		!slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return !h.Acceptable || h.Code == loopx.TooOld || h.Code == loopx.HookMismatch }) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptedOnCopy(h.Code, h.Record))
-			if !strings.HasPrefix(h.Record, madeUp) && !slices.Contains(r.lasting, h.Record) {
+			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known() // the migration's own trial lifts it
+			if !tried && !strings.HasPrefix(h.Record, madeUp) && !slices.Contains(r.lasting, h.Record) {
 				r.holds[h.Code+":"+h.Record] = true
 			}
 		}

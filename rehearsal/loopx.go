@@ -2,8 +2,6 @@ package rehearsal
 
 import (
 	"context"
-	"errors"
-	"path/filepath"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -12,8 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	loopxcheck "github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -23,10 +22,11 @@ import (
 // byLoopX says that LoopX's own program found it.
 const byLoopX = "loopx"
 
-// Names of the checks that LoopX's own program makes.
+// Names of the checks that LoopX's own program makes, besides those of its readers.
 const (
+	checkHook  = "loopx_hook"  // whether exec would take it
 	checkReads = "loopx_reads" // what it lists, against the head of the arm
-	checkWorks = "loopx_works" // what it writes, against what package coordination writes
+	checkWorks = "loopx_works" // what it writes, against the control and against package coordination
 )
 
 // greet has LoopX read the source's copy, before anything is made of it. A program that cannot
@@ -38,43 +38,84 @@ func (r *run) greet(ctx context.Context) (err error) {
 	if r.loopxRegistry, err = system.ReadFile(r.LoopX.Registry); err != nil {
 		return &fence.RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read"}
 	}
-	t, err := r.trial(ctx, r.base, r.kind, "source", "source")
+	r.installed = r.LoopX.installation(r.Registration.Project)
+	if r.program, err = r.installed.Find(ctx); err != nil {
+		return unanswered(err)
+	}
+	if r.program.Release == "" {
+		return notUsable(r.program.Missing, nil)
+	}
+	r.report.Environment.LoopX = string(r.program.Release)
+	r.hook()
+	if reads, err := r.readable(ctx, r.base, r.kind, "source"); !reads {
+		return err
+	}
+	t, err := r.trial(ctx, r.base, r.kind, "source", "source", nil)
 	if err != nil {
 		return err
 	}
 	defer side.Closing(t, &err)
-	if r.report.Environment.LoopX, err = t.version(ctx); err != nil {
-		return err
-	}
-	if outdated, err := t.outdated(ctx); outdated || err != nil {
-		return err
-	}
-	list, err := t.goal(ctx, "todo", "list")
+	list, err := t.List(ctx)
 	if err != nil {
-		return err
+		return unanswered(err)
 	}
-	if code := list.Code(); code != "" {
-		return notUsable("LoopX "+r.report.Environment.LoopX+" cannot read the goal ("+code+")", nil)
+	if refusal := t.Refusal(list); refusal != "" {
+		return notUsable("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+refusal, nil)
 	}
-	return t.compare(ctx, list)
+	return t.compare(ctx, checkReads, list)
+}
+
+// hook fails a rehearsal of PostgreSQL with a LoopX that exec would refuse.
+func (r *run) hook() {
+	if r.Server == nil {
+		return
+	}
+	if problem := (check.Checker{Program: r.program}).Hook(); problem != nil {
+		v := newVerdict(checkHook, string(authority.KindPostgreSQL))
+		v.Compared++
+		v.differs(parity.Difference{Code: problem.Code, Values: map[string]string{byLoopX: problem.Detail}})
+		r.report.Verdicts, r.unhooked = append(r.report.Verdicts, v.CheckVerdict), problem.Detail
+	}
+}
+
+// readable reports whether this release can be asked about a copy. A format that it no longer reads is
+// a reason to migrate, so that is noted and fails nothing.
+func (r *run) readable(ctx context.Context, at copied, kind authority.Kind, arm string) (bool, error) {
+	why := ""
+	switch {
+	case kind == authority.KindPostgreSQL && gateway.Supported() != nil:
+		why = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
+	case kind == authority.KindPostgreSQL:
+		why = r.unhooked
+	case kind == authority.KindFile || kind == authority.KindLegacy:
+		c := check.Checker{Program: r.program, Goal: &side.Goal{Place: at.place, Folder: manifest.Open(at.place), Stores: r.Stores}}
+		problem, err := c.Current(ctx, manifest.Binding{Kind: kind}, fence.Observation{})
+		if err != nil {
+			return false, err
+		}
+		if problem != nil && (problem.Code == loopx.JournalOutdated || problem.Code == loopx.LegacyReadOnly && !r.program.Release.ReadsLegacy()) {
+			why = problem.Detail
+		}
+	}
+	if why != "" {
+		r.leaveOnce("LoopX on the "+string(kind)+" copy of arm "+arm, why)
+	}
+	return why == "", nil
 }
 
 // tryLoopX has LoopX read a copy of each arm and work there, as it will after the migration.
 func (r *run) tryLoopX(ctx context.Context) error {
+	var onControl *check.Work
 	for _, a := range r.standing() {
 		if r.LoopX == nil || a.role == aside {
 			continue
 		}
-		err := r.phase(ctx, a, "loopx", func() (err error) {
-			t, err := r.trial(ctx, a.at, a.kind, a.name, a.name)
-			if err != nil {
-				return err
+		err := r.phase(ctx, a, "loopx", func() error {
+			work, err := r.tryArm(ctx, a, onControl)
+			if a.role == control {
+				onControl = work
 			}
-			defer side.Closing(t, &err)
-			if outdated, err := t.outdated(ctx); outdated || err != nil {
-				return err
-			}
-			return errors.Join(t.reads(ctx), t.works(ctx))
+			return unanswered(err)
 		})
 		if err != nil {
 			return err
@@ -83,219 +124,178 @@ func (r *run) tryLoopX(ctx context.Context) error {
 	return nil
 }
 
+// tryArm returns nil where LoopX cannot work on the arm.
+func (r *run) tryArm(ctx context.Context, a *arm, onControl *check.Work) (_ *check.Work, err error) {
+	if reads, err := r.readable(ctx, a.at, a.kind, a.name); !reads {
+		return nil, err
+	}
+	t, err := r.trial(ctx, a.at, a.kind, a.name, a.name, func(t *trial) error { return t.model(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	defer side.Closing(t, &err)
+	if err := t.reads(ctx, checkReads); err != nil {
+		return nil, err
+	}
+	if a.kind == authority.KindLegacy {
+		r.leave("work of LoopX on arm "+a.name, "its writes are compared in stores only")
+		return nil, nil
+	}
+	before, err := t.head(ctx)
+	if err != nil {
+		return nil, err
+	}
+	work, err := t.Work(ctx, before.Projection)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case a.role == control:
+		onControl = &work // what the source refuses is the Goal's own policy
+	case onControl == nil && r.kind != authority.KindLegacy && work.Refused() != nil: // this release cannot open the source
+		goal := &side.Goal{Place: a.at.place, Registration: r.Registration, Stores: r.Stores}
+		goal.Registration.Path, goal.Registration.StateFile = r.LoopX.Registry, a.at.registration.StateFile
+		onControl = check.Checker{Program: r.program, Goal: goal}.Control(ctx, t.Session, loopx.Layout{Kind: a.kind}, before.Projection)
+	}
+	return &work, t.judge(ctx, work, onControl)
+}
+
 // readsAgain has LoopX read what came back.
 func (r *run) readsAgain(ctx context.Context, a *arm) (err error) {
 	if r.LoopX == nil {
 		return nil
 	}
-	t, err := r.trial(ctx, a.at, r.kind, a.name, "back-"+a.name)
+	if reads, err := r.readable(ctx, a.at, r.kind, a.name); !reads {
+		return err
+	}
+	t, err := r.trial(ctx, a.at, r.kind, a.name, "back-"+a.name, nil)
 	if err != nil {
 		return err
 	}
 	defer side.Closing(t, &err)
-	if outdated, err := t.outdated(ctx); outdated || err != nil {
-		return err
-	}
 	if a.kind == authority.KindPostgreSQL { // it reads the store that came back, not the server
-		t.listing = checkReads + "_after_rollback"
+		return t.reads(ctx, checkReads+"_after_rollback")
 	}
-	return t.reads(ctx)
+	return t.reads(ctx, checkReads)
 }
 
-// trial is LoopX on a copy of an arm.
-type trial struct {
-	*session
-	run  *run
-	kind authority.Kind
-	arm  string
-	// listing names the check of what LoopX lists.
-	listing string
-}
-
-// trial copies a copy, so that nothing that LoopX does there is in an arm.
-func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, folder string) (*trial, error) {
-	at, err := r.clone(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder))
+func (t *trial) reads(ctx context.Context, name string) error {
+	list, err := t.List(ctx)
 	if err != nil {
-		return nil, err
+		return unanswered(err)
 	}
-	if err := r.Guard.Copy(at.dir); err != nil {
-		return nil, err
-	}
-	var gateway []string
-	if kind == authority.KindPostgreSQL {
-		if gateway, err = r.serve(at); err != nil {
-			return nil, err
-		}
-	}
-	l, err := r.LoopX.install(at, r.loopxRegistry, []string{south, north, owner})
-	if err != nil {
-		return nil, err
-	}
-	l.Env = append(l.Env, gateway...)
-	return &trial{l, r, kind, arm, checkReads}, nil
-}
-
-// outdated reports whether the copy is in a format that this release no longer reads. That is
-// a reason to migrate, so it is noted and fails nothing.
-func (t *trial) outdated(ctx context.Context) (bool, error) {
-	if t.kind != authority.KindFile && t.kind != authority.KindLegacy {
-		return false, nil
-	}
-	release := loopx.Release(t.run.report.Environment.LoopX)
-	c := loopxcheck.Checker{Program: loopx.Program{Release: release},
-		Goal: &side.Goal{Place: t.at.place, Folder: manifest.Open(t.at.place), Stores: t.run.Stores}}
-	problem, err := c.Current(ctx, manifest.Binding{Kind: t.kind}, fence.Observation{})
-	if problem == nil || problem.Code != loopx.JournalOutdated && (problem.Code != loopx.LegacyReadOnly || release.ReadsLegacy()) {
-		return false, err
-	}
-	t.run.leave("LoopX on the "+string(t.kind)+" copy of arm "+t.arm, problem.Detail)
-	return true, nil
-}
-
-func (t *trial) head(ctx context.Context) (authority.Head, error) {
-	return side.Ask(ctx, t.run.Stores, t.run.ownPlace(t.at, t.kind, side.AccessUntouched), side.History.Load)
-}
-
-func (t *trial) reads(ctx context.Context) error {
-	list, err := t.goal(ctx, "todo", "list")
-	if err != nil {
-		return err
-	}
-	return t.compare(ctx, list)
+	return t.compare(ctx, name, list)
 }
 
 // compare holds what LoopX lists against the head: cursor, digest of the records, and each Todo that
 // is not archived.
-func (t *trial) compare(ctx context.Context, list loopx.Reply) error {
+func (t *trial) compare(ctx context.Context, name string, list loopx.Reply) error {
 	now, err := t.head(ctx)
 	if err != nil {
 		return err
 	}
+	v := newVerdict(name, t.arm)
+	defer func() { t.run.report.Verdicts = append(t.run.report.Verdicts, v.CheckVerdict) }()
+	if v.same("error_code", "", t.Refusal(list)); v.Total > 0 {
+		return nil
+	}
 	h := head.Of(now.Projection)
-	c := newCheck(t.listing, t.arm)
-	c.same("error_code", "", list.Code())
 	if t.kind != authority.KindLegacy {
-		c.same("cursor", now.Cursor.String(), list.Read.Cursor)
-		c.same("records_sha256", authority.DigestOf(h.Members["todos"]).String(), list.Read.Model.Digest)
+		v.same("cursor", now.Cursor.String(), list.Read.Cursor)
+		v.same("records_sha256", authority.DigestOf(h.Members["todos"]).String(), list.Read.Model.Digest)
 	}
 	said := list.Listed()
 	for _, todo := range h.Todos {
 		if record := canonical.MapOf(todo.Text); record.Text("archive_state") != "archive" {
-			c.alike(todo.TodoID, record, said[todo.TodoID], loopx.ListedFields...)
+			v.alike(todo.TodoID, record, said[todo.TodoID], loopx.ListedFields...)
 		}
 	}
-	t.run.report.Verdicts = append(t.run.report.Verdicts, c.CheckVerdict)
 	return nil
 }
 
-// The Todos on which package coordination and LoopX do the same.
-const (
-	modelTodo = madeUp + "model"
-	loopxKey  = "rehearsal-loopx" // of LoopX's lease
-)
+// modelTodo is the Todo on which package coordination does what LoopX does on its own.
+const modelTodo = madeUp + "model"
 
-// works has package coordination and LoopX create, lease, claim, renew and complete a Todo each in
-// one store, and compares what they wrote.
-func (t *trial) works(ctx context.Context) error {
+// model does the work of check.Driver by package coordination.
+func (t *trial) model(ctx context.Context) (err error) {
 	if t.kind == authority.KindLegacy {
-		t.run.leave("work of LoopX on arm "+t.arm, "its writes are compared in stores only")
 		return nil
 	}
-	if err := t.model(ctx); err != nil {
-		return err
-	}
-	c := newCheck(checkWorks, t.arm)
-	todo, err := t.work(ctx, c)
-	if err != nil {
-		return err
-	}
-	now, err := t.head(ctx)
-	if err != nil {
-		return err
-	}
-	h := head.Of(now.Projection)
-	c.alike(todo, h.Todos.Of(modelTodo), h.Todos.Of(todo), "role", "status", "done", "archive_state", "task_class", "claimed_by", "completion_continuation", "no_followup")
-	c.alike(todo, h.Leases.Of(modelTodo), h.Leases.Of(todo), "status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
-	t.run.report.Verdicts = append(t.run.report.Verdicts, c.CheckVerdict)
-	return nil
-}
-
-// model does the work by package coordination.
-func (t *trial) model(ctx context.Context) error {
 	store, err := t.run.Stores.Open(ctx, t.run.ownPlace(t.at, t.kind, side.AccessWrite))
 	if err != nil {
 		return err
 	}
+	defer side.Closing(store, &err)
+	now, err := store.Load(ctx)
+	if err != nil {
+		return err
+	}
 	b := builder{w: Workload{Begins: t.run.now()}}
-	b.create(modelTodo, `"role":"agent","task_class":"advancement_task","required_write_scopes":["rehearsal/model/**"]`)
-	b.claim(south, modelTodo)
-	b.ask(south, coordination.RenewWork, modelTodo, `"lease_ttl_seconds":600`)
-	b.ask(south, coordination.CompleteWork, modelTodo, `"no_followup":true`)
+	b.create(modelTodo, `"role":"agent","task_class":"`+check.Advancement+`"`)
+	if lease := `"lease_ttl_seconds":` + strconv.Itoa(check.LeaseSeconds); check.Leased(now.Projection) {
+		b.ask(check.Agent, coordination.ClaimWork, modelTodo, lease)
+		b.ask(check.Agent, coordination.RenewWork, modelTodo, lease)
+	} else {
+		b.ask(check.Agent, coordination.ClaimWork, modelTodo, "")
+	}
+	b.ask(check.Agent, coordination.CompleteWork, modelTodo, `"no_followup":true`)
 	for i := range b.w.Operations { // the ids of the workload are taken
 		b.w.Operations[i].ID = "model-" + strconv.Itoa(i+1)
 	}
 	_, err = (&hand{store: store, clock: t.run.Clock}).drive(ctx, b.w)
-	return errors.Join(err, store.Close())
+	return err
 }
 
-// work does the same by LoopX's commands, and returns the Todo that it made. Each command that LoopX
-// refuses is a difference.
-func (t *trial) work(ctx context.Context, c *check) (todo string, err error) {
-	do := func(words ...string) (loopx.Reply, error) {
-		said, err := t.goal(ctx, words...)
-		if err == nil {
-			c.same(words[0]+" "+words[1], "", said.Code())
-		}
-		return said, err
+// judge compares LoopX's answers with those on the control, and what it wrote with what the model wrote.
+func (t *trial) judge(ctx context.Context, work check.Work, onControl *check.Work) error {
+	v := newVerdict(checkWorks, t.arm)
+	v.Compared = uint64(len(work.Steps))
+	if m := work.Compare(onControl); m != nil {
+		v.differs(parity.Difference{Code: "loopx_differs", Field: m.Got.Command, Values: map[string]string{"expected": m.Want.Refusal, byLoopX: m.Got.Refusal}})
+	} else if untried := work.Untried(); untried != "" {
+		t.run.leaveOnce("ordinary work by LoopX", untried)
 	}
-	added, err := do("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] Rehearse "+modelTodo)
-	if err != nil {
-		return "", err
+	now, err := t.head(ctx)
+	if h := head.Of(now.Projection); err == nil && work.Todo != "" {
+		v.alike(work.Todo, h.Todos.Of(modelTodo), h.Todos.Of(work.Todo), "role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
+		v.same("task_class", work.Class, h.Todos.Of(work.Todo).Text("task_class"))
+		v.alike(work.Todo, h.Leases.Of(modelTodo), h.Leases.Of(work.Todo), "status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
 	}
-	todo = added.TodoID
-	lease := []string{"--todo-id", todo, "--owner", south, "--idempotency-key", loopxKey, "--ttl-seconds", "600"}
-	for _, words := range [][]string{
-		append([]string{"task-lease", "acquire", "--write-scope", "rehearsal/model/**"}, lease...),
-		{"todo", "claim", "--todo-id", todo, "--claimed-by", south, "--agent-id", south},
-		append([]string{"task-lease", "renew", "--expected-version", "1"}, lease...),
-		{"todo", "complete", "--todo-id", todo, "--agent-id", south, "--evidence", "rehearsed", "--no-follow-up",
-			"--task-lease-idempotency-key", loopxKey, "--task-lease-expected-version", "2"},
-	} {
-		if _, err := do(words...); err != nil {
-			return todo, err
-		}
-	}
-	return todo, nil
+	t.run.report.Verdicts = append(t.run.report.Verdicts, v.CheckVerdict)
+	return err
 }
 
-// check collects the differences that a check finds in one arm.
-type check struct{ evidence.CheckVerdict }
+// verdict collects the differences that a check by LoopX finds. The last of its arms is the one that is judged.
+type verdict struct{ evidence.CheckVerdict }
 
-func newCheck(name, arm string) *check {
-	return &check{evidence.CheckVerdict{By: byLoopX, Check: name, Arms: []string{arm}, Outcome: parity.Equal}}
+// listed is how many differences a verdict lists.
+const listed = 20
+
+func newVerdict(name string, arms ...string) *verdict {
+	return &verdict{evidence.CheckVerdict{By: byLoopX, Check: name, Arms: arms, Outcome: parity.Equal}}
 }
 
 // same compares two values, which must be no text of a Todo.
-func (c *check) same(field, want, got string) {
-	c.Compared++
+func (v *verdict) same(field, want, got string) {
+	v.Compared++
 	if want != got {
-		c.differs(parity.Difference{Code: "loopx_differs", Field: field, Values: map[string]string{"expected": want, byLoopX: got}})
+		v.differs(parity.Difference{Code: "loopx_differs", Field: field, Values: map[string]string{"expected": want, byLoopX: got}})
 	}
 }
 
 // alike compares fields of two records and names those that differ.
-func (c *check) alike(todo string, want, got canonical.Map, fields ...string) {
-	c.Compared++
+func (v *verdict) alike(todo string, want, got canonical.Map, fields ...string) {
+	v.Compared++
 	for _, field := range fields {
 		if !loopx.SameField(want, got, field) {
-			c.differs(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: field})
+			v.differs(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: field})
 		}
 	}
 }
 
-func (c *check) differs(d parity.Difference) {
-	d.Arm = c.Arms[0]
-	c.Outcome = parity.Differs
-	c.Total++
-	c.Differences = append(c.Differences, d)
+func (v *verdict) differs(d parity.Difference) {
+	d.Arm, v.Outcome = v.Arms[len(v.Arms)-1], parity.Differs
+	if v.Total++; v.Total <= listed {
+		v.Differences = append(v.Differences, d)
+	}
 }

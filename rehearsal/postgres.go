@@ -112,11 +112,8 @@ func openCandidate(ctx context.Context, g *side.Goal, ref side.Ref, owner author
 }
 
 // serve runs a gateway for a copy until the rehearsal ends, and returns the variables that LoopX needs.
-func (r *run) serve(at copied) ([]string, error) {
-	if err := gateway.CheckLoopX(r.LoopX.Path); err != nil {
-		return nil, err
-	}
-	env, stop, err := gateway.Start(gateway.Config{Stores: r.Stores, Server: r.Server.URL, Root: at.place.Root()}, nil)
+func (r *run) serve(at copied, users []int) ([]string, error) {
+	env, stop, err := gateway.Start(gateway.Config{Stores: r.Stores, Server: r.Server.URL, Root: at.place.Root(), Users: users}, nil)
 	if err == nil {
 		r.gateways = append(r.gateways, stop)
 	}

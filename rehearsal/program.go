@@ -6,68 +6,109 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Program is LoopX's own command line. It works on copies of the arms.
 type Program struct {
+	// Path is a path or a name on Search. A shim starts the release that it chooses in the source's project.
 	Path string
 	// Registry is the source's: the Goal's entry in it is what the copy is registered by.
 	Registry string
-	// Search is the PATH of its processes, on which LoopX looks for Node.js. Of the rest of
-	// this process's environment they get only what Python needs to find its packages.
+	// Search is the PATH on which LoopX and Node.js are looked for; empty means that of this process.
+	// Of the rest of the environment, LoopX gets only what Python needs to find its packages.
 	Search string
 	// Patience is how long one command may take, a minute where it is zero.
 	Patience time.Duration
 }
 
-// session is the program set up to work on a copy and to know of nothing else.
-type session struct {
-	*loopx.Session
-	at         copied
-	registered loopx.Goal
+// installation has the migrations of the arms go by the table of releases alone: the rehearsal has its own checks.
+func (p Program) installation(project string) *loopx.Installation {
+	return (&loopx.Installation{Program: p.Path, Search: p.Search, Timeout: p.Patience, SkipCheck: true}).In(project)
 }
 
 // notUsable refuses a program that cannot say what it makes of the Goal.
 func notUsable(why string, err error) error {
-	return &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
-		Sentence: "the program that --loopx names cannot be used: " + why}
+	return &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err, Sentence: "the installed LoopX cannot be used: " + why}
 }
 
 func unanswered(err error) error {
 	if run, is := errors.AsType[*loopx.RunError](err); is {
-		return notUsable(run.Why, run.Err)
+		return notUsable(loopx.Explain(run), run.Err)
 	}
 	return err
 }
 
-// install sets the program up for a copy. The caller closes the session.
-func (p Program) install(at copied, source []byte, agents []string) (*session, error) {
-	registered, err := loopx.Copy{Project: filepath.Join(at.dir, "project"), Place: at.place, EventLogs: at.registration.EventLogs, Agents: agents}.Register(source)
-	if err != nil {
+// trial is LoopX on a copy of an arm, so that nothing that LoopX does is in the arm.
+type trial struct {
+	check.Driver
+	run  *run
+	at   copied
+	kind authority.Kind
+	arm  string
+}
+
+// trial copies a copy and sets LoopX up for it. prepare may change the new copy first. The caller closes the trial.
+func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, folder string, prepare func(*trial) error) (_ *trial, err error) {
+	t := &trial{run: r, kind: kind, arm: arm}
+	if t.at, err = r.clone(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
 		return nil, err
 	}
+	if err := r.Guard.Copy(t.at.dir); err != nil {
+		return nil, err
+	}
+	t.Dir = t.at.dir
+	if t.Goal, err = t.at.register(r.loopxRegistry); err != nil {
+		return nil, err
+	}
+	if prepare != nil {
+		if err := prepare(t); err != nil {
+			return nil, err
+		}
+	}
+	if t.Session, err = r.installed.Isolated(ctx); err != nil {
+		return nil, unanswered(err)
+	}
+	if err := t.connect(); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
+}
+
+// register makes a copy known to LoopX by the Goal's entry in the source's registry.
+func (c copied) register(source []byte) (loopx.Goal, error) {
 	// LoopX binds this file to the path of the source's runtime root, and would refuse every write to the copy.
-	if err := system.RemoveAll(filepath.Join(at.place.ShadowManagement(), "state.json")); err != nil {
-		return nil, err
+	if err := system.RemoveAll(filepath.Join(c.place.ShadowManagement(), "state.json")); err != nil {
+		return loopx.Goal{}, err
 	}
-	s, err := loopx.NewSession(p.Path, p.Patience, nil)
-	if err != nil {
-		return nil, err
-	}
-	s.Isolate(p.Search)
-	return &session{s, at, registered}, nil
+	return loopx.Copy{Project: filepath.Join(c.dir, "project"), Place: c.place, EventLogs: c.registration.EventLogs, Agents: []string{check.Agent}}.Register(source)
 }
 
-// goal runs a command of LoopX on the copy: group, verb and flags. A refusal is an answer.
-func (s *session) goal(ctx context.Context, words ...string) (loopx.Reply, error) {
-	reply, err := s.Run(ctx, s.registered, words...)
-	return reply, unanswered(err)
+// connect gives the session access to the copy's files and, in PostgreSQL, to its rows.
+func (t *trial) connect() error {
+	var users []int
+	if as := t.Session.Account(); as != nil {
+		users = []int{as.UID}
+		if err := t.Session.Give(t.at.dir); err != nil {
+			return err
+		}
+	}
+	if t.kind != authority.KindPostgreSQL {
+		return nil
+	}
+	variables, err := t.run.serve(t.at, users)
+	t.Session.Env = append(t.Session.Env, variables...)
+	return err
 }
 
-func (s *session) version(ctx context.Context) (string, error) {
-	release, err := s.Version(ctx)
-	return string(release), unanswered(err)
+// Close ends LoopX's background process.
+func (t *trial) Close() error { return t.Session.Close() }
+
+func (t *trial) head(ctx context.Context) (authority.Head, error) {
+	return side.Ask(ctx, t.run.Stores, t.run.ownPlace(t.at, t.kind, side.AccessUntouched), side.History.Load)
 }

@@ -14,36 +14,39 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// posing is a shell script that is to be LoopX, set up for a copy that holds nothing. Its folder is $here.
-func posing(t *testing.T, script string, patience time.Duration) (l *session, path string) {
+// posing is a shell script that is to be LoopX. Its folder is $here.
+func posing(t *testing.T, script string) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "loopx")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\nhere=$(dirname \"$0\")\n"+script+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	at := copied{dir: t.TempDir()}
-	var err error
-	if at.place, err = authority.NewPlace(at.dir, "demo"); err != nil {
-		t.Fatal(err)
-	}
-	l, err = Program{Path: path, Patience: patience, Search: os.Getenv("PATH")}.install(at, []byte(`{"goals":[{"id":"demo"}]}`), nil)
+	return path
+}
+
+// listWith has a program list a copy that holds nothing.
+func listWith(t *testing.T, path string, patience time.Duration) error {
+	t.Helper()
+	place, err := authority.NewPlace(t.TempDir(), "demo")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := l.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return l, path
+	s, err := Program{Path: path, Patience: patience}.installation(t.TempDir()).Isolated(t.Context())
+	if err != nil {
+		return unanswered(err)
+	}
+	_, err = check.Driver{Session: s, Goal: loopx.Goal{Registry: "registry.json", Place: place}, Dir: place.Root()}.List(t.Context())
+	return errors.Join(unanswered(err), s.Close())
 }
+
+const saysVersion = `[ "$1" = --version ] && { echo loopx 2.1.1; exit 0; }` + "\n"
 
 // Each program that gives no answer is refused.
 func TestProgramsThatGiveNoAnswer(t *testing.T) {
-	const saysVersion = `[ "$1" = --version ] && { echo loopx 2.1.1; exit 0; }` + "\n"
 	for name, c := range map[string]struct {
 		script   string
 		patience time.Duration
@@ -57,20 +60,12 @@ func TestProgramsThatGiveNoAnswer(t *testing.T) {
 		"ok is not a boolean": {saysVersion + `echo '{"ok":"yes"}'`, time.Minute, "no answer that can be read"},
 		"ok, and it failed":   {saysVersion + `echo '{"ok":true}'; exit 1`, time.Minute, "no answer that can be read"},
 	} {
-		l, _ := posing(t, c.script, c.patience)
-		_, err := l.version(t.Context())
-		if err == nil {
-			_, err = l.goal(t.Context(), "todo", "list")
-		}
+		err := listWith(t, posing(t, c.script), c.patience)
 		if refusal := hold.AsRefusal(err); refusal.Reason != "loopx_not_usable" || refusal.Kind != hold.KindRefused || !strings.Contains(refusal.Sentence, c.sentence) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	l, path := posing(t, "", 0)
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := l.version(t.Context()); !strings.Contains(hold.AsRefusal(err).Sentence, "cannot be started") {
+	if err := listWith(t, filepath.Join(t.TempDir(), "loopx"), 0); !strings.Contains(hold.AsRefusal(err).Sentence, "does not exist") {
 		t.Errorf("there is none: %v", err)
 	}
 }
@@ -79,8 +74,8 @@ func TestProgramsThatGiveNoAnswer(t *testing.T) {
 // environment reaches it but the path for programs.
 func TestProgramIsAlone(t *testing.T) {
 	t.Setenv("LOOPX_REGISTRY", "/srv/registry.json")
-	l, path := posing(t, `env > "$here/env"; sleep 1000 & echo $! > "$here/child"; wait`, 500*time.Millisecond)
-	if _, err := l.version(t.Context()); hold.AsRefusal(err).Reason != "loopx_not_usable" {
+	path := posing(t, saysVersion+`env > "$here/env"; sleep 1000 & echo $! > "$here/child"; wait`)
+	if err := listWith(t, path, time.Second); hold.AsRefusal(err).Reason != "loopx_not_usable" {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(filepath.Join(filepath.Dir(path), "child"))
@@ -102,7 +97,7 @@ func TestProgramIsAlone(t *testing.T) {
 		t.Errorf("what it started lives on: %v", err)
 	}
 	env, err := os.ReadFile(filepath.Join(filepath.Dir(path), "env"))
-	if err != nil || strings.Contains(string(env), "/srv") || !strings.Contains(string(env), "HOME="+l.Dir) {
+	if err != nil || strings.Contains(string(env), "/srv") || !strings.Contains(string(env), "HOME="+filepath.Join(os.TempDir(), "loopx-migrate-loopx-")) {
 		t.Errorf("%v, it was given %s", err, env)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -115,6 +116,9 @@ type run struct {
 	// imported is the row in which an import of legacy files says what it was.
 	imported      authority.Cursor
 	loopxRegistry []byte // the source's
+	installed     *loopx.Installation
+	program       loopx.Program
+	unhooked      string // why exec would refuse that program
 }
 
 // Run rehearses. Differences and failed steps are in the report; an error means that
@@ -139,7 +143,7 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	}
 	defer r.unsee()
 	defer func() { err = errors.Join(err, r.stopGateways()) }()
-	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.work, r.compare, r.testify, r.tryLoopX, r.back} {
+	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.askReaders, r.work, r.compare, r.testify, r.tryLoopX, r.back} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
 		}
@@ -203,6 +207,13 @@ func (r *run) passed(arm, name string, start int64) {
 // leave names what is not checked.
 func (r *run) leave(what, why string) {
 	r.report.NotChecked = append(r.report.NotChecked, evidence.NotChecked{What: what, Why: why})
+}
+
+// leaveOnce is leave for what several arms or phases come upon.
+func (r *run) leaveOnce(what, why string) {
+	if !slices.Contains(r.report.NotChecked, evidence.NotChecked{What: what, Why: why}) {
+		r.leave(what, why)
+	}
 }
 
 // copySource makes the copy from which the arms are made.
@@ -331,7 +342,7 @@ func (r *run) finish(ctx context.Context) error {
 		}
 	}
 	if r.LoopX == nil && r.Server != nil {
-		r.leave("LoopX on arm postgresql", "no usable LoopX was found; name one with --loopx")
+		r.leave("LoopX on arm postgresql", "none was found, or its checks were switched off")
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.holds)) {
 		r.leave("hold "+h, "it was accepted on the copies; you must accept it by name in the migration itself")

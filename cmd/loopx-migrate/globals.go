@@ -70,7 +70,7 @@ func readGlobals(c *cli.Context) (globals, error) {
 	g.installation = &loopx.Installation{Program: g.loopx, SkipCheck: c.Bool("no-loopx-check"), Timeout: c.Duration("loopx-timeout"),
 		AdmitsSQLite: sqlitestore.AdmittedByLoopX}
 	if g.loopx == loopx.None {
-		g.loopx, g.LoopX = "", false
+		g.LoopX = false
 	}
 	if g.installation.Timeout <= 0 {
 		return g, usage("flag_value", "--loopx-timeout must be greater than zero")
@@ -113,7 +113,7 @@ func (e *env) flow(g globals) (*cutover.Flow, error) {
 		return nil, err
 	}
 	flow := e.flowAt(g, h)
-	flow.LoopX = g.installation
+	flow.LoopX = g.installation.In(h.Registration.Project)
 	return flow, nil
 }
 
@@ -147,10 +147,10 @@ func (e *env) probes(g globals, h goals.Home) cutover.Probes {
 	return func(arm authority.Kind) fence.Prober {
 		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: gateway.WithoutHook(childEnvironment()), Run: e.probe, Command: []string{
 			e.self, "--output=json", "--runtime-root=" + h.Place.Root(), "--goal-id=" + g.GoalID, "--postgres=" + g.postgres, "probe-writer"}, Wait: "--on-input"}
-		if g.loopx != "" {
+		if g.loopx != "" && g.loopx != loopx.None {
 			probe.By, probe.Wait = "loopx", ""
-			probe.Command = []string{g.loopx, "--registry", g.Registry, "--runtime-root", h.Place.Root(), "--format", "json",
-				"todo", "add", "--goal-id", g.GoalID, "--role", "agent", "--text", "[P4] loopx-migrate negative probe", "--task-class", "advancement_task"}
+			installed := g.installation.In(h.Registration.Project)
+			probe.Command, probe.Dir = installed.TestWrite(loopx.Goal{Registry: h.Registration.Path, Place: h.Place}), installed.Dir()
 		}
 		return probe
 	}

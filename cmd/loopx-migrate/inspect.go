@@ -29,11 +29,8 @@ func (e *env) inspectCommand() *cli.Command {
 // with the first hold or defect, and 6 when no store is the authority or
 // the fence of a migration is gone.
 func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	names := []string{programs.LoopX}
-	if there, err := side.Exists(flow.Place.Database()); there && err == nil || e.mode == outputJSON { // JSON always has local_node
-		names = append(names, programs.Node)
-	}
-	local := e.installed.search(ctx, names...) // it takes a while until they say their versions
+	there, err := side.Exists(flow.Place.Database())
+	local := localPrograms(ctx, flow.LoopX, there && err == nil || e.mode == outputJSON) // JSON always has local_node
 	seen, err := flow.Inspect(ctx)
 	if err != nil {
 		return nil, err

@@ -2,28 +2,51 @@ package main
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"sync"
 
+	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/programs"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// installed remembers which programs this host has, so that --all and --confirm ask each only once.
-type installed struct {
-	loopx    *loopx.Installation
-	searches map[string]func() []programs.Program
+// installed is shared by the commands of --all and --confirm, so that they ask each program only once.
+type installed struct{ loopx *loopx.Installation }
+
+// localPrograms asks for a project's LoopX, and its Node.js if that matters, while the caller does
+// something else. It returns what waits for the result.
+func localPrograms(ctx context.Context, i *loopx.Installation, node bool) func() []programs.Program {
+	ask := sync.OnceValue(func() (found []programs.Program) {
+		if p, _ := i.Find(ctx); p.Release != "" { // the plan reports a --loopx that does not exist
+			found = append(found, programs.Program{Name: programs.LoopX, Path: p.Path, Version: string(p.Release)})
+		}
+		if node {
+			found = append(found, localNode(ctx, i)...)
+		}
+		return found
+	})
+	go ask()
+	return ask
 }
 
-// search is programs.Search, run once for each list of names.
-func (i *installed) search(ctx context.Context, names ...string) func() []programs.Program {
-	key := strings.Join(names, " ")
-	if i.searches == nil {
-		i.searches = map[string]func() []programs.Program{}
+// localNode is the Node.js that LoopX takes, or nothing.
+func localNode(ctx context.Context, i *loopx.Installation) []programs.Program {
+	node := i.Node(ctx)
+	if node.Version == "" {
+		return nil
 	}
-	if i.searches[key] == nil {
-		i.searches[key] = sync.OnceValue(programs.Search(ctx, names...))
+	p := programs.Program{Name: programs.Node, Path: node.Path, Version: node.Version, SQLite: node.SQLite}
+	if problem := i.NodeProblem(ctx); problem != nil {
+		p.Reason = problem.Code
 	}
-	return func() []programs.Program { return slices.Clone(i.searches[key]()) }
+	return []programs.Program{p}
+}
+
+// showUnableNode adds a Node.js that cannot open SQLite to a preview. The plan has a hold for it
+// only where a LoopX was found.
+func showUnableNode(ctx context.Context, a *answer.Answer, i *loopx.Installation) {
+	if node := localNode(ctx, i); len(node) > 0 && node[0].Reason != "" {
+		a.Fact("local_programs", node)
+		a.Show(view.Programs(node))
+	}
 }

@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,7 +19,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
@@ -109,8 +108,9 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 		}
 		config.SourceServer, config.Arms = g.postgres, append(config.Arms, s.Provider)
 	}
-	if path := rehearsalLoopX(g, config.Arms); path != "" && path != loopx.None {
-		config.LoopX = &rehearsal.Program{Path: path, Registry: g.Registry, Search: os.Getenv("PATH")}
+	installed := g.installation.In(h.Registration.Project)
+	if config.LoopX, err = rehearsalLoopX(ctx, installed, h.Registration.Path); err != nil {
+		return config, stop, err
 	}
 	if config.Workload, err = workloadOf(c, e.now); err != nil {
 		return config, stop, err
@@ -138,26 +138,25 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	if config.Server != nil {
 		own.postgres, own.tenant = config.Server.URL, config.Server.Tenant
 	}
-	installed := &loopx.Installation{Program: g.loopx, SkipCheck: true} // the rehearsal has its own checks
 	config.Flow = func(place authority.Place, registration fence.Registration) (*cutover.Flow, error) {
 		flow := e.flowAt(own, goals.Home{Place: place, Registration: registration})
-		flow.LoopX = installed
+		flow.LoopX = installed.ByTable() // the rehearsal has its own checks
 		return flow, nil
 	}
 	return config, stop, err
 }
 
-// rehearsalLoopX is the LoopX that works on the copies. A PostgreSQL arm takes the one on PATH by
-// default, because nothing else shows that the hook works with it.
-func rehearsalLoopX(g globals, arms []authority.Kind) string {
-	if g.loopx != "" || g.Registry == "" || !slices.Contains(arms, authority.KindPostgreSQL) {
-		return g.loopx
+// rehearsalLoopX is the LoopX that works on the copies, nil for none. One that was named has to work.
+func rehearsalLoopX(ctx context.Context, i *loopx.Installation, registry string) (*rehearsal.Program, error) {
+	if i.SkipCheck || i.Program == loopx.None || registry == "" {
+		return nil, nil
 	}
-	path, err := exec.LookPath("loopx")
-	if err != nil || gateway.Supported() != nil || gateway.CheckLoopX(path) != nil {
-		return ""
+	if i.Program == "" {
+		if found, err := i.Find(ctx); found.Release == "" {
+			return nil, err
+		}
 	}
-	return path
+	return &rehearsal.Program{Path: cmp.Or(i.Program, "loopx"), Registry: registry, Patience: i.Timeout}, nil
 }
 
 // workParent is the folder to make the copies in, as an absolute path: the copies name

@@ -40,7 +40,8 @@ func (c Copy) Register(source []byte) (Goal, error) {
 
 // kept are the members of a Goal's registry entry that travel to a copy. All others may
 // hold paths, and none of those may lead back to the source.
-var kept = []string{"id", "domain", "status", "activation", "role", "parent_goal_id", "registered_agents", "spawn_policy", "execution_profile"}
+var kept = []string{"id", "domain", "status", "activation", "role", "parent_goal_id", "registered_agents", "spawn_policy", "execution_profile",
+	"goal_instance_id", "quota"}
 
 func (c Copy) registry(source []byte) ([]byte, error) {
 	var doc struct {
@@ -63,6 +64,13 @@ func (c Copy) registry(source []byte) ([]byte, error) {
 		if doc.Goals[i][key] != nil {
 			entry[key] = doc.Goals[i][key]
 		}
+	}
+	var adapter struct { // status and quota decide nothing for a Goal without one
+		Kind   string `json:"kind"`
+		Status string `json:"status"`
+	}
+	if json.Unmarshal(doc.Goals[i]["adapter"], &adapter) == nil {
+		entry["adapter"] = adapter
 	}
 	for key, path := range c.EventLogs {
 		entry[key] = path

@@ -1,14 +1,12 @@
 package loopx
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,8 +20,8 @@ const DefaultTimeout = time.Minute
 // None is the Program that makes a command ignore any installed LoopX.
 const None = "none"
 
-// Installation is the LoopX that has to work on a Goal. Nothing is looked up
-// before it is needed.
+// Installation is the LoopX that has to work on a Goal. Version managers choose a release by the
+// working directory, so it is looked up in the Goal's project (see In), and not before it is needed.
 type Installation struct {
 	// Program is a path or a name on PATH; "" means "loopx".
 	Program string
@@ -34,16 +32,119 @@ type Installation struct {
 	// AdmitsSQLite reports whether LoopX accepts that version of the SQLite
 	// library. If it is nil, Node.js is not judged.
 	AdmitsSQLite func(version string) bool
+	// Search replaces the PATH of this process.
+	Search string
 
-	mu    sync.Mutex
-	found *Program
+	project string // "" is the working directory
+	once    sync.Once
+	shared  *lookups
+}
+
+// lookups are remembered for all projects of one Installation.
+type lookups struct {
+	projects sync.Map // *lookup by project
+	nodes    sync.Map // Node by path, for those that are the same in every project
+}
+
+type lookup struct {
+	sync.Mutex
+	program *Program
+	node    *Node
 }
 
 // Program is an installed LoopX.
 type Program struct {
+	// Path is the installation's own script, also where a shim or a wrapper starts it.
 	Path    string
 	Release Release // "" if none was found
 	Missing string  // why none was found
+
+	launcher string          // what agents type
+	python   *python         // what the launcher started; nil if it is LoopX's script itself, or hides it
+	as       *system.Account // who asked the launcher, if not this process's user
+}
+
+// In is the installation as it resolves in a project. An empty project changes nothing.
+func (i *Installation) In(project string) *Installation {
+	if i == nil || project == "" || project == i.project {
+		return i
+	}
+	in := i.clone()
+	in.project = project
+	return in
+}
+
+// ByTable is the same installation, which is not run on a Goal.
+func (i *Installation) ByTable() *Installation {
+	unchecked := i.clone()
+	unchecked.SkipCheck = true
+	return unchecked
+}
+
+func (i *Installation) clone() *Installation {
+	return &Installation{Program: i.Program, SkipCheck: i.SkipCheck, Timeout: i.Timeout, AdmitsSQLite: i.AdmitsSQLite, Search: i.Search,
+		project: i.project, shared: i.lookups()}
+}
+
+func (i *Installation) lookups() *lookups {
+	i.once.Do(func() { i.shared = cmp.Or(i.shared, &lookups{}) })
+	return i.shared
+}
+
+// lock returns what is known of this project, locked.
+func (i *Installation) lock() *lookup {
+	stored, _ := i.lookups().projects.LoadOrStore(i.project, &lookup{})
+	l := stored.(*lookup) //nolint:errcheck // nothing else is stored
+	l.Lock()
+	return l
+}
+
+// Dir is the working directory of a program that this process starts as its own user. For root
+// that is never another user's project, whose files can tell a shim to run anything.
+func (i *Installation) Dir() string {
+	if dir := i.dir(); Owner(dir) == nil {
+		return dir
+	}
+	return string(filepath.Separator)
+}
+
+func (i *Installation) dir() string {
+	if info, err := os.Stat(i.project); err == nil && info.IsDir() {
+		return i.project
+	}
+	return "."
+}
+
+// accounts are those to ask a program as, in turn: the project's owner, then this process's user (nil).
+func (i *Installation) accounts() []*system.Account {
+	if owner := Owner(i.dir()); owner != nil {
+		return []*system.Account{owner, nil}
+	}
+	return []*system.Account{nil}
+}
+
+func (i *Installation) search() string { return cmp.Or(i.Search, os.Getenv("PATH")) }
+
+// lookPath finds a program as a shell in the project would.
+func (i *Installation) lookPath(name, search string) (string, error) {
+	if filepath.Base(name) != name {
+		path, err := exec.LookPath(name)
+		if err != nil {
+			return "", err
+		}
+		return filepath.Abs(path)
+	}
+	for _, dir := range filepath.SplitList(search) {
+		if !filepath.IsAbs(dir) {
+			dir = filepath.Join(i.Dir(), dir)
+		}
+		if path, err := filepath.Abs(filepath.Join(dir, name)); err == nil {
+			if path, err = exec.LookPath(path); err == nil {
+				return path, nil
+			}
+		}
+	}
+	return "", &exec.Error{Name: name, Err: exec.ErrNotFound}
 }
 
 // Find locates the program and learns its release. Only a program that was
@@ -52,12 +153,12 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	if i == nil || i.Program == None {
 		return Program{Missing: "the installed LoopX is ignored"}, nil
 	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.found != nil {
-		return *i.found, nil
+	l := i.lock()
+	defer l.Unlock()
+	if l.program != nil {
+		return *l.program, nil
 	}
-	p, err := i.find(ctx)
+	p, err := i.resolve(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return Program{}, ctx.Err()
@@ -66,9 +167,9 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	case errors.Is(err, exec.ErrNotFound):
 		p = Program{Missing: "no loopx was found on PATH"}
 	case err != nil:
-		p = Program{Missing: "the release of the installed loopx is unknown: " + err.Error()}
+		p = Program{Missing: "the release of the installed loopx is unknown: " + Explain(err)}
 	}
-	i.found = &p
+	l.program = &p
 	return p, nil
 }
 
@@ -77,33 +178,21 @@ func (i *Installation) Found() Release {
 	if i == nil {
 		return ""
 	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.found == nil {
+	l := i.lock()
+	defer l.Unlock()
+	if l.program == nil {
 		return ""
 	}
-	return i.found.Release
+	return l.program.Release
 }
 
-func (i *Installation) find(ctx context.Context) (p Program, err error) {
-	if p.Path, err = exec.LookPath(cmp.Or(i.Program, "loopx")); err != nil {
-		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
+// TestWrite is the command by which a named LoopX tries to write behind a fence. It is to run in Dir.
+func (i *Installation) TestWrite(g Goal) []string {
+	program := i.Program
+	if path, err := i.lookPath(program, i.search()); err == nil {
+		program = path
 	}
-	if p.Path, err = filepath.Abs(p.Path); err != nil {
-		return p, err
-	}
-	// A wrapper script can start another release than the one installed beside it.
-	if script, err := system.ReadFile(p.Path); err == nil && bytes.Contains(script, []byte("\nfrom loopx")) {
-		if p.Release = Packaged(p.Path); p.Release != "" {
-			return p, nil
-		}
-	}
-	s, err := NewSession(p.Path, i.Timeout, nil)
-	if err != nil {
-		return p, err
-	}
-	p.Release, err = s.Version(ctx)
-	return p, errors.Join(err, s.Close())
+	return append([]string{program}, g.Args("todo", "add", "--role", "agent", "--text", "[P4] loopx-migrate negative probe", "--task-class", "advancement_task")...)
 }
 
 // Packaged reads the release from the package metadata beside a program,
@@ -125,42 +214,4 @@ func Packaged(program string) (found Release) {
 		}
 	}
 	return found
-}
-
-// NodeProblem says why LoopX could not open SQLite with the first Node.js on
-// PATH, which is the one it takes; nil if it could.
-func (i *Installation) NodeProblem(ctx context.Context) *Problem {
-	if i.AdmitsSQLite == nil {
-		return nil
-	}
-	const remedy = "; put a current Node.js 24 first on PATH"
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
-	defer cancel()
-	switch version, sqlite := AskNode(ctx, "node"); {
-	case version == "":
-		return &Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and there is no working node on PATH" + remedy}
-	case !i.AdmitsSQLite(sqlite):
-		return &Problem{NodeTooOld, fmt.Sprintf("LoopX cannot open SQLite with Node.js %s (SQLite library: %s)%s", version, sqlite, remedy)}
-	}
-	return nil
-}
-
-// AskNode returns the version of a Node.js and of the SQLite in it. Only those from 22 on have one:
-// the others need not run a script for it, which takes ten times as long as their version alone.
-func AskNode(ctx context.Context, path string) (version, sqlite string) {
-	out, err := exec.CommandContext(ctx, path, "--version").Output()
-	version = strings.TrimPrefix(strings.TrimSpace(string(out)), "v")
-	major, _, _ := strings.Cut(version, ".")
-	n, notNumber := strconv.Atoi(major)
-	if err != nil || notNumber != nil {
-		return "", ""
-	}
-	if n < 22 {
-		return version, "none"
-	}
-	out, err = exec.CommandContext(ctx, path, "-p", "process.versions.sqlite || 'none'").Output()
-	if sqlite = strings.TrimSpace(string(out)); err != nil || sqlite == "" {
-		return "", ""
-	}
-	return version, sqlite
 }

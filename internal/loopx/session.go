@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,7 +38,9 @@ type Session struct {
 	// Env is the environment of the commands.
 	Env []string
 
-	path    string
+	home    string // below Dir: the commands' own temporary folder, and their home if they are isolated
+	command []string
+	workDir string
 	timeout time.Duration
 	as      *system.Account
 }
@@ -48,6 +49,8 @@ type Session struct {
 type RunError struct {
 	Why string
 	Err error
+	// Unreadable says that the command ended, with something else than an answer.
+	Unreadable bool
 }
 
 // Error returns Why without the cause.
@@ -55,6 +58,15 @@ func (e *RunError) Error() string { return e.Why }
 
 // Unwrap returns the cause.
 func (e *RunError) Unwrap() error { return e.Err }
+
+// Explain is an error of a session with its cause, which may be LoopX's own message.
+func Explain(err error) string {
+	why, _, _ := strings.Cut(err.Error(), "\n")
+	if run, is := errors.AsType[*RunError](err); is && run.Err != nil {
+		why += " (" + Explain(run.Err) + ")"
+	}
+	return why
+}
 
 // Owner is the account that LoopX has to run as so that it leaves no file of
 // root in a folder. It is nil where the current one will do.
@@ -69,54 +81,88 @@ func Owner(dir string) *system.Account {
 	return nil
 }
 
-// NewSession prepares to run a program, as another account unless that is nil.
-func NewSession(program string, timeout time.Duration, as *system.Account) (*Session, error) {
+// Session prepares to run a program as agents do: in the project and with the user's environment.
+// It runs as another account unless that is nil.
+func (i *Installation) Session(p Program, as *system.Account) (*Session, error) {
 	dir, err := os.MkdirTemp("", "loopx-migrate-loopx-")
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{Dir: dir, path: program, timeout: cmp.Or(timeout, DefaultTimeout), as: as}
-	if s.Dir, err = filepath.Abs(dir); err != nil {
+	s := &Session{command: []string{p.launcher}, workDir: i.Dir(), timeout: cmp.Or(i.Timeout, DefaultTimeout), as: cmp.Or(as, p.as)}
+	if s.as != nil {
+		s.workDir = i.dir()
+	}
+	if s.Dir, err = filepath.Abs(dir); err == nil {
+		s.home = filepath.Join(s.Dir, "home")
+		err = s.makeHome()
+	}
+	if err != nil {
 		return nil, errors.Join(err, system.RemoveAll(dir))
 	}
-	// HOME stays: pip --user, pyenv and nvm find their files through it.
-	s.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PG") || strings.HasPrefix(v, "LOOPX_MIGRATE_") })
-	if as != nil {
-		home := s.Dir
-		if u, err := user.LookupId(strconv.Itoa(as.UID)); err == nil {
-			home = u.HomeDir
-		}
-		s.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home} // the rest may hold root's secrets
-		if err := os.Lchown(s.Dir, as.UID, as.GID); err != nil {
-			return nil, errors.Join(err, system.RemoveAll(dir))
-		}
-	}
-	s.Env = append(s.Env, s.settings()...)
+	s.Env = slices.Concat([]string{"HOME=" + s.home}, environment(s.as), []string{"PATH=" + i.search()}, s.settings())
 	return s, nil
 }
 
-func (s *Session) settings() []string {
-	return []string{"TMPDIR=" + s.Dir, "TEMP=" + s.Dir, "TMP=" + s.Dir, "PYTHONUTF8=1", "PYTHONDONTWRITEBYTECODE=1",
-		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + idleMillis}
+// makeHome leaves Dir itself to this process, so that another account cannot redirect what root writes there.
+func (s *Session) makeHome() error {
+	if err := os.Mkdir(s.home, 0o700); err != nil {
+		return err
+	}
+	return s.Give(s.home)
 }
 
-// Isolate leaves the commands only a PATH and a private home, so that a LoopX
-// which writes to a copy finds nothing that leads to the user's Goals.
-func (s *Session) Isolate(path string) {
-	s.Env = append(s.settings(), "PATH="+path, "HOME="+s.Dir, "USERPROFILE="+s.Dir, "LANG=C.UTF-8")
-	if home := os.Getenv("HOME"); home != "" {
-		s.Env = append(s.Env, "PYTHONUSERBASE="+filepath.Join(home, ".local"))
+// environment is the user's, without this program's settings and credentials. Another account gets
+// only its home, through which pip --user and version managers find their files: the rest may hold root's secrets.
+func environment(as *system.Account) []string {
+	if as == nil {
+		return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PG") || strings.HasPrefix(v, "LOOPX_MIGRATE_") })
 	}
-	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", "NODE_COMPILE_CACHE", "SYSTEMROOT", "APPDATA", "PATHEXT"} {
-		if value := os.Getenv(name); value != "" {
-			s.Env = append(s.Env, name+"="+value)
-		}
+	if u, err := user.LookupId(strconv.Itoa(as.UID)); err == nil {
+		return []string{"HOME=" + u.HomeDir}
 	}
+	return nil
+}
+
+// Account is the account that the commands run as, nil for this process's user.
+func (s *Session) Account() *system.Account { return s.as }
+
+// Give hands a disposable folder to the account that the commands run as, and lets it pass through the
+// parent. The folder itself comes last, so that the account cannot change what is still to be walked.
+func (s *Session) Give(dir string) error {
+	if s.as == nil {
+		return nil
+	}
+	var paths []string
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		paths = append(paths, path)
+		return err
+	})
+	for _, path := range slices.Backward(paths) {
+		err = errors.Join(err, os.Lchown(path, s.as.UID, s.as.GID))
+	}
+	return errors.Join(err, os.Chmod(filepath.Dir(dir), 0o711))
+}
+
+// put writes a file into a new folder of the session, and returns that folder.
+func (s *Session) put(folder, name string, text []byte) (string, error) {
+	dir := filepath.Join(s.Dir, folder)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return "", err
+	}
+	if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+		return "", err
+	}
+	return dir, s.Give(dir)
+}
+
+func (s *Session) settings() []string {
+	return []string{"TMPDIR=" + s.home, "TEMP=" + s.home, "TMP=" + s.home, "PYTHONUTF8=1", "PYTHONDONTWRITEBYTECODE=1",
+		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + idleMillis}
 }
 
 // Close ends LoopX's background process and removes the session's folder.
 func (s *Session) Close() error {
-	return errors.Join(stopRuntimes(s.Dir), system.RemoveAll(s.Dir))
+	return errors.Join(stopRuntimes(s.home), system.RemoveAll(s.Dir))
 }
 
 type output struct {
@@ -124,12 +170,21 @@ type output struct {
 	exit           int
 }
 
+// complaint is the line of the error output that says most. Version managers follow theirs with advice.
+func (o *output) complaint() string {
+	lines := strings.Split(strings.TrimSpace(o.stderr.text.String()), "\n")
+	if strings.HasPrefix(lines[0], "pyenv:") || strings.HasPrefix(lines[0], "mise ") {
+		return lines[0]
+	}
+	return lines[len(lines)-1]
+}
+
 func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	limited, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	out := &output{stdout: bounded{left: answerLimit}, stderr: bounded{left: stderrLimit}}
-	cmd := exec.CommandContext(limited, s.path, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.Dir, s.Env, &out.stdout, &out.stderr
+	cmd := exec.CommandContext(limited, s.command[0], slices.Concat(s.command[1:], args)...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.workDir, s.Env, &out.stdout, &out.stderr
 	cmd.WaitDelay = time.Second // a background process may keep the output open
 	system.Group(cmd)
 	if s.as != nil {
@@ -148,23 +203,16 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	return out, nil
 }
 
-// Version asks the program for its release.
-func (s *Session) Version(ctx context.Context) (Release, error) {
-	out, err := s.run(ctx, "--version")
-	if err != nil {
-		return "", err
-	}
-	found := regexp.MustCompile(`^loopx(?:-core)? (\d[0-9A-Za-z.+-]{0,40})\s*$`).FindSubmatch(out.stdout.text.Bytes())
-	if out.exit != 0 || found == nil {
-		return "", &RunError{Why: "it is not LoopX: --version does not print its name"}
-	}
-	return Release(found[1]), nil
-}
-
 // Goal is where LoopX finds a Goal.
 type Goal struct {
 	Registry string
 	Place    authority.Place
+}
+
+// Args are LoopX's arguments for a command on the Goal.
+func (g Goal) Args(command ...string) []string {
+	return slices.Concat([]string{"--registry", g.Registry, "--runtime-root", g.Place.Root(), "--format", "json"},
+		command, []string{"--goal-id=" + g.Place.GoalID()})
 }
 
 // Reply is the part of LoopX's answer that is compared.
@@ -175,13 +223,18 @@ type Reply struct {
 	ReasonCode string            `json:"reason_code"`
 	Message    any               `json:"error"` // may hold paths
 	Todos      []json.RawMessage `json:"todos"`
-	Read       struct {
+	Lease      struct {
+		Version int `json:"version"`
+	} `json:"lease"`
+	Read struct {
 		Cursor   string             `json:"cursor"`
 		Revision authority.Revision `json:"provider_revision"`
 		Model    struct {
 			Digest string `json:"records_sha256"`
 		} `json:"todo_read_model"`
 	} `json:"authority_read"`
+	// Text is the whole answer.
+	Text []byte `json:"-"`
 }
 
 // Code is why LoopX refused, or "" if it did not.
@@ -192,22 +245,37 @@ func (r Reply) Code() string {
 	return cmp.Or(r.ErrorCode, r.ReasonCode, "refused")
 }
 
+// Refusal is the code of a refusal with LoopX's own message, or "" if it did not refuse.
+func (r Reply) Refusal() string {
+	message, _ := r.Message.(string)
+	if message, _, _ = strings.Cut(strings.TrimSpace(message), "\n"); *r.OK || message == "" || message == r.Code() {
+		return r.Code()
+	}
+	return r.Code() + ": " + message
+}
+
+// Verb is a command without its flags.
+func Verb(command []string) string {
+	if flags := slices.IndexFunc(command, func(word string) bool { return strings.HasPrefix(word, "-") }); flags >= 0 {
+		command = command[:flags]
+	}
+	return strings.Join(command, " ")
+}
+
 // Run runs a command on a Goal: group, verb and flags. A refusal is a Reply.
 func (s *Session) Run(ctx context.Context, g Goal, command ...string) (Reply, error) {
 	registry, err := filepath.Abs(g.Registry)
 	if err != nil {
 		return Reply{}, err
 	}
-	out, err := s.run(ctx, slices.Concat([]string{"--registry", registry, "--runtime-root", g.Place.Root(), "--format", "json"},
-		command, []string{"--goal-id=" + g.Place.GoalID()})...)
+	out, err := s.run(ctx, Goal{registry, g.Place}.Args(command...)...)
 	if err != nil {
 		return Reply{}, err
 	}
-	var r Reply
-	if err := json.Unmarshal(out.stdout.text.Bytes(), &r); err != nil || r.OK == nil || *r.OK != (out.exit == 0) {
-		lines := strings.Split(strings.TrimSpace(out.stderr.text.String()), "\n")
-		return r, &RunError{Why: "to " + strings.Join(command[:2], " ") + " it gave no answer that can be read",
-			Err: errors.New(cmp.Or(lines[len(lines)-1], fmt.Sprintf("exit status %d", out.exit)))}
+	r := Reply{Text: out.stdout.text.Bytes()}
+	if err := json.Unmarshal(r.Text, &r); err != nil || r.OK == nil || *r.OK != (out.exit == 0) {
+		return r, &RunError{Why: "to " + Verb(command) + " it gave no answer that can be read", Unreadable: true,
+			Err: errors.New(cmp.Or(out.complaint(), fmt.Sprintf("exit status %d", out.exit)))}
 	}
 	return r, nil
 }

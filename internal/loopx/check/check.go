@@ -1,5 +1,5 @@
 // Package check holds the installed LoopX against one Goal: by the table of
-// releases, by a trial on a copy, and by its listing of the Goal itself.
+// releases, by its work and its answers on copies, and by its listing of the Goal itself.
 package check
 
 import (
@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -41,25 +42,21 @@ func Through(kind authority.Kind) string {
 	return ""
 }
 
-// Planned says why LoopX could not work on the Goal once its head is stored in
-// that layout, or nil if it could. The head is nil where it cannot be read yet.
+// Planned says why LoopX could not work on the Goal once its head is stored in that layout, or nil
+// if nothing known says so. The head is nil where it cannot be read yet. It does not run LoopX on it; Try does.
 func (c Checker) Planned(ctx context.Context, l loopx.Layout, projection authority.Canonical) (*loopx.Problem, error) {
+	if problem := c.problem(planned(l, projection)); problem != nil || l.Kind != authority.KindSQLite {
+		return problem, nil
+	}
+	return c.Installation.NodeProblem(ctx), ctx.Err()
+}
+
+func planned(l loopx.Layout, projection authority.Canonical) loopx.Layout {
 	if l.Kind == authority.KindFile && l.Format == "" {
 		l.Format = authority.FormatFileV1 // of every new journal
 	}
 	l.Fields = declared(projection)
-	if problem := c.problem(l); problem != nil {
-		return problem, nil
-	}
-	if l.Kind == authority.KindSQLite {
-		if problem := c.Installation.NodeProblem(ctx); problem != nil {
-			return problem, ctx.Err()
-		}
-	}
-	if projection == nil || !c.Tries(l.Kind) {
-		return nil, nil
-	}
-	return c.trial(ctx, l, projection)
+	return l
 }
 
 // Current says why LoopX cannot work on the Goal as it is stored now, or nil
@@ -93,10 +90,24 @@ func (c Checker) problem(l loopx.Layout) *loopx.Problem {
 	if problem := c.Release.Problem(l); problem != nil {
 		return problem
 	}
+	if l.Kind == authority.KindPostgreSQL {
+		if problem := c.Hook(); problem != nil {
+			return problem
+		}
+	}
 	if l.Kind == authority.KindLegacy || c.Goal.Registration.Path == "" { // a rehearsal's copy has no registry, and always another path
 		return nil
 	}
 	return movedShadow(c.Goal.Place)
+}
+
+// Hook says why exec would refuse this LoopX, or nil if it would not.
+func (c Checker) Hook() *loopx.Problem {
+	if gateway.CheckLoopX(c.Path) == nil {
+		return nil
+	}
+	return &loopx.Problem{Code: loopx.HookMismatch,
+		Detail: c.Name() + " lacks the interface through which loopx-migrate exec gives it PostgreSQL, so no agent can use the Goal there"}
 }
 
 func declared(projection authority.Canonical) []string {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -28,20 +27,16 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	if err == nil {
 		return report
 	}
-	why := hold.FirstLine(err)
-	if run, is := errors.AsType[*loopx.RunError](err); is && run.Err != nil {
-		why += " (" + hold.FirstLine(run.Err) + ")"
-	}
-	return c.Report(loopx.Failed, loopx.CheckFailed, "the check with "+c.Name()+" failed: "+why)
+	return c.Report(loopx.Failed, loopx.CheckFailed, "the check with "+c.Name()+" failed: "+loopx.Explain(err))
 }
 
 func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
-	owner := loopx.Owner(c.Goal.Place.Root())
-	s, err := loopx.NewSession(c.Path, c.Installation.Timeout, owner)
+	s, err := c.Installation.Session(c.Program, loopx.Owner(c.Goal.Place.Root()))
 	if err != nil {
 		return nil, err
 	}
 	defer side.Closing(s, &err)
+	owner := s.Account()
 	if owner != nil {
 		if _, err := s.Version(ctx); err != nil { // then it is not the agents' LoopX
 			return c.NotChecked(fmt.Sprintf("the Goal's owner (uid %d) cannot run this LoopX", owner.UID)), ctx.Err()
@@ -94,11 +89,8 @@ func (c Checker) listing(ctx context.Context, s *loopx.Session, live manifest.Bi
 	if err != nil {
 		return reply, at, err
 	}
-	if code := reply.Code(); code != "" {
-		if message, is := reply.Message.(string); is && message != "" {
-			code += ": " + message
-		}
-		return reply, at, errors.New("todo list answered " + code)
+	if refusal := reply.Refusal(); refusal != "" {
+		return reply, at, errors.New("todo list answered " + refusal)
 	}
 	if live.Kind == authority.KindLegacy {
 		after, err := read(ctx, c.Goal, live, side.History.Load)

@@ -1,54 +1,115 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// trialName names the agent, the operation and the lease of a trial.
-const trialName = "loopx-migrate-trial"
-
 // Tries reports whether a move to that kind of store is first tried on a copy.
 func (c Checker) Tries(kind authority.Kind) bool {
 	return !c.Release.Known() && !c.Installation.SkipCheck && (kind == authority.KindFile || kind == authority.KindSQLite)
 }
 
-// trial has LoopX list, add, lease and complete on a disposable copy in the
-// planned layout. The copy holds the head alone, so that its cost does not
-// grow with the history.
-func (c Checker) trial(ctx context.Context, l loopx.Layout, projection authority.Canonical) (problem *loopx.Problem, err error) {
+// Local replaces PostgreSQL in a layout by a journal, in which a trial shows that LoopX can work on the head.
+func Local(l loopx.Layout) loopx.Layout {
+	if l.Kind == authority.KindPostgreSQL {
+		return loopx.Layout{Kind: authority.KindFile, Fence: l.Fence}
+	}
+	return l
+}
+
+// Trial is what LoopX did on a disposable copy.
+type Trial struct {
+	// Problem is nil if the trial passed.
+	Problem *loopx.Problem
+	// Untried says which writes the Goal's own rules kept from being tried; "" if none.
+	Untried string
+}
+
+// Try has LoopX list and work on a disposable copy in the planned layout. The copy holds the head
+// alone, so that its cost does not grow with the history. A head that is imported from Markdown
+// has no control: LoopX has never written to it, so no refusal can be put down to the Goal.
+func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.Canonical, imported bool) (t Trial, err error) {
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	s, err := loopx.NewSession(c.Path, c.Installation.Timeout, nil)
+	l = planned(l, projection)
+	s, err := c.Installation.Isolated(ctx)
 	if err != nil {
-		return nil, err
+		return c.failed(ctx, l, err)
 	}
 	defer side.Closing(s, &err)
-	s.Isolate(os.Getenv("PATH"))
-	goal, err := c.copyProject(s.Dir, l)
+	work, err := c.workOnCopy(ctx, s, l, projection)
 	if err != nil {
-		return nil, err
+		return c.failed(ctx, l, err)
+	}
+	var control *Work
+	if !imported && work.Refused() != nil {
+		control = c.Control(ctx, s, l, projection)
+	}
+	if mismatch := work.Compare(control); mismatch != nil {
+		return c.failed(ctx, l, &loopx.RunError{Why: mismatch.String()})
+	}
+	return Trial{Untried: work.Untried()}, ctx.Err()
+}
+
+// Control has LoopX work on a head in another kind of store than the layout's. It returns nil
+// if LoopX cannot use that either.
+func (c Checker) Control(ctx context.Context, s *loopx.Session, l loopx.Layout, projection authority.Canonical) *Work {
+	other := loopx.Layout{Kind: authority.KindFile, Format: authority.FormatFileV1, Fence: l.Fence}
+	if l.Kind == authority.KindFile {
+		other = loopx.Layout{Kind: authority.KindSQLite, Selected: true, Fence: l.Fence}
+	}
+	work, err := c.workOnCopy(ctx, s, other, projection)
+	if err != nil {
+		return nil
+	}
+	return &work
+}
+
+// failed turns a failure of LoopX into a Problem. Any other error stays one.
+func (c Checker) failed(ctx context.Context, l loopx.Layout, err error) (Trial, error) {
+	if _, is := errors.AsType[*loopx.RunError](err); !is || ctx.Err() != nil {
+		return Trial{}, cmp.Or(ctx.Err(), err)
+	}
+	detail := c.Name() + " failed on a disposable copy of the migrated Goal: " + loopx.Explain(err)
+	if loopx.Newest.Problem(l) == nil {
+		detail += "; LoopX " + string(loopx.Newest) + " is tested and can read this Goal"
+	}
+	return Trial{Problem: &loopx.Problem{Code: loopx.TrialFailed, Detail: detail}}, nil
+}
+
+func (c Checker) workOnCopy(ctx context.Context, s *loopx.Session, l loopx.Layout, projection authority.Canonical) (Work, error) {
+	dir := filepath.Join(s.Dir, string(l.Kind))
+	goal, err := c.copyProject(dir, l)
+	if err != nil {
+		return Work{}, err
 	}
 	at, err := c.copyHead(ctx, goal.Place, l, projection)
+	if err = errors.Join(err, s.Give(dir)); err != nil {
+		return Work{}, err
+	}
+	d := Driver{Session: s, Goal: goal, Dir: dir}
+	listed, err := d.List(ctx)
 	if err != nil {
-		return nil, err
+		return Work{}, err
 	}
-	if err := work(ctx, s, goal, l.Kind, at); err != nil {
-		problem = &loopx.Problem{Code: loopx.TrialFailed, Detail: c.Name() + " failed on a disposable copy of the migrated Goal: " + err.Error() +
-			"; use LoopX " + string(loopx.Newest) + ", or a newer loopx-migrate"}
+	if refusal := d.Refusal(listed); refusal != "" {
+		return Work{}, &loopx.RunError{Why: "todo list answered " + refusal}
 	}
-	return problem, ctx.Err()
+	if difference := listed.Difference(l.Kind, at); difference != "" {
+		return Work{}, &loopx.RunError{Why: difference}
+	}
+	return d.Work(ctx, projection)
 }
 
 // copyProject writes the copy's registry, state file and writer fence.
@@ -65,7 +126,7 @@ func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err e
 	if err != nil {
 		return goal, err
 	}
-	copied := loopx.Copy{Project: filepath.Join(dir, "project"), Place: place, Agents: []string{trialName}}
+	copied := loopx.Copy{Project: filepath.Join(dir, "project"), Place: place, Agents: []string{Agent}}
 	if goal, err = copied.Register(registry); err != nil {
 		return goal, err
 	}
@@ -81,7 +142,7 @@ func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err e
 	if err := os.MkdirAll(filepath.Dir(place.WriterFence()), 0o700); err != nil {
 		return goal, err
 	}
-	switch writers := (fence.ColdImport{OperationID: trialName}); {
+	switch writers := (fence.ColdImport{OperationID: Agent}); {
 	case fence.ReadWriterFence(place).State != fence.WriterFenceAbsent:
 		return goal, nil
 	case l.Fence == fence.WriterFenceSchema:
@@ -98,7 +159,7 @@ func put(path string, text []byte) error {
 // copyHead makes the copy's store, with the head as its only commit.
 func (c Checker) copyHead(ctx context.Context, place authority.Place, l loopx.Layout, projection authority.Canonical) (at authority.Head, err error) {
 	ref := (&side.Goal{Place: place}).Ref(l.Kind, side.AccessWrite)
-	ref.Identity, ref.Format = side.MintIdentity(l.Kind, place.GoalID(), trialName), l.Format
+	ref.Identity, ref.Format = side.MintIdentity(l.Kind, place.GoalID(), Agent), l.Format
 	if err := os.MkdirAll(filepath.Dir(ref.Path), 0o700); err != nil {
 		return at, err
 	}
@@ -107,42 +168,9 @@ func (c Checker) copyHead(ctx context.Context, place authority.Place, l loopx.La
 		return at, err
 	}
 	defer side.Closing(store, &err)
-	applied, err := store.Commit(ctx, authority.CommitRequest{OperationID: trialName, Events: []byte("[]"), Projection: projection, Receipts: []byte("[]")})
+	applied, err := store.Commit(ctx, authority.CommitRequest{OperationID: Agent, Events: []byte("[]"), Projection: projection, Receipts: []byte("[]")})
 	if err == nil && l.Selected {
 		err = fence.Select(place, fence.Selection{Provider: l.Kind, GoalID: place.GoalID(), StoreIdentity: ref.Identity})
 	}
 	return authority.Head{Cursor: applied.Cursor, Revision: applied.Revision, Projection: projection}, err
-}
-
-// work does what an agent does. Its errors enter a plan, so they hold no path.
-func work(ctx context.Context, s *loopx.Session, goal loopx.Goal, kind authority.Kind, at authority.Head) error {
-	run := func(command ...string) (loopx.Reply, error) {
-		reply, err := s.Run(ctx, goal, command...)
-		if err == nil && reply.Code() != "" {
-			err = errors.New(strings.Join(command[:2], " ") + " answered " + reply.Code())
-		}
-		return reply, err
-	}
-	listed, err := run("todo", "list")
-	if err != nil {
-		return err
-	}
-	if difference := listed.Difference(kind, at); difference != "" {
-		return errors.New(difference)
-	}
-	added, err := run("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] Try the migrated Goal")
-	if err != nil {
-		return err
-	}
-	take := []string{"todo", "claim", "--todo-id", added.TodoID, "--claimed-by", trialName, "--agent-id", trialName}
-	complete := []string{"todo", "complete", "--todo-id", added.TodoID, "--agent-id", trialName, "--evidence", "tried", "--no-follow-up"}
-	if head.Of(at.Projection).Members.Text("handoff_mode") != "soft_claim" { // which has no leases
-		take = []string{"task-lease", "acquire", "--todo-id", added.TodoID, "--owner", trialName, "--idempotency-key", trialName, "--ttl-seconds", "600"}
-		complete = append(complete, "--task-lease-idempotency-key", trialName, "--task-lease-expected-version", "1")
-	}
-	if _, err := run(take...); err != nil {
-		return err
-	}
-	_, err = run(complete...)
-	return err
 }

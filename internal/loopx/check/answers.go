@@ -1,0 +1,212 @@
+package check
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+// answer is what LoopX printed, decoded.
+type answer struct {
+	value   any
+	refusal string
+	partial bool // LoopX says that it counted only some Todos
+}
+
+func (a answer) at(names ...string) any {
+	value := a.value
+	for _, name := range names {
+		object, _ := value.(map[string]any)
+		value = object[name]
+	}
+	return value
+}
+
+func decodeAnswer(text []byte, clean func(string) string) (a answer, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if err := decoder.Decode(&a.value); err != nil {
+		return a, err
+	}
+	var visit func(key string, value any) any
+	visit = func(key string, value any) any {
+		switch v := value.(type) {
+		case string:
+			return clean(v)
+		case []any:
+			for i := range v {
+				v[i] = visit(key, v[i])
+			}
+		case map[string]any:
+			a.partial = a.partial || key == "work_counts" && v["complete"] == false
+			for name := range v {
+				v[name] = visit(name, v[name])
+			}
+		}
+		return value
+	}
+	a.value = visit("", a.value)
+	return a, nil
+}
+
+// Comparison is how two answers to one question differ.
+type Comparison struct {
+	Differences []Difference
+	// Excepted are the reasons of the exceptions that were needed.
+	Excepted []string
+	// Refusal is set if LoopX refused on both copies alike, so that nothing was compared.
+	Refusal string
+}
+
+// Difference is one member of an answer. It holds no text of a Todo.
+type Difference struct {
+	Field, TodoID string
+	// Want and Got are a number, a boolean, "null", "absent", LoopX's refusal, or else a digest.
+	Want, Got string
+}
+
+// keep drops the differences that a second comparison does not repeat.
+func (c *Comparison) keep(again Comparison) {
+	was := len(c.Differences)
+	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool { return !slices.Contains(again.Differences, d) })
+	if len(c.Differences) < was {
+		c.except(byTheClock)
+	}
+}
+
+func (c *Comparison) except(reason string) {
+	if !slices.Contains(c.Excepted, reason) {
+		c.Excepted = append(c.Excepted, reason)
+	}
+}
+
+// member is a place in an answer.
+type member struct {
+	names []string // the keys that lead to it
+	field string   // the same with the positions in lists
+	todo  string   // the Todo that it belongs to
+}
+
+// absent stands for a member that one answer lacks.
+type absent struct{}
+
+type comparer struct {
+	Comparison
+	reader  Reader
+	across  Across
+	partial bool
+}
+
+func compare(reader Reader, across Across, want, got answer) Comparison {
+	switch {
+	case want.refusal != got.refusal:
+		return Comparison{Differences: []Difference{{Field: "error", Want: want.refusal, Got: got.refusal}}}
+	case want.refusal != "":
+		return Comparison{Refusal: want.refusal}
+	case across == FromMarkdown && want.at("not_found") == true && got.at("todo", "archive_state") == "archive":
+		return Comparison{Excepted: []string{withoutRole}}
+	}
+	c := comparer{reader: reader, across: across, partial: want.partial}
+	c.walk(member{}, want.value, got.value)
+	return c.Comparison
+}
+
+func (c *comparer) walk(at member, want, got any) {
+	if reflect.DeepEqual(want, got) {
+		return
+	}
+	if reason := c.exception(at.names, want, got); reason != "" {
+		c.except(reason)
+		return
+	}
+	switch w := want.(type) {
+	case map[string]any:
+		if g, is := got.(map[string]any); is {
+			c.objects(at, w, g)
+			return
+		}
+	case []any:
+		if g, is := got.([]any); is && len(g) == len(w) {
+			c.lists(at, w, g)
+			return
+		}
+	}
+	c.Differences = append(c.Differences, Difference{Field: at.field, TodoID: at.todo, Want: shown(want), Got: shown(got)})
+}
+
+var plainName = regexp.MustCompile(`^[a-z_$][a-z0-9_]{0,63}$`)
+
+func (c *comparer) objects(at member, want, got map[string]any) {
+	if id := todoID(want); id != "" {
+		if at.todo = id; id != todoID(got) { // all other members differ because of that
+			want, got = map[string]any{"todo_id": id}, map[string]any{"todo_id": todoID(got)}
+		}
+	}
+	all := maps.Clone(want)
+	maps.Copy(all, got)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		value := func(of map[string]any) any {
+			if v, there := of[name]; there {
+				return v
+			}
+			return absent{}
+		}
+		label := name
+		if !plainName.MatchString(name) { // it may be the user's text
+			label = authority.DigestOf([]byte(name)).String()[:12]
+		}
+		c.walk(member{append(slices.Clip(at.names), name), strings.TrimPrefix(at.field+"."+label, "."), at.todo}, value(want), value(got))
+	}
+}
+
+func (c *comparer) lists(at member, want, got []any) {
+	if c.across == FromMarkdown {
+		before := slices.Clone(got)
+		if want, got = doneByID(want), doneByID(got); !reflect.DeepEqual(before, got) {
+			c.except(orderOfDone)
+		}
+	}
+	for i := range want {
+		c.walk(member{at.names, at.field + "[" + strconv.Itoa(i) + "]", at.todo}, want[i], got[i])
+	}
+}
+
+// doneByID sorts the completed Todos of a list among the positions that they have.
+func doneByID(list []any) []any {
+	isDone := func(item any) bool { todo, _ := item.(map[string]any); return todo["status"] == "done" }
+	done := slices.DeleteFunc(slices.Clone(list), func(item any) bool { return !isDone(item) })
+	slices.SortStableFunc(done, func(a, b any) int { return cmp.Compare(todoID(a), todoID(b)) })
+	list = slices.Clone(list)
+	for i, item := range list {
+		if isDone(item) {
+			list[i], done = done[0], done[1:]
+		}
+	}
+	return list
+}
+
+func todoID(item any) string {
+	todo, _ := item.(map[string]any)
+	id, _ := todo["todo_id"].(string)
+	return id
+}
+
+func shown(value any) string {
+	if value == (absent{}) {
+		return "absent"
+	}
+	text, _ := json.Marshal(value) //nolint:errcheck // it was decoded from JSON
+	switch value.(type) {
+	case nil, bool, json.Number:
+		return string(text)
+	}
+	return authority.DigestOf(text).String()
+}

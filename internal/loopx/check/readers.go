@@ -1,0 +1,161 @@
+package check
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+)
+
+// Reader is one of the ways in which agents read a Goal.
+type Reader string
+
+// The readers. Their values end the names of a rehearsal's checks.
+const (
+	TodoList Reader = "todo_list"
+	Status   Reader = "status"
+	Quota    Reader = "quota"
+	Leases   Reader = "leases"
+)
+
+// Readers are all readers, in the order in which they are asked. Quota comes last, because it
+// appends to the Goal's event log, which status counts.
+var Readers = []Reader{TodoList, Leases, Status, Quota}
+
+// Question is one command of a reader.
+type Question struct {
+	Reader  Reader
+	Command []string
+}
+
+// sampled is how many archived Todos and ended leases are asked for: each takes a command of its own.
+const sampled = 3
+
+// Questions are the commands for a head and its agents. left says what was only sampled.
+func Questions(projection authority.Canonical, agents []string) (all []Question, left []string) {
+	h := head.Of(projection)
+	ask := func(r Reader, command ...string) { all = append(all, Question{r, command}) }
+	list := func(filters ...string) { ask(TodoList, append([]string{"todo", "list"}, filters...)...) }
+	sample := func(ids []string, what string) []string {
+		if len(ids) <= sampled {
+			return ids
+		}
+		left = append(left, fmt.Sprintf("%d of %d %s", len(ids)-sampled, len(ids), what))
+		return []string{ids[0], ids[len(ids)/2], ids[len(ids)-1]}
+	}
+
+	var archived, statuses, active, ended []string
+	for _, todo := range h.Todos {
+		m := canonical.MapOf(todo.Text)
+		if m.Text("archive_state") == "archive" {
+			archived = append(archived, todo.TodoID)
+			continue // an import from Markdown leaves its lease behind, as LoopX's own does
+		}
+		if status := m.Text("status"); status != "open" && !slices.Contains(statuses, status) {
+			statuses = append(statuses, status)
+		}
+		if lease := h.Leases.Of(todo.TodoID); lease.Text("status") == "active" {
+			active = append(active, todo.TodoID)
+		} else if len(lease) > 0 {
+			ended = append(ended, todo.TodoID)
+		}
+	}
+	list()
+	list("--role=user")
+	list("--role=agent", "--status=open", "--limit=3")
+	for _, status := range slices.Sorted(slices.Values(statuses)) {
+		list("--status=" + status)
+	}
+	for _, agent := range agents {
+		list("--agent-id=" + agent)
+	}
+	for _, id := range sample(archived, "archived Todos") {
+		list("--todo-id=" + id)
+	}
+	leases := append(active, sample(ended, "ended leases")...)
+	if len(leases) == 0 && len(h.Todos) > 0 { // that there is none is an answer too
+		leases = []string{h.Todos[0].TodoID}
+	}
+	for _, id := range leases {
+		ask(Leases, "task-lease", "inspect", "--todo-id="+id)
+	}
+	ask(Status, "status")
+	for _, agent := range agents {
+		ask(Quota, "quota", "should-run", "--agent-id="+agent)
+	}
+	if len(agents) == 0 {
+		ask(Quota, "quota", "should-run")
+	}
+	return all, left
+}
+
+// Pair names two copies whose answers have to agree, by their index.
+type Pair struct {
+	Want, Got int
+	Across    Across
+}
+
+// Ask puts a question to all copies and returns one Comparison for each pair.
+//
+// Answers depend on the clock: a lease ends, a monitor falls due. So after a difference all copies
+// are asked again, and only what then differs in the same way counts.
+func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comparison, error) {
+	found, err := askOnce(ctx, q, copies, pairs)
+	if err != nil || !slices.ContainsFunc(found, func(c Comparison) bool { return len(c.Differences) > 0 }) {
+		return found, err
+	}
+	again, err := askOnce(ctx, q, copies, pairs)
+	if err != nil {
+		return nil, err
+	}
+	for i := range found {
+		found[i].keep(again[i])
+	}
+	return found, nil
+}
+
+func askOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comparison, error) {
+	answers := make([]answer, len(copies))
+	failures, slots := make([]error, len(copies)), make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
+	var group sync.WaitGroup
+	for i, d := range copies {
+		slots <- struct{}{}
+		group.Go(func() {
+			answers[i], failures[i] = d.answer(ctx, q)
+			<-slots
+		})
+	}
+	group.Wait()
+	if err := cmp.Or(failures...); err != nil {
+		return nil, err
+	}
+	found := make([]Comparison, len(pairs))
+	for i, p := range pairs {
+		found[i] = compare(q.Reader, p.Across, answers[p.Want], answers[p.Got])
+	}
+	return found, nil
+}
+
+// answer takes a crash or a usage message for a refusal: a release may lack a flag on every copy alike.
+func (d Driver) answer(ctx context.Context, q Question) (answer, error) {
+	reply, err := d.run(ctx, q.Command...)
+	if run, is := errors.AsType[*loopx.RunError](err); is && run.Unreadable {
+		return answer{value: map[string]any{"ok": false, "error": run.Err.Error()}, refusal: run.Err.Error()}, nil
+	}
+	if err != nil {
+		return answer{}, err
+	}
+	a, err := decodeAnswer(reply.Text, d.withoutPaths)
+	if reply.Message != nil { // status and quota also say "ok": false of a Goal that needs attention
+		a.refusal = d.Refusal(reply)
+	}
+	return a, err
+}

@@ -1,0 +1,123 @@
+package loopx
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// Node is a Node.js. Its Version is empty if there is none that works.
+type Node struct {
+	Path    string // as found on PATH
+	Version string
+	SQLite  string // the library in it, or "none"
+
+	behindShim string          // the executable, if Path is a shim or a wrapper
+	as         *system.Account // who asked that shim, if not this process's user
+}
+
+// Node is the Node.js that LoopX starts in the project: the first on the PATH of its process.
+func (i *Installation) Node(ctx context.Context) Node {
+	p, _ := i.Find(ctx) // without LoopX it is the first on the user's PATH
+	l := i.lock()
+	defer l.Unlock()
+	if l.node == nil {
+		node := i.findNode(ctx, i.pathOf(p))
+		if ctx.Err() != nil {
+			return node
+		}
+		l.node = &node
+	}
+	return *l.node
+}
+
+func (i *Installation) findNode(ctx context.Context, search string) (node Node) {
+	path, err := i.lookPath("node", search)
+	if err != nil {
+		return node
+	}
+	if known, is := i.lookups().nodes.Load(path); is {
+		return known.(Node) //nolint:errcheck // nothing else is stored
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
+	defer cancel()
+	for _, as := range i.accounts() {
+		var executable string
+		node, executable = askNode(ctx, path, func(cmd *exec.Cmd) {
+			cmd.Dir, cmd.Env = i.Dir(), append(environment(as), "PATH="+search)
+			if as != nil {
+				cmd.Dir = i.dir()
+				system.As(cmd, *as)
+			}
+		})
+		switch {
+		case node.Version == "":
+			continue
+		case sameFile(path, executable):
+			i.lookups().nodes.Store(path, node)
+		case executable != "":
+			node.behindShim, node.as = executable, as
+		}
+		break
+	}
+	return node
+}
+
+func sameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}
+
+// AskNode asks one Node.js for its version and that of its SQLite.
+func AskNode(ctx context.Context, path string) Node {
+	node, _ := askNode(ctx, path, func(*exec.Cmd) {})
+	return node
+}
+
+// askNode also returns the executable that answered. Releases before 22 have no SQLite and cannot run
+// LoopX, so they are spared the script, which takes ten times as long as the version alone.
+func askNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node, executable string) {
+	ask := func(args ...string) string {
+		cmd := exec.CommandContext(ctx, path, args...)
+		cmd.WaitDelay = time.Second
+		prepare(cmd)
+		out, err := cmd.Output()
+		if err != nil {
+			return ""
+		}
+		return strings.TrimSpace(string(out))
+	}
+	node := Node{Path: path, Version: strings.TrimPrefix(ask("--version"), "v"), SQLite: "none"}
+	major, _, _ := strings.Cut(node.Version, ".")
+	n, err := strconv.Atoi(major)
+	if err == nil && n >= 22 {
+		node.SQLite, executable, _ = strings.Cut(ask("-p", "(process.versions.sqlite || 'none') + ' ' + process.execPath"), " ")
+	}
+	if err != nil || node.SQLite == "" {
+		return Node{}, ""
+	}
+	return node, executable
+}
+
+// NodeProblem says why LoopX could not open SQLite with its Node.js; nil if it could.
+func (i *Installation) NodeProblem(ctx context.Context) *Problem {
+	if i.AdmitsSQLite == nil {
+		return nil
+	}
+	const remedy = "; put a current Node.js 24 first on PATH"
+	switch node := i.Node(ctx); {
+	case node.Version == "":
+		return &Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and there is no working node on PATH" + remedy}
+	case !i.AdmitsSQLite(node.SQLite):
+		return &Problem{NodeTooOld, fmt.Sprintf("LoopX cannot open SQLite with Node.js %s (SQLite library: %s)%s", node.Version, node.SQLite, remedy)}
+	}
+	return nil
+}

@@ -1,0 +1,208 @@
+package loopx
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+//go:embed sitecustomize.py
+var sitecustomize []byte
+
+// python is the process in which a launcher ran LoopX, as sitecustomize.py reports it.
+type python struct {
+	Command []string          `json:"command"` // without LoopX's own arguments
+	Env     map[string]string `json:"env"`     // what it needs to find its packages and Node.js
+}
+
+// resolve finds what `loopx` is in the project. Its Path is empty only if there is no such program.
+func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
+	name := i.Program
+	if name == "" {
+		name = "loopx"
+	}
+	if p.launcher, err = i.lookPath(name, i.search()); err != nil {
+		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
+	}
+	p.Path = p.launcher
+	if isEntryPoint(p.launcher) {
+		if p.Release = Packaged(p.launcher); p.Release != "" {
+			return p, nil
+		}
+	}
+	for _, p.as = range i.accounts() {
+		if err = i.askLauncher(ctx, &p); err == nil {
+			break
+		}
+	}
+	if p.python != nil {
+		if script := p.python.Command[len(p.python.Command)-1]; filepath.IsAbs(script) && strings.HasPrefix(filepath.Base(script), "loopx") {
+			p.Path = script
+		}
+	}
+	return p, err
+}
+
+// isEntryPoint reports whether a program is the script that pip writes, with a fixed interpreter.
+// Anything else can start another release than the one installed beside it.
+func isEntryPoint(path string) bool {
+	file, err := system.Open(path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	script := make([]byte, 4096)        // a shim may be a large executable
+	n, _ := file.Read(script)
+	interpreter, _, _ := bytes.Cut(script[:n], []byte("\n"))
+	return bytes.Contains(script[:n], []byte("\nfrom loopx")) && !bytes.Contains(interpreter, []byte("/env "))
+}
+
+// askLauncher runs the launcher as an agent would, and watches what it starts.
+func (i *Installation) askLauncher(ctx context.Context, p *Program) (err error) {
+	s, err := i.Session(*p, p.as)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+	if p.Release, p.python, err = s.identify(ctx); err != nil || p.python != nil {
+		return err
+	}
+	// mise installs through pipx, whose scripts make Python ignore PYTHONPATH.
+	if mise, err := filepath.EvalSymlinks(p.launcher); err == nil && filepath.Base(mise) == "mise" {
+		s.command = []string{mise}
+		out, err := s.run(ctx, "which", filepath.Base(p.launcher))
+		if err == nil && out.exit == 0 {
+			p.python = &python{Command: []string{strings.TrimSpace(out.stdout.text.String())}}
+		}
+	}
+	return nil
+}
+
+// Version asks the program for its release.
+func (s *Session) Version(ctx context.Context) (Release, error) {
+	out, err := s.run(ctx, "--version")
+	if err != nil {
+		return "", err
+	}
+	found := regexp.MustCompile(`^loopx(?:-core)? (\d[0-9A-Za-z.+-]{0,40})\s*$`).FindSubmatch(out.stdout.text.Bytes())
+	if out.exit != 0 || found == nil {
+		failed := &RunError{Why: "it is not LoopX: --version does not print its name"}
+		if complaint := out.complaint(); complaint != "" {
+			failed.Err = errors.New(complaint)
+		}
+		return "", failed
+	}
+	return Release(found[1]), nil
+}
+
+// identify is Version, and also returns the Python process that answered, if one can be seen.
+func (s *Session) identify(ctx context.Context) (Release, *python, error) {
+	dir, err := s.put("identify", "sitecustomize.py", sitecustomize)
+	if err != nil {
+		return "", nil, err
+	}
+	watched, path := *s, dir
+	if own := getenv(s.Env, "PYTHONPATH"); own != "" {
+		path += string(os.PathListSeparator) + own
+	}
+	watched.Env = append(slices.Clone(s.Env), "PYTHONPATH="+path)
+	release, err := watched.Version(ctx)
+	var seen python
+	if text, unread := system.ReadFile(filepath.Join(dir, "python.json")); unread != nil || json.Unmarshal(text, &seen) != nil || len(seen.Command) == 0 {
+		return release, nil, err
+	}
+	return release, &seen, err
+}
+
+// getenv returns the value that a process would get: the last one.
+func getenv(env []string, name string) string {
+	for _, entry := range slices.Backward(env) {
+		if value, is := strings.CutPrefix(entry, name+"="); is {
+			return value
+		}
+	}
+	return ""
+}
+
+// Isolated starts a session for copies of a Goal. LoopX, its Python and its Node.js are those of the
+// project, but the commands get a private home and working directory and hardly any environment,
+// so that they find nothing that leads to the user's Goals.
+func (i *Installation) Isolated(ctx context.Context) (_ *Session, err error) {
+	p, err := i.Find(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p.Release == "" {
+		return nil, &RunError{Why: p.Missing}
+	}
+	node, as := i.Node(ctx), p.as
+	if node.as != nil {
+		as = node.as
+	}
+	s, err := i.Session(p, as)
+	if err != nil {
+		return nil, err
+	}
+	s.isolate(i.pathOf(p), p.python, node)
+	if err := s.chooseCommand(ctx, p); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// pathOf is the PATH of LoopX's own process, to which a shim has added the project's tools.
+func (i *Installation) pathOf(p Program) string {
+	if p.python != nil && p.python.Env["PATH"] != "" {
+		return p.python.Env["PATH"]
+	}
+	return i.search()
+}
+
+func (s *Session) isolate(path string, seen *python, node Node) {
+	if node.behindShim != "" {
+		path = filepath.Dir(node.behindShim) + string(os.PathListSeparator) + path
+	}
+	env := append(s.settings(), "HOME="+s.home, "USERPROFILE="+s.home, "LANG=C.UTF-8")
+	if home := getenv(s.Env, "HOME"); home != "" {
+		env = append(env, "PYTHONUSERBASE="+filepath.Join(home, ".local"))
+	}
+	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", "NODE_COMPILE_CACHE", "SYSTEMROOT", "APPDATA", "PATHEXT"} {
+		if value := getenv(s.Env, name); value != "" {
+			env = append(env, name+"="+value)
+		}
+	}
+	if seen != nil {
+		for name, value := range seen.Env {
+			env = append(env, name+"="+value)
+		}
+	}
+	s.Env, s.workDir = append(env, "PATH="+path), s.home
+}
+
+// chooseCommand bypasses a launcher that needs the project or the user's home to find LoopX. Any
+// other wrapper stays, because it may do more than that.
+func (s *Session) chooseCommand(ctx context.Context, p Program) error {
+	if isEntryPoint(p.launcher) && p.python == nil {
+		return nil
+	}
+	if p.python == nil || filepath.Base(filepath.Dir(p.launcher)) != "shims" {
+		release, seen, err := s.identify(ctx)
+		if err == nil && release == p.Release && (p.python == nil || seen != nil && slices.Equal(seen.Command, p.python.Command)) {
+			return nil
+		}
+		if p.python == nil {
+			return &RunError{Why: "it starts LoopX " + string(p.Release) + " only in the project, and does not show from where; name that installation with --loopx", Err: err}
+		}
+	}
+	s.command = p.python.Command
+	return nil
+}

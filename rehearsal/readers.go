@@ -1,0 +1,163 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/parity"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// panel is the copies that LoopX's readers are asked about, and the pairs of them that have to agree.
+type panel struct {
+	copies []*trial
+	bare   []bool // for each copy, whether it lacks its state file
+	pairs  []check.Pair
+}
+
+// askReaders compares what LoopX's readers answer on the source and on each arm. It runs before the
+// workload, while all of them hold the source's revision.
+func (r *run) askReaders(ctx context.Context) (err error) {
+	if r.LoopX == nil {
+		return nil
+	}
+	var p panel
+	defer func() {
+		for _, t := range p.copies {
+			err = errors.Join(err, t.Close())
+		}
+	}()
+	start := r.since()
+	if err := r.assemble(ctx, &p); err != nil || len(p.pairs) == 0 {
+		return err
+	}
+	now, err := p.copies[0].head(ctx)
+	if err != nil {
+		return err
+	}
+	questions, left := check.Questions(now.Projection, r.Registration.Agents)
+	if len(left) > 0 {
+		r.leave("LoopX's readers on "+strings.Join(left, " and "), "each takes a command; the arms' records were compared in full")
+	}
+	if err := r.hear(ctx, p, questions); err != nil {
+		return unanswered(err)
+	}
+	r.passed("source", "readers", start)
+	return nil
+}
+
+// assemble makes the copies. Each store is compared with the first store, which is the source unless that
+// is in Markdown or in a format that this release cannot read. Then each is also compared with itself.
+func (r *run) assemble(ctx context.Context, p *panel) error {
+	add := func(a *arm, bare bool) (int, error) {
+		folder, prepare := "readers-"+a.name, (func(*trial) error)(nil)
+		if bare {
+			folder, prepare = folder+"-bare", func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) }
+		}
+		t, err := r.trial(ctx, a.at, a.kind, a.name, folder, prepare)
+		if err == nil {
+			p.copies, p.bare = append(p.copies, t), append(p.bare, bare)
+		}
+		return len(p.copies) - 1, err
+	}
+	pair := func(want, got int, across check.Across) {
+		if want >= 0 {
+			p.pairs = append(p.pairs, check.Pair{Want: want, Got: got, Across: across})
+		}
+	}
+	files, first, firstBare, sourceIsStore := -1, -1, -1, false
+	for _, a := range r.standing() {
+		if a.role == aside {
+			continue
+		}
+		reads, err := r.readable(ctx, a.at, a.kind, a.name)
+		if err != nil {
+			return err
+		}
+		if !reads {
+			continue
+		}
+		whole, err := add(a, false)
+		if err != nil {
+			return err
+		}
+		if a.kind == authority.KindLegacy {
+			files = whole
+			continue
+		}
+		bare, err := add(a, true)
+		if err != nil {
+			return err
+		}
+		pair(files, whole, check.FromMarkdown)
+		pair(first, whole, check.BetweenStores)
+		pair(firstBare, bare, check.BetweenStores)
+		if first < 0 {
+			first, firstBare, sourceIsStore = whole, bare, a.role == control
+		}
+		if !sourceIsStore {
+			pair(whole, bare, check.WithoutStateFile)
+		}
+	}
+	return nil
+}
+
+// hear puts the questions, and reports one verdict for each reader and pair.
+func (r *run) hear(ctx context.Context, p panel, questions []check.Question) error {
+	drivers := make([]check.Driver, len(p.copies))
+	for i, t := range p.copies {
+		drivers[i] = t.Driver
+	}
+	verdicts := map[check.Reader][]*verdict{}
+	for _, reader := range check.Readers {
+		for _, pair := range p.pairs {
+			name := byLoopX + "_" + string(reader)
+			if p.bare[pair.Got] {
+				name += "_without_state_file"
+			}
+			verdicts[reader] = append(verdicts[reader], newVerdict(name, slices.Compact([]string{p.copies[pair.Want].arm, p.copies[pair.Got].arm})...))
+		}
+	}
+	for n, q := range questions {
+		if r.Watch != nil {
+			r.Watch(side.Progress{Act: "loopx", Arm: r.report.Environment.LoopX, Done: uint64(n), Total: uint64(len(questions))})
+		}
+		found, err := check.Ask(ctx, q, drivers, p.pairs)
+		if err != nil {
+			return err
+		}
+		for i, c := range found {
+			r.enter(verdicts[q.Reader][i], strings.Join(q.Command, " "), c)
+		}
+	}
+	for _, reader := range check.Readers {
+		for _, v := range verdicts[reader] {
+			if v.Compared > 0 {
+				r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *run) enter(v *verdict, command string, c check.Comparison) {
+	if c.Refusal != "" {
+		r.leaveOnce("loopx "+command, "LoopX answers "+c.Refusal+", on the source and on the arms alike")
+		return
+	}
+	v.Compared++
+	for _, d := range c.Differences {
+		v.differs(parity.Difference{Code: "loopx_differs", TodoID: d.TodoID, Field: command + ": " + d.Field,
+			Values: map[string]string{"expected": d.Want, byLoopX: d.Got}})
+	}
+	for _, reason := range c.Excepted {
+		if note := "except " + reason; !slices.Contains(v.Notes, note) {
+			v.Notes = append(v.Notes, note)
+		}
+	}
+}
