@@ -62,5 +62,8 @@ func Difference(d parity.Difference) string {
 			parts = append(parts, p[0]+" "+p[1])
 		}
 	}
+	if said := d.Values["loopx"]; said != "" && len(strings.Trim(said, "0123456789abcdef")) > 0 { // a digest says nothing
+		parts = append(parts, "LoopX: "+said)
+	}
 	return strings.Join(parts, ", ")
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/position"
-	"github.com/loopx-project/loopx-migrate/programs"
 	"github.com/loopx-project/loopx-migrate/qualify"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -137,7 +136,7 @@ func target(url string, g globals, h goals.Home) (cutover.Target, error) {
 	return migrate.At(h, g.options()).ParseTarget(url)
 }
 
-// step previews or executes one command of the flow. The preview of a way to SQLite names each Node.js on
+// step previews or executes one command of the flow. The preview of a way to SQLite names a Node.js on
 // which LoopX could not open the Goal afterwards.
 func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	h, err := g.Home()
@@ -150,19 +149,9 @@ func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	if r.Demand.Qualified, err = qualify.Named(c.String("qualification"), h.Place.Root(), environment()); err != nil {
 		return nil, err
 	}
-	var local func() []programs.Program
-	if r.To.Kind == authority.KindSQLite && !r.Execute {
-		local = e.installed.search(ctx, programs.Node)
-	}
 	a, err := e.perform(ctx, g, r, e.dispatch)
-	if err == nil && local != nil {
-		unable := slices.DeleteFunc(local(), func(p programs.Program) bool { return p.Reason == "" })
-		if len(unable) > 0 {
-			a.Fact("local_programs", unable)
-			if local()[0].Reason != "" || e.details { // LoopX runs the first on PATH
-				a.Show(view.Programs(unable))
-			}
-		}
+	if err == nil && r.To.Kind == authority.KindSQLite && !r.Execute {
+		showUnableNode(ctx, a, g.installation.In(h.Registration.Project))
 	}
 	return a, err
 }

@@ -21,7 +21,7 @@ func init() {
 			"No LoopX was found, or the named one cannot be run. A hold in a fleet's plan only.",
 			"Put the agents' LoopX and Node.js on PATH, or give its path.").or(7).help(),
 		failure("loopx_not_usable", 3,
-			"The named LoopX cannot be run on this Goal.",
+			"The installed LoopX cannot be run on this Goal.",
 			"Check its path, release and Node.js.").or(7).help(),
 		failure("rehearsal_failed", 4,
 			"The rehearsal found a difference.",
