@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -187,11 +188,12 @@ func (c *Checked) means(files []File) error {
 
 // manifest recomputes the chain of steps and what was drawn from it.
 func (c *Checked) manifest(f File, files map[string][]byte) error {
-	if err := manifest.CheckFormat(f.Name, f.Content, manifest.SchemaVersion); err != nil {
+	schemas := manifest.Schemas()
+	if err := manifest.CheckFormat(f.Name, f.Content, schemas[len(schemas)-1]); err != nil {
 		return err
 	}
 	var m manifest.Manifest
-	if err := canonical.DecodeStrict(f.Content, &m); err != nil || m.SchemaVersion != manifest.SchemaVersion {
+	if err := canonical.DecodeStrict(f.Content, &m); err != nil || !slices.Contains(schemas, m.SchemaVersion) {
 		return &BundleError{f.Name, "it is not a manifest of this version"}
 	}
 	if m.GoalID != c.Index.GoalID {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -140,7 +141,7 @@ func (f *Folder) load(path string) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	if m.SchemaVersion != SchemaVersion {
+	if !slices.Contains(Schemas(), m.SchemaVersion) {
 		return Snapshot{}, &TamperedError{File: filepath.Base(path), Detail: fmt.Sprintf("its schema %q is unknown", m.SchemaVersion)}
 	}
 	if m.GoalID != f.goal {
@@ -168,6 +169,9 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 		if err := f.unsee(m.Target.Identity); err != nil {
 			return now, err
 		}
+	}
+	if slices.Contains(Schemas(), m.SchemaVersion) {
+		m.SchemaVersion = m.oldestSchema()
 	}
 	before := m.Lead
 	m.Lead = before.recorded()
@@ -285,6 +289,7 @@ func (f *Folder) Close(old Snapshot) error {
 	}
 	closed := *now.Manifest
 	closed.Phase, closed.Intent = PhaseAborted, nil
+	closed.SchemaVersion = closed.oldestSchema()
 	if err := write(filepath.Join(f.dir, "closed", closed.MigrationID+".json"), &closed); err != nil {
 		return err
 	}

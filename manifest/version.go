@@ -12,6 +12,20 @@ const (
 	seenSchema = "loopx_migrate_seen_v1"
 )
 
+// schemaV2 adds intent.oldest_formats. Release b1effc32 wrote that key under version 1, which is still read.
+const schemaV2 = "loopx_migration_manifest_v2"
+
+// Schemas lists the versions of the manifest that this release reads, oldest first.
+func Schemas() []string { return []string{SchemaVersion, schemaV2} }
+
+// oldestSchema is the first version that has all keys of a manifest, so that earlier releases read what they can.
+func (m *Manifest) oldestSchema() string {
+	if m.Intent != nil && m.Intent.OldestFormats {
+		return schemaV2
+	}
+	return SchemaVersion
+}
+
 // TranslationSchema is the schema_version in the first row of a translation list. Lists of
 // earlier releases have the same rows without it.
 const TranslationSchema = "loopx_migrate_translation_v1"
@@ -41,7 +55,7 @@ func checkVersion(file string, body []byte, document any) error {
 func schemaOf(document any) string {
 	switch document.(type) {
 	case *Manifest:
-		return SchemaVersion
+		return schemaV2
 	case *Outcome:
 		return OutcomeSchema
 	case *Grants:

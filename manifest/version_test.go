@@ -19,7 +19,7 @@ func TestNewerFormatsAreNotCalledTampered(t *testing.T) {
 		{f.outcomePath(command), "loopx_migrate_outcome", func() error { _, err := f.Outcome(command); return err }},
 		{f.seen(), "loopx_migrate_seen", func() error { _, err := f.Seen(); return err }},
 	} {
-		for schema, want := range map[string]bool{c.format + "_v2": true, c.format + "_v10": true, c.format + "_v1": false, "other_v2": false} {
+		for schema, want := range map[string]bool{c.format + "_v3": true, c.format + "_v10": true, c.format + "_v1": false, "other_v2": false} {
 			if err := write(c.path, map[string]any{"schema_version": schema, "added_later": true}); err != nil {
 				t.Fatal(err)
 			}
