@@ -128,6 +128,14 @@ var expectedHolds = []string{"loopx_0_5_1_seen", "rehearsal_missing", "needs_ser
 // prints, which it returns.
 func (g *goal) execute(command string, flags ...string) []string {
 	g.t.Helper()
+	args := g.previewed(command, flags...)
+	g.succeed(command, args...)
+	return args
+}
+
+// previewed is execute without its last step.
+func (g *goal) previewed(command string, flags ...string) []string {
+	g.t.Helper()
 	args := append(strings.Fields(command), flags...)
 	preview := g.run(command+" preview", args...)
 	if preview.Exit != 0 {
@@ -141,7 +149,6 @@ func (g *goal) execute(command string, flags ...string) []string {
 		}
 		preview = g.succeed(command+" accepted", append(args, "--owner", "ops", "--reason", "test")...)
 	}
-	g.succeed(command, preview.Next.Argv[1:]...)
 	return preview.Next.Argv[1:]
 }
 
