@@ -1,0 +1,92 @@
+package filestore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+)
+
+// Salvage shows the rows that follow a known history, and ends where no further one verifies. The document need not
+// be JSON before them: each row is searched for by its cursor, in LoopX's spelling. Its revision must follow from
+// the known history, which proves that it was committed on top of exactly that.
+func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error {
+	d, err := s.open()
+	if err != nil {
+		return s.refuse("salvage", err)
+	}
+	defer d.close()
+	c := &salvage{window: newWindow(d.file, span{0, d.size}), seal: newSealer(d.goal, d.identity)}
+	lineage, err := known.Audit(ctx, nil, func(t authority.Row) error {
+		r := &row{place: t.Cursor, previous: c.revision, entry: entry{events: t.Events, projection: t.Projection, receipts: t.Receipts,
+			operation: canonical.AppendString(nil, t.OperationID)}}
+		c.revision, c.state = c.seal.revision(r), append(c.state[:0], t.Projection...)
+		return nil
+	})
+	for place := lineage.End.Cursor + 1; err == nil; place++ {
+		r, failed := c.find(ctx, place)
+		if errors.Is(failed, io.EOF) {
+			return nil
+		}
+		if failed != nil {
+			return s.refuse("salvage", diagnosed(failed))
+		}
+		r.digest = authority.DigestOf(r.projection)
+		c.revision, c.state = r.claimed, append(c.state[:0], r.projection...)
+		err = visit(r.authorityRow())
+	}
+	return err
+}
+
+// salvage is a search for rows, and the last one that verified.
+type salvage struct {
+	*window
+	seal     *sealer
+	revision string
+	state    []byte
+}
+
+// find returns the row at a place, or io.EOF. A Todo or a receipt can begin as a row does, so each match is tried.
+func (c *salvage) find(ctx context.Context, place authority.Cursor) (*row, error) {
+	mark := []byte(`{"cursor":"` + place.String() + `","events":`)
+	for ctx.Err() == nil {
+		at := bytes.Index(c.rest(), mark)
+		if at < 0 {
+			c.pos += max(0, len(c.rest())-len(mark))
+			if err := c.more(); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		c.pos += at
+		start := c.offset()
+		if raw, err := c.value(); err == nil {
+			if r := c.verified(place, raw); r != nil {
+				return r, nil
+			}
+		}
+		c.pos = int(start-c.base) + 1
+	}
+	return nil, ctx.Err()
+}
+
+// verified decodes a row of either format, since the header that names the format may be damaged. It is nil for
+// anything but the row that follows.
+func (c *salvage) verified(place authority.Cursor, raw []byte) *row {
+	r, err := decode(place, raw, span{}, nil)
+	if err != nil {
+		replayer := &cutter{format: authority.FormatFileV1}
+		replayer.state, _ = canonical.NewState(bytes.Clone(c.state)) // before the first row there is none, and none is needed
+		r, err = decode(place, raw, span{}, replayer)
+	}
+	if err != nil {
+		return nil
+	}
+	if r.previous = c.revision; r.sealed(c.seal) != nil {
+		return nil
+	}
+	return r
+}

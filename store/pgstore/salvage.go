@@ -1,0 +1,46 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+// Salvage shows the rows that follow a known history, without verifying the database's own rows up to there. Each is
+// checked against its seal. The first one that fails ends it with an error.
+func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error {
+	a := &audit{}
+	var operation string
+	lineage, err := known.Audit(ctx, nil, func(row authority.Row) error {
+		a.states.newest, operation = append(a.states.newest[:0], row.Projection...), row.OperationID
+		return nil
+	})
+	if err == nil {
+		a.Trail, err = authority.NewTrail(&lineage.End, visit)
+	}
+	if err != nil {
+		return err
+	}
+	joint := int64(lineage.End.Cursor)
+	a.states.cursor = joint
+	return s.answer("salvage", s.link.reading(ctx, streaming, func(in *session) error {
+		in.how.once = true
+		a.seal = firstLink(in.tenant, in.goal)
+		in.queueEach(func(values [][]byte) error {
+			l := &line{}
+			if err := l.scan(values); err != nil {
+				return err
+			}
+			if l.cursor != joint {
+				a.Lineage.Identity = in.identity
+				return a.follow(l)
+			}
+			if l.operation != operation && l.seal.operation != operation {
+				return l.defect("authority_commits.operation_id", "the known history ends with another commit")
+			}
+			a.seal = append(a.seal[:0], l.seal.seal...)
+			return nil
+		}, lineQuery, in.tenant, in.goal, joint)
+		return in.flush(ctx)
+	}), unreadable)
+}

@@ -1,0 +1,51 @@
+package sqlitestore
+
+import (
+	"context"
+	"math"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+// Salvage shows the rows that follow a known history, without reading the database's own rows up to there. Each is
+// replayed on the state before it and checked against its digests. The first one that fails ends it with an error.
+func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error {
+	var state []byte
+	lineage, err := known.Audit(ctx, nil, func(row authority.Row) error {
+		state = append(state[:0], row.Projection...)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	var p replayer // outlives a read that is repeated, so that no row is shown twice
+	if end := lineage.End; end.Cursor == 0 {
+		err = p.stand(0, "", emptyState)
+	} else {
+		err = p.stand(uint64(end.Cursor), end.StateDigest.String(), state)
+	}
+	if err != nil {
+		return err
+	}
+	return s.answer("salvage", s.read(ctx, func(in *session) error {
+		if in == nil {
+			return authority.Missing()
+		}
+		if err := in.admit(); err != nil {
+			return err
+		}
+		p.identity = in.identity
+		return in.records(ctx, p.cursor+1, math.MaxInt64, func(r record) error {
+			if err := p.step(r); err != nil {
+				return err
+			}
+			err := visit(authority.Row{StateDigest: authority.DigestOf(p.state), Transaction: authority.Transaction{
+				Cursor: authority.Cursor(r.cursor), Revision: revision(p.identity, r.cursor), OperationID: r.operationID,
+				Events: r.events, Projection: p.state, Receipts: r.receipts}})
+			if err != nil {
+				return &authority.VisitError{Err: err}
+			}
+			return nil
+		})
+	}), unreadable)
+}
