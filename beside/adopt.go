@@ -71,6 +71,7 @@ type adoption struct {
 	takes bool // from another root
 	// suspect says that the heads of the Goal's copies do not fit together, and conflict that root and server do not.
 	suspect, conflict bool
+	damaged           bool // one of the migration's stores
 	resumes           bool // an adoption that was interrupted
 	// named is the identity by which this root knows the database, and renamed its present one.
 	named, renamed authority.Identity
@@ -84,7 +85,8 @@ type adoption struct {
 	standing authority.Glance // of the Goal in the server
 	copies   []reconcile.Copy
 	chosen   reconcile.Copy
-	closes   bool // the manifest
+	repair   reconcile.Repair // the zero value unless a copy is damaged
+	closes   bool             // the manifest
 }
 
 // findAdoption looks at the Goal in the server that this root uses, or that its record names.
@@ -140,7 +142,7 @@ func (a *adoption) examine(ctx context.Context) error {
 		a.detach()
 		return nil
 	}
-	status, err := a.f.Status(ctx)
+	status, err := a.f.Status(reconcile.Thoroughly(ctx))
 	if err != nil {
 		return err
 	}
@@ -149,6 +151,7 @@ func (a *adoption) examine(ctx context.Context) error {
 	a.suspect = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil ||
 		slices.ContainsFunc(status.Next, func(w cutover.Way) bool { return w.Do.Command == a.r.Command && !w.Do.Detach && w.Ends == "" })
 	a.resumes = p.Row().ID == "adopt_interrupted"
+	a.damaged = p.A.Damaged || p.B.Damaged
 	if a.r.Detach {
 		if a.conflict || a.cloned(ctx) {
 			a.detach()
@@ -159,7 +162,7 @@ func (a *adoption) examine(ctx context.Context) error {
 		return err
 	}
 	if a.forget { // a damaged seen.json alone says nothing against a store
-		a.suspect = a.conflict
+		a.suspect = a.conflict || a.suspect && a.damaged
 	}
 	if a.ref.Tenant != "" && (a.named != "" || a.conflict && !a.resumes || a.r.TakeLead || a.host.Place != nil && a.suspect) {
 		return a.examineServer(ctx, here)
@@ -359,7 +362,7 @@ func (a *adoption) perform(ctx context.Context, op cutover.Operation) error {
 	case leaves:
 		steps = []func(context.Context) error{a.saveHost, a.left}
 	case reconciles:
-		steps = []func(context.Context) error{a.claim, a.begin, a.saveHost, a.reserve,
+		steps = []func(context.Context) error{a.claim, a.begin, a.saveHost, a.reserve, a.rebuild,
 			func(ctx context.Context) error { return a.switchOver(ctx, op) },
 			a.passOver, a.recorded, a.claim, a.choose}
 		if !a.takes && a.standing.Lead != "" {

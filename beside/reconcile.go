@@ -20,25 +20,25 @@ func (a *adoption) reconcile(ctx context.Context) (err error) {
 	if a.resumes {
 		a.lose(nil, a.seen.Epochs)
 	}
-	if a.settledInServer() {
+	if a.settledInServer() && !a.damaged {
 		return a.missing(ctx, a.ref)
 	}
-	if a.copies, err = a.gather(ctx); err != nil {
+	copies, err := a.gather(ctx)
+	if err != nil {
 		return err
 	}
-	if len(a.copies) == 0 {
+	if len(copies) == 0 {
 		return hold.Refuse(hold.KindUnproved, "store_missing", "no readable copy of the Goal is left; restore its store from a backup")
 	}
-	var histories []reconcile.History
-	trusted := 0
-	for i, c := range a.copies {
-		histories = append(histories, c.History)
-		if c.Ref.Tenant != "" && a.rootIsOlder() {
-			trusted = i
+	var damaged []reconcile.Copy
+	a.copies, damaged = reconcile.Separate(a.snap.Manifest, copies)
+	diverged := a.decide()
+	if len(damaged) > 0 {
+		if err := a.planRepair(ctx, damaged); err != nil {
+			return err
 		}
 	}
-	chosen, diverged := reconcile.Decide(histories, trusted)
-	a.heads, a.chosen, a.forget = reconciles, a.copies[chosen], true
+	a.heads, a.forget = reconciles, true
 	a.effect("continue with " + a.name(a.chosen) + "; every other copy is closed to writes and kept")
 	for _, i := range diverged {
 		a.abandon(a.copies[i])
@@ -53,6 +53,24 @@ func (a *adoption) reconcile(ctx context.Context) (err error) {
 		a.found(hold.Outdated, string(a.chosen.Ref.Kind), "the selected store was restored or lost; "+unknowable, "record the new head")
 	}
 	return nil
+}
+
+// decide chooses among the sound copies, and returns those that have commits which the chosen one lacks.
+func (a *adoption) decide() (diverged []int) {
+	if len(a.copies) == 0 {
+		return nil
+	}
+	var histories []reconcile.History
+	trusted := 0
+	for i, c := range a.copies {
+		histories = append(histories, c.History)
+		if c.Ref.Tenant != "" && a.rootIsOlder() {
+			trusted = i
+		}
+	}
+	chosen, diverged := reconcile.Decide(histories, trusted)
+	a.chosen = a.copies[chosen]
+	return diverged
 }
 
 const unknowable = "commits that only a lost store had cannot be detected unless this host saw them"
@@ -88,8 +106,8 @@ func (a *adoption) gather(ctx context.Context) ([]reconcile.Copy, error) {
 	}
 	if err == nil && (a.standing.End.Cursor > 0 || there.Quarantine != "") {
 		var served reconcile.Copy
-		served, err = reconcile.Read(ctx, g, there)
-		if served.Selected = a.selectsServer(); served.End() > 0 {
+		served, err = reconcile.Examine(ctx, g, there)
+		if served.Selected = a.selectsServer(); served.End() > 0 || served.Damaged {
 			copies = append(copies, served)
 		}
 	}
@@ -172,7 +190,7 @@ func (a *adoption) unaccounted(ctx context.Context) error {
 		}
 	}
 	switch known := max(a.seen.Cursor, last.Cursor); {
-	case len(a.plan.Holds) > before:
+	case len(a.plan.Holds) > before, known <= a.repairedThrough():
 	case known > end:
 		a.lose(a.seen.Operations, a.seen.Epochs)
 		a.found(hold.CommitsMissing, end.String(), gone(known-end, known), withoutThem)

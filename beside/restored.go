@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -126,7 +125,7 @@ func (a *adoption) selectChosen(ctx context.Context, op cutover.Operation) error
 		if other.Path == to.Path || a.chosen.Selected && !a.closes {
 			continue
 		}
-		if err := a.move(ctx, other, filepath.Join(a.f.Folder.Quarantine(a.episode()), filepath.Base(other.Path))); err != nil {
+		if err := reconcile.Move(ctx, a.f.Goal(), other, filepath.Join(a.f.Folder.Quarantine(a.episode()), filepath.Base(other.Path))); err != nil {
 			return err
 		}
 	}
@@ -172,7 +171,7 @@ func (a *adoption) openLocal(ctx context.Context) error {
 		}
 	}
 	if !reconcile.InPlace(g, from) {
-		if err := a.move(ctx, from, home.Path); err != nil {
+		if err := reconcile.Move(ctx, g, from, home.Path); err != nil {
 			return err
 		}
 	}
@@ -184,21 +183,6 @@ func (a *adoption) openLocal(ctx context.Context) error {
 		return err
 	}
 	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: from.Kind}}, side.Source).Open(ctx, now.Fence)
-}
-
-// move renames a store, if it exists, after emptying its write-ahead log into it.
-func (a *adoption) move(ctx context.Context, from side.Ref, to string) error {
-	if there, err := side.Exists(from.Path); err != nil || !there {
-		return err
-	}
-	from.Access = side.AccessWrite
-	if err := a.f.Stores.Settle(ctx, from); err != nil {
-		return err
-	}
-	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Move(from.Path, to)
 }
 
 // publish has the selector name the server's Goal.

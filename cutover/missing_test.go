@@ -143,8 +143,8 @@ func TestOldJournalRestoredAfterARollback(t *testing.T) {
 	restoreSelector := func() { must(t, fence.Restore(r.flow.Place, manifest.Selector{})) }
 	must(t, fence.Select(r.flow.Place, fence.Selection{Provider: authority.KindFile, GoalID: goal, StoreIdentity: r.manifest().Source.Identity}))
 	must(t, os.WriteFile(r.flow.Place.Database(), []byte("a damaged database"), 0o600))
-	if _, err := r.accepting(cutover.Request{Command: cutover.CommandAdopt}); err == nil {
-		t.Fatal("adopt passed over a store that it could not read")
+	if held := r.refused(cutover.Request{Command: cutover.CommandAdopt}, hold.KindRefused, "store_damaged"); !strings.Contains(held.Holds[0].Detail, "newer commits") {
+		t.Fatalf("adopt passes over a store that it cannot read: %s", held.Holds[0].Detail)
 	}
 	must(t, os.Remove(r.flow.Place.Database()))
 	restoreSelector()

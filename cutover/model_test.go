@@ -76,7 +76,7 @@ func (m *model) walk(w world, way cutover.Way) (world, bool) {
 	if way.Need != "" {
 		w = m.meet(w, way.Need)
 	}
-	if way.Do.Command == "status" || way.Do.Command == "export" {
+	if way.Do.Command == "status" {
 		return w, true
 	}
 	return m.give(w, way.Do, func(world) {})
@@ -349,6 +349,7 @@ func TestEveryPositionLeadsOut(t *testing.T) {
 		"the store lacks commits that were seen",
 		"seen.json unreadable",
 		"adopt interrupted",
+		"a store does not verify",
 	}
 	for _, row := range position.PositionsTable() {
 		if !met[row.Name] && !slices.Contains(beyond, row.Name) {

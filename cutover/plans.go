@@ -149,8 +149,11 @@ func (a asked) abort(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if ends != "" {
+		if err := a.keepsCommits(ctx, ends); err != nil {
+			return p, err
+		}
 		p.Holds = []hold.Hold{{Code: hold.CommitsLost, Record: ends, Acceptable: true,
-			Detail: "only the store that is given up has the commits after the publication; export them first"}}
+			Detail: "only the store that is given up has the commits after the publication; it is kept in the quarantine"}}
 	}
 	source, v := a.f.Goal().Store(m, side.Source).Traits(), a.now.Verdict
 	if m.Promotion != nil && !a.f.refrozen(m) {

@@ -34,6 +34,7 @@ func (f *Flow) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
+	f.verify(ctx, record, &seen)
 	p := position.Locate(record, seen)
 	s := Status{Manifest: record.Manifest, Observation: seen.Observation, Position: p, Verdict: p.Authority, State: p.State(), Next: p.Ways(), Idle: p.Row().Idle}
 	if s.Nothing, err = f.nothing(seen.Observation); err != nil || s.Nothing {
@@ -157,6 +158,11 @@ func (f *Flow) addNext(ctx context.Context, r Request, result Result, err error)
 	if failed != nil {
 		return result, err // what cannot be seen now takes nothing from the answer
 	}
+	executed := ""
+	if r.Execute && result.Status != "replayed" {
+		executed = r.Command
+	}
+	f.verifyAfter(ctx, executed, err, record, &seen)
 	p := position.Locate(record, seen)
 	if newest := p.Newest(); r.Execute && err == nil && reason == manifest.Done && newest.Cursor != 0 {
 		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // where it cannot be kept, a loss of commits is not noticed

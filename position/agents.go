@@ -31,8 +31,8 @@ func (p Position) Agents() Agents {
 }
 
 // Complete reports whether nothing was lost although a migration, or its way back, keeps writers out: the store
-// that it leaves was asked and ends with the very commit that was bound, and the other one was never open.
+// that it leaves was verified and ends with the very commit that was bound, and the other one was never open.
 func (p Position) Complete() bool {
 	old, _ := p.leg()
-	return p.open() && p.nobody() && !p.Incident && !p.restored() && p.Reached < ReachedOpened && old.bound && old.How == HowBound
+	return p.open() && p.nobody() && !p.Incident && !p.restored() && p.Reached < ReachedOpened && old.bound && old.sound && old.How == HowBound
 }

@@ -57,7 +57,8 @@ func (p Position) answered(a answer) []Way {
 	case p.died == "" && a.request.Command == CommandResume: // it was taken back
 		again = p.Row().ways(p)[0]
 	}
-	if a.reason == hold.CommitsLost { // the position leads to an export first
+	// The position knows what a damaged store leaves to do, and how commits can be kept.
+	if a.request.Command != CommandAdopt && (a.reason == hold.CommitsLost || p.damaged().Damaged || p.open() && (p.A.Damaged || p.B.Damaged)) {
 		return nil
 	}
 	heads := []string{CommandUpgradeHead, CommandRebind} // they change the head, and no leg

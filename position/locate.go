@@ -36,6 +36,7 @@ type Sight struct {
 	// Holds stand against the next stop of the line. None is an answer only with HoldsAsked.
 	Holds      []manifest.Hold
 	HoldsAsked bool
+	Repair     Repair
 }
 
 // Glance is a short look at one store, and no audit. On the way back the copy that is to be the
@@ -62,6 +63,8 @@ type Glance struct {
 	Missing    authority.Cursor // how many commits it lacks at least, of those that this host saw there
 	Rewound    bool             // Ahead, and the server is the older of the two
 	Superseded bool             // this runtime root took ownership from the one that Lead names
+	// One of these is set where all its rows were read after all.
+	Verified, Damaged bool
 }
 
 // Locate says where a Goal stands. It is pure and never fails.
@@ -72,7 +75,7 @@ func Locate(record Record, seen Sight) Position {
 		Record: RecordGood, Lead: LeadHere, Leg: LegNone, Walk: WalkStanding, Phase: manifest.PhaseNone,
 		Authority: seen.Authority(), Leads: leads(m, seen.Observation), A: spot(a, seen.A), B: spot(b, seen.B),
 		Selector: record.selector(seen.Observation), Writers: record.gate(seen.WriterFence), Fence: FenceUnasked,
-		Holds: heldBy(seen), holds: seen.Holds, begin: seen.Begin,
+		Holds: heldBy(seen), holds: seen.Holds, begin: seen.Begin, repair: seen.Repair,
 	}
 	switch p.Leads {
 	case EndA, EndOther:
@@ -80,7 +83,7 @@ func Locate(record Record, seen Sight) Position {
 	case EndB:
 		p.Fence = seen.B.fence()
 	}
-	p.away = errors.Is(seen.SelectedErr, authority.ErrUnavailable) || p.leading().How == HowAway
+	p.away = errors.Is(seen.SelectedErr, authority.ErrUnavailable) && !p.selected().Damaged || p.leading().How == HowAway
 	if m != nil {
 		p.Phase, p.kept, p.found = m.Phase, m.Fence != nil, !m.Selector.Present
 		p.walked(m)
@@ -242,7 +245,7 @@ func heldBy(seen Sight) Held {
 }
 
 func spot(b manifest.Binding, g Glance) Spot {
-	s := Spot{Kind: b.Kind, Where: g.Where, How: g.how(b),
+	s := Spot{Kind: b.Kind, Where: g.Where, How: g.how(b), Damaged: g.Damaged, sound: g.Verified || b.Kind == authority.KindLegacy,
 		name: g.Name, lacks: g.Lacks, served: b.Tenant != "",
 		other: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, open: g.fence() == FenceNone && g.End.Cursor > 0, id: b.Identity, bound: b.Cursor != 0, end: g.End.Cursor,
 		mark: g.Mark, strange: g.Other, has: g.Identity, missing: g.Missing}
@@ -255,7 +258,7 @@ func spot(b manifest.Binding, g Glance) Spot {
 // how holds a store against what was bound of it.
 func (g Glance) how(bound manifest.Binding) How {
 	switch {
-	case errors.Is(g.Err, authority.ErrUnavailable):
+	case errors.Is(g.Err, authority.ErrUnavailable) && !g.Damaged:
 		return HowAway
 	case errors.Is(g.Err, authority.ErrMissing):
 		return HowShorter

@@ -59,7 +59,7 @@ func targetRows() []Row {
 			when:  func(p Position) bool { return p.B.lacks != "" },
 			ways:  func(p Position) []Way { return []Way{p.on().once("grant it: " + p.B.lacks), p.abort()} }},
 		{ID: "target_unreachable", Name: "server away, B never selected",
-			Means: "{target} is unreachable; the source is intact",
+			Means: "{target} is unreachable, and the Goal has not moved",
 			Ways:  "`abort` leaves the copy behind; or reconnect, then `import`, `compare`, `promote` or `resume`",
 			when:  func(p Position) bool { return p.B.How == HowAway },
 			ways:  func(p Position) []Way { return []Way{p.abort(), p.on().once(p.B.mended())} }},
@@ -69,7 +69,7 @@ func targetRows() []Row {
 			// A candidate in a server is closed until the selector names it, and A has left by then.
 			when: func(p Position) bool {
 				open := p.B.served && p.B.open && p.A.Where == WhereHome
-				return p.B.Where == WhereHome && (open || !p.B.stands())
+				return p.B.Where == WhereHome && (open || !p.B.stands() && !p.B.Damaged)
 			},
 			ways: func(p Position) []Way { return []Way{p.abort()} }},
 		{ID: "target_location_taken", Name: "something foreign at the candidate's place",
@@ -86,11 +86,11 @@ func targetRows() []Row {
 func stopRows() []Row {
 	return []Row{
 		{ID: "candidate_lost", Name: "candidate gone",
-			Means: "the copy in {target} is missing or has changed",
-			Ways:  "`import` copies it again; or `abort`",
-			when:  func(p Position) bool { return p.Reached >= ReachedLoaded && p.B.lost() },
+			Means: "the copy in {target} is missing, damaged or changed",
+			Ways:  "`import` makes a missing one again; or `abort`",
+			when:  func(p Position) bool { return p.Reached >= ReachedLoaded && p.B.lost() || p.B.Damaged },
 			ways: func(p Position) []Way {
-				if p.died != "" {
+				if p.died != "" || p.B.Damaged {
 					return []Way{p.abort()}
 				}
 				return []Way{way(CommandImport, ""), p.abort()}
@@ -135,7 +135,7 @@ func openedRows() []Row {
 			ways:  func(p Position) []Way { return []Way{p.resume()} }},
 		{ID: "target_failed_with_commits", Name: "B found wrong, frozen again, with commits",
 			Means: "{target} was published, accepted commits, and then failed verification",
-			Ways:  "`export` it, then `abort`, accepting the loss",
+			Ways:  "`adopt` keeps those commits; `abort`, accepting the loss, if none verifies",
 			when:  func(p Position) bool { return p.Incident && p.B.How == HowLonger },
 			ways: func(p Position) []Way {
 				return p.parting(p.B)
@@ -170,7 +170,7 @@ func backRows() []Row {
 	rows := []Row{
 		{ID: "rollback_failed_with_commits", Name: "way back: A selected, second reading differs, with commits",
 			Means: "the rollback published {source}, which accepted commits and then failed verification",
-			Ways:  "`export` it, then `abort`, accepting the loss",
+			Ways:  "`adopt` keeps those commits; `abort`, accepting the loss, if none verifies",
 			when:  func(p Position) bool { return p.Incident && p.Walk != WalkTurning && p.A.How == HowLonger },
 			ways: func(p Position) []Way {
 				return p.parting(p.A)
@@ -258,7 +258,9 @@ func (s Spot) gone() bool { return s.Where == WhereNowhere }
 func (s Spot) lost() bool { return s.gone() || !s.stands() }
 
 // unharmed reports whether nothing happened to a store that nobody may write to.
-func (s Spot) unharmed() bool { return s.How == HowUnasked || s.How == HowBound || s.How == HowAway }
+func (s Spot) unharmed() bool {
+	return !s.Damaged && (s.How == HowUnasked || s.How == HowBound || s.How == HowAway)
+}
 
 // mended is what a person does about a store that is away, or is not what it was.
 func (s Spot) mended() string {
@@ -270,11 +272,3 @@ func (s Spot) mended() string {
 
 // endsAt is where a store ends now, as the record of a hold.
 func (s Spot) endsAt() string { return s.end.String() }
-
-// parting are the ways out of a store that was found wrong and holds commits which no other store has.
-// It may be too damaged for an export.
-func (p Position) parting(s Spot) []Way {
-	keep := way(commandExport, "")
-	keep.Do.Store = s.id
-	return []Way{p.abort().accepting(hold.CommitsLost, s.endsAt()).once("export what that store holds, where it can be read"), keep}
-}

@@ -44,6 +44,7 @@ type Position struct {
 	left  manifest.Left    // the server that this host worked in until the Goal was taken out of it
 	told  *answer          // what a command was told here; see After
 
+	repair   Repair
 	conflict conflict
 	join     Target           // the server of a conflict
 	saw      authority.Cursor // the newest commit that this host saw
@@ -178,7 +179,10 @@ type Spot struct {
 	Kind  authority.Kind // empty where there is no such store
 	Where Where
 	How   How
+	// Damaged is set where all its rows were read, and do not verify or are not the recorded ones.
+	Damaged bool
 
+	sound   bool               // all its rows were read, and are as recorded
 	name    string             // where it is, as a hold names it
 	lacks   string             // a right that its server refused
 	served  bool               // it is in a server
@@ -223,14 +227,16 @@ const (
 )
 
 // stands reports whether nothing is known against a store.
-func (s Spot) stands() bool { return s.How == HowUnasked || s.How == HowBound || s.How == HowLonger }
+func (s Spot) stands() bool {
+	return !s.Damaged && (s.How == HowUnasked || s.How == HowBound || s.How == HowLonger)
+}
 
 // Live reports whether a write that follows LoopX's rules would succeed now: the authority was
 // asked, holds what was bound of it and has no fence.
 func (p Position) Live() bool {
 	s := p.leading()
 	asked := s.How == HowBound || s.How == HowLonger
-	return asked && p.Fence == FenceNone && !p.nobody() && p.lacks == 0 && !p.restored() && !p.blind
+	return asked && !s.Damaged && p.Fence == FenceNone && !p.nobody() && p.lacks == 0 && !p.restored() && !p.blind
 }
 
 // leading is the authority, and the zero value while nobody is.

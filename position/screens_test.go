@@ -137,6 +137,10 @@ var screens = []struct {
 	{scene{selector: "A", a: fencedBy(a5, "loopx-migrate:mig-0")}, nil},
 	{scene{selector: "A", a: fencedBy(a5, "dba")}, nil},
 
+	{verified, func(_ *position.Record, s *position.Sight) { s.A.Damaged, s.Repair = true, position.RepairWhole }},
+	{verified, func(_ *position.Record, s *position.Sight) { s.A.Damaged, s.Repair = true, position.RepairPartial }},
+	{verified, func(_ *position.Record, s *position.Sight) { s.A.Verified, s.B.Damaged = true, true }},
+
 	{scene{selector: "absent", a: a5}, nil},
 	{onB.with(func(s *scene) { s.a = two(a5) }), nil},
 	{onB.with(func(s *scene) { s.a = aside(home(idA, 6)) }), nil},
@@ -170,7 +174,7 @@ var screens = []struct {
 	{verified, nil},
 
 	{opened.with(func(s *scene) { s.died = "abort" }), nil},
-	{wrong.with(func(s *scene) { s.b = home(idB, 8) }), nil},
+	{wrong.with(func(s *scene) { s.b = home(idB, 8) }), func(_ *position.Record, s *position.Sight) { s.B.Damaged, s.Repair = true, position.RepairWhole }},
 	{wrong, nil},
 	{opened.with(func(s *scene) { s.b = nowhere }), nil},
 	{opened, nil},

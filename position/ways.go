@@ -29,7 +29,6 @@ const (
 	commandStatus  = "status"
 	commandGrants  = "grants"
 	commandProject = "project"
-	commandExport  = "export" // of the store that Request.Store names
 )
 
 // Row is one row of the table of positions.
@@ -50,7 +49,7 @@ type Row struct {
 func PositionsTable() []Row { return slices.Clone(positions()) }
 
 var positions = sync.OnceValue(func() []Row {
-	rows := slices.Concat(leadRows(), servedRows(), recordRows(), fenceRows(), liveRows(), lostRows(),
+	rows := slices.Concat(leadRows(), servedRows(), recordRows(), fenceRows(), damageRows(), liveRows(), lostRows(),
 		forwardRows(), openedRows(), backRows(), blockedRows())
 	for i, row := range rows {
 		rows[i].template, rows[i].Means = row.Means, Position{}.fill(row.Means)
@@ -70,7 +69,8 @@ func (p Position) fill(template string) string {
 	if p.died != "" {
 		command = "the " + Noun(p.died)
 	}
-	return strings.NewReplacer("{source}", source, "{target}", target, "{command}", command).Replace(template)
+	damaged := cmp.Or(p.damaged().Kind.Called(), "a store")
+	return strings.NewReplacer("{damaged}", damaged, "{source}", source, "{target}", target, "{command}", command).Replace(template)
 }
 
 // Means describes the state, with the names of the stores and of the interrupted command.

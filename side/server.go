@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -194,10 +195,10 @@ func (s server) Leave(ctx context.Context, to Place) error {
 			return err
 		}
 		_, err = store.Load(ctx)
-		if err != nil && !errors.Is(err, authority.ErrMissing) {
+		there := err == nil || damage.Is(err)
+		if !there && !errors.Is(err, authority.ErrMissing) {
 			return err
 		}
-		there := err == nil
 		if engaged && !s.ours(id) {
 			if !there {
 				return nil // an earlier migration's fence over an empty place

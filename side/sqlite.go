@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 )
 
 // sqlite is a file that has a fence of its own and may have a log beside it.
@@ -77,7 +78,7 @@ func (s sqlite) Leave(ctx context.Context, to Place) error {
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
 	} else if mine && there {
-		if err := s.g.Stores.Settle(ctx, inPlace); err != nil {
+		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !damage.Is(err)) { // a damaged one moves with its log
 			return inTheWayOf(inPlace.Path, err)
 		}
 	}

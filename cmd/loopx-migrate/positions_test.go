@@ -78,21 +78,28 @@ var stopped = []mishap{
 		o.paste(o.paste(o.line("freeze")).Next.Argv)
 		writeFile(o.t, path, older)
 	}},
+	{"source-damaged", "promote-before", sourceLost, "", altered(theJournal)},
 	{"source-gone", "promote-before", sourceLost, "", gone(theJournal)},
 	{"found-wrong-with-commits", "promote-phase", foundWrong, "", func(o *operator) {
 		edited(o)
-		o.write("sqlite")
+		store := o.world.opened("sqlite")
+		now, errLoad := store.Load(o.t.Context())
+		_, err := store.Commit(o.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: "published",
+			Events: []byte("[]"), Projection: now.Projection, Receipts: []byte("[]")})
+		if err := errors.Join(errLoad, err, store.Close()); err != nil {
+			o.t.Fatal(err)
+		}
+		o.acknowledged = append(o.acknowledged, "published")
 		o.resumed()
-		o.meet = func() {} // it cannot be exported
 	}},
 	{"selected-and-gone", "promote-phase", rowsGone, "", gone(theDatabase)},
 	{"back-selected-and-gone", "rollback-open", backWrong, "", gone(theJournal)},
 	{"back-target-gone", "rollback-selector", backLost, "", gone(theDatabase)},
 	{"back-found-wrong-with-commits", "rollback-open", backWrong, "", func(o *operator) {
 		written(o, theJournal)
+		o.acknowledged = append(o.acknowledged, "behind")
 		altered(theJournal)(o)
 		o.resumed()
-		o.meet = func() {} // it cannot be exported
 	}},
 	{"found-wrong", "promote-phase", foundWrong, "", func(o *operator) {
 		edited(o)

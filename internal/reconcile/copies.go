@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"slices"
@@ -10,11 +11,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Copy is one verified copy of a Goal.
+// Copy is one copy of a Goal.
 type Copy struct {
 	History
 	Ref        side.Ref         // with the identity that the store has
@@ -24,6 +26,14 @@ type Copy struct {
 	// Unfenced marks legacy files that writers can change. They keep no commits, so History ends
 	// with a digest that no store has, which stands for whatever was written to them.
 	Unfenced bool
+	Format   authority.Format // empty where it cannot be read
+	Claimed  authority.Cursor // where the store says that it ends
+	Endless  bool             // it cannot say, so Claimed is only what verified
+	// Damaged marks a copy that does not verify. History then has the rows that were verified before the
+	// first defect, and Loads is set for a database whose head can still be read.
+	Damaged, Loads bool
+
+	rewritten bool // see Separate
 }
 
 // Read verifies a store from its first commit.
@@ -33,6 +43,39 @@ func Read(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 		err = g.With(ctx, ref, func(store side.History) error { return c.audit(ctx, store) })
 		return c, err
 	})
+}
+
+// Examine is Read for which damage is a finding and no error.
+func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
+	c, err := Read(ctx, g, ref)
+	if c.Damaged = damage.Is(err); !c.Damaged {
+		return c, err
+	}
+	now, err := g.Stores.Glance(ctx, ref)
+	if c.Endless = err != nil; !c.Endless {
+		c.Claimed, c.Ref.Identity = now.End.Cursor, now.Identity
+	}
+	c.Claimed = max(c.Claimed, c.End())
+	_ = g.With(ctx, c.Ref, func(store side.History) (err error) { // what cannot be read stays unknown
+		var newest authority.Head
+		if journal, is := store.(peeker); is {
+			c.Format, newest.Projection, err = journal.Peek(ctx)
+			c.Ref.Identity, _ = store.Identity(ctx)
+		} else {
+			newest, err = store.Load(ctx)
+			c.Loads = err == nil
+		}
+		if err == nil {
+			c.Epochs = head.Of(newest.Projection).Epochs()
+		}
+		return err
+	})
+	return c, ctx.Err()
+}
+
+// peeker is a journal, whose head can be read without verifying it.
+type peeker interface {
+	Peek(context.Context) (authority.Format, authority.Canonical, error)
 }
 
 func (c *Copy) audit(ctx context.Context, store authority.Auditor) error {
@@ -45,14 +88,15 @@ func (c *Copy) audit(ctx context.Context, store authority.Auditor) error {
 		return nil
 	})
 	if err == nil && len(newest) > 0 {
-		c.Ref.Identity, c.Epochs = lineage.Identity, head.Of(newest).Epochs()
+		c.Ref.Identity, c.Epochs = cmp.Or(lineage.Identity, c.Ref.Identity), head.Of(newest).Epochs()
+		c.Format, c.Claimed = cmp.Or(lineage.Format, c.Format), c.End()
 	}
 	return err
 }
 
 // Local reads the copies in the runtime root: those at the default locations, and those that the
-// manifest, which may be nil, retired, staged or quarantined. A copy that does not verify is left
-// out, unless it is at a default location: that one may have the newest commits.
+// manifest, which may be nil, retired, staged or quarantined. Damaged stores are among them.
+// One that fails otherwise is left out, unless it is at a default location: that one may have the newest commits.
 func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Observation) (copies []Copy, err error) {
 	refs, err := locations(g, m)
 	if err != nil {
@@ -74,7 +118,7 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 		} else if !there {
 			continue
 		}
-		c, err := Read(ctx, g, ref)
+		c, err := Examine(ctx, g, ref)
 		c.Selected = !live.Blocked && live.Kind == ref.Kind && InPlace(g, ref)
 		switch {
 		case err != nil && (c.Selected || ctx.Err() != nil || hold.AsRefusal(err).Kind == hold.KindUnreachable):
@@ -82,7 +126,7 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 		case err != nil && ref.Path == g.Ref(ref.Kind, ref.Access).Path:
 			return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "store_not_as_bound", Err: err,
 				Sentence: g.Where(ref) + " does not verify and may have the newest commits; restore it, or move it away to continue without it"}
-		case err == nil && c.End() > 0:
+		case err == nil && (c.Damaged && !Traits(g, ref.Kind).Files || !c.Damaged && c.End() > 0):
 			copies = append(copies, c)
 		}
 	}

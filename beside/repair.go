@@ -1,0 +1,77 @@
+package beside
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+)
+
+// planRepair extends the chosen copy, if there is one, by what verifies of the damaged ones, and raises the holds for them.
+func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (err error) {
+	if a.chosen.Unfenced { // no row follows from files that writers can change
+		for _, c := range damaged {
+			if c.Ref.Tenant != "" || reconcile.InPlace(a.f.Goal(), c.Ref) {
+				a.found(storeDamaged, string(c.Ref.Kind), a.name(c)+" is damaged, and may have commits that the legacy files lack", "stop using the damaged store")
+			}
+		}
+		return nil
+	}
+	if a.repair, err = reconcile.Plan(ctx, a.f.Goal(), a.chosen, damaged); err != nil {
+		return err
+	}
+	r := &a.repair
+	name, kind := a.name(r.Store), string(r.Store.Ref.Kind)
+	is := " is damaged"
+	if r.Store.Endless {
+		is = " is damaged, and may have had newer commits than can be read"
+	}
+	switch {
+	case r.AsIs:
+		r.Rebuilds, a.chosen = false, r.Store
+		// No digest is known from the damaged commit on.
+		a.chosen.History = append(slices.Clone(r.History), make(reconcile.History, r.Store.Claimed-min(r.Store.Claimed, r.End()))...)
+		a.found(storeDamaged, kind, fmt.Sprintf("%s is damaged after cursor %s, and no other copy has that commit; "+
+			"agents can work on it, but it cannot be verified or migrated until it is restored", name, r.End()), "keep the damaged store, with all its commits")
+		return nil
+	case r.End() == 0:
+		return hold.Refuse(hold.KindUnproved, "store_not_as_bound", "%s is damaged, and no other copy has its commits; restore it from a backup", name)
+	case r.Rebuilds:
+		a.chosen = r.Copy
+		a.chosen.Ref = r.Home(a.snap.Manifest)
+		a.chosen.Selected = !a.now.Verdict.Blocked && a.now.Verdict.Kind == a.chosen.Ref.Kind
+		a.found(storeDamaged, kind, fmt.Sprintf("%s; the commits through cursor %s verify in the copies of the Goal", name+is, r.End()),
+			"keep writers out, rebuild "+a.chosen.Ref.Kind.Called()+" from those commits, and quarantine the damaged store")
+	case r.Missing > 0 || r.Store.Ref.Tenant != "" || reconcile.InPlace(a.f.Goal(), r.Store.Ref):
+		a.found(storeDamaged, kind, fmt.Sprintf("%s; %s has the commits through cursor %s", name+is, a.name(a.chosen), r.End()),
+			"stop using the damaged store")
+	}
+	if r.Missing > 0 {
+		a.lose(a.seen.Operations, a.seen.Epochs)
+		a.lose(nil, r.Store.Epochs)
+		a.found(hold.CommitsLost, r.Store.Claimed.String(), fmt.Sprintf("%s commit(s) of %s cannot be recovered: "+
+			"the first verifies in no copy, and the others follow it; agents may hold receipts for them", r.Missing, name), "continue without those commits")
+	}
+	return nil
+}
+
+const storeDamaged = "store_damaged"
+
+// rebuild puts the repaired store in its place, where it is then a sound copy like any other.
+func (a *adoption) rebuild(ctx context.Context) error {
+	if !a.repair.Rebuilds {
+		return nil
+	}
+	return a.locked(ctx, func() error { return a.repair.Rebuild(ctx, a.chosen.Ref, a.f.Folder.Quarantine(a.episode())) })
+}
+
+// repairedThrough is the cursor up to which planRepair has accounted for every commit.
+func (a *adoption) repairedThrough() authority.Cursor {
+	if a.repair.Missing == 0 {
+		return 0
+	}
+	return a.repair.Store.Claimed
+}

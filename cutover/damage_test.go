@@ -1,0 +1,365 @@
+package cutover_test
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+var spoilers = map[string]spoiler{"a byte": damagetest.Byte, "a rewritten row": damagetest.Rewrite}
+
+// commitsOf describes each commit of a store, which must verify.
+func (r *rig) commitsOf(kind authority.Kind) (commits []string) {
+	r.Helper()
+	store := r.open(kind, side.AccessUntouched)
+	defer store.Close()
+	_, err := store.Audit(r.Context(), nil, func(row authority.Row) error {
+		commits = append(commits, fmt.Sprintf("%s %s %s %s", row.OperationID, row.Events, row.Receipts, row.StateDigest))
+		return nil
+	})
+	must(r.T, err)
+	return commits
+}
+
+// followsStatus runs the first printed command that needs nothing of a person, until the Goal is live. Each must
+// succeed. It returns the commands, each with the holds that it had to accept.
+func (r *rig) followsStatus() string {
+	r.Helper()
+	var ran []string
+	for s := r.status(); !s.Position.Live() || s.State == "planned" && s.Position.B.Damaged; s = r.status() {
+		i := slices.IndexFunc(s.Next, func(w cutover.Way) bool { return w.Need == "" })
+		if i < 0 || len(ran) == 3 {
+			r.Fatalf("after %v: %s; status prints %s", ran, s.Position.Means(), words(s.Next))
+		}
+		holds, err := r.accepting(s.Next[i].Do)
+		if ran = append(ran, strings.Join(append([]string{s.Next[i].Do.Command}, holds...), " ")); err != nil {
+			r.Fatalf("%v, printed for %s: %v", ran, s.Position.Row().ID, err)
+		}
+	}
+	return strings.Join(ran, "; ")
+}
+
+// recovers fails unless the printed commands are these, and lead to a store of that kind with exactly these commits.
+func (r *rig) recovers(commands string, kind authority.Kind, commits []string) {
+	r.Helper()
+	if s := r.status(); s.Position.Complete() && s.Position.A.Damaged {
+		r.Error("status calls a damaged store intact")
+	}
+	if got := r.followsStatus(); got != commands {
+		r.Errorf("the printed commands were %q, want %q", got, commands)
+	}
+	r.authority(kind)
+	if got := r.commitsOf(kind); !slices.Equal(got, commits) {
+		r.Errorf("%s has\n%s\nwant\n%s", kind, strings.Join(got, "\n"), strings.Join(commits, "\n"))
+	}
+	r.commits(kind, fmt.Sprint("recovered", len(commits)), 1)
+}
+
+func (r *rig) staged() side.Ref {
+	ref, err := r.flow.Goal().Store(r.manifest(), side.Target).Ref(side.Staged, side.AccessUntouched)
+	must(r.T, err)
+	return ref
+}
+
+func (r *rig) compared(to authority.Kind) {
+	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: to}})
+	r.do(cutover.Request{Command: cutover.CommandImport})
+	r.do(cutover.Request{Command: cutover.CommandCompare})
+}
+
+// eachDamage runs a test on a Goal in each local kind of store, for each kind of damage.
+func eachDamage(t *testing.T, test func(r *rig, from, to authority.Kind, how spoiler)) {
+	for name, how := range spoilers {
+		for from, to := range map[authority.Kind]authority.Kind{authority.KindFile: authority.KindSQLite, authority.KindSQLite: authority.KindFile} {
+			t.Run(fmt.Sprintf("%s, from %s", name, from), func(t *testing.T) {
+				t.Parallel()
+				r := tinyRig(t)
+				if from == authority.KindSQLite {
+					r.do(cutoverTo(from))
+				}
+				r.commits(from, "before", 3)
+				test(r, from, to, how)
+			})
+		}
+	}
+}
+
+// damagedRow is one of those that eachDamage commits, and not the last.
+const damagedRow = 6
+
+// The damage comes between the comparison and the reading after the publication, and so do two commits.
+func (r *rig) publishesDamaged(request cutover.Request, kind authority.Kind, spoil func()) (commits []string) {
+	r.Helper()
+	r.afterPublication(kind, func() {
+		r.commits(kind, "published", 2)
+		commits = r.commitsOf(kind)
+		spoil()
+	})
+	if _, err := r.try(request); hold.AsRefusal(err).Kind != hold.KindUnproved {
+		r.Fatalf("%s: %v", request.Command, err)
+	}
+	r.selectorIs(fence.SelectorFrozen)
+	return commits
+}
+
+func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
+	eachDamage(t, func(r *rig, _, to authority.Kind, how spoiler) {
+		commits := r.publishesDamaged(cutoverTo(to), to, func() { r.spoil(how, r.home(to), damagedRow) })
+		r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
+		damaged, err := os.ReadFile(r.home(to).Path)
+		must(r.T, err)
+		r.recovers("adopt store_damaged", to, commits)
+		kept, _ := filepath.Glob(filepath.Join(r.flow.Folder.Quarantine("adopt-*"), filepath.Base(r.home(to).Path)))
+		if len(kept) != 1 {
+			r.Fatalf("the quarantine has %v", kept)
+		}
+		if text, err := os.ReadFile(kept[0]); err != nil || to == authority.KindFile && !bytes.Equal(text, damaged) {
+			r.Errorf("the damaged store was not kept: %v", err)
+		}
+	})
+}
+
+func TestCommitsSincePublicationSurviveADamagedRollback(t *testing.T) {
+	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
+		r.do(cutoverTo(to))
+		r.commits(to, "moved", 1)
+		commits := r.publishesDamaged(onlyRollback(), from, func() { r.spoil(how, r.home(from), damagedRow) })
+		r.recovers("adopt store_damaged", from, commits)
+	})
+}
+
+func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
+	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
+		commits := r.commitsOf(from)
+		before, err := r.flow.Goal().Prove(r.Context(), r.home(from), nil, authority.Bookmark{})
+		must(r.T, err)
+		r.compared(to)
+		r.spoil(how, r.home(from), damagedRow)
+		if result, err := r.try(cutover.Request{Command: cutover.CommandPromote}); err == nil || words(result.Next) != words(r.status().Next) {
+			r.Errorf("promote: %v, and prints %s", err, words(result.Next))
+		}
+		_, _ = r.try(cutover.Request{Command: cutover.CommandAbort}) // it cannot finish, and must not be in the way
+		r.recovers("adopt store_damaged", from, commits)
+		after, err := r.flow.Goal().Prove(r.Context(), r.home(from), nil, before.End)
+		if err != nil || after.Format != before.Format || after.Identity != before.Identity {
+			r.Errorf("the rebuilt store is %s in format %s, and was %s in format %s: %v", after.Identity, after.Format, before.Identity, before.Format, err)
+		}
+	})
+}
+
+func TestDamagedCopyIsGivenUp(t *testing.T) {
+	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
+		commits := r.commitsOf(from)
+		r.compared(to)
+		r.spoil(how, r.staged(), damagedRow)
+		r.recovers("abort", from, commits)
+		commits = r.commitsOf(from)
+		r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: to}})
+		r.spoil(how, r.staged(), damagedRow)
+		r.recovers("abort", from, commits)
+	})
+}
+
+func TestResumedCutoverVerifiesItsCopy(t *testing.T) {
+	r := tinyRig(t)
+	commits := r.commitsOf(authority.KindFile)
+	r.flow.Watch = func(side.Progress) {
+		if there, _ := side.Exists(r.flow.Place.Database()); there {
+			panic(dying{})
+		}
+	}
+	r.dead(func() { _, _ = r.try(cutoverTo(authority.KindSQLite)) })
+	r.flow.Watch = nil
+	must(t, filepath.WalkDir(r.flow.Place.Root(), func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(path, ".ts-effect.lock") { // its holder is this process, which lives on
+			return os.Remove(path)
+		}
+		return err
+	}))
+	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 2)
+	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "store_not_as_bound")
+	if r.manifest().Promotion != nil {
+		t.Error("the damaged copy was published")
+	}
+	r.recovers("abort", authority.KindFile, commits)
+}
+
+// Each store has the row that is damaged in the other, and only the live one has the newest commits.
+func TestTwoDamagedStoresFillEachOthersGaps(t *testing.T) {
+	r := tinyRig(t)
+	r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
+	r.commits(authority.KindFile, "since", 2)
+	commits := r.commitsOf(authority.KindFile)
+	r.spoil(damagetest.Byte, r.home(authority.KindFile), 2)
+	r.spoil(damagetest.Byte, r.staged(), 4)
+	r.recovers("adopt store_damaged", authority.KindFile, commits)
+}
+
+// The damaged row came after the publication, so no other store has it.
+func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		from, to authority.Kind
+		row      int
+		commands string
+		kept     int
+	}{
+		"the last of a journal":  {authority.KindSQLite, authority.KindFile, 6, "adopt store_damaged commits_lost", 5},
+		"the last of a database": {authority.KindFile, authority.KindSQLite, 6, "adopt store_damaged commits_lost", 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := tinyRig(t)
+			if c.from == authority.KindSQLite {
+				r.do(cutoverTo(c.from))
+			}
+			commits := r.publishesDamaged(cutoverTo(c.to), c.to, func() { r.spoil(damagetest.Byte, r.home(c.to), c.row) })
+			r.recovers(c.commands, c.to, commits[:c.kept])
+		})
+	}
+}
+
+// LoopX reads a database's head and not its old rows, so the commits after a damaged one are not given up.
+func TestDatabaseWithoutAnotherCopyIsKeptAsItIs(t *testing.T) {
+	r := tinyRig(t)
+	r.do(cutoverTo(authority.KindSQLite))
+	r.commits(authority.KindSQLite, "later", 3)
+	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}})
+	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), damagedRow)
+	if need := r.status().Next[0].Need; !strings.Contains(need, "backup") {
+		t.Errorf("the first advice needs %q", need)
+	}
+	if got := r.followsStatus(); got != "adopt store_damaged" {
+		t.Errorf("the printed commands were %q", got)
+	}
+	if head := r.head(authority.KindSQLite); head.Cursor != 7 {
+		t.Errorf("the head is at cursor %s", head.Cursor)
+	}
+	must(t, r.write(authority.KindSQLite))
+}
+
+// Status does not read a live Goal in full unasked, but does after a command has met damage, until it is gone.
+func TestStatusRemembersDamage(t *testing.T) {
+	r := tinyRig(t)
+	r.do(cutoverTo(authority.KindSQLite))
+	r.commits(authority.KindSQLite, "later", 2)
+	commits, back := r.commitsOf(authority.KindSQLite), r.printed(onlyRollback(), "back")
+	restore := r.backUpFile(r.flow.Place.Database())
+	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 2)
+	r.answers(back, hold.KindRefused, "provider_protocol_violation")
+	if row := r.status().Position.Row().ID; row != "store_damaged" {
+		t.Fatalf("status says %s", row)
+	}
+	restore()
+	if row := r.status().Position.Row().ID; row != "migrated" {
+		t.Fatalf("after the restore status says %s", row)
+	}
+	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 2)
+	r.recovers("adopt store_damaged", authority.KindSQLite, commits)
+	r.do(onlyRollback())
+}
+
+// Any byte of a file may be hit, also one that frames the rows.
+func TestAnyDamagedByteOfAFrozenSource(t *testing.T) {
+	for seed := range fixture.Scale(uint64(12), 600) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			rng, r := rand.New(rand.NewPCG(seed, 0)), tinyRig(t)
+			from, to := authority.KindFile, authority.KindSQLite
+			if seed%2 == 1 {
+				r.do(cutoverTo(to))
+				from, to = to, from
+			}
+			r.commits(from, "before", 2)
+			commits := r.commitsOf(from)
+			r.compared(to)
+			damagetest.Edit(t, r.home(from).Path, func(file []byte) []byte {
+				at := rng.IntN(len(file))
+				for file[at] == 0 { // most of a small database is free space
+					at = rng.IntN(len(file))
+				}
+				t.Logf("byte %d of %d, in %q", at, len(file), file[max(0, at-20):min(len(file), at+20)])
+				file[at] ^= 1 << rng.IntN(8)
+				return file
+			})
+			r.followsStatus()
+			if live := r.status().Verdict.Kind; !slices.Equal(r.commitsOf(live), commits) {
+				t.Errorf("%s has other commits", live)
+			}
+		})
+	}
+}
+
+func (r *rig) spoilOnServer(cursor int) {
+	const each = `DO $$ DECLARE name text; BEGIN FOR name IN SELECT tgname FROM pg_trigger WHERE NOT tgisinternal
+		AND tgrelid = 'loopx_control_plane.authority_receipts'::regclass LOOP
+		EXECUTE 'ALTER TABLE loopx_control_plane.authority_receipts %s TRIGGER ' || quote_ident(name); END LOOP; END $$`
+	r.inServer(fmt.Sprintf(each, "DISABLE"),
+		fmt.Sprintf(`UPDATE loopx_control_plane.authority_receipts SET receipt = '{"rot":true}' WHERE cursor = %d`, cursor),
+		fmt.Sprintf(each, "ENABLE ALWAYS"))
+}
+
+func TestDamageInPostgreSQL(t *testing.T) {
+	const pg = authority.KindPostgreSQL
+	served := func(t *testing.T) *rig {
+		r := tinyRig(t)
+		r.onServer()
+		r.commits(authority.KindFile, "before", 3)
+		return r
+	}
+	t.Run("the published target", func(t *testing.T) {
+		r := served(t)
+		request := toServer(r, cutover.CommandCutover)
+		request.MaxStall = cutoverTo(pg).MaxStall
+		commits := r.publishesDamaged(request, pg, func() { r.spoilOnServer(damagedRow) })
+		r.recovers("adopt store_damaged", authority.KindFile, commits)
+		if now, err := r.flow.Stores.Glance(t.Context(), r.flow.Goal().Live(manifest.Binding{Kind: pg, Tenant: tenant}, side.AccessUntouched)); err != nil || now.Open {
+			t.Errorf("the damaged server takes writes: %v", err)
+		}
+	})
+	t.Run("the copy", func(t *testing.T) {
+		r := served(t)
+		commits := r.commitsOf(authority.KindFile)
+		r.verifiedOnServer()
+		r.spoilOnServer(damagedRow)
+		r.recovers("abort", authority.KindFile, commits)
+	})
+	t.Run("the frozen journal", func(t *testing.T) {
+		r := served(t)
+		commits := r.commitsOf(authority.KindFile)
+		r.verifiedOnServer()
+		r.spoil(damagetest.Byte, r.home(authority.KindFile), damagedRow)
+		r.recovers("adopt store_damaged", authority.KindFile, commits)
+	})
+	t.Run("the frozen server", func(t *testing.T) {
+		r := served(t)
+		r.forwardToServer()
+		r.commits(pg, "moved", 2)
+		commits := r.commitsOf(pg)
+		r.compared(authority.KindSQLite)
+		r.spoilOnServer(8)
+		r.recovers("adopt store_damaged", authority.KindSQLite, commits)
+	})
+}
+
+// The files that were kept at the freeze have the imported commit.
+func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
+	r := newFilesRig(t)
+	request := freezeFiles()
+	request.Command, request.MaxStall = cutover.CommandCutover, cutoverTo(authority.KindSQLite).MaxStall
+	commits := r.publishesDamaged(request, authority.KindSQLite, func() { r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 1) })
+	r.recovers("adopt store_damaged", authority.KindSQLite, commits)
+}

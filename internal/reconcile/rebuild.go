@@ -1,0 +1,152 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/bootstrap"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Home is the store that Rebuild replaces. It has the kind, format and identity of the damaged one, so that
+// the agents' LoopX reads it and their revisions stay valid. Sealed rows in a server are never rewritten:
+// that history goes into a local store.
+func (r Repair) Home(m *manifest.Manifest) side.Ref {
+	like := r.Store
+	if like.Ref.Path == "" {
+		like = r.Copy
+	}
+	if like.Ref.Path == "" || Traits(r.g, like.Ref.Kind).Files {
+		like = Copy{Ref: side.Ref{Kind: authority.KindSQLite}}
+	}
+	home := r.g.Ref(like.Ref.Kind, side.AccessWrite)
+	home.Identity, home.Format = like.Ref.Identity, like.Format
+	if m != nil {
+		for _, b := range []manifest.Binding{m.Source, m.Target} {
+			if b.Kind == home.Kind {
+				home.Identity, home.Format = cmp.Or(home.Identity, b.Identity), cmp.Or(home.Format, b.Format)
+			}
+		}
+	}
+	if s := fence.ReadSelector(r.g.Place).Selection; s != nil && s.Provider == home.Kind {
+		home.Identity = s.StoreIdentity
+	}
+	if home.Identity == "" {
+		home.Identity = side.MintIdentity(home.Kind, home.Goal, r.History[0].String())
+	}
+	return home
+}
+
+// Rebuild writes the history into a new store in dir, verifies it, and renames it over home in one step. What
+// stood there is kept in dir. The caller keeps writers out; what they committed since Plan is included.
+func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
+	built := home
+	built.Path = filepath.Join(dir, "rebuilt", filepath.Base(home.Path))
+	if err := faultio.RemoveAll(filepath.Dir(built.Path)); err != nil { // of a run that died
+		return err
+	}
+	if err := errors.Join(atomicfile.MkdirAll(filepath.Dir(built.Path), 0o700), atomicfile.MkdirAll(filepath.Dir(home.Path), 0o700)); err != nil {
+		return err
+	}
+	if r.Store.Ref.Path != "" && !r.Store.rewritten || r.Store.Selected {
+		r.tails = append(r.tails[:len(r.tails):len(r.tails)], r.Store)
+	}
+	if err := r.write(ctx, built); err != nil {
+		return err
+	}
+	built.Access = side.AccessUntouched
+	c, err := Read(ctx, r.g, built)
+	if err != nil {
+		return err
+	}
+	if !c.contains(r.History) {
+		return hold.Refuse(hold.KindUnproved, "read_back_differs", "the rebuilt store does not hold the commits that were planned")
+	}
+	if now, err := r.g.Stores.Glance(ctx, r.Store.Ref); err == nil && now.End.Cursor > max(c.End(), r.Store.Claimed) {
+		return hold.Refuse(hold.KindConflict, "plan_changed", "the damaged store took a commit after it was read; stop the agents")
+	}
+	if err := keep(ctx, r.g, home, filepath.Join(dir, filepath.Base(home.Path)), atomicfile.Copy); err != nil {
+		return err
+	}
+	if err := faultio.Rename(built.Path, home.Path); err != nil {
+		return err
+	}
+	return faultio.SyncDir(filepath.Dir(home.Path))
+}
+
+var errEnough = errors.New("the journal takes no more rows")
+
+func (r Repair) write(ctx context.Context, to side.Ref) (err error) {
+	if to.Kind == authority.KindFile {
+		if err := r.g.Stores.AdoptIdentity(to); err != nil {
+			return err
+		}
+	}
+	if to.Format != authority.FormatFileV0 {
+		candidate, failed := r.g.Stores.Candidate(ctx, to)
+		if failed != nil {
+			return failed
+		}
+		defer side.Closing(candidate, &err)
+		_, err = bootstrap.Copy(ctx, r, nil, candidate, nil)
+		return err
+	}
+	to.Access = side.AccessCreate // a candidate is in format v1, which an early LoopX cannot read
+	return r.g.With(ctx, to, func(store side.History) error {
+		journal, able := store.(side.Appender)
+		if !able {
+			return hold.Refuse(hold.KindRefused, "source_cannot_append", "the %s store takes no bulk append", to.Kind)
+		}
+		_, err := journal.Append(ctx, authority.Applied{}, func(yield func(authority.Transaction, error) bool) {
+			_, err := r.Audit(ctx, nil, func(row authority.Row) error {
+				if !yield(row.Transaction, nil) {
+					return errEnough
+				}
+				return nil
+			})
+			if err != nil && !errors.Is(err, errEnough) {
+				yield(authority.Transaction{}, err)
+			}
+		})
+		return err
+	})
+}
+
+// Move renames a local store, if it exists, after emptying its write-ahead log into it.
+func Move(ctx context.Context, g *side.Goal, from side.Ref, to string) error {
+	return keep(ctx, g, from, to, atomicfile.Move)
+}
+
+// keep transfers a store's file. A damaged database cannot empty its log, so that goes with it.
+func keep(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer func(from, to string) error) error {
+	if there, err := side.Exists(from.Path); err != nil || !there {
+		return err
+	}
+	from.Access = side.AccessWrite
+	unsettled := g.Stores.Settle(ctx, from)
+	if unsettled != nil && !damage.Is(unsettled) {
+		return unsettled
+	}
+	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	if err := transfer(from.Path, to); err != nil || unsettled == nil {
+		return err
+	}
+	for _, suffix := range []string{"-wal", "-shm"} {
+		if err := atomicfile.Move(from.Path+suffix, to+suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
