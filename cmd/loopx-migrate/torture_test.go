@@ -110,9 +110,10 @@ func (s *starts) torture(t *testing.T, seed uint64) {
 		return
 	}
 	s.layOut(m)
+	m.damages = seed%everyDamaged == 0
 	m.chance = []int{5, 20, 60}[m.rng.IntN(3)]
 	for _, what := range []string{"kill", "fault", "power", "stop"} {
-		if m.rng.IntN(2) == 0 {
+		if m.rng.IntN(2) == 0 && (what != "power" || !m.damages) {
 			m.mishaps = append(m.mishaps, what)
 		}
 	}
@@ -134,6 +135,10 @@ func (s *starts) torture(t *testing.T, seed uint64) {
 		}
 	}
 	m.quiet = true
+	if m.rot != nil {
+		m.leadOutOfDamage()
+		return
+	}
 	m.leadOut()
 }
 
@@ -169,6 +174,9 @@ func (m *machine) turn() {
 	if m.rng.IntN(4) == 0 {
 		m.clock = time.Duration(m.rng.IntN(7200)-3600) * time.Second
 		m.say("the clock is off by %s", m.clock)
+	}
+	if m.damages && len(m.storeFiles()) > 1 && m.rng.IntN(4) == 0 {
+		m.damage(m.rng)
 	}
 	switch m.rng.IntN(16) {
 	case 0, 1, 2, 3:
@@ -231,7 +239,7 @@ func (m *machine) unfinished() bool {
 // restore puts the backup back: all of it, which loses by the rules what came since, or the record alone, which may lose
 // nothing.
 func (m *machine) restore() {
-	if m.backup == nil || m.unfinished() || m.world.database != nil {
+	if m.backup == nil || m.damages || m.unfinished() || m.world.database != nil {
 		return
 	}
 	whole := m.rng.IntN(2) == 0
@@ -337,6 +345,7 @@ func (m *machine) paste(p *process, line []string) (answer object) {
 	m.dress(e)
 	shown := strings.ReplaceAll(screen.Shell(slices.DeleteFunc(slices.Clone(line), isGlobal)), m.world.root, "$ROOT")
 	m.say("%s: %s", p.name, shown)
+	m.gives(line)
 	exit := e.run(context.Background(), line[1:])
 	if p.dead != nil || slices.Contains(line, "--help") {
 		return answer

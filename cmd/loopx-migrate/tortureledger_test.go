@@ -87,7 +87,9 @@ func (m *machine) look() (accepting string, history []string) {
 		m.t.Errorf("%s accepts writes, and the server does from other hosts", accepting)
 	}
 	if accepting != "" {
-		history = m.holds(accepting)
+		history = slices.DeleteFunc(m.holds(accepting), func(id string) bool { // it follows a loss, so that no epoch is issued twice
+			return m.gaveUp && strings.HasPrefix(id, "loopx-migrate:lease-epochs:")
+		})
 		if err := m.explains(history); err != nil {
 			m.t.Errorf("%s accepts writes: %v\n holds        %v\n acknowledged %v", accepting, err, history, m.acked)
 		}

@@ -33,25 +33,29 @@ var errDead = errors.New("killed")
 // machine runs processes one at a time and breaks them.
 type machine struct {
 	ledger
-	t       *testing.T
-	rng     *rand.Rand
-	clock   time.Duration // how much the clock is off
-	printed [][]string    // lines that were printed to be run
-	written int
-	seed    uint64
-	world   world
-	disk    *disk // nil where no power is cut
-	mishaps []string
-	chance  int  // how often, in thousands, something happens at an effect that turns something; elsewhere it is a tenth
-	quiet   bool // nothing is broken any more
-	backup  map[string][]byte
-	then    ledger // when the backup was made
-	current *process
-	parked  []*process
-	idle    chan struct{}
-	down    bool             // the database server is
-	cut     map[string]*node // what a power cut left, until everything has ended
-	started int
+	t          *testing.T
+	rng        *rand.Rand
+	clock      time.Duration // how much the clock is off
+	printed    [][]string    // lines that were printed to be run
+	written    int
+	seed       uint64
+	world      world
+	disk       *disk // nil where no power is cut
+	mishaps    []string
+	chance     int  // how often, in thousands, something happens at an effect that turns something; elsewhere it is a tenth
+	quiet      bool // nothing is broken any more
+	backup     map[string][]byte
+	then       ledger // when the backup was made
+	current    *process
+	parked     []*process
+	idle       chan struct{}
+	down       bool             // the database server is
+	cut        map[string]*node // what a power cut left, until everything has ended
+	started    int
+	damages    bool // this schedule damages a store
+	rot        *rot // nil until it has
+	writesNext int  // before how many of the next effects a writer comes
+	gaveUp     bool // an operator has accepted the loss of commits
 }
 
 // run runs a process, and whatever begins meanwhile, to the end.
@@ -174,6 +178,16 @@ func (m *machine) harm(p *process, e faultio.Effect) {
 	chance := 10 * m.chance
 	if !turns("  " + e.Kind + " " + e.Label) {
 		chance /= 10
+	}
+	if m.damages && turns("  "+e.Kind+" "+e.Label) && p.rng.IntN(12) == 0 && m.damage(p.rng) {
+		m.writesNext = 4
+	}
+	// The next effects may publish the damaged store: a writer comes between each of them.
+	if m.writesNext > 0 && p.name != "writer" && len(m.parked) < mostStopped && turns("  "+e.Kind+" "+e.Label) {
+		m.writesNext--
+		m.parked = append(m.parked, p)
+		m.start(m.newProcess("writer"), m.write)
+		<-p.wake
 	}
 	if p.rng.IntN(10000) >= chance {
 		return
