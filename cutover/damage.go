@@ -56,7 +56,7 @@ func (f *Flow) worthVerifying(ctx context.Context, record position.Record, seen 
 	case m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled && max(m.Source.Cursor, m.Target.Cursor) > 0:
 		return max(m.Source.Bytes, m.Target.Bytes) <= quickBytes
 	}
-	return !p.Authority.Blocked && p.Authority.Kind == authority.KindFile && f.smallJournalFails(ctx)
+	return !p.Authority.Blocked && reconcile.Traits(f.Goal(), p.Authority.Kind).Bare && f.smallJournalFails(ctx)
 }
 
 // smallJournalFails looks at a live journal, because LoopX refuses all of it for one damaged row.
@@ -71,13 +71,14 @@ func (f *Flow) smallJournalFails(ctx context.Context) bool {
 
 // verify adds to a sight which store is damaged, and what adopt could do about it. It reports whether it read them.
 func (f *Flow) verify(ctx context.Context, record position.Record, seen *position.Sight) bool {
+	a, b := record.Stores(seen.Observation)
+	seen.A.Verified = reconcile.Traits(f.Goal(), a.Kind).Files // a glance reads all of them
 	if !f.worthVerifying(ctx, record, *seen) {
 		return false
 	}
 	g, m := f.Goal(), record.Manifest
 	g.Watch = nil
 	copies, err := reconcile.Local(ctx, g, m, seen.Observation)
-	a, b := record.Stores(seen.Observation)
 	stores := map[*position.Glance]manifest.Binding{&seen.A: a, &seen.B: b}
 	for glance, bound := range stores {
 		if err == nil && bound.Tenant != "" && glance.End.Cursor > 0 {

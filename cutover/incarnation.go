@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -16,7 +17,7 @@ import (
 func (op Operation) sameStore(ctx context.Context, m *manifest.Manifest, facts map[string]string) error {
 	g := op.f.Goal()
 	for _, named := range op.named(m, facts) {
-		if named.Kind == authority.KindPostgreSQL && named.Tenant == "" {
+		if reconcile.Traits(g, named.Kind).Fixed && named.Tenant == "" {
 			named.Tenant = side.InServer(g, m).Tenant
 		}
 		now, err := g.Stores.Glance(ctx, g.Live(named, side.AccessUntouched))
