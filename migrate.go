@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -41,14 +42,23 @@ type Options struct {
 	SkipLoopXCheck bool
 	// LockTimeout limits the wait for each lock. The default is 30 seconds.
 	LockTimeout time.Duration
+	// Progress, if set, is called while a command reads, copies or compares.
+	Progress func(Progress)
+	// Surroundings replaces this process's working directory, home and LOOPX_REGISTRY.
+	Surroundings goals.Looking
 }
+
+// Progress is a sign of life of a command: Act says what it does, and Rows and Bytes how far it is.
+type Progress = side.Progress
 
 // Goal is an opened Goal. It holds no lock or connection between calls and need not be closed.
 // Commands on one Goal exclude each other, also across processes.
 type Goal struct {
-	// Flow is the engine. Set its fields before the first command to receive progress (Watch) or
-	// to replace the clock, the stores or the fence probe.
+	// Flow is the engine. Set its fields before the first command to replace the clock, the stores
+	// or the fence probe.
 	Flow *cutover.Flow
+	// Found is where [Open] found the Goal, with LoopX's defaults filled in.
+	Found goals.Choice
 	// OnWait, if set, is told which leases a request with Wait is waiting for.
 	OnWait func(message string)
 	// OnFollow, if set, receives the progress of an import with Follow.
@@ -71,7 +81,10 @@ func Open(o Options) (*Goal, error) {
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, typed(err)
 	}
-	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, goals.Environment)
+	if o.Surroundings == nil {
+		o.Surroundings = goals.Environment
+	}
+	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.Surroundings)
 	if err != nil {
 		return nil, typed(err)
 	}
@@ -82,25 +95,40 @@ func Open(o Options) (*Goal, error) {
 	if err != nil {
 		return nil, typed(err)
 	}
-	return At(home, o), nil
+	goal := At(home, o)
+	goal.Found = set.Choice
+	goal.Found.GoalID = home.Place.GoalID()
+	return goal, nil
 }
 
 // At is [Open] for a Goal that has been located already. It ignores the options that name a Goal.
 func At(home goals.Home, o Options) *Goal {
 	return &Goal{Flow: &cutover.Flow{
 		Place: home.Place, Folder: manifest.Open(home.Place), Registration: home.Registration,
-		Stores: store.Remembering(), Clock: time.Now, LockWait: cmp.Or(o.LockTimeout, 30*time.Second),
+		Stores: store.Remembering(), Clock: time.Now, Watch: o.Progress, Program: build.Environment().Build(),
+		LockWait:  cmp.Or(o.LockTimeout, 30*time.Second),
 		Principal: manifest.Principal(), Actor: o.Actor, Server: pgurl.Conceal(o.Postgres), Tenant: o.Tenant,
 		LoopX: &loopx.Installation{Program: o.LoopX, SkipCheck: o.SkipLoopXCheck, AdmitsSQLite: sqlitestore.AdmittedByLoopX},
 	}}
 }
 
-// Status reads the Goal's current state. A frozen or blocked Goal is not an error.
+// Status examines the Goal. A frozen or blocked Goal is not an error: see its Health.
 // It records the newest commit that it sees, so that a later loss of commits is noticed.
 func (g *Goal) Status(ctx context.Context) (Status, error) {
+	return g.status(ctx, (*cutover.Flow).Status)
+}
+
+// Check is Status after LoopX has listed the Goal. Later calls of Status follow the result, until
+// another check replaces it or the installation changes.
+func (g *Goal) Check(ctx context.Context) (Status, error) {
+	return g.status(ctx, (*cutover.Flow).Check)
+}
+
+func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.Context) (Status, error)) (Status, error) {
 	flow, release := g.connect()
 	defer release()
-	s, err := flow.Status(ctx)
+	flow.Stores = store.Memoized(flow.Stores)
+	s, err := examine(flow, ctx)
 	if err != nil {
 		return s, typed(err)
 	}

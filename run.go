@@ -66,6 +66,8 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 		warnings = sharedgoal.Check(ctx, flow.Goal()).Warnings() // while the Goal is still in PostgreSQL
 	}
 	result, err := g.dispatch(ctx, flow, r)
+	flow.Stores = store.Memoized(flow.Stores)
+	result, err = flow.Conclude(ctx, r, result, err)
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
@@ -93,7 +95,7 @@ func (g *Goal) connect() (_ *cutover.Flow, release func()) {
 func destination(result Result) authority.Kind {
 	switch {
 	case result.Plan == nil:
-		return authority.Kind(result.Facts["authority"])
+		return result.Authority()
 	case result.Command == Rollback:
 		return result.Plan.Source.Kind
 	case slices.Contains([]string{Cutover, cutover.CommandFreeze, cutover.CommandPromote}, result.Command):
@@ -109,11 +111,11 @@ func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Res
 	case cutover.CommandAdopt:
 		return beside.Adopt(ctx, flow, r)
 	case cutover.CommandGrant, cutover.CommandRevoke:
-		return beside.ChangeGrants(ctx, flow, r)
+		return flow.ChangeGrants(ctx, r)
 	case cutover.CommandUpgradeHead, cutover.CommandRebind:
-		return beside.ChangeHead(ctx, flow, r)
-	case "project":
-		return beside.Project(ctx, flow, r)
+		return flow.ChangeHead(ctx, r)
+	case cutover.CommandProject:
+		return flow.Project(ctx, r)
 	}
 	if err := beside.AwaitQuiet(ctx, flow, r, optional(g.OnWait)); err != nil {
 		return Result{}, err

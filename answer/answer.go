@@ -10,7 +10,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -43,9 +42,8 @@ type Answer struct {
 	Goal   string
 	Color  string
 
-	agents   position.Agents // what they can do now, if that is known
-	headline bool            // the sentence comes before the tables
-	moved    bool            // another store has become the authority
+	headline bool // the sentence comes before the tables
+	moved    bool // another store has become the authority
 }
 
 // Way is a line that leads on: what a person has to do before it, and which store takes

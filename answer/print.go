@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
-	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -86,6 +85,9 @@ func (p Printer) tables(out *bytes.Buffer, a *Answer) error {
 	if a.Sentence != "" && !a.headline {
 		fmt.Fprintf(out, "\n%s\n", screen.CleanLines(a.Sentence, "  "))
 	}
+	if verdict := a.verdict(); verdict != "" {
+		fmt.Fprintln(out, screen.Wrap(verdict, screen.Width))
+	}
 	if a.Status == Preview && slices.Contains(a.Next, "--execute") {
 		out.WriteString("To execute it, add --confirm, or run the command below.\n")
 	}
@@ -112,15 +114,19 @@ func (p Printer) complain(a *Answer) error {
 		return nil
 	}
 	if r.Kind == hold.KindInterrupted {
-		_, err := io.WriteString(p.Stderr, screen.Wrap(view.Sentence(r.Sentence)+" "+a.Effect, screen.Width)+"\n"+p.goOn(a))
+		parts := []string{view.Sentence(r.Sentence), a.Effect, a.verdict()}
+		if a.Facts["effect"] != nil { // the sentence has it
+			parts[1] = ""
+		}
+		_, err := io.WriteString(p.Stderr, screen.Wrap(strings.Join(strings.Fields(strings.Join(parts, " ")), " "), screen.Width)+"\n"+p.goOn(a))
 		return err
 	}
 	problem := screen.Problem{Action: wording.Failure(a.Command, a.Goal), Cause: r.Sentence, Code: r.Reason,
 		State: a.state(), Wrap: screen.Terminal(p.Stderr)}
-	if r.Reason == "goals_blocked" {
+	switch {
+	case r.Reason == "goals_blocked", r.Reason == "timeout" && r.Kind == hold.KindUnproved:
 		problem.Action = "Incomplete"
-	}
-	if a.moved || r.Reason == "loopx_check_failed" && wording.Moves(a.Command) {
+	case a.moved, r.Reason == "loopx_check_failed" && wording.Moves(a.Command):
 		problem.Action = "Moved " + a.Goal + ", but a check failed"
 	}
 	if r.Err != nil && !strings.Contains(r.Sentence, r.Err.Error()) {
@@ -145,10 +151,13 @@ func (p Printer) complain(a *Answer) error {
 	return err
 }
 
-var agentsCan = map[position.Agents]string{
-	position.AgentsWork:    "The Goal accepts writes.",
-	position.AgentsRead:    "Agents can read the Goal but cannot write it.",
-	position.AgentsNothing: "Agents cannot work on the Goal.",
+// verdict is the sentence that says whether agents can work, if that was examined.
+func (a *Answer) verdict() string {
+	h, examined := a.Facts["health"].(cutover.Health)
+	if !examined {
+		return ""
+	}
+	return screen.Clean(view.Sentence(h.Summary))
 }
 
 // state says what a failure changed, whether agents can work, and the catalogue's remedy.
@@ -157,9 +166,7 @@ func (a *Answer) state() string {
 	if a.Refusal.Kind == hold.KindUsage { // the message is its own remedy
 		return parts[0]
 	}
-	if !a.moved {
-		parts = append(parts, agentsCan[a.agents])
-	}
+	parts = append(parts, a.verdict())
 	if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // a hold's row has its remedy
 		parts = append(parts, entry.Remedy)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -27,7 +26,12 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	if result.LoopX != nil {
 		a.Fact("loopx", result.LoopX)
 	}
-	a.agents = result.Agents
+	if result.Health != nil {
+		a.Fact("health", *result.Health)
+	}
+	if a.Fact("effect", result.Effect); result.Effect != "" {
+		a.Effect = view.Sentence(result.Effect)
+	}
 	switch {
 	case result.Plan != nil:
 		a.preview(result, details)
@@ -75,12 +79,12 @@ func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, deta
 	}
 	a.Sentence = r.Command + " is done."
 	var done screen.Table
-	if ms, err := strconv.Atoi(rest["outage_ms"]); err == nil {
-		goal, to := cmp.Or(l.Goal, "the Goal"), authority.Kind(rest["authority"]).Called()
+	if rest["outage_ms"] != "" {
+		goal, to := cmp.Or(l.Goal, "the Goal"), result.Authority().Called()
 		if a.Sentence = "Migrated " + goal + " to " + to + "."; result.Phase == manifest.PhaseRolledBack {
 			a.Sentence = "Rolled " + goal + " back to " + to + "."
 		}
-		a.moved, done = true, moved(rest, time.Duration(ms)*time.Millisecond)
+		a.moved, done = true, moved(rest, result.Downtime())
 	}
 	if through := rest["copied_through"]; r.Follow && through != "" {
 		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. The same command continues from there.", through, rest["behind"])

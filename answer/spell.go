@@ -43,6 +43,7 @@ func (l Lines) Spell(r cutover.Request) []string {
 	add("handoff-mode", r.HandoffMode)
 	set("without-record", r.WithoutRecord)
 	set("upgrade-journal", r.UpgradeJournal)
+	set("check-loopx", r.CheckLoopX)
 	set("detach", r.Detach)
 	set("take-the-lead", r.TakeLead)
 	for _, a := range r.Accept {

@@ -2,6 +2,7 @@ package cutover
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -61,7 +62,22 @@ type Result struct {
 	Agents position.Agents
 	// LoopX says whether the installed LoopX can use the Goal; nil if that was not asked.
 	LoopX *loopx.Report
+	// Health is the Goal's health after an execution or a refusal, and Effect says as a clause what a
+	// command that failed has changed, if anything. [Flow.Conclude] sets both.
+	Health *Health
+	Effect string
+
+	begun string // the operation whose effects began, where the command failed
 }
+
+// Downtime is how long a finished move kept agents from writing; zero for any other result.
+func (r Result) Downtime() time.Duration {
+	ms, _ := strconv.Atoi(r.Facts["outage_ms"]) // absent unless the Goal moved
+	return time.Duration(ms) * time.Millisecond
+}
+
+// Authority is the store that a finished move ended in; empty for a result that names none.
+func (r Result) Authority() authority.Kind { return authority.Kind(r.Facts["authority"]) }
 
 // Now is the time, as records hold it.
 func (f *Flow) Now() time.Time { return f.clock()().UTC().Truncate(time.Millisecond) }
@@ -129,3 +145,8 @@ func (f *Flow) traits(now Seen) side.Traits {
 
 // InStore reports whether a store is the authority, and not the files before any.
 func (f *Flow) InStore(now Seen) bool { return !now.Verdict.Blocked && !f.traits(now).Files }
+
+// load reads the head of a store that agents may be writing to.
+func (f *Flow) load(ctx context.Context, ref side.Ref) (authority.Head, error) {
+	return side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) { return side.Ask(ctx, f.Stores, ref, side.History.Load) })
+}

@@ -3,6 +3,7 @@ package cutover
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -43,4 +44,25 @@ func (f *Flow) StuckLocks() []lockfile.Stuck {
 		stuck[i].Name = f.Place.Rel(stuck[i].File)
 	}
 	return stuck
+}
+
+// lockWarning says how to free a lock.
+func lockWarning(lock lockfile.Stuck) Warning {
+	w := Warning{Reason: "lock_stuck", Path: lock.File}
+	switch {
+	case lock.Cause == lockfile.SuspendedCommand:
+		w.Summary, w.Path = fmt.Sprintf("a loopx-migrate command is stopped (process %d). Continue it with: kill -CONT %[1]d", lock.PID), ""
+	case lock.Cause == lockfile.Suspended:
+		w.Summary, w.Path = fmt.Sprintf("process %d is stopped and holds a lock. Continue it with: kill -CONT %[1]d", lock.PID), ""
+	case lock.Cause == lockfile.Abandoned:
+		w.Summary = "a killed command left a lock that LoopX takes for a live one. It is safe to delete its file"
+	case lock.Cause == lockfile.Invisible:
+		w.Summary = fmt.Sprintf("process %d holds a lock and is not visible from here. If it has ended, LoopX's next write removes the lock's file", lock.PID)
+	case lock.Family == lockfile.Kernel:
+		w.Summary = fmt.Sprintf("process %d has held a lock for over 30 s. End that process if it hangs; do not delete the lock's file", lock.PID)
+	default:
+		w.Summary = fmt.Sprintf("process %d has held a lock for over 30 s. If no LoopX or loopx-migrate process has that id, "+
+			"here or in a container, delete the lock's file", lock.PID)
+	}
+	return w
 }

@@ -72,7 +72,7 @@ func (a asked) liveHead(ctx context.Context, p Plan) (authority.Canonical, error
 }
 
 func (f *Flow) headAt(ctx context.Context, ref side.Ref) (authority.Canonical, error) {
-	h, err := side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) { return side.Ask(ctx, f.Stores, ref, side.History.Load) })
+	h, err := f.load(ctx, ref)
 	return h.Projection, err
 }
 

@@ -12,54 +12,61 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// LoopXStatus says by the table of releases whether the installed LoopX can
-// work on the Goal. It returns nil while the Goal has no authority.
+// LoopXStatus says whether the installed LoopX can work on the Goal, by the table of releases and
+// the latest check on record. It returns nil while the Goal has no authority.
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
-	if c, err := f.checker(ctx); err != nil { // a wrong --loopx must not hide the Goal's state
-		return c.NotChecked(hold.AsRefusal(err).Sentence), ctx.Err()
+	now, err := f.Look(ctx)
+	if err != nil || f.LoopX == nil {
+		return nil, ctx.Err() // Status reports a damaged manifest
 	}
-	return f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem, unread error) *loopx.Report {
-		switch {
-		case unread != nil:
-			return c.NotChecked("the store cannot be read")
-		case problem != nil:
-			return c.Report(loopx.Incompatible, problem.Code, problem.Detail)
-		case !c.Release.Known():
-			return c.NotChecked(c.Name() + " is not a known release; status --check-loopx asks it")
-		}
-		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind))
-	})
+	return f.knownLoopX(ctx, now), ctx.Err()
 }
 
-// CheckLoopX has the installed LoopX list the Goal and compares its answer with
-// the head. A failed check returns its report and the refusal loopx_check_failed.
-func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
-	report, err := f.askLoopX(ctx, func(c check.Checker, now Seen, problem *loopx.Problem, _ error) *loopx.Report {
-		m := now.Snapshot.Manifest
-		switch {
-		case f.LoopX.SkipCheck:
-			return c.NotChecked("--no-loopx-check was given")
-		case problem != nil && waived(m, c.Release, problem.Code):
-			return c.NotChecked("the hold " + problem.Code + " was accepted: " + problem.Detail)
-		case problem != nil:
-			return c.Report(loopx.Failed, problem.Code, problem.Detail)
-		case waived(m, c.Release, loopx.TrialFailed):
-			return c.NotChecked("the hold " + loopx.TrialFailed + " was accepted")
-		case waived(m, c.Release, loopx.NodeTooOld) && f.LoopX.NodeProblem(ctx) != nil:
-			return c.NotChecked("the hold " + loopx.NodeTooOld + " was accepted")
-		}
-		return c.List(ctx, now.Authority()) // which also reports a store that cannot be read
-	})
+func (f *Flow) knownLoopX(ctx context.Context, now Seen) *loopx.Report {
+	c, err := f.checker(ctx)
+	doubt := func(reason, why string) *loopx.Report {
+		report := c.NotChecked(why)
+		report.Reason, report.Doubt = reason, why
+		return report
+	}
 	switch {
-	case errors.Is(ctx.Err(), context.Canceled) && (err != nil || report.Unusable()):
-		return nil, ctx.Err()
-	case report.Unusable():
-		return report, hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "%s", report.Summary)
+	case err != nil:
+		return doubt(loopx.NotUsable, hold.AsRefusal(err).Sentence)
+	case f.LoopX.Program == loopx.None:
+		return c.NotChecked(c.Missing)
+	case c.Release == "":
+		return doubt("loopx_unreachable", c.Missing)
+	case now.Verdict.Blocked:
+		return nil
 	}
-	return report, err
+	problem, unread := c.Current(ctx, now.Authority(), now.Observation)
+	last, err := c.Recorded(ctx)
+	var report *loopx.Report
+	switch here := last != nil && last.Store == now.Verdict.Kind; {
+	case here && !last.Passed && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason):
+		report = c.Report(loopx.Failed, last.Reason, last.Summary)
+	case problem != nil:
+		return c.Report(loopx.Incompatible, problem.Code, problem.Detail)
+	case unread != nil:
+		return doubt(hold.AsRefusal(unread).Reason, "the store cannot be read")
+	case err != nil:
+		return doubt("record_unreadable", "the record of the last check with LoopX cannot be read")
+	case last != nil && last.Reason == loopx.CheckFailed:
+		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, while the Goal was in "+last.Store.Called())
+	case here && last.Passed:
+		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind)+"; it was checked on "+last.At.Format("2006-01-02 15:04 MST"))
+	case !c.Release.Known():
+		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx asks it")
+	default:
+		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind))
+	}
+	report.CheckedAt = last.At
+	return report
 }
 
-func (f *Flow) askLoopX(ctx context.Context, judge func(check.Checker, Seen, *loopx.Problem, error) *loopx.Report) (*loopx.Report, error) {
+// CheckLoopX has the installed LoopX list the Goal, compares its answer with the head, and records
+// the result for this host. A failed check returns its report and the refusal loopx_check_failed.
+func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	if f.LoopX == nil {
 		return nil, nil
 	}
@@ -75,8 +82,49 @@ func (f *Flow) askLoopX(ctx context.Context, judge func(check.Checker, Seen, *lo
 	if err != nil || now.Verdict.Blocked {
 		return nil, ctx.Err()
 	}
-	problem, err := c.Current(ctx, now.Authority(), now.Observation)
-	return judge(c, now, problem, err), nil
+	report := f.runCheck(ctx, c, now)
+	if ctx.Err() != nil && report.Status != loopx.Checked { // it was stopped, and has not failed
+		return nil, ctx.Err()
+	}
+	if report.Status != loopx.NotChecked {
+		report.CheckedAt = f.Now()
+		if err := c.Save(ctx, now.Verdict.Kind, report); err != nil {
+			report.Summary += "; the result could not be recorded (" + hold.AsRefusal(err).Sentence + ")"
+		}
+	}
+	if report.Unusable() {
+		return report, hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "%s", report.Summary)
+	}
+	return report, nil
+}
+
+func (f *Flow) runCheck(ctx context.Context, c check.Checker, now Seen) *loopx.Report {
+	m := now.Snapshot.Manifest
+	problem, _ := c.Current(ctx, now.Authority(), now.Observation) // List reports a store that cannot be read
+	switch {
+	case f.LoopX.SkipCheck:
+		return c.NotChecked("--no-loopx-check was given")
+	case problem != nil && waived(m, c.Release, problem.Code):
+		return c.NotChecked("the hold " + problem.Code + " was accepted: " + problem.Detail)
+	case problem != nil:
+		return c.Report(loopx.Failed, problem.Code, problem.Detail)
+	case waived(m, c.Release, loopx.TrialFailed):
+		return c.NotChecked("the hold " + loopx.TrialFailed + " was accepted")
+	}
+	return c.List(ctx, now.Authority())
+}
+
+// checkStopped marks a move that is done, and whose check was ended by a signal or a time-out.
+type checkStopped struct{ error }
+
+func (c checkStopped) Unwrap() error { return c.error }
+
+// moved says what a finished move did.
+func (f *Flow) moved(result Result) string {
+	if result.Phase == manifest.PhaseRolledBack {
+		return "rolled " + f.Place.GoalID() + " back to " + result.Authority().Called()
+	}
+	return "migrated " + f.Place.GoalID() + " to " + result.Authority().Called()
 }
 
 // withLoopX adds what is known of the installed LoopX to a command's result.
@@ -96,7 +144,13 @@ func (f *Flow) withLoopX(ctx context.Context, r Request, result Result, err erro
 		return result, err
 	}
 	result.LoopX, err = f.CheckLoopX(ctx)
-	if result.LoopX == nil && !errors.Is(err, context.Canceled) {
+	switch {
+	case result.LoopX != nil:
+	case errors.Is(ctx.Err(), context.Canceled):
+		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: f.moved(result) + "; the LoopX check was interrupted", Err: checkStopped{ctx.Err()}}
+	case ctx.Err() != nil:
+		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: "timeout", Sentence: f.moved(result) + "; --timeout ended the LoopX check", Err: checkStopped{ctx.Err()}}
+	default:
 		why := "the Goal cannot be read"
 		if err != nil {
 			why = hold.FirstLine(err)
@@ -153,7 +207,7 @@ func (f *Flow) plannedLoopX(ctx context.Context, p Plan) *loopx.Report {
 	case c.Release.Known():
 		return c.Report(loopx.Compatible, "", c.Name()+" can use the Goal afterwards"+check.Through(to))
 	case c.Tries(to) && Held(p) == nil:
-		return c.Report(loopx.Compatible, "", c.Name()+" is not a known release, but worked on a disposable copy")
+		return c.Report(loopx.Compatible, "", c.Release.Untested()+", but worked on a disposable copy")
 	}
-	return c.NotChecked(c.Name() + " is not a known release")
+	return c.NotChecked(c.Release.Untested())
 }

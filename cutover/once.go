@@ -67,7 +67,10 @@ func (op Operation) doOnce(ctx context.Context, r Request, d Deed) (Result, erro
 	}
 	result, err := d.Do(ctx, op)
 	if err != nil {
-		return Result{}, op.keepDecided(ctx, err)
+		if result.begun == "" && !hold.AsRefusal(err).Kind.Decided() {
+			result.begun = op.OperationID
+		}
+		return Result{begun: result.begun}, op.keepDecided(ctx, err)
 	}
 	return op.done(ctx, result)
 }

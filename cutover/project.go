@@ -85,7 +85,7 @@ func shown(ctx context.Context, f *Flow) (d display, err error) {
 	}
 	d.kept = beforeProject(f, now, d.before)
 	d.from = side.Beside(f.Goal(), now.Authority())
-	if d.head, err = side.Ask(ctx, f.Stores, d.from, side.History.Load); err != nil {
+	if d.head, err = f.load(ctx, d.from); err != nil {
 		return d, err
 	}
 	if err := side.OtherProject(f.Goal(), now.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), now.Authority(), d.head)) > 0 {
@@ -153,6 +153,16 @@ func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 	if err != nil || now.Verdict.Blocked {
 		return nil, err
 	}
+	var head authority.Head
+	if f.InStore(now) {
+		if head, err = f.load(ctx, side.Beside(f.Goal(), now.Authority())); err != nil {
+			return nil, err
+		}
+	}
+	return f.display(ctx, now, head)
+}
+
+func (f *Flow) display(ctx context.Context, now Seen, head authority.Head) (*Displayed, error) {
 	state, err := legacy.ReadState(f.Registration.StateFile)
 	if !f.InStore(now) && f.Registration.StateFile != "" {
 		if remark := tooLargeToMove(f.Goal()); remark != nil {
@@ -170,12 +180,7 @@ func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 		}
 		return nil, nil
 	}
-	at := now.Authority()
-	head, err := side.Ask(ctx, f.Stores, side.Beside(f.Goal(), at), side.History.Load)
-	if err != nil {
-		return nil, err
-	}
-	d := &Displayed{Served: at.Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
+	d := &Displayed{Served: now.Authority().Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
 	d.Remarks = remarks(ctx, f.Goal(), now, head)
 	if shown, found := side.Displayed(f.Goal(), now.Snapshot.Manifest, head); found {
 		d.Committed, d.Shown = head.Cursor, shown
@@ -284,13 +289,13 @@ func writeDisplay(ctx context.Context, f *Flow, r Request, d display) (_ Result,
 		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "head or state file changed meanwhile")
 	}
 	if err := replaceDisplay(f, r, d); err != nil {
-		return Result{}, err
+		return Result{begun: r.OperationID}, err
 	}
 	if again, err = shown(ctx, f); err != nil {
-		return Result{}, err
+		return Result{begun: r.OperationID}, err
 	}
 	if again.shown.Changed || again.shown.Narrative != d.shown.Narrative {
-		return Result{}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
+		return Result{begun: r.OperationID}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
 	}
 	facts := displayFacts(again)
 	facts["kept"] = f.Place.Rel(d.kept)

@@ -170,8 +170,11 @@ func (f *Flow) operatorLock(ctx context.Context, operation string) (func() error
 
 // execute walks, records what came of it, and answers. An error that leaves no intent is one
 // that changed nothing or was taken back: if it was decided, it is the outcome.
-func (op Operation) execute(ctx context.Context, c command, r Request) (Result, error) {
+func (op Operation) execute(ctx context.Context, c command, r Request) (result Result, err error) {
 	w, err := op.begin(ctx, c, r)
+	if w != nil {
+		defer func() { result.begun = op.OperationID }()
+	}
 	if err != nil && w != nil && !hold.AsRefusal(err).Kind.Decided() {
 		return Result{}, err
 	}

@@ -7,13 +7,15 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Status is the truth about a Goal, from a fresh look.
+// Status is the state of a Goal. Health says whether agents can work; the rest describes the migration.
 type Status struct {
+	Health      Health
 	Manifest    *manifest.Manifest
 	Observation fence.Observation
 	Position    Position
@@ -23,26 +25,53 @@ type Status struct {
 	Tripped []side.Trip
 	// Nothing is set where no file of such a Goal was found: its id may be mistyped.
 	Nothing bool
-	// Next are the ways on. Idle is set where nothing has to be done.
+	// Next lists the possible next steps, best first. Idle is set where nothing has to be done.
 	Next []Way
 	Idle bool
 }
 
-// Status looks at record and Goal and changes nothing.
-func (f *Flow) Status(ctx context.Context) (Status, error) {
+// Status examines the Goal and changes nothing. With an error, the answer of Health is "unknown".
+func (f *Flow) Status(ctx context.Context) (Status, error) { return f.status(ctx, nil) }
+
+// Check is Status after [Flow.CheckLoopX]. A check that fails is reported by Health, and is no error.
+func (f *Flow) Check(ctx context.Context) (Status, error) {
+	checked, err := f.CheckLoopX(ctx)
+	if checked == nil && err != nil {
+		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
+	}
+	return f.status(ctx, checked)
+}
+
+func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error) {
 	record, seen, err := f.sight(ctx)
 	if err != nil {
-		return Status{}, err
+		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
 	f.verify(ctx, record, &seen)
 	p := position.Locate(record, seen)
-	s := Status{Manifest: record.Manifest, Observation: seen.Observation, Position: p, Verdict: p.Authority, State: p.State(), Next: p.Ways(), Idle: p.Row().Idle}
-	if s.Nothing, err = f.nothing(seen.Observation); err != nil || s.Nothing {
-		s.Next = nil
-		return s, err
+	s := Status{Health: HealthOf(f.Place.GoalID(), p), Manifest: record.Manifest, Observation: seen.Observation, Position: p,
+		Verdict: p.Authority, State: p.State(), Next: p.Ways(), Idle: p.Row().Idle}
+	if s.Nothing, err = f.nothing(seen.Observation); s.Nothing {
+		s.Next, s.Idle, s.Health = nil, false, Unexamined(f.Place.GoalID(), notFound())
+		s.Health.err = notFound()
+		return s, nil
 	}
-	s.Tripped, err = f.Goal().Tripped(ctx, record.Manifest, false)
+	if err == nil {
+		s.Tripped, err = f.Goal().Tripped(ctx, record.Manifest, false)
+	}
+	if err == nil {
+		f.examine(ctx, &s, Seen{Snapshot: manifest.Snapshot{Manifest: record.Manifest}, Observation: seen.Observation, Verdict: seen.Observation.Authority()}, checked)
+		err = ctx.Err()
+	}
+	if err != nil {
+		s.Health, s.Idle = Unexamined(f.Place.GoalID(), err), false
+	}
 	return s, err
+}
+
+func notFound() error {
+	return hold.Refuse(hold.KindRefused, "goal_not_found",
+		"nothing of a goal with this id is below the runtime root; the state file of one in the legacy files is named by --registry or --state-file")
 }
 
 // locate says where the Goal stands now.

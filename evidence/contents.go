@@ -24,6 +24,7 @@ type Contents struct {
 	Observed    *Observed // nil where the Goal has no record
 	Rehearsal   *Rehearsal
 	Environment Environment
+	Health      *Health // nil where Observed is
 }
 
 // Names of the files of a bundle.
@@ -35,6 +36,7 @@ const (
 	fileProbes      = "probes.json"
 	fileTimings     = "timings.json"
 	fileObserved    = "observed.json"
+	fileHealth      = "health.json"
 	fileRehearsal   = "rehearsal.json"
 	fileEnvironment = "environment.json"
 	// FilePage is the page for people.
@@ -51,6 +53,11 @@ func (c Contents) Files() ([]File, error) {
 	}
 	if c.Observed != nil {
 		documents[fileObserved] = c.Observed
+	}
+	if c.Health != nil {
+		health := *c.Health
+		health.SchemaVersion = healthSchema
+		documents[fileHealth] = health
 	}
 	if c.Manifest != nil {
 		m := withoutPayload(c.Manifest)
@@ -80,7 +87,8 @@ func Read(dir string, index Index) (Contents, error) {
 	outcomes := struct {
 		Outcomes *[]manifest.Outcome `json:"outcomes"`
 	}{&c.Outcomes}
-	documents := map[string]any{fileEnvironment: &c.Environment, fileRehearsal: &c.Rehearsal, fileObserved: &c.Observed, fileManifest: &c.Manifest, fileOutcomes: &outcomes}
+	documents := map[string]any{fileEnvironment: &c.Environment, fileRehearsal: &c.Rehearsal, fileObserved: &c.Observed, fileHealth: &c.Health,
+		fileManifest: &c.Manifest, fileOutcomes: &outcomes}
 	for _, entry := range index.Entries {
 		document := documents[entry.Name]
 		if strings.HasPrefix(entry.Name, earlierDir) {
@@ -173,6 +181,10 @@ func (c *Checked) means(files []File) error {
 				return &BundleError{f.Name, "it is of another goal"}
 			}
 			c.Rehearsal = r.Result
+		case f.Name == fileHealth:
+			if err := checkHealth(f); err != nil {
+				return err
+			}
 		case f.Name == fileObserved:
 			if err := checkObserved(f); err != nil {
 				return err

@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -249,4 +250,9 @@ type Environment struct {
 }
 
 // Build names the program and what it was built from: a promotion wants a rehearsal by the same build.
-func (e Environment) Build() string { return e.Program + " " + e.Revision }
+func (e Environment) Build() string {
+	if strings.HasPrefix(e.Program, "loopx-migrate v") && !strings.HasSuffix(e.Program, "+dirty") {
+		return e.Program + " " // a module version names its revision, which a library cannot know otherwise
+	}
+	return e.Program + " " + e.Revision
+}

@@ -18,6 +18,8 @@ type State struct {
 	Position  string `json:"position,omitempty"`
 	// PositionID is the stable identifier of Position.
 	PositionID string `json:"position_id,omitempty"`
+	// Health says whether agents can work; Live only whether the store accepts writes.
+	Health cutover.Health `json:"health"`
 }
 
 // Closed reports whether a Goal is there and takes no writes.
@@ -26,34 +28,40 @@ func (s State) Closed() bool { return !s.Live && s.Position != "" }
 // Flows gives the migration of the Goal with an id.
 type Flows func(id string) (*cutover.Flow, error)
 
-// Look looks at each Goal. Those that take no writes come first.
+// Look examines each Goal. One that cannot be examined hides no other. Those that take no writes
+// come first, and then those with another problem.
 func Look(ctx context.Context, ids []string, flows Flows) (found []State, err error) {
 	for _, id := range ids {
+		var s cutover.Status
 		flow, err := flows(id)
-		if entry, is := errors.AsType[*fence.RegistryError](err); is { // one bad entry hides no other Goal
-			found = append(found, State{Goal: id, State: entry.Reason, Position: "unknown", PositionID: "unknown"})
-			continue
-		}
-		if err != nil {
+		if _, entry := errors.AsType[*fence.RegistryError](err); err != nil && !entry {
 			return nil, err
+		} else if err != nil {
+			s.Health = cutover.Unexamined(id, err)
+		} else if s, _ = flow.Status(ctx); ctx.Err() != nil { // its Health has any other error
+			return nil, ctx.Err()
 		}
-		s, err := flow.Status(ctx)
-		if err != nil {
-			return nil, err
-		}
-		one := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Position.Live()}
-		if !s.Nothing {
+		one := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Health.Live, Health: s.Health}
+		switch {
+		case s.State == "":
+			one.State, one.Position, one.PositionID = s.Health.Reason, "unknown", "unknown"
+		case !s.Nothing:
 			one.Position, one.PositionID = s.Position.Row().Name, s.Position.Row().ID
 		}
 		found = append(found, one)
 	}
-	slices.SortStableFunc(found, func(a, b State) int {
-		if a.Closed() == b.Closed() {
-			return 0
-		} else if a.Closed() {
-			return -1
-		}
-		return 1
-	})
+	slices.SortStableFunc(found, func(a, b State) int { return b.urgency() - a.urgency() })
 	return found, nil
+}
+
+func (s State) urgency() int {
+	switch {
+	case s.Closed():
+		return 3
+	case s.Position != "" && s.Health.Err() != nil:
+		return 2
+	case s.Health.Answer == "no":
+		return 1
+	}
+	return 0
 }

@@ -75,6 +75,8 @@ type Request struct {
 	Detach, TakeLead bool
 	// WithoutRecord is an abort whose record is gone: it goes by what the frozen selector holds.
 	WithoutRecord bool
+	// CheckLoopX marks a next step "status" that runs LoopX on the Goal.
+	CheckLoopX bool
 }
 
 // Target is where a migration goes.

@@ -4,6 +4,7 @@ package report
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
@@ -41,6 +42,7 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 	}
 	if contents.Manifest != nil {
 		contents.Observed = observed(ctx, b.Flow, seen.Verdict, contents)
+		contents.Health = health(ctx, b.Flow)
 	}
 	private, err := whatIsPrivate(b.Flow, seen)
 	if err != nil {
@@ -146,6 +148,24 @@ func observed(ctx context.Context, flow *cutover.Flow, now fence.Verdict, c evid
 		o.Trips = append(o.Trips, evidence.Trip{Where: t.Where, Cursor: t.Cursor, OperationID: t.OperationID, Detail: t.Detail})
 	}
 	return o
+}
+
+func health(ctx context.Context, flow *cutover.Flow) *evidence.Health {
+	s, _ := flow.Status(ctx) // its Health has the error
+	h := &evidence.Health{Answer: s.Health.Answer, Reason: s.Health.Reason}
+	for _, w := range s.Health.Warnings {
+		if w.Reason != "" && !slices.Contains(h.Warnings, w.Reason) {
+			h.Warnings = append(h.Warnings, w.Reason)
+		}
+	}
+	if r := s.Health.LoopX; r != nil {
+		if h.LoopX, h.CheckedAt = string(r.Version), r.CheckedAt; r.Unusable() && !r.CheckedAt.IsZero() {
+			h.Check = "failed"
+		} else if !r.CheckedAt.IsZero() {
+			h.Check = "passed"
+		}
+	}
+	return h
 }
 
 // whatIsPrivate are the texts of the Goal's states and the paths of this host. Without

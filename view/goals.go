@@ -1,19 +1,25 @@
 package view
 
 import (
+	"cmp"
+
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// Goals shows which Goals there are and whether they take writes.
+// Goals lists Goals with their health.
 func Goals(found []goals.State) screen.Table {
-	b := screen.Table{Title: "GOALS", Head: []string{"goal", "authority", "takes writes", "state", "position"}}
+	b := screen.Table{Title: "GOALS", Head: []string{"goal", "store", "agents can work", "reason"}}
 	for _, one := range found {
-		writes := "yes"
-		if one.Closed() {
-			writes = "NO"
+		h := one.Health
+		reason := h.Reason
+		if err := h.Err(); err != nil {
+			reason = cmp.Or(reason, hold.AsRefusal(err).Reason)
+		} else if len(h.Warnings) > 0 {
+			reason = cmp.Or(reason, h.Warnings[0].Reason)
 		}
-		b.Mark(one.Closed(), one.Goal, one.Authority, writes, one.State, one.Position)
+		b.Mark(h.Err() != nil || h.Answer == "no", one.Goal, one.Authority, h.Answer, reason)
 	}
 	return b
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -15,18 +16,16 @@ import (
 // Night is a status as somebody needs it who was woken by it: whether agents can work, since when,
 // what happened, and where each way on ends.
 type Night struct {
-	Notes    []string // what else has to be known, a sentence each
-	Unusable string   // why the installed LoopX cannot use the live store
+	Notes []string // what else has to be known, a sentence each
+	// Deprecated: Unusable is not read; cutover.Health says whether the installed LoopX fits.
+	Unusable string
 
-	goal  string
-	word  string
-	p     position.Position
-	since time.Time // the zero value where nobody knows
-	ways  []position.Way
-	idle  bool // nothing has to be done
-	// running says which command works on the Goal now, empty for none.
-	running string
-	served  bool // the selector names PostgreSQL
+	health cutover.Health
+	word   string
+	p      position.Position
+	since  time.Time // the zero value where nobody knows
+	ways   []position.Way
+	idle   bool // nothing has to be done
 }
 
 // How a Goal stands, in one word.
@@ -40,26 +39,42 @@ const (
 // Tonight words a status. Where nothing has to be done and a migration was just given up or rolled back, no other
 // one is proposed.
 func Tonight(goal string, s cutover.Status) Night {
-	n := Night{goal: goal, p: s.Position, ways: s.Next}
-	n.served = s.Observation.Selector.Selection != nil && s.Observation.Selector.Selection.TenantID != ""
-	agents := n.p.Agents()
+	if s.Health.Answer == "" { // a status that Flow.Status did not make
+		s.Health = cutover.HealthOf(goal, s.Position)
+	}
+	h := s.Health
+	n := Night{health: h, p: s.Position, ways: s.Next, word: wordDoubt}
 	switch {
 	case n.frozen():
 		n.word = wordFrozen
-	case n.p.Live() && s.State != "fence_lost":
-		n.word = wordLive
-	case agents == position.AgentsNothing, agents == position.AgentsRead:
+	case h.Answer == "no":
 		n.word = wordBlocked
-	default:
-		n.word = wordDoubt
+	case h.Live:
+		n.word = wordLive
 	}
-	if n.word == wordLive || n.word == wordFrozen {
+	if h.Live || n.word == wordFrozen {
 		n.since = since(s)
 	}
 	if n.idle = s.Idle; n.idle {
 		n.ways = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() })
 	}
+	if h.Running.PID != 0 { // another command would only wait for it
+		n.ways = nil
+	}
+	for _, w := range h.Warnings {
+		n.Notes = append(n.Notes, screen.Clean(warning(w)))
+	}
+	if r := h.LoopX; r != nil && r.Doubt == "" && r.Version != "" && !strings.Contains(h.Summary, r.Summary) && !r.Unusable() {
+		n.Notes = append(n.Notes, screen.Clean(Sentence(r.Summary)))
+	}
 	return n
+}
+
+func warning(w cutover.Warning) string {
+	if w.Path != "" {
+		return Sentence(w.Summary) + " File: " + w.Path
+	}
+	return Sentence(strings.TrimSuffix(w.Summary, "."))
 }
 
 func (n Night) frozen() bool {
@@ -98,11 +113,7 @@ func frozenSince(m *manifest.Manifest, leg position.Leg) time.Time {
 
 // Facts are the same for machines, names before values.
 func (n Night) Facts(now time.Time) []any {
-	agents := n.p.Agents()
-	if n.Unusable != "" && agents == position.AgentsWork {
-		agents = position.AgentsUnknown // they may use another installation
-	}
-	facts := []any{"live", n.word == wordLive, "agents_can", string(agents)}
+	facts := []any{"health", n.health, "live", n.health.Live, "agents_can", string(n.health.Agents)}
 	if !n.since.IsZero() {
 		facts = append(facts, "since", n.since.UTC().Format(time.RFC3339))
 		if n.word == wordFrozen {
@@ -114,43 +125,16 @@ func (n Night) Facts(now time.Time) []any {
 
 // headline is the first line, in two parts, so that the word can be coloured.
 func (n Night) headline(now time.Time) (word, rest string) {
-	if store := n.p.Leading().Kind; store != "" && n.word == wordLive {
+	if store := n.p.Leading().Kind; store != "" && n.health.Live {
 		rest = " on " + store.Called()
 	}
-	if !n.since.IsZero() {
+	if !n.since.IsZero() && n.word != wordBlocked {
 		rest += " since " + moment(n.since, now)
 		if !now.IsZero() {
 			rest += " (" + screen.Span(now.Sub(n.since)) + ")"
 		}
 	}
-	return n.word, rest + ": " + n.agents()
-}
-
-func (n Night) agents() string {
-	switch n.p.Agents() {
-	case position.AgentsWork:
-		if n.word == wordBlocked {
-			return "a lock keeps agents from writing " + n.goal
-		}
-		if n.p.Leads == position.EndOther && n.word == wordDoubt {
-			return "agents can work on " + n.goal + ", in a third store"
-		}
-		if n.word == wordDoubt {
-			return "agents can write " + n.goal + ", and should not"
-		}
-		if n.Unusable != "" {
-			return n.Unusable
-		}
-		if n.served {
-			return "agents can work on " + n.goal + " through loopx-migrate exec or gateway"
-		}
-		return "agents can work on " + n.goal
-	case position.AgentsRead:
-		return "agents can read " + n.goal + " and cannot write it"
-	case position.AgentsNothing:
-		return "agents can neither read nor write " + n.goal
-	}
-	return "nobody can tell from here whether agents can write " + n.goal
+	return n.word, rest + ": " + screen.Clean(n.health.Summary)
 }
 
 // moment is a time by the clock on the wall, with the day unless it is today.
@@ -167,7 +151,7 @@ func moment(at, now time.Time) string {
 func (n Night) Screen(now time.Time, commands []string, color bool) []string {
 	word, rest := n.headline(now)
 	code := screen.Red
-	if n.word == wordLive && n.Unusable == "" {
+	if n.word == wordLive {
 		code = screen.Green
 	}
 	first := strings.Split(screen.Wrap(word+rest, screen.Width), "\n")
@@ -185,14 +169,16 @@ func indented(lines []string) []string {
 // lines are what stands below the headline: what happened, what else has to be known, and each way on
 // with its command. The caller spells the commands, one for each of Ways.
 func (n Night) lines(commands []string) []string {
-	found := n.running
-	if found == "" {
-		found = Sentence(n.p.Means())
+	found := Sentence(n.p.Means())
+	if running := n.health.Running; running.PID != 0 {
+		found = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", command(running), running.PID)
+	} else if n.p.Live() && n.word == wordBlocked {
+		found = "The Goal is in " + n.p.Leading().Kind.Called() + "."
 	}
 	if n.p.Complete() {
 		found += " The frozen store is intact." // a restored root cannot know what came after its backup
 	}
-	if n.idle && n.Unusable == "" {
+	if n.idle {
 		found += " Nothing has to be done."
 	}
 	var lines []string
@@ -230,6 +216,8 @@ func (n Night) lines(commands []string) []string {
 	return lines
 }
 
+func command(h lockfile.Holder) string { return strings.TrimPrefix(h.Operation, "loopx-migrate ") }
+
 // first is what a person has to do before a command works.
 func first(need string) []string {
 	return strings.Split("first: "+strings.ReplaceAll(screen.Wrap(need, screen.Width-11), "\n", "\n       "), "\n")
@@ -245,7 +233,7 @@ func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] 
 func (n Night) label(w position.Way) string {
 	ends := ""
 	switch {
-	case w.Do.Command == "status" || w.Do.Command == "export":
+	case w.Do.Command == "status" || w.Do.Command == "export" || w.Do.Command == cutover.CommandProject:
 	case w.Ends != "":
 		ends = ", ends on " + w.Ends.Called()
 	case w.Do.Command != position.CommandAdopt:
@@ -258,6 +246,8 @@ func (n Night) does(r position.Request) string {
 	switch r.Command {
 	case "status":
 		return "check again"
+	case cutover.CommandProject:
+		return "update the state file"
 	case "export":
 		return "save its commits"
 	case position.CommandFreeze:
@@ -287,7 +277,7 @@ func (n Night) turns() string {
 		return "close the migration"
 	case n.p.Record == position.RecordNone:
 		return "lift the fence"
-	case n.word == wordLive && n.p.Reached <= position.ReachedAhead && n.p.Leads == position.EndA:
+	case n.health.Live && n.p.Reached <= position.ReachedAhead && n.p.Leads == position.EndA:
 		return "abort"
 	}
 	return "revert"

@@ -74,26 +74,7 @@ func evidenceRefusal(err error) *hold.Refusal {
 
 // Unsound is how status and inspect end while nobody may write, or the authority does not
 // answer; nil where a write that follows LoopX's rules would succeed now.
-func Unsound(p cutover.Position) error {
-	exit := p.Exit()
-	if exit == hold.KindDone && p.State() != "fence_lost" { // then nobody keeps writers out, who should be
-		return nil
-	}
-	exit = max(exit, hold.KindUnproved)
-	reason, found := p.Authority.Reason, "no store is the authority now: "+p.Authority.Detail
-	switch state := p.State(); state {
-	case "unfinished":
-		reason, found = "step_unfinished", "a command was begun and did not finish"
-	case hold.CommitsMissing:
-		reason, found = state, p.Means()
-	case "fence_lost", "record_missing", "record_unreadable", "record_outdated":
-		reason, found = state, p.Means()
-	}
-	if reason == "" {
-		reason, found = "authority_closed", p.Means()
-	}
-	return hold.Refuse(exit, reason, "%s", found)
-}
+func Unsound(p cutover.Position) error { return cutover.HealthOf("", p).Err() }
 
 // Unfit is why no step could even be planned, nil for a Goal that is sound: a lost record, a blocked
 // authority or a lost fence before a defect.

@@ -1,98 +1,50 @@
 package view
 
 import (
-	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Seen is a status with what else was looked at for it.
+// Seen is a status with the places that its screen names.
 type Seen struct {
 	cutover.Status
 	Root   string // the runtime root
-	Folder string // where the record belongs, relative to it
-	// Back is how much room the way back to a journal has, the zero value where that is not known.
-	Back side.Room
-	// Committed is the newest commit that the state file could show, 0 where there is nothing to show it in; Shown
-	// is the newest that it does show. Served is set where LoopX never renders the file itself.
+	Folder string // where the manifest belongs, relative to it
+
+	// Deprecated: the remaining fields are not read. Status.Health has what they held.
+	Back             side.Room
 	Committed, Shown authority.Cursor
-	Served           bool
-	Unknown          []string // Todos that are in the state file alone
-	Missing          bool     // the state file is the authority, and is not there
-	// Elsewhere is a revision that the state file shows although it is the authority.
-	Elsewhere authority.Revision
-	// Remarks are work outside the authority and what blocks a rollback.
-	Remarks []hold.Hold
-	// Running is a command that works on the Goal now, in another process, and empty for none.
-	Running string
-	Process int
+	Served, Missing  bool
+	Unknown          []string
+	Elsewhere        authority.Revision
+	Remarks          []hold.Hold
+	Running          string
+	Process          int
 }
 
-// nearlyFull is from when on a journal that is to come back is warned of, in percent.
-const nearlyFull = 75
-
-// Tonight is the screen of it, with what somebody has to know besides.
+// Tonight is the screen of the status.
 func (s Seen) Tonight(goal string) Night {
 	n := Tonight(goal, s.Status)
-	if s.Running != "" { // what it has begun is not left over, and another command would only wait for it
-		n.ways, n.idle = nil, false
-		n.running = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", s.Running, s.Process)
-	}
 	if record := s.Position.Record; record == position.RecordMissing || record == position.RecordUnreadable {
 		n.Notes = append(n.Notes, "The manifest belongs in "+s.Folder+" below the runtime root.")
-	}
-	for _, trip := range s.Tripped {
-		n.Notes = append(n.Notes, "A retired store was written to: "+trip.Detail+".")
-	}
-	if s.Back.Full >= nearlyFull {
-		n.Notes = append(n.Notes, "A rollback is "+s.wayBack()+".")
-	}
-	if s.pending() {
-		n.Notes = append(n.Notes, "Committed, and not yet in the state file: "+s.behind()+".")
-	}
-	if s.Missing {
-		n.Notes = append(n.Notes, "LoopX cannot read the Goal: "+legacy.Moved+".")
-	}
-	if s.Elsewhere != "" {
-		n.Notes = append(n.Notes, "The state file shows a store that this runtime root does not have ("+screen.Clean(string(s.Elsewhere))+
-			"): an older backup was restored, or another runtime root has the Goal. Find that out before you migrate.")
-	}
-	for _, remark := range s.Remarks {
-		n.Notes = append(n.Notes, screen.Clean(strings.ToUpper(remark.Detail[:1])+remark.Detail[1:])+".")
-	}
-	if s.Outside() != nil {
-		n.idle = false
 	}
 	return n
 }
 
 // Outside is the error with which status ends while work lies outside the authority, else nil.
+//
+// Deprecated: use Health.Err.
 func (s Seen) Outside() error {
-	for _, remark := range s.Remarks {
-		if remark.Code == side.WorkOutside {
-			return &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
-		}
+	if err := s.Health.Err(); err != nil && hold.AsRefusal(err).Reason == side.WorkOutside {
+		return err
 	}
 	return nil
-}
-
-func (s Seen) pending() bool { return s.Committed > s.Shown }
-
-// behind says what the state file lacks, and what brings it up to date.
-func (s Seen) behind() string {
-	text := "the commits after cursor " + s.Shown.String() + ". "
-	if !s.Served {
-		text += "LoopX's next write shows them, or "
-	}
-	return text + "`loopx-migrate project --confirm` updates the file"
 }
 
 // Facts are what machines are told of it beside the state and the authority, names before values.
@@ -104,18 +56,26 @@ func (s Seen) Facts() []any {
 	if newest := s.Position.Newest(); newest.Cursor != 0 {
 		facts = append(facts, "cursor", newest.Cursor.String())
 	}
-	if s.Running != "" {
-		facts = append(facts, "running", map[string]any{"command": s.Running, "process": s.Process})
+	h := s.Health
+	if h.Running.PID != 0 {
+		facts = append(facts, "running", map[string]any{"command": command(h.Running), "process": h.Running.PID})
 	}
-	if s.Back != (side.Room{}) {
-		facts = append(facts, "way_back", map[string]any{"commits_left": s.Back.Commits, "journal_full_percent": s.Back.Full})
+	if h.Rollback != (side.Room{}) {
+		facts = append(facts, "way_back", map[string]any{"commits_left": h.Rollback.Commits, "journal_full_percent": h.Rollback.Full})
 	}
-	if s.Committed != 0 {
-		facts = append(facts, "display", map[string]any{"committed": s.Committed, "shown": s.Shown, "pending": s.pending()})
+	if d := h.Display; d.Committed != 0 {
+		facts = append(facts, "display", map[string]any{"committed": d.Committed, "shown": d.Shown, "pending": d.Pending()})
 	}
-	if len(s.Remarks) > 0 {
-		facts = append(facts, "remarks", s.Remarks)
+	if len(h.Display.Remarks) > 0 {
+		facts = append(facts, "remarks", h.Display.Remarks)
 	}
+	if len(h.Locks) > 0 {
+		facts = append(facts, "stuck_locks", h.Locks)
+	}
+	if h.LoopX != nil {
+		facts = append(facts, "loopx", h.LoopX)
+	}
+	facts = append(facts, h.Shared.Facts()...)
 	if len(s.Tripped) > 0 {
 		facts = append(facts, "tripped", TripFacts(s.Tripped))
 	}
@@ -138,39 +98,17 @@ func (s Seen) Details() []screen.Table {
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "none: there is no manifest of a migration by this tool"))
 	default:
 		migration := Migration(s.Status)
-		if s.Back != (side.Room{}) {
-			migration.Mark(s.Back.Full >= nearlyFull, "rollback", s.wayBack())
+		if room := s.Health.Rollback; room != (side.Room{}) {
+			migration.Add("rollback", fmt.Sprintf("possible for about %d more commits; the journal would be %d%% full", room.Commits, room.Full))
 		}
 		tables = append(tables, migration, Proved(s.Manifest))
 	}
-	if s.Committed != 0 {
-		text := "shows all of it"
-		if s.pending() {
-			text = s.behind()
-		}
-		tables = append(tables, screen.Pairs("DISPLAY", "committed", "cursor "+s.Committed.String(), "state file", text))
+	if d := s.Health.Display; d.Committed != 0 {
+		tables = append(tables, screen.Pairs("DISPLAY", "committed", "cursor "+d.Committed.String(), "state file", "cursor "+d.Shown.String()))
 	}
-	return append(tables, Tripped(s.Tripped))
-}
-
-// wayBack says for how many commits the way back to a journal is still open.
-func (s Seen) wayBack() string {
-	text := fmt.Sprintf("open for about %d more commits; the journal would be %d%% full", about(s.Back.Commits), s.Back.Full)
-	if s.Back.Full < nearlyFull {
-		return text
+	evidence := screen.Table{Title: "EVIDENCE"}
+	for _, text := range s.Health.Evidence {
+		evidence.Add(text)
 	}
-	text += ": roll back before that, or stay for good"
-	if s.Manifest.Source.Format == authority.FormatFileV0 {
-		text += " (rollback --upgrade-journal needs much less)"
-	}
-	return text
-}
-
-// about keeps the first two digits of an estimate.
-func about(n int64) int64 {
-	unit := int64(1)
-	for n/unit >= 100 {
-		unit *= 10
-	}
-	return n / unit * unit
+	return append(tables, evidence, Tripped(s.Tripped))
 }

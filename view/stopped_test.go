@@ -21,8 +21,11 @@ func TestStopped(t *testing.T) {
 	record := func(phase manifest.Phase, died string) *manifest.Manifest {
 		m := &manifest.Manifest{MigrationID: "mig-1", Phase: phase, Source: manifest.Binding{Kind: authority.KindFile, Identity: "file:1"},
 			Target: manifest.Binding{Kind: authority.KindSQLite}, Copied: &manifest.Copied{}}
+		if phase == manifest.PhasePlanned {
+			m.Undone = []manifest.Undone{{Command: "cutover", OperationID: "op-1"}}
+		}
 		if died != "" {
-			m.Intent = &manifest.Intent{Command: died}
+			m.Intent = &manifest.Intent{Command: died, OperationID: "op-1"}
 		}
 		return m
 	}
@@ -34,16 +37,16 @@ func TestStopped(t *testing.T) {
 		want    string
 	}{
 		{"cutover", false, nil, seen, "stopped: nothing was changed, and agents can work on crane"},
-		{"freeze", true, nil, seen, "stopped: the freeze was undone, and agents can work on crane"},
+		{"freeze", true, nil, seen, "stopped: nothing was changed, and agents can work on crane"},
 		{"cutover", true, record(manifest.PhasePlanned, ""), seen,
-			"stopped: the cutover was undone, what it copied to SQLite is kept, and agents can work on crane"},
+			"stopped: the cutover was undone, and its copy in SQLite is kept, and agents can work on crane"},
 		{"import", true, record(manifest.PhaseFrozen, "import"), frozen,
-			"stopped: what the import did so far is kept, and agents can neither read nor write crane"},
+			"stopped: the import is unfinished, and what it did so far is kept, and agents can neither read nor write crane"},
 		{"compare", true, record(manifest.PhaseImported, ""), frozen,
-			"stopped: the comparison changed nothing, and agents can neither read nor write crane"},
+			"stopped: nothing was changed, and agents can neither read nor write crane"},
 	} {
 		p := position.Locate(position.Record{Manifest: c.record}, c.seen)
-		got := view.Stopped("crane", cutover.Request{Command: c.command, Execute: c.execute}, cutover.Status{Manifest: c.record, Position: p, State: p.State()})
+		got := view.Stopped("crane", cutover.Request{Command: c.command, OperationID: "op-1", Execute: c.execute}, cutover.Status{Manifest: c.record, Position: p, State: p.State()})
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.command, got, c.want)
 		}

@@ -1,13 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
@@ -32,11 +31,11 @@ func (e *env) adoptCommand() *cli.Command {
 
 func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	if to := c.String("to"); to != "" {
-		h, err := g.Home()
+		goal, err := e.open(g)
 		if err != nil {
 			return nil, err
 		}
-		if r.To, err = target(to, g, h); err != nil {
+		if r.To, err = goal.ParseTarget(to); err != nil {
 			return nil, err
 		}
 	}
@@ -56,25 +55,28 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		}
 		return e.adoptAll(ctx, g, r)
 	}
+	goal, err := e.open(g)
+	if err != nil {
+		return nil, err
+	}
+	result, err := goal.Run(ctx, r)
 	var host sharedgoal.Report
-	a, err := e.perform(ctx, g, r, func(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-		flow.Server = cmp.Or(r.To.Server, flow.Server)
-		result, err := beside.Adopt(ctx, flow, r)
-		if r.To.Tenant != "" && (err == nil || len(hold.AsRefusal(err).Holds) > 0) {
-			host = sharedgoal.CheckTenant(ctx, flow.Goal(), r.To.Tenant)
-			for _, note := range sharedgoal.Consequences() {
+	if r.To.Tenant != "" && (err == nil || len(hold.AsRefusal(err).Holds) > 0) {
+		joined := goal.Flow.Goal()
+		joined.Server = r.To.Server
+		host = sharedgoal.CheckTenant(ctx, joined, r.To.Tenant)
+		for _, note := range sharedgoal.Consequences() {
+			if !slices.Contains(result.Notes, cutover.Note(note)) {
 				result.Notes = append(result.Notes, cutover.Note(note))
 			}
-			for _, warning := range host.Warnings() {
-				result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: warning})
-			}
 		}
-		return result, err
-	})
-	if a != nil {
-		a.Fact(host.Facts()...)
+		for _, warning := range host.Warnings() {
+			result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: warning})
+		}
 	}
-	if a != nil && a.Status == answer.Done {
+	a := e.resultAnswer(r, result)
+	a.Fact(host.Facts()...)
+	if a.Status == answer.Done {
 		a.Sentence = "The Goal continues from its current state. Run status before you start agents."
 		if r.To.Kind != "" {
 			a.Sentence = "This host has joined the Goal. Run its agents with loopx-migrate exec or gateway."

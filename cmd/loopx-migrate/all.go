@@ -14,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
@@ -93,35 +92,55 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 // surveyAll runs status or inspect for each Goal, and ends with the highest exit status.
 func surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
 	table := screen.Table{Head: []string{"goal", "store", "state"}}
-	var failing []*goalRow
+	var failing, stopped []*goalRow
 	for _, row := range rows {
 		a := row.command.run(ctx)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		row.record(a.Status, a)
-		state := "no holds"
-		switch report, _ := a.Facts["loopx"].(*loopx.Report); {
-		case a.Refusal != nil:
+		state, health := "no holds", healthOf(a)
+		if a.Refusal != nil {
 			state, failing = row.reasons(), append(failing, row)
-		case report.Unusable():
-			state = report.Summary
-		case a.Status == "unfinished":
-			state = "live; a command is unfinished"
-		case a.Night != nil:
-			state = "live"
+		}
+		if health.Answer == "no" {
+			stopped = append(stopped, row)
+		}
+		if health.Answer != "" {
+			table.Head[2] = "agents can work"
+			state = strings.TrimSuffix(health.Answer+": "+cmp.Or(health.Reason, row.Reason, remark(a.Status, health)), ": ")
 		}
 		found, _ := a.Facts["authority"].(map[string]any)
 		kind, _ := found["kind"].(authority.Kind)
-		table.Mark(a.Refusal != nil, row.Goal, wording.Store(kind), state)
+		table.Mark(a.Refusal != nil || health.Answer == "no", row.Goal, wording.Store(kind), state)
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(rows), "Goal") + "."}
 	a.Fact("goals", rows)
 	a.Show(table)
 	if len(failing) == 0 {
+		if len(stopped) > 0 {
+			a.Next = stopped[0].alone(stopped[0].answer.Next...)
+		}
 		return a, nil
 	}
 	worst := slices.MaxFunc(failing, func(a, b *goalRow) int { return a.answer.Exit() - b.answer.Exit() })
 	a.Next = worst.alone(worst.command.words...)
 	return a, hold.Refuse(worst.answer.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
+}
+
+// healthOf is the health that an answer reports, or the zero value.
+func healthOf(a *answer.Answer) cutover.Health {
+	health, _ := a.Facts["health"].(cutover.Health)
+	return health
+}
+
+// remark names what is worth a look in a Goal that agents can work on.
+func remark(state string, health cutover.Health) string {
+	if state == "unfinished" {
+		return "step_unfinished"
+	}
+	if len(health.Warnings) > 0 {
+		return health.Warnings[0].Reason
+	}
+	return ""
 }

@@ -96,7 +96,7 @@ func TestAllContinuesAfterAKill(t *testing.T) {
 		l.says(6, "status --all", `g07 .* step_unfinished`)
 		if command == migrateAll {
 			l.says(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 blocked, 6 skipped`)
-			l.says(0, "status --all", `(?s)(SQLite +live.*){14}`, `g03 +Markdown files +live`)
+			l.says(0, "status --all", `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
 			l.says(0, "rollback --all --since 2999-01-01 --yes", `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
 		}
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"slices"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -69,9 +72,12 @@ func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*
 		if err != nil {
 			return err
 		}
-		if e.within != nil {
-			g.Choice, g.set = e.within.choice, e.within.set
+		if s := e.within; s != nil && s.set != nil {
+			g.Choice, g.set = s.choice, s.set
+		} else if s != nil {
+			g.GoalID = s.choice.GoalID
 		}
+		g.open = func() (*migrate.Goal, error) { return e.open(g) }
 		e.installed.loopx = cmp.Or(e.installed.loopx, g.installation)
 		g.installation = e.installed.loopx
 		e.globals, e.details = g, c.Bool("details")
@@ -111,9 +117,12 @@ func (e *env) route(ctx context.Context, c *cli.Context, g globals, plain func(g
 	case c.Bool("confirm") || c.Bool("yes"):
 		return e.confirmed(ctx, c, g)
 	}
-	a, g, err := e.finding(ctx, g, plain)
+	a, err := plain(g)
+	if several, is := errors.AsType[*goals.Several](err); is {
+		return e.which(ctx, g, several)
+	}
 	if a != nil {
-		a.Goal = g.GoalID
+		a.Goal = e.globals.GoalID
 	}
 	return a, err
 }

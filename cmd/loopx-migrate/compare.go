@@ -6,7 +6,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -72,7 +71,7 @@ func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, opti
 
 func (e *env) compareAlone(ctx context.Context, options cutover.ParityOptions, left, right side.Ref) (*answer.Answer, error) {
 	flow := e.alone()
-	report, err := beside.CompareAlone(ctx, flow, options, left, right)
+	report, err := flow.CompareAlone(ctx, options, left, right)
 	if err != nil {
 		return nil, err
 	}

@@ -76,6 +76,9 @@ func (e *env) confirmed(ctx context.Context, c *cli.Context, g globals) (*answer
 	if e.globals.Choice = s.choice; err != nil {
 		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.effect}, err
 	}
+	if preview.Refusal != nil && d.effect != "" {
+		preview.Effect = strings.TrimSpace(d.effect + " " + preview.Effect)
+	}
 	return preview, nil
 }
 

@@ -112,7 +112,7 @@ func TestConfirmRefusesAPlanThatChanged(t *testing.T) {
 	c := l.atTerminal(confirmOne+noQuestions).on("Migrate now?", "")
 	l.write(0, "hard_lease", "Ship it")
 	c.on("", "y\n").ends(5, "plan_changed")
-	l.says(0, "status --all", "Markdown files +live")
+	l.says(0, "status --all", "Markdown files +yes")
 }
 
 func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {

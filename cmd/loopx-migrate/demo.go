@@ -18,7 +18,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) demoCommand() *cli.Command {
@@ -80,10 +79,11 @@ func copyOf(dir, actor string, g globals) globals {
 
 // story is the demo's, about the Goal of the globals. Nobody hears it yet.
 func (e *env) story(g globals) (*demo.Story, error) {
-	flow, err := e.flow(g)
+	home, err := g.Choice.Home()
 	if err != nil {
 		return nil, err
 	}
+	flow := e.flowAt(g, home)
 	return &demo.Story{Flow: flow, Operation: e.mintOperation, Hear: func(demo.Chapter) error { return nil },
 		Inspect: func(ctx context.Context) (cutover.Inspection, error) {
 			seen, err := flow.Inspect(ctx)
@@ -97,7 +97,7 @@ func (e *env) story(g globals) (*demo.Story, error) {
 			if err != nil {
 				return status, err
 			}
-			return status, view.Unsound(status.Position)
+			return status, status.Health.Err()
 		}}, nil
 }
 

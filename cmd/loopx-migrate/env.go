@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -44,6 +45,8 @@ type env struct {
 	installed *installed
 	// registryFrom names the variable or file that set --registry, if one did.
 	registryFrom string
+	// goal is the Goal of the flags, once it was opened.
+	goal *migrate.Goal
 	// within is set for a command that another one runs.
 	within *subcommand
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -13,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/evidence/page"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/report"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
@@ -59,15 +59,15 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	a := &answer.Answer{Status: answer.Done, Next: []string{"evidence", "verify", dir, "--seal", index.Seal.String()},
 		Sentence: "The bundle is written and was checked to the byte. Keep its checksum elsewhere: it tells this bundle from one made anew."}
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
-	a.Show(screen.Pairs("EVIDENCE of "+g.GoalID, "files", fmt.Sprint(len(index.Entries)+1), "page", evidence.FilePage, "seal", index.Seal.String()))
+	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "files", fmt.Sprint(len(index.Entries)+1), "page", evidence.FilePage, "seal", index.Seal.String()))
 	return a, nil
 }
 
 // environment is where this program runs.
 func environment() evidence.Environment {
-	version, revision := built()
-	return evidence.Environment{Program: strings.TrimSpace("loopx-migrate " + version), Revision: revision, Go: runtime.Version(),
-		Platform: runtime.GOOS + "/" + runtime.GOARCH, CPUs: runtime.NumCPU(), SQLite: sqlitestore.Version().Version}
+	here := build.Environment()
+	here.SQLite = sqlitestore.Version().Version
+	return here
 }
 
 func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

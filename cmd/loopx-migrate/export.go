@@ -12,7 +12,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -61,7 +60,7 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	if err := e.permitted(ctx, g, r); err != nil {
 		return nil, err
 	}
-	result, err := beside.ExportArchive(ctx, flow, r, from, path)
+	result, err := flow.ExportArchive(ctx, r, from, path)
 	a := e.resultAnswer(r, result)
 	if len(a.Ways) > 0 { // as they were typed
 		named := []string{"--to", archiveScheme + path}

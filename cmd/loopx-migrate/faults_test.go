@@ -201,16 +201,16 @@ func noTemporaryFiles(t *testing.T, dir string) {
 // read then is not called damaged. Meanwhile status says that the command is running, and proposes no other.
 func TestInterrupted(t *testing.T) {
 	goal := planned(t, "67-promote-gives-up-cleanly", "cut-goal", "import")
-	interrupted(t, goal, 12, "Stopped: what the import did so far is kept, and agents can neither read nor write cut-goal.")
+	interrupted(t, goal, 12, "Stopped: the import is unfinished, and what it did so far is kept. Agents can neither read nor write cut-goal.")
 	ask(t, 0, goal.line...)
 	if got := ask(t, 6, with(goal.g, "status")...); got.Facts.State != "imported" {
 		t.Errorf("state is %s", got.Facts.State)
 	}
 	execute(t, 0, with(goal.g, "compare")...)
 	goal.line = ask(t, 0, with(goal.g, "promote")...).Next.Argv[2:]
-	interrupted(t, goal, 1, "Stopped: the promotion changed nothing, and agents can neither read nor write cut-goal.")
+	interrupted(t, goal, 1, "Stopped: nothing was changed. Agents can neither read nor write cut-goal.")
 	goal.line = ask(t, 0, with(goal.g, "abort")...).Next.Argv[2:]
-	interrupted(t, goal, 19, "Stopped: what the abort did so far is kept, and agents can neither read nor write cut-goal.") // it reads the journal
+	interrupted(t, goal, 19, "Stopped: the abort is unfinished, and what it did so far is kept. Agents can neither read nor write cut-goal.") // it reads the journal
 	ask(t, 0, goal.line...)
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -13,37 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
 )
-
-// finding runs a command. Where it refuses because the line leaves open which Goal is meant or where
-// that is, it has done nothing yet: then what LoopX itself would take is looked up, and the command runs
-// with that. Nothing is chosen where there are several.
-func (e *env) finding(ctx context.Context, g globals, run func(globals) (*answer.Answer, error)) (*answer.Answer, globals, error) {
-	told := ""
-	for {
-		a, err := run(g)
-		refusal, is := errors.AsType[*hold.Refusal](err)
-		if !is || refusal.Kind != hold.KindUsage {
-			return a, g, err
-		}
-		taken, err := g.Complete(refusal.Reason, err, e.surroundings)
-		if several, is := errors.AsType[*goals.Several](err); is {
-			return e.which(ctx, g, several)
-		}
-		if taken.Place == "" || taken.Choice == g.Choice { // the same line again would be refused again
-			return a, g, err
-		}
-		if g.output != outputJSON && taken.Place != told {
-			_, _ = fmt.Fprintln(e.stderr, screen.Clean(taken.Said)) // the command goes on whoever listens
-		}
-		g.Choice, told = taken.Choice, taken.Place
-		e.globals = g
-	}
-}
 
 func (e *env) surroundings() (fence.Surroundings, error) {
 	folder, err := os.Getwd()
@@ -59,11 +30,14 @@ const shownGoals = 10
 
 // which refuses a line that could mean any of several Goals. It shows them, and the line for the first
 // ones, and chooses none.
-func (e *env) which(ctx context.Context, g globals, several *goals.Several) (*answer.Answer, globals, error) {
-	g.Choice = several.Choice
-	found, err := goals.Look(ctx, several.IDs[:min(shownGoals, len(several.IDs))], e.flows(g))
+func (e *env) which(ctx context.Context, g globals, several *goals.Several) (*answer.Answer, error) {
+	set, err := goals.Open(several.Choice, e.surroundings)
 	if err != nil {
-		return nil, g, err
+		return nil, err
+	}
+	found, err := e.look(ctx, g, set, several.IDs[:min(shownGoals, len(several.IDs))])
+	if err != nil {
+		return nil, err
 	}
 	a := &answer.Answer{}
 	for _, one := range found[:min(3, len(found))] {
@@ -76,16 +50,16 @@ func (e *env) which(ctx context.Context, g globals, several *goals.Several) (*an
 	if len(several.IDs) > len(found) {
 		sentence += "; goals lists them all"
 	}
-	return a, g, usage(goals.GoalOpen, "%s", sentence)
+	return a, usage(goals.GoalOpen, "%s", sentence)
 }
 
 // goalLike is the same line for the Goal whose id is most like one that is not there; nil where none is.
 func (e *env) goalLike(id string) (next []string, alone bool) {
-	ids, err := e.globals.Registered()
+	set, err := goals.Open(e.globals.Choice, e.surroundings)
 	if err != nil {
 		return nil, false
 	}
-	meant := cmdline.Nearest(id, slices.DeleteFunc(ids, func(other string) bool { return other == id }))
+	meant := cmdline.Nearest(id, slices.DeleteFunc(set.IDs, func(other string) bool { return other == id }))
 	if meant == "" {
 		return nil, false
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -19,7 +18,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // Values of --principal.
@@ -39,6 +37,7 @@ type globals struct {
 	goals.Choice
 	checkLoopX                         bool       // of status
 	set                                *goals.Set // the registry, if it has been read
+	open                               func() (*migrate.Goal, error)
 	installation                       *loopx.Installation
 	actor, loopx                       string
 	postgres, tenant, nokvConfig       string
@@ -48,12 +47,13 @@ type globals struct {
 	timeout, lockTimeout               time.Duration
 }
 
-// Home resolves the Goal.
+// Home is where the Goal lives. It opens the Goal.
 func (g globals) Home() (goals.Home, error) {
-	if g.set != nil {
-		return g.set.Home(g.GoalID)
+	goal, err := g.open()
+	if err != nil {
+		return goals.Home{}, err
 	}
-	return g.Choice.Home()
+	return goals.Home{Place: goal.Flow.Place, Registration: goal.Flow.Registration}, nil
 }
 
 // readGlobals checks everything that can be checked without looking at a file. The
@@ -104,36 +104,6 @@ func (e *env) who(ctx context.Context, g globals) (string, error) {
 	}
 	role, err := pgstore.SessionRole(ctx, pgstore.Server{DSN: g.postgres, LockWait: g.lockTimeout})
 	return manifest.RolePrincipal(role), err
-}
-
-// flow is the migration of the Goal the flags name, for this principal.
-func (e *env) flow(g globals) (*cutover.Flow, error) {
-	h, err := g.Home()
-	if err != nil {
-		return nil, err
-	}
-	flow := e.flowAt(g, h)
-	flow.LoopX = g.installation.In(h.Registration.Project)
-	return flow, nil
-}
-
-// flowAt is the migration of a Goal that lives somewhere else than the flags say: a copy.
-func (e *env) flowAt(g globals, h goals.Home) *cutover.Flow {
-	e.progress.Mode(g.progress) // on a copy of a demo there is none
-	flow := migrate.At(h, g.options()).Flow
-	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.storesOf(h.Place), e.probes(g, h), e.now, e.watchGoal(h.Place)
-	flow.Principal, flow.Program = g.who, environment().Build()
-	flow.LoopX = nil // no agent works on a copy
-	return flow
-}
-
-func (g globals) options() migrate.Options {
-	return migrate.Options{Postgres: g.postgres, Tenant: g.tenant, Actor: g.actor, LockTimeout: g.lockTimeout}
-}
-
-// goal connects the API to this command's progress display.
-func (e *env) goal(flow *cutover.Flow) *migrate.Goal {
-	return &migrate.Goal{Flow: flow, OnWait: e.progress.Say, OnFollow: func(s follow.Stand) { e.progress.Watch(view.Following(s)) }}
 }
 
 // alone is a flow for stores that are named by URL, which no migration stands behind.

@@ -6,63 +6,75 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) goalsCommand() *cli.Command {
-	return &cli.Command{Name: "goals", Usage: "all Goals: which store has each, and whether it takes writes", Action: e.action(e.goals)}
+	return &cli.Command{Name: "goals", Usage: "all Goals: which store has each, and whether agents can work", Action: e.action(e.goals)}
 }
 
 func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
-	ids, err := g.Registered()
+	set, err := e.openSet(g)
 	if err != nil {
 		return nil, err
 	}
-	found, err := goals.Look(ctx, ids, e.flows(g))
+	found, err := e.look(ctx, g, set, set.IDs)
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: fmt.Sprintf("%d goal(s). Nothing was changed.", len(ids))}
+	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(found), "Goal") + "."}
 	a.Fact("goals", found)
 	a.Show(view.Goals(found))
-	if len(ids) == 0 {
+	if len(found) == 0 {
 		return a, nil
 	}
-	a.Next = []string{"--goal-id=" + found[0].Goal, "status"}
-	if found[0].Closed() {
-		return a, hold.Refuse(hold.KindUnproved, "goals_not_live", "a goal takes no writes; the first rows say which")
+	first := found[0]
+	a.Next = []string{"--goal-id=" + first.Goal, "status"}
+	switch {
+	case first.Closed():
+		return a, hold.Refuse(hold.KindUnproved, "goals_not_live", "%s", first.Health.Summary)
+	case first.Position == "":
+		return a, nil
 	}
-	return a, nil
+	return a, first.Health.Err()
 }
 
-// flows are the migrations of the other Goals that are where that of the flags is.
-func (e *env) flows(g globals) goals.Flows {
-	set, err := goals.Open(g.Choice, e.surroundings)
-	return func(id string) (*cutover.Flow, error) {
-		if err != nil {
-			return nil, err
+// look examines some Goals of a set.
+func (e *env) look(ctx context.Context, g globals, set *goals.Set, ids []string) ([]goals.State, error) {
+	return goals.Look(ctx, ids, func(id string) (*cutover.Flow, error) {
+		flow, err := e.flows(g, set)(id)
+		if err == nil {
+			flow.Stores = store.Memoized(flow.Stores)
 		}
+		return flow, err
+	})
+}
+
+// flows opens the Goals of a set by their ids.
+func (e *env) flows(g globals, set *goals.Set) goals.Flows {
+	return func(id string) (*cutover.Flow, error) {
 		home, err := set.Home(id)
 		if err != nil {
 			return nil, err
 		}
-		g.GoalID = id
-		return e.flowAt(g, home), nil
+		return e.equip(g, migrate.At(home, g.options())).Flow, nil
 	}
 }
 
 func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	ids, err := g.Registered()
+	set, err := e.openSet(g)
 	if err != nil {
 		return nil, err
 	}
-	all, err := beside.AdoptAll(ctx, ids, e.flows(g), r)
+	all, err := beside.AdoptAll(ctx, set.IDs, e.flows(g, set), r)
 	if all == nil {
 		return nil, err
 	}
@@ -73,6 +85,9 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		b.Mark(!h.Accepted, h.Goal, h.Code+":"+h.Record, fmt.Sprint(h.Accepted), h.Detail)
 	}
 	a.Show(b)
+	if err != nil && all.Adopted > 0 {
+		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."
+	}
 	if all.Next != nil {
 		a.Next = append(e.lines().Spell(*all.Next), "--all")
 	} else if err == nil {

@@ -6,7 +6,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -44,8 +43,7 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 	if r.Principal, err = principalOf(r.Command, c.Args().First(), flow); err != nil {
 		return nil, err
 	}
-	result, err := e.dispatch(ctx, flow, r)
-	return e.resultAnswer(r, result), err
+	return e.perform(ctx, g, r)
 }
 
 // principalOf reads whose grant is meant. To take one back it is enough that it stands:
@@ -55,7 +53,7 @@ func principalOf(command, text string, flow *cutover.Flow) (string, error) {
 	if err == nil || command != cutover.CommandRevoke || hold.AsRefusal(err).Kind == hold.KindUsage {
 		return principal, err
 	}
-	list, failed := beside.Grants(flow)
+	list, failed := flow.Grants()
 	if failed != nil {
 		return "", failed
 	}
@@ -68,7 +66,7 @@ func principalOf(command, text string, flow *cutover.Flow) (string, error) {
 }
 
 func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	list, err := beside.Grants(flow)
+	list, err := flow.Grants()
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +81,7 @@ func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, err
 // permitted asks for a grant on the Goal where the flags name one with its runtime root.
 // Where they name only stores by URL, the file system and the database server decide.
 func (e *env) permitted(ctx context.Context, g globals, r cutover.Request) error {
-	if g.GoalID == "" || g.RuntimeRoot == "" && g.Registry == "" {
+	if g.Choice = e.globals.Choice; g.GoalID == "" || g.RuntimeRoot == "" && g.Registry == "" {
 		return nil
 	}
 	flow, err := e.flow(g)

@@ -39,7 +39,7 @@ func (e *env) changeHead(ctx context.Context, c *cli.Context, g globals, r cutov
 			return nil, usage("store_identity_required", "%q is no store's identity: give --store-identity KIND:32-DIGITS of the store you verified (inspect shows it)", r.Store)
 		}
 	}
-	a, err := e.perform(ctx, g, r, e.dispatch)
+	a, err := e.perform(ctx, g, r)
 	if a != nil && a.Status == answer.Done {
 		a.Sentence = "The transaction is committed and its receipt was read back."
 	}
@@ -64,7 +64,7 @@ func (e *env) projectCommand() *cli.Command {
 }
 
 func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	a, err := e.perform(ctx, g, r, e.dispatch)
+	a, err := e.perform(ctx, g, r)
 	if a == nil {
 		return nil, err
 	}

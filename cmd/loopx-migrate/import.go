@@ -8,7 +8,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -69,7 +68,7 @@ func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, fro
 		return nil, err
 	}
 	flow := e.alone()
-	result, err := beside.CopyAlone(ctx, flow, r, source, target)
+	result, err := flow.CopyAlone(ctx, r, source, target)
 	a := e.resultAnswer(r, result)
 	if a.Status == answer.Preview && a.Next != nil { // as they were typed: no path that nobody gave
 		a.Name([]string{"--from", from})
@@ -84,20 +83,16 @@ func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, fro
 
 // notIntoServer refuses a copy into a database server, with the lines that suit the Goal, where one is known.
 func (e *env) notIntoServer(ctx context.Context, g globals, from, to string) (*answer.Answer, error) {
-	h, err := g.Home()
-	if err != nil {
-		return answer.NotIntoServer(from, to, fence.Verdict{}, "")
-	}
 	flow, err := e.flow(g)
 	if err != nil {
-		return nil, err
+		return answer.NotIntoServer(from, to, fence.Verdict{}, "")
 	}
 	status, err := flow.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	journal := h.Place.Journal()
-	if taken, err := side.Exists(h.Place.StoreIdentity()); taken || err != nil {
+	journal := flow.Place.Journal()
+	if taken, err := side.Exists(flow.Place.StoreIdentity()); taken || err != nil {
 		journal = "" // a folder with an identity takes no other one
 	}
 	return answer.NotIntoServer(from, to, status.Verdict, journal)
@@ -114,16 +109,15 @@ func (e *env) named(g globals, url string) (side.Ref, error) {
 	if err != nil {
 		return side.Ref{}, err
 	}
-	if g.GoalID == "" {
-		return side.Ref{}, usage("goal_id_required", "a store is verified for one goal, and its name follows from it: give --goal-id")
-	}
 	var place *authority.Place
-	if at.Own() {
+	if at.Own() || g.GoalID == "" {
 		h, err := g.Home()
 		if err != nil {
 			return side.Ref{}, err
 		}
-		place = &h.Place
+		if g.GoalID = h.Place.GoalID(); at.Own() {
+			place = &h.Place
+		}
 	}
 	ref, err := at.Ref(g.GoalID, place)
 	if ref.Server != "" || ref.Workbench != "" { // a file has none, whatever was given for the other store

@@ -11,7 +11,10 @@ import (
 )
 
 // installed is shared by the commands of --all and --confirm, so that they ask each program only once.
-type installed struct{ loopx *loopx.Installation }
+type installed struct {
+	loopx   *loopx.Installation
+	located bool // the user was told which Goal or registry is meant
+}
 
 // localPrograms asks for a project's LoopX, and its Node.js if that matters, while the caller does
 // something else. It returns what waits for the result.

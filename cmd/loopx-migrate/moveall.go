@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -38,8 +39,10 @@ const (
 type batch struct {
 	*dialog
 	request cutover.Request
+	words   []string // the command as it was typed
 	since   time.Time
 	rows    []*goalRow
+	last    *goalRow // the Goal whose error ended the batch
 }
 
 func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
@@ -49,7 +52,6 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	}
 	b.rows = rows
 	for _, row := range rows {
-		g.Choice, g.set = row.command.choice, row.command.set
 		if b.include(ctx, e, g, row) {
 			b.preview(ctx, row)
 		}
@@ -83,7 +85,7 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 
 // newBatch checks every flag before the first Goal is read.
 func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
-	b = &batch{}
+	b = &batch{words: e.words}
 	if b.dialog, err = e.newDialog(c, g); err != nil {
 		return nil, err
 	}
@@ -99,7 +101,7 @@ func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
 		}
 	}
 	if b.request.Command == cutover.CommandCutover {
-		if b.request.To, err = target(c.String("to"), g, goals.Home{}); err != nil {
+		if b.request.To, err = migrate.At(goals.Home{}, g.options()).ParseTarget(c.String("to")); err != nil {
 			return nil, err
 		}
 		if b.request.To.Kind == "" || b.request.To.Elsewhere() {
@@ -134,7 +136,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 // include reports whether there is something to preview for a Goal. An interrupted move of the
 // requested kind is resumed.
 func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bool {
-	flow, err := e.flow(g)
+	flow, err := e.flows(g, row.command.set)(row.Goal)
 	if err != nil {
 		return true // the preview reports it
 	}
@@ -163,6 +165,9 @@ func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bo
 		row.Sentence = "already in " + to.Kind.Called()
 	default:
 		return true
+	}
+	if row.Facts = map[string]any{"health": s.Health}; s.Health.Answer == "no" {
+		row.Sentence += "; " + s.Health.Summary
 	}
 	row.Status = goalSkipped
 	return false
@@ -257,16 +262,24 @@ func (b *batch) execute(ctx context.Context, ready []*goalRow) {
 			row.takeSharedIdentity(ctx)
 		}
 		a := row.command.execute(ctx, row.answer)
-		if a.Refusal != nil {
+		stopped := a.Refusal != nil && (a.Refusal.Reason == "interrupted" || a.Refusal.Reason == "timeout")
+		switch {
+		case a.Refusal == nil, stopped && a.Facts["result"] != nil: // only its check was stopped
+			row.record(goalMoved, a)
+		case stopped && a.Effect == "":
+			row.record(goalReady, a)
+		default:
 			row.record(goalFailed, a)
+		}
+		if a.Refusal != nil {
+			b.last = row
 			return
 		}
-		row.record(goalMoved, a)
 		text := a.Sentence
-		if report, ok := a.Facts["loopx"].(*loopx.Report); ok {
+		if report, ok := a.Facts["loopx"].(*loopx.Report); ok && report.Status == loopx.Checked {
 			text += " " + view.Sentence(report.Summary)
 		}
-		b.write(fmt.Sprintf("[%d/%d] %s\n", i+1, len(ready), screen.Clean(text)))
+		b.write(fmt.Sprintf("[%d/%d] %s\n", i+1, len(ready), screen.Clean(text+" "+view.Sentence(healthOf(a).Summary))))
 	}
 }
 
@@ -359,15 +372,8 @@ func (b *batch) summarize(a *answer.Answer) error {
 		a.Sentence += " This was a preview. Nothing was changed."
 	}
 	a.Effect = a.Sentence
-	if failed := b.having(goalFailed); len(failed) > 0 {
-		a.Goal, a.Next = failed[0].Goal, failed[0].alone("status")
-		if failed[0].Reason == "loopx_check_failed" && len(failed[0].answer.Next) > 0 {
-			a.Next = failed[0].alone(failed[0].answer.Next...)
-			a.Effect += " This Goal has moved, and another run would skip it. Find the cause before you move the rest."
-		} else {
-			a.Effect += " The same command continues with the rest."
-		}
-		return failed[0].answer.Refusal
+	if b.last != nil {
+		return b.ended(a)
 	}
 	blocked := b.having(goalBlocked)
 	if len(blocked) == 0 {
@@ -378,4 +384,36 @@ func (b *batch) summarize(a *answer.Answer) error {
 	}
 	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s",
 		screen.Count(len(blocked), "Goal"), blocked[0].Goal, blocked[0].reasons())
+}
+
+// ended words the error of the Goal at which the batch stopped.
+func (b *batch) ended(a *answer.Answer) error {
+	row, refusal := b.last, *b.last.answer.Refusal
+	a.Goal, a.Next = row.Goal, row.alone("status")
+	a.Fact("health", row.Facts["health"])
+	if refusal.Kind == hold.KindInterrupted && row.Status != goalMoved {
+		refusal.Sentence = "stopped at " + row.Goal + ": " + cmp.Or(row.effect(), "it was not changed")
+	} else {
+		a.Effect = strings.TrimSpace(row.answer.Effect + " " + a.Effect)
+	}
+	switch {
+	case row.Reason == "loopx_check_failed" && len(row.answer.Next) > 0:
+		a.Next = row.alone(row.answer.Next...)
+		a.Effect += " This Goal has moved. Find the cause before you move the rest."
+	case row.Status == goalMoved && len(b.having(goalReady)) == 0:
+		a.Next = row.alone(row.answer.Next...)
+	case row.Status == goalMoved:
+		a.Next = b.words
+		a.Effect += " Check " + row.Goal + " with status --check-loopx."
+	case refusal.Kind == hold.KindInterrupted || row.Status == goalReady:
+		a.Next = b.words
+	default:
+		a.Effect += " The same command continues with the rest."
+	}
+	return &refusal
+}
+
+func (r *goalRow) effect() string {
+	effect, _ := r.Facts["effect"].(string)
+	return effect
 }

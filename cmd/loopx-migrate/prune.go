@@ -31,6 +31,7 @@ func (e *env) prune(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	}
 	if names := c.StringSlice("free"); len(names) > 0 {
 		result, err := beside.Prune(ctx, flow, r, names)
+		result, err = flow.Conclude(ctx, r, result, err)
 		a := e.resultAnswer(r, result)
 		if a.Status == answer.Preview && len(a.Ways) > 0 {
 			a.Name(freeing(names))

@@ -97,6 +97,7 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	if err != nil {
 		return config, stop, err
 	}
+	g.Choice = e.globals.Choice
 	config = rehearsal.Config{Place: h.Place, Registration: h.Registration, Stores: e.stores, Clock: e.now, Guard: &rehearsal.Guard{},
 		MaxStall: c.Duration("max-stall"), Keep: c.Bool("keep"), Output: c.String("out"), Witness: e.readers(), Environment: environment()}
 	if config.Arms, config.NoKV, err = armsOf(c.String("arms"), g.nokvConfig); err != nil {

@@ -32,7 +32,7 @@ func TestASecondHostJoins(t *testing.T) {
 	}
 	s.promoted(t, g, "t1")
 	mistyped := func(host []string) []string { return slices.Replace(slices.Clone(host), 2, 3, "--tenant=t11") }
-	if got := ask(t, 3, with(mistyped(second), "adopt", "--to", s.as(s.operator))...); !strings.Contains(got.Sentence, "there is one under t1;") {
+	if got := ask(t, 3, with(mistyped(second), "adopt", "--to", s.as(s.operator))...); !strings.HasSuffix(got.Sentence, "there is one under t1") {
 		t.Errorf("a mistyped tenant: %s", got.Sentence)
 	}
 	if got := run(t, with(mistyped(third), s.to("freeze", "t11")...)...); !strings.Contains(got.stdout, "has one of this name under t1") {

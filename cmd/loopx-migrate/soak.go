@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/canary/arms"
+	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/soak"
@@ -51,7 +52,7 @@ func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer
 }
 
 func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	version, revision := built()
+	version, revision := build.Version()
 	r := soak.Runner{Dir: c.String("dir"), Stores: e.stores, Version: strings.TrimSpace(version + " " + revision), Now: e.now, Suspended: system.Suspended, Other: c.String("other-program"),
 		Worker: arms.Program{Command: []string{e.self, "--output=json", "soak-worker"}, Environment: childEnvironment()},
 		Tell:   func(p soak.Plan, a *soak.Account) { e.progress.Watch(view.SoakSign(p, a)) }}

@@ -1,25 +1,16 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -57,85 +48,41 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return e.watchStatus(ctx, g, c.Duration("every"))
 }
 
-// statusOnce looks afresh. It exits with 6 when a step is unfinished, the fence is
-// gone, or no store is the authority without a migration of ours being the reason, and
-// with 3 when a retired store was written to or nothing of such a Goal was found.
+// statusOnce prints the Goal's health, and ends with its error.
 func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error) {
-	flow, err := e.flow(g)
+	goal, err := e.open(g)
 	if err != nil {
 		return nil, err
 	}
-	flow.Stores = store.Memoized(flow.Stores)
-	s, err := e.goal(flow).Status(ctx)
-	if err != nil {
-		return nil, err
+	examine := goal.Status
+	if g.checkLoopX {
+		examine = goal.Check
 	}
+	s, err := examine(ctx)
 	a := &answer.Answer{Status: s.State}
+	if a.Fact("health", s.Health); err != nil {
+		return a, err
+	}
 	a.Fact("state", s.State, "authority", view.AuthorityFacts(s.Verdict))
 	if s.Nothing {
-		return a, view.GoalNotFound()
+		delete(a.Facts, "health")
+		return a, s.Health.Err()
 	}
 	e.lines().Lead(a, s.Next, s.Idle)
-	seen := view.Seen{Status: s, Root: flow.Place.Root(), Folder: flow.Place.Rel(flow.Folder.Dir())}
-	if s.Position.Live() {
-		seen.Back, _ = side.BackRoom(ctx, flow.Goal(), s.Manifest) // what cannot be measured now is not said
-	}
-	if display, err := beside.Display(ctx, flow); err == nil && display != nil {
-		seen.Committed, seen.Shown, seen.Served, seen.Unknown = display.Committed, display.Shown, display.Served, display.Unknown
-		seen.Missing, seen.Elsewhere = display.Missing, display.Elsewhere
-		seen.Remarks = display.Remarks
-	}
-	if running := lockfile.Running(flow.Folder.OperatorLock()); running.PID != 0 {
-		seen.Running, seen.Process = strings.TrimPrefix(running.Operation, "loopx-migrate "), running.PID
-	}
-	night := seen.Tonight(g.GoalID)
-	stuck := flow.StuckLocks()
-	locked := night.ShowLocks(stuck)
-	if len(stuck) > 0 {
-		a.Fact("stuck_locks", stuck)
+	place := goal.Flow.Place
+	seen := view.Seen{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
+	night := seen.Tonight(place.GoalID())
+	if s.Health.Live && s.Verdict.Kind == authority.KindPostgreSQL {
+		for _, note := range sharedgoal.Consequences() {
+			night.Notes = append(night.Notes, note.Label+": "+note.Text+".")
+		}
 	}
 	a.Night, a.Color = &night, g.color
-	unusable := e.showRuntime(ctx, a, flow, s)
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
 	if e.details {
 		a.Show(seen.Details()...)
 	}
-	if s.Position.Live() && len(s.Tripped) > 0 {
-		return a, hold.Refuse(hold.KindRefused, hold.RetiredWritten,
-			"a store that was retired was written to: %s", s.Tripped[0].Detail)
-	}
-	if locked != nil {
-		return a, locked
-	}
-	return a, cmp.Or(view.Unsound(s.Position), seen.Outside(), unusable)
-}
-
-// showRuntime adds what agents need besides a live store: a LoopX that can use it, and for PostgreSQL
-// the gateway. It returns the failure of --check-loopx.
-func (e *env) showRuntime(ctx context.Context, a *answer.Answer, flow *cutover.Flow, s cutover.Status) error {
-	if s.Position.Live() && s.Verdict.Kind == authority.KindPostgreSQL {
-		for _, note := range sharedgoal.Consequences() {
-			a.Night.Notes = append(a.Night.Notes, note.Label+": "+note.Text+".")
-		}
-		shared := sharedgoal.Check(ctx, flow.Goal())
-		a.Fact(shared.Facts()...)
-		a.Night.Notes = append(a.Night.Notes, shared.Warnings()...)
-	}
-	ask := flow.LoopXStatus
-	if e.globals.checkLoopX {
-		ask = flow.CheckLoopX
-	}
-	report, err := ask(ctx)
-	if report != nil {
-		a.Fact("loopx", report)
-		if report.Unusable() {
-			a.Night.Unusable = report.Summary
-			a.Night.Notes = append(a.Night.Notes, "Agents that use this LoopX cannot work on the Goal.")
-		} else if report.Status != loopx.NotChecked || e.globals.checkLoopX {
-			a.Night.Notes = append(a.Night.Notes, view.Sentence(report.Summary))
-		}
-	}
-	return err
+	return a, s.Health.Err()
 }
 
 // watchStatus keeps the screen up to date until Ctrl-C, and ends as the last look did. In a pipe it has no clock.

@@ -2,22 +2,17 @@ package main
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/qualify"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // executeFlags belong to every command that can change something.
@@ -131,58 +126,34 @@ func pairedFlags(c *cli.Context, r cutover.Request) error {
 	return nil
 }
 
-// target reads --to. LoopX's own place is an empty path however it was spelled.
-func target(url string, g globals, h goals.Home) (cutover.Target, error) {
-	return migrate.At(h, g.options()).ParseTarget(url)
-}
-
 // step previews or executes one command of the flow. The preview of a way to SQLite names a Node.js on
 // which LoopX could not open the Goal afterwards.
 func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	h, err := g.Home()
+	goal, err := e.open(g)
 	if err != nil {
 		return nil, err
 	}
-	if r.To, err = target(c.String("to"), g, h); err != nil {
+	if r.To, err = goal.ParseTarget(c.String("to")); err != nil {
 		return nil, err
 	}
-	if r.Demand.Qualified, err = qualify.Named(c.String("qualification"), h.Place.Root(), environment()); err != nil {
+	if r.Demand.Qualified, err = qualify.Named(c.String("qualification"), goal.Flow.Place.Root(), environment()); err != nil {
 		return nil, err
 	}
-	a, err := e.perform(ctx, g, r, e.dispatch)
+	a, err := e.perform(ctx, g, r)
 	if err == nil && r.To.Kind == authority.KindSQLite && !r.Execute {
-		showUnableNode(ctx, a, g.installation.In(h.Registration.Project))
+		showUnableNode(ctx, a, goal.Flow.LoopX)
 	}
 	return a, err
 }
 
-// dispatch runs a request through the API.
-func (e *env) dispatch(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	return e.goal(flow).Run(ctx, r)
-}
-
-// perform runs a command on the flow of the Goal and words its result.
-func (e *env) perform(ctx context.Context, g globals, r cutover.Request,
-	run func(context.Context, *cutover.Flow, cutover.Request) (cutover.Result, error)) (*answer.Answer, error) {
-	flow, err := e.flow(g)
+// perform runs a request through the API and words its result.
+func (e *env) perform(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	goal, err := e.open(g)
 	if err != nil {
 		return nil, err
 	}
-	result, err := run(ctx, flow, r)
-	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		err = interruption(ctx, g, flow, r, err)
-	}
+	result, err := goal.Run(ctx, r)
 	return e.resultAnswer(r, result), err
-}
-
-// interruption is the answer of a command that was asked to stop. An error that only came of that counts as its end,
-// whatever it was called on the way; one that leaves writers out, and is none of that, stays what it is.
-func interruption(ctx context.Context, g globals, flow *cutover.Flow, r cutover.Request, err error) error {
-	s, failed := flow.Status(context.WithoutCancel(ctx))
-	if failed != nil || hold.AsRefusal(err).Kind != hold.KindInterrupted && (!s.Position.Live() || s.Position.Walk != position.WalkStanding) {
-		return err
-	}
-	return &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: view.Stopped(g.GoalID, r, s), Err: err}
 }
 
 func (e *env) resultAnswer(r cutover.Request, result cutover.Result) *answer.Answer {

@@ -38,7 +38,7 @@ func withoutFlags(words []string, names ...string) []string {
 
 // with is another command on the same Goal.
 func (s *subcommand) with(words ...string) *subcommand {
-	return &subcommand{parent: s.parent, given: s.given, words: words, choice: s.choice}
+	return &subcommand{parent: s.parent, given: s.given, words: words, choice: s.choice, set: s.set}
 }
 
 // add adds the flags that the command lacks, and reports whether there were any.

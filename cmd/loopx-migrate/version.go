@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"runtime"
-	"runtime/debug"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -11,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -32,7 +32,7 @@ var (
 // refused by its own test and says so here.
 func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Answer, error) {
 	linked := sqlitestore.Version()
-	version, revision := built()
+	version, revision := build.Version()
 	admitted := sqlitestore.AdmittedByLoopX(linked.Version)
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("version", version, "vcs_revision", revision, "go", runtime.Version(),
@@ -47,18 +47,4 @@ func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Ans
 	a.Show(screen.Pairs("loopx-migrate "+version, "revision", revision, "go", runtime.Version()+" "+runtime.GOOS+"/"+runtime.GOARCH,
 		"sqlite", linked.Version+", "+admittance, "formats", strings.Join(formatsRead, ", "), "moves a Goal between", strings.Join(migrates, ", ")))
 	return a, nil
-}
-
-// built is the module version and the revision it was built from, as far as known.
-func built() (version, revision string) {
-	info, known := debug.ReadBuildInfo()
-	if !known {
-		return "unknown", ""
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			revision = s.Value
-		}
-	}
-	return info.Main.Version, revision
 }

@@ -40,10 +40,11 @@ type record struct {
 	outcomes []manifest.Outcome
 	observed *evidence.Observed
 	at       time.Time // when the bundle was made
+	health   *evidence.Health
 }
 
 func migration(c evidence.Contents) part {
-	r := record{c.Manifest, since(c), c.Observed, c.MadeAt}
+	r := record{c.Manifest, since(c), c.Observed, c.MadeAt, c.Health}
 	p := r.part()
 	p.Title = "Migration of " + c.GoalID
 	p.Migration = &migrationDetails{Manifest: c.Manifest, From: storeName(r.Source.Kind), To: storeName(r.Target.Kind)}
@@ -127,7 +128,11 @@ func (r record) result() (badge string, kind kind, summary string) {
 		badge, kind = "frozen", bad
 		summary = fmt.Sprintf("The move between %s and %s is not finished.", from, to)
 	}
-	if o := r.observed; o != nil {
+	if h := r.health; h != nil {
+		if summary += " " + verdict(*h); h.Answer == "no" {
+			kind = bad
+		}
+	} else if o := r.observed; o != nil { // a bundle of an earlier release renders as it did
 		now := fmt.Sprintf(" When this page was made, %s took the writes.", theStore(o.Authority))
 		if o.Authority == "" {
 			kind, now = bad, fmt.Sprintf(" When this page was made, nobody could write (%s).", words(o.Blocked))

@@ -11,7 +11,7 @@ import (
 // problems are the incidents of a migration, the worst first: what must not happen, then commands that did
 // not finish at once, then refusals, which changed nothing.
 func (r record) problems() []problem {
-	all := r.incidents()
+	all := append(r.incidents(), r.unhealthy()...)
 	if i := r.Intent; i != nil {
 		all = append(all, problem{i.Command + " has not finished", "begun " + clock(i.At) + " UTC", i.OperationID, bad})
 	}

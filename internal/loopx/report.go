@@ -1,6 +1,10 @@
 package loopx
 
-import "github.com/loopx-project/loopx-migrate/authority"
+import (
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
 
 // Report says whether the installed LoopX can work on a Goal.
 type Report struct {
@@ -10,6 +14,10 @@ type Report struct {
 	Cursor  authority.Cursor `json:"cursor,omitempty"` // at which the listing was compared
 	Summary string           `json:"summary"`
 	Path    string           `json:"-"` // no path leaves the host
+	// CheckedAt is when this installation last ran on the Goal, as far as that is on record.
+	CheckedAt time.Time `json:"checked_at,omitzero"`
+	// Doubt says why nothing is known of an installation that is not deliberately ignored.
+	Doubt string `json:"-"`
 }
 
 // Values of Report.Status.

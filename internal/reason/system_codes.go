@@ -10,7 +10,7 @@ func init() {
 			"Run it again to continue.").retry(),
 		failure("timeout", 7,
 			"`--timeout` expired.",
-			"Run `status`, then retry with a longer limit.").retry(),
+			"Run `status`, then retry with a longer limit.").or(6).retry(),
 		failure("lock_timeout provider_lock_timeout store_identity_lock_timeout", 7,
 			"Another process holds a lock.",
 			"Wait for that process, or raise `--lock-timeout`; `status` names a stuck lock.").retry(),

@@ -78,7 +78,10 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 		return nil, err
 	}
 	l.Fields = declared(projection)
-	return c.problem(l), nil
+	if problem := c.problem(l); problem != nil || l.Kind != authority.KindSQLite {
+		return problem, nil
+	}
+	return c.Installation.NodeProblem(ctx), nil
 }
 
 // peeker is a journal, whose Load would verify every row.

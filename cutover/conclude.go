@@ -1,0 +1,48 @@
+package cutover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/ending"
+	"github.com/loopx-project/loopx-migrate/position"
+)
+
+// Conclude completes the result of a command with the Goal's health and, after a failure, with what
+// the command changed. migrate.Goal calls it. It also works after ctx has ended.
+func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error) (Result, error) {
+	if err == nil && result.Plan != nil || err != nil && hold.AsRefusal(err).Kind == hold.KindUsage {
+		return result, err
+	}
+	s, unseen := f.status(context.WithoutCancel(ctx), result.LoopX)
+	h := s.Health
+	if result.Health, result.Agents = &h, h.Agents; err == nil {
+		// A step that leaves a migration open keeps its next step, and a finished move its rollback.
+		if result.Idle && !s.Idle && s.Position.Row().Idle && h.Answer == no {
+			result.Next, result.Idle = s.Next, false
+		}
+		return result, nil
+	}
+	if _, done := errors.AsType[checkStopped](err); done {
+		result.Next = []Way{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
+		return result, err
+	}
+	if r.Follow && result.Facts["copied_through"] != "" {
+		result.Effect = "the copy made so far is kept"
+	} else if result.begun != "" {
+		r.OperationID = result.begun
+		result.Effect = ending.Effect(r, s.Manifest, s.Position)
+		if _, walks := commands()[r.Command]; unseen != nil || !walks {
+			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
+		}
+	}
+	// An error that a signal caused counts as the interruption, unless it leaves writers out.
+	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted || s.Position.Live() && s.Position.Walk == position.WalkStanding
+	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
+		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: errors.Join(err, ctx.Err()),
+			Sentence: "stopped: " + cmp.Or(result.Effect, "nothing was changed")}
+	}
+	return result, err
+}

@@ -1,0 +1,256 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/writable"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Health is the one answer to "can agents work on this Goal?". Whatever reports on a Goal prints
+// it, and judges nothing itself. Its JSON form contains no absolute path.
+type Health struct {
+	// Answer is "yes" if the authority would take a write now and the project's LoopX fits it, "no"
+	// if something is known to stop agents, and "unknown" if something could not be examined.
+	Answer string `json:"agents_can_work"`
+	// Reason is the reason code of any answer but "yes".
+	Reason string `json:"reason_code,omitempty"`
+	// Summary is the answer and its cause, as a clause.
+	Summary  string   `json:"summary"`
+	Evidence []string `json:"evidence,omitempty"`
+	// Warnings need attention, but do not decide the answer.
+	Warnings []Warning `json:"warnings,omitempty"`
+
+	// Live reports whether the store accepts writes, whichever LoopX makes them.
+	Live   bool            `json:"-"`
+	Agents position.Agents `json:"-"`
+	// The remaining fields are what the answer was made from. Each is zero if it was not examined.
+	LoopX    *loopx.Report     `json:"-"`
+	Locks    []lockfile.Stuck  `json:"-"`
+	Running  lockfile.Holder   `json:"-"` // another command at work on the Goal
+	Display  Displayed         `json:"-"`
+	Rollback side.Room         `json:"-"`
+	Shared   sharedgoal.Report `json:"-"`
+
+	goal string
+	err  error
+}
+
+// Warning is a finding that does not decide whether agents can work.
+type Warning struct {
+	Reason  string `json:"reason_code,omitempty"`
+	Summary string `json:"summary"`
+	Path    string `json:"-"` // of the file that it is about, if a person needs it
+}
+
+const (
+	yes     = "yes"
+	no      = "no"
+	unknown = "unknown"
+)
+
+// Err is the error that the status command ends with; its Kind is the exit status. It is nil for a
+// live Goal whose LoopX is absent or merely does not fit, since agents may use another installation.
+// It is not nil for a warning that work is about to be lost.
+func (h Health) Err() error { return h.err }
+
+// HealthOf is the answer as far as selector, fences and manifest give it. [Flow.Status] starts from it.
+func HealthOf(goal string, p Position) Health {
+	h := Health{Answer: no, Agents: p.Agents(), Live: p.Live() && p.State() != "fence_lost", goal: goal}
+	switch {
+	case h.Live:
+		h.Answer, h.Summary = yes, "agents can work on "+goal
+		return h
+	case h.Agents == position.AgentsRead:
+		h.Summary = "agents can read " + goal + " and cannot write it"
+	case h.Agents == position.AgentsNothing:
+		h.Summary = "agents can neither read nor write " + goal
+	case h.Agents == position.AgentsUnknown:
+		h.Answer, h.Summary = unknown, "nobody can tell from here whether agents can write "+goal
+	case p.Leads == position.EndOther:
+		h.Answer, h.Summary = unknown, "agents can write "+goal+", in a third store"
+	default:
+		h.Answer, h.Summary = unknown, "agents can write "+goal+", and should not"
+	}
+	reason, found := p.Authority.Reason, "no store is the authority now: "+p.Authority.Detail
+	switch state := p.State(); state {
+	case "unfinished":
+		reason, found = "step_unfinished", "a command was begun and did not finish"
+	case hold.CommitsMissing, "fence_lost", "record_missing", "record_unreadable", "record_outdated":
+		reason, found = state, p.Means()
+	}
+	if reason == "" {
+		reason, found = "authority_closed", p.Means()
+	}
+	h.Reason, h.err = reason, hold.Refuse(max(p.Exit(), hold.KindUnproved), reason, "%s", found)
+	return h
+}
+
+// Unexamined is the health of a Goal that an error kept from being examined.
+func Unexamined(goal string, err error) Health {
+	h := Health{Agents: position.AgentsUnknown, goal: goal}
+	h.unexamined("it", err)
+	return h
+}
+
+// lower gives a worse answer than the present one, or else adds the cause as a warning.
+func (h *Health) lower(answer, reason, cause string) (decides bool) {
+	if h.Answer == no || h.Answer == answer {
+		h.warn(reason, cause)
+		return false
+	}
+	if h.Answer == unknown && h.Live {
+		h.warn(h.Reason, h.Summary)
+	}
+	h.Answer, h.Reason, h.Summary = answer, reason, "agents cannot work on "+h.goal+": "+cause
+	if answer == unknown {
+		h.Summary = "it is unknown whether agents can work on " + h.goal + ": " + cause
+	}
+	return true
+}
+
+func (h *Health) warn(reason, summary string) {
+	h.Warnings = append(h.Warnings, Warning{Reason: reason, Summary: summary})
+}
+
+// unexamined turns an error while looking into the answer "unknown".
+func (h *Health) unexamined(what string, err error) {
+	r := hold.AsRefusal(err)
+	if h.lower(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
+		h.err = &hold.Refusal{Kind: max(r.Kind, hold.KindUnproved), Reason: r.Reason, Sentence: h.Summary, Err: err}
+	}
+}
+
+// examination is a status that is being completed.
+type examination struct {
+	*Status
+	f   *Flow
+	now Seen
+}
+
+// examine completes the answer. checked is the report of a check with LoopX that was just made, or nil.
+func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.Report) {
+	x, h := examination{s, f, now}, &s.Health
+	h.Running = lockfile.Running(f.Folder.OperatorLock())
+	if writable.ServerDown(now.Observation.SelectedErr) && h.Answer == unknown {
+		h.lower(no, h.Reason, "its server is unreachable")
+	}
+	x.locks()
+	x.retired()
+	var head authority.Head
+	if !now.Verdict.Blocked && s.Position.Live() {
+		head = x.store(ctx)
+	}
+	x.stateFile(ctx, head)
+	x.installation(ctx, checked)
+	if h.Answer == yes && now.Authority().Tenant != "" {
+		h.Summary += " through loopx-migrate exec or gateway"
+	}
+	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0
+}
+
+// blocked records that the store of a live Goal would refuse a write.
+func (x examination) blocked(f writable.Finding) {
+	h := &x.Health
+	if !h.Live && h.Answer != no || !h.lower(no, f.Code, f.Cause) {
+		return
+	}
+	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
+	x.advise(f.Remedy, Request{Command: "status"})
+}
+
+// advise replaces the next steps, unless an interrupted command has to be finished first.
+func (x examination) advise(need string, then Request) {
+	if x.Position.Walk == position.WalkStanding {
+		x.Next, x.Idle = []Way{x.Position.Remedy(need, then)}, false
+	}
+}
+
+func (x examination) locks() {
+	h := &x.Health
+	h.Locks = x.f.StuckLocks()
+	told := map[int]bool{}
+	for _, lock := range h.Locks {
+		if !told[lock.PID] {
+			h.Warnings = append(h.Warnings, lockWarning(lock))
+		}
+		told[lock.PID] = told[lock.PID] || lock.Cause == lockfile.Suspended || lock.Cause == lockfile.SuspendedCommand
+		if h.Live && lock.Cause != lockfile.Invisible && lock.Cause != lockfile.SuspendedCommand {
+			x.blocked(writable.Finding{Code: "lock_stuck", Cause: fmt.Sprintf("a lock of process %d keeps writers out", lock.PID), Remedy: "release that lock"})
+		}
+	}
+}
+
+func (x examination) retired() {
+	h := &x.Health
+	for _, trip := range x.Tripped {
+		h.warn(hold.RetiredWritten, "a retired store was written to: "+trip.Detail)
+		if h.err == nil {
+			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten, "a store that was retired was written to: %s", trip.Detail)
+		}
+	}
+}
+
+// store reads the head as LoopX would, and tests whether a commit would be accepted. The head is
+// zero for Markdown files and after a failure.
+func (x examination) store(ctx context.Context) (head authority.Head) {
+	h, g, live := &x.Health, x.f.Goal(), x.now.Authority()
+	var err error
+	if x.f.InStore(x.now) {
+		head, err = x.f.load(ctx, side.Beside(g, live))
+	}
+	if damage, is := errors.AsType[*authority.Error](err); is && damage.Reason == authority.ReasonProtocolViolation {
+		x.blocked(writable.Finding{Code: string(damage.Reason), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
+		h.Agents = position.AgentsNothing
+		return head
+	}
+	var report writable.Report
+	if err == nil {
+		report, err = writable.Check(ctx, g, live, head)
+	}
+	switch {
+	case report.Obstacle != nil:
+		x.blocked(*report.Obstacle)
+	case err != nil:
+		h.unexamined("the store", err)
+		return head
+	case report.Evidence != "":
+		h.Evidence = append(h.Evidence, report.Evidence)
+	}
+	for _, w := range report.Warnings {
+		h.warn(w.Code, w.Cause)
+		x.Idle = false
+	}
+	h.Shared = sharedgoal.Check(ctx, g)
+	for _, text := range h.Shared.Warnings() {
+		h.warn("", text)
+	}
+	x.rollbackRoom(ctx)
+	return head
+}
+
+func (x examination) rollbackRoom(ctx context.Context) {
+	h := &x.Health
+	var err error
+	if h.Rollback, err = side.BackRoom(ctx, x.f.Goal(), x.Manifest); err != nil {
+		h.warn(hold.AsRefusal(err).Reason, "the room for a rollback could not be measured")
+	}
+	const nearlyFull = 75 // percent
+	if h.Rollback.Full < nearlyFull {
+		return
+	}
+	text := fmt.Sprintf("a rollback is possible for about %d more commits, and the journal would be %d%% full: roll back before that, or stay for good",
+		h.Rollback.Commits, h.Rollback.Full)
+	if x.Manifest.Source.Format == authority.FormatFileV0 {
+		text += " (rollback --upgrade-journal needs much less)"
+	}
+	h.warn("journal_too_large", text)
+}

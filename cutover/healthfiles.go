@@ -1,0 +1,95 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/writable"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// stateFile examines the Markdown file: the authority itself, or the display of a store with that head.
+func (x examination) stateFile(ctx context.Context, head authority.Head) {
+	h, inStore := &x.Health, x.f.InStore(x.now)
+	if x.now.Verdict.Blocked || inStore && head.Cursor == 0 {
+		return
+	}
+	d, err := x.f.display(ctx, x.now, head)
+	if d != nil {
+		h.Display = *d
+	}
+	switch d := h.Display; {
+	case d.Missing:
+		x.blocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
+	case d.Elsewhere != "":
+		h.warn("state_file_shows_store", "the state file shows a store that this runtime root does not have ("+string(d.Elsewhere)+
+			"): an older backup was restored, or another runtime root has the Goal. Find that out before you migrate")
+	case x.f.Registration.StateFile == "":
+	case inStore:
+		x.display(ctx, err)
+	case err != nil:
+		h.unexamined("the state file", err)
+	}
+	for _, remark := range h.Display.Remarks {
+		h.Warnings = append(h.Warnings, Warning{Reason: remark.Code, Summary: remark.Detail})
+		if remark.Code == side.WorkOutside && h.err == nil {
+			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
+		}
+	}
+}
+
+// display warns of a state file that LoopX no longer updates. Its commits succeed all the same.
+// unread is why the file could not be read.
+func (x examination) display(ctx context.Context, unread error) {
+	h := &x.Health
+	d, project := h.Display, Request{Command: CommandProject}
+	stale := func(code, why, need string) {
+		h.warn(code, "LoopX cannot update the state file: "+why)
+		if h.Answer == yes && h.err == nil {
+			x.advise(need, project)
+		}
+	}
+	if errors.Is(unread, fs.ErrNotExist) {
+		h.warn(legacy.CodeStateMissing, "the state file is missing. Restore it, or LoopX's next write creates one without its prose")
+		x.Idle = false
+		return
+	}
+	if why := writable.StateFile(x.f.Goal()); why != "" {
+		stale("no_permission", why, "make the state file's directory writable for the agents")
+		return
+	}
+	if unread != nil {
+		stale(legacy.CodeStateUnreadable, "it cannot be read", "make the state file readable")
+		return
+	}
+	if d.Committed != 0 && !d.Pending() {
+		return
+	}
+	rendered, err := shown(ctx, x.f)
+	syntax, malformed := errors.AsType[*legacy.SyntaxError](err)
+	switch r := hold.AsRefusal(err); {
+	case err == nil && rendered.rebuilt:
+		stale("section_missing", "it has no Todo sections", "")
+	case r.Reason == legacy.CodeStateConflict:
+		stale(r.Reason, r.Sentence, "take either side of the conflict")
+	case malformed:
+		stale(r.Reason, syntax.Error(), "repair the state file")
+	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files"}, r.Reason): // only project is hindered
+	case r.Kind == hold.KindRefused:
+		stale(r.Reason, r.Sentence, "repair the state file, or restore it from version control")
+	case err != nil:
+		h.warn(r.Reason, "the state file could not be compared with the store")
+	case d.Pending():
+		next := "LoopX's next write shows them, or "
+		if d.Served {
+			next = ""
+		}
+		h.warn(hold.ConsumerBehind, "committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+". "+
+			next+"`loopx-migrate project --confirm` updates the file")
+	}
+}

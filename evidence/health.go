@@ -1,0 +1,36 @@
+package evidence
+
+import (
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// healthSchema versions health.json, which bundles of releases up to b1effc32 lack.
+const healthSchema = "loopx_migrate_health_v1"
+
+// Health is whether agents could work when the bundle was made. It has codes and no sentences,
+// which may quote LoopX or name a path.
+type Health struct {
+	SchemaVersion string   `json:"schema_version"` // set by Contents.Files
+	Answer        string   `json:"agents_can_work"`
+	Reason        string   `json:"reason_code,omitempty"`
+	Warnings      []string `json:"warnings,omitempty"`
+	// LoopX is the installed release. Check is "passed" or "failed" if it was run on the Goal, at CheckedAt.
+	LoopX     string    `json:"loopx,omitempty"`
+	Check     string    `json:"loopx_check,omitempty"`
+	CheckedAt time.Time `json:"loopx_checked_at,omitzero"`
+}
+
+// checkHealth refuses a document that is none.
+func checkHealth(f File) error {
+	if err := manifest.CheckFormat(f.Name, f.Content, healthSchema); err != nil {
+		return err
+	}
+	var h Health
+	if err := canonical.DecodeStrict(f.Content, &h); err != nil || h.SchemaVersion != healthSchema {
+		return &BundleError{f.Name, "it is not what this program writes"}
+	}
+	return nil
+}

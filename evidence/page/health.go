@@ -1,0 +1,34 @@
+package page
+
+import "github.com/loopx-project/loopx-migrate/evidence"
+
+// verdict says whether agents could work, and what LoopX's last check showed.
+func verdict(h evidence.Health) string {
+	text := "When this page was made, " + map[string]string{"yes": "agents could work", "no": "agents could not work",
+		"unknown": "it was unknown whether agents could work"}[h.Answer]
+	if h.Reason != "" {
+		text += " (" + words(h.Reason) + ")"
+	}
+	if h.Check == "" {
+		return text + ". No check with the installed LoopX is on record."
+	}
+	return text + ". The check with LoopX " + h.LoopX + " " + h.Check + " at " + clock(h.CheckedAt) + " UTC."
+}
+
+// unhealthy lists what the Goal's health held against it.
+func (r record) unhealthy() (all []problem) {
+	h := r.health
+	if h == nil {
+		return nil
+	}
+	seen := "seen " + clock(r.at) + " UTC"
+	if h.Answer == "no" {
+		all = append(all, problem{"Agents could not work", seen, words(h.Reason), bad})
+	}
+	for _, code := range h.Warnings {
+		if code != "retired_store_written" { // incidents lists each write
+			all = append(all, problem{"Warning: " + words(code), seen, "", open})
+		}
+	}
+	return all
+}

@@ -1,0 +1,18 @@
+package system
+
+import (
+	"io/fs"
+	"os"
+)
+
+// Writable returns why a file cannot be written. It consults the read-only attribute, and no access control list.
+func Writable(path string, _ int) error {
+	info, err := os.Stat(path)
+	if err == nil && !info.IsDir() && info.Mode()&0o200 == 0 {
+		return &fs.PathError{Op: "access", Path: path, Err: fs.ErrPermission}
+	}
+	return err
+}
+
+// SpaceFor is FreeSpace.
+func SpaceFor(path string, _ int) (uint64, error) { return FreeSpace(path) }

@@ -1,0 +1,193 @@
+// Package writable finds out whether an agent's write to a live store would succeed now. It
+// commits nothing, takes no lock and creates no file.
+package writable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Finding is something that stops writes, or soon may. Remedy completes "first …".
+type Finding struct{ Code, Cause, Remedy string }
+
+// Report is the result of Check.
+type Report struct {
+	Obstacle *Finding // nil if a write would succeed
+	Warnings []Finding
+	Evidence string
+}
+
+// patience is how long one transaction may hold a store before it counts as stuck. LoopX's take milliseconds.
+const patience = 2 * time.Second
+
+// Check examines what a write of LoopX needs: its lock directory and the store.
+func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (r Report, err error) {
+	const block = 4096
+	c := checker{g, agentUID(g), &r}
+	locks, path := filepath.Dir(g.Place.MaintenanceLock()), g.Live(live, side.AccessUntouched).Path
+	if err := c.directory(locks, "LoopX's lock directory", block, 0); err != nil {
+		return r, err
+	}
+	switch live.Kind {
+	case authority.KindLegacy:
+		if path = g.Registration.StateFile; path == "" {
+			return r, nil
+		}
+		fallthrough
+	case authority.KindFile: // each write makes a new copy of the file
+		size := sizeOf(path)
+		r.Evidence = "the store's directory is writable and has room"
+		err = c.directory(filepath.Dir(path), "the store's directory", size+block, growth(size, head))
+	case authority.KindSQLite:
+		r.Evidence = "the database and its directory are writable and have room"
+		err = c.database(ctx, path, head)
+	case authority.KindPostgreSQL:
+		err = c.server(ctx, live)
+	}
+	return r, err
+}
+
+// StateFile says why LoopX could not replace the state file of a Goal in a store, or returns "".
+func StateFile(g *side.Goal) string {
+	if err := system.Writable(side.Nearest(filepath.Dir(g.Registration.StateFile)), agentUID(g)); denied(err) {
+		return "its directory is not writable: " + errors.Unwrap(err).Error()
+	}
+	return ""
+}
+
+// agentUID is the user that agents run as: the owner of the runtime root.
+func agentUID(g *side.Goal) int {
+	if info, err := os.Stat(g.Place.Root()); err == nil {
+		if file, known := system.Of(info); known {
+			return file.UID
+		}
+	}
+	return os.Geteuid()
+}
+
+type checker struct {
+	goal   *side.Goal
+	uid    int
+	report *Report
+}
+
+// stop records an obstacle, unless one is known.
+func (c checker) stop(code, cause, remedy string) {
+	if c.report.Obstacle == nil {
+		c.report.Obstacle = &Finding{code, cause, remedy}
+	}
+}
+
+func denied(err error) bool { return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) }
+
+// access checks a path that may be absent.
+func (c checker) access(path, name string) error {
+	err := system.Writable(path, c.uid)
+	if denied(err) {
+		c.stop("no_permission", name+" is not writable: "+errors.Unwrap(err).Error(), "make "+c.goal.Place.Rel(path)+" writable for the agents")
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// directory checks that files of need bytes can be created, and warns unless there is reserve more.
+func (c checker) directory(path, name string, need, reserve int64) error {
+	path = side.Nearest(path)
+	if err := c.access(path, name); err != nil {
+		return err
+	}
+	free, err := system.SpaceFor(path, c.uid)
+	switch left := screen.Size(int64(free)); {
+	case err != nil:
+	case free < uint64(need):
+		c.stop("no_space", fmt.Sprintf("the disk of %s is full: a write needs %s, and %s is free", name, screen.Size(need), left), "free some space on that disk")
+	case free < uint64(need+reserve):
+		c.report.Warnings = append(c.report.Warnings, Finding{Code: "no_space", Cause: "the store's disk will soon be full: " + left + " is free"})
+	}
+	return err
+}
+
+// growth estimates the space for the next thousand commits.
+func growth(size int64, head authority.Head) int64 { return 1000 * size / int64(max(head.Cursor, 1)) }
+
+func sizeOf(path string) int64 {
+	if info, err := os.Stat(path); err == nil {
+		return info.Size()
+	}
+	return 0
+}
+
+func (c checker) database(ctx context.Context, path string, head authority.Head) error {
+	const logAndIndex = 64 << 10 // a new -shm file, and the pages of a small commit
+	err := errors.Join(c.access(path, "the database"), c.access(path+"-wal", "the database's log"), c.access(path+"-shm", "the database's index"),
+		c.directory(filepath.Dir(path), "the database's directory", logAndIndex+int64(len(head.Projection)), growth(sizeOf(path), head)))
+	written := func() (at time.Time) {
+		if log, err := os.Stat(path + "-wal"); err == nil {
+			at = log.ModTime()
+		}
+		return at
+	}
+	pid, before := system.WALWriter(path), written()
+	for end := time.Now().Add(patience); err == nil && pid != 0 && system.WALWriter(path) == pid && written().Equal(before); {
+		if time.Now().After(end) {
+			c.stop("lock_stuck", fmt.Sprintf("process %d keeps a write transaction open on the database", pid), fmt.Sprintf("end the transaction of process %d", pid))
+			break
+		}
+		err = lockfile.Pause(ctx, 20*time.Millisecond)
+	}
+	return err
+}
+
+// server is a store that knows the roles of its writers.
+type server interface {
+	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
+}
+
+func (c checker) server(ctx context.Context, live manifest.Binding) error {
+	const code = string(authority.ReasonWriteUnavailable)
+	return c.goal.With(ctx, c.goal.Live(live, side.AccessUntouched), func(store side.History) error {
+		s, able := store.(server)
+		if !able {
+			return nil
+		}
+		roles, obstacles, err := s.Writers(ctx, patience)
+		if err == nil && len(roles) == 0 {
+			c.stop(code, "PostgreSQL refuses writes: "+strings.Join(obstacles, "; "), "correct that in PostgreSQL (pg install restores the privileges)")
+			return nil
+		}
+		c.report.Evidence = "PostgreSQL lets these roles commit: " + strings.Join(roles, ", ")
+		for _, obstacle := range obstacles {
+			c.report.Warnings = append(c.report.Warnings, Finding{Code: code, Cause: "PostgreSQL refuses the writes of some agents: " + obstacle})
+		}
+		return err
+	})
+}
+
+// ServerDown reports whether an error shows that PostgreSQL serves nobody on this host. A refusal
+// of this user's credentials or privileges says nothing about the agents.
+func ServerDown(err error) bool {
+	type serverError interface {
+		error
+		SQLState() string
+	}
+	if said, is := errors.AsType[serverError](err); is && (strings.HasPrefix(said.SQLState(), "28") || said.SQLState() == "42501") {
+		return false
+	}
+	failure, is := errors.AsType[*authority.Error](err)
+	return is && failure.Kind == authority.KindPostgreSQL && failure.Class == authority.ClassUnavailable
+}

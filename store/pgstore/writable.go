@@ -1,0 +1,122 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+)
+
+// writersQuery lists this session's role and the runtime roles, each with the reason why its
+// commit would be refused. A runtime role is recognized by the grants of pg install, or by what
+// a REVOKE has left of them; unlike an operator's role, it cannot read the outcomes.
+const writersQuery = `
+WITH here AS (SELECT d.oid AS db, n.oid AS schema, n.nspacl,
+		to_regclass('loopx_control_plane.authority_heads') AS heads,
+		to_regclass('loopx_control_plane.loopx_migrate_fences') AS fences,
+		to_regclass('loopx_control_plane.loopx_migrate_outcomes') AS outcomes
+	FROM pg_catalog.pg_database AS d, pg_catalog.pg_namespace AS n
+	WHERE d.datname = current_database() AND n.nspname = 'loopx_control_plane'),
+roles AS (SELECT r.*, r.rolname = session_user AS own,
+		coalesce(r.rolname !~ '^pg_' AND NOT has_table_privilege(r.oid, outcomes, 'SELECT') AND (has_table_privilege(r.oid, fences, 'SELECT')
+			OR r.oid IN (SELECT grantee FROM aclexplode(nspacl)) AND NOT has_table_privilege(r.oid, heads, 'SELECT')), FALSE) AS runtime
+	FROM pg_catalog.pg_roles AS r, here)
+SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
+	WHEN pg_is_in_recovery() THEN 'the server is a standby'
+	WHEN NOT r.rolcanlogin OR r.rolconnlimit = 0 AND NOT r.rolsuper THEN 'the role may not log in'
+	WHEN NOT has_database_privilege(r.oid, db, 'CONNECT') THEN 'the role lacks CONNECT on the database'
+	WHEN NOT has_schema_privilege(r.oid, schema, 'USAGE') THEN 'the role lacks USAGE on loopx_control_plane'
+	WHEN CASE WHEN r.own THEN current_setting('default_transaction_read_only') ELSE coalesce(
+		(SELECT split_part(item, '=', 2) FROM pg_catalog.pg_db_role_setting AS s, unnest(s.setconfig) AS item
+			WHERE starts_with(item, 'default_transaction_read_only=') AND s.setrole IN (0, r.oid) AND s.setdatabase IN (0, db)
+			ORDER BY s.setrole DESC, s.setdatabase DESC LIMIT 1),
+		(SELECT setting FROM pg_catalog.pg_settings
+			WHERE name = 'default_transaction_read_only' AND source NOT IN ('user', 'database user', 'client', 'session')))
+		END::boolean THEN 'default_transaction_read_only is on'
+	WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local'
+		AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication) THEN 'commits wait for a synchronous standby, and none is connected'
+	WHEN NOT has_column_privilege(r.oid, heads, 'head', 'UPDATE') THEN 'the role lacks UPDATE on authority_heads'
+	ELSE (SELECT 'the role lacks ' || privilege || ' on ' || name
+		FROM unnest(ARRAY['authority_heads', 'authority_commits', 'authority_events', 'authority_receipts', 'authority_checkpoints']) AS name,
+			unnest(ARRAY['SELECT', 'INSERT']) AS privilege
+		WHERE NOT has_table_privilege(r.oid, to_regclass('loopx_control_plane.' || name), privilege) LIMIT 1)
+	END, '')
+FROM roles AS r, here WHERE r.own OR r.runtime ORDER BY 1`
+
+// blockerQuery finds a transaction that holds the Goal's head row, or a table lock that excludes writers.
+const blockerQuery = `
+SELECT coalesce(l.pid, 0), l.virtualtransaction FROM pg_catalog.pg_locks AS l
+WHERE l.granted AND (
+	l.mode = 'ExclusiveLock' AND l.transactionid = (SELECT h.xmax FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
+	OR l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+		AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())
+		AND l.relation IN ('loopx_control_plane.authority_heads'::regclass, 'loopx_control_plane.authority_commits'::regclass,
+			'loopx_control_plane.authority_events'::regclass, 'loopx_control_plane.authority_receipts'::regclass))
+ORDER BY 1 LIMIT 1`
+
+const otherTenantsQuery = `SELECT role FROM loopx_control_plane.loopx_migrate_bindings GROUP BY role HAVING NOT bool_or(tenant_id = $1)`
+
+type writerRole struct {
+	name                string
+	own, runtime, login bool
+	obstacle            string
+}
+
+type blocker struct {
+	pid         int32
+	transaction string
+}
+
+// Writers names the roles of the agents that could commit to the Goal now, and says what stops the
+// others. They are the tenant's runtime roles, or this session's role if it is one of them or there
+// is none. A lock counts once one transaction has held it for the given time. Writers only reads.
+func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obstacles []string, err error) {
+	roles, first, err := s.writers(ctx)
+	held := first
+	for end := time.Now().Add(patience); err == nil && held == first && held.transaction != "" && time.Now().Before(end); {
+		if err = lockfile.Pause(ctx, settleStep); err == nil {
+			roles, held, err = s.writers(ctx)
+		}
+	}
+	if err != nil {
+		return nil, nil, s.answer("glance", err, unreadable)
+	}
+	if held == first && held.transaction != "" {
+		return nil, []string{fmt.Sprintf("session %d holds a lock that writers wait for", held.pid)}, nil
+	}
+	for _, r := range roles {
+		if r.obstacle == "" {
+			able = append(able, r.name)
+		} else if r.login || !slices.ContainsFunc(roles, func(r writerRole) bool { return r.login }) { // else it is a group
+			obstacles = append(obstacles, fmt.Sprintf("%s (role %q)", r.obstacle, r.name))
+		}
+	}
+	return able, obstacles, nil
+}
+
+// writers reads the agents' roles and the blocking transaction in one round trip.
+func (s *Store) writers(ctx context.Context) (roles []writerRole, held blocker, err error) {
+	var foreign []string
+	read := false
+	err = s.link.reading(ctx, glancing, func(in *session) error {
+		roles, foreign = nil, nil
+		in.queueEach(func(v [][]byte) error {
+			roles = append(roles, writerRole{string(v[0]), v[1][0] == 1, v[2][0] == 1, v[3][0] == 1, string(v[4])})
+			return nil
+		}, writersQuery)
+		in.queueScan([]any{&held.pid, &held.transaction}, blockerQuery, in.tenant, in.goal)
+		in.check(func() error { read = true; return nil })
+		in.queueEach(func(v [][]byte) error { foreign = append(foreign, string(v[0])); return nil }, otherTenantsQuery, in.tenant)
+		return nil
+	})
+	if code := codeOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) { // LoopX's own schema has no bindings
+		return nil, held, err
+	}
+	agents := slices.DeleteFunc(slices.Clone(roles), func(r writerRole) bool { return !r.runtime || slices.Contains(foreign, r.name) })
+	if len(agents) == 0 || slices.ContainsFunc(agents, func(r writerRole) bool { return r.own }) {
+		agents = slices.DeleteFunc(roles, func(r writerRole) bool { return !r.own })
+	}
+	return agents, held, nil
+}
