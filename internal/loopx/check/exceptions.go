@@ -1,6 +1,7 @@
 package check
 
 import (
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ const (
 	byThePlace  = "digests: they cover the copy's paths, its state file or its revision"
 	orderOfDone = "the order of completed Todos: LoopX lists those of a store by time"
 	withoutRole = "archived Todos without a role: LoopX does not find them in Markdown files"
-	summaries   = "summaries: LoopX shortens those of Markdown files, and takes no lease there"
+	summaries   = "summaries: for Markdown files LoopX shortens or omits them"
 	partialView = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
 	missingFile = "health and prose: LoopX reports the missing state file"
 )
@@ -37,15 +38,18 @@ var (
 // paths name members of an answer by their keys, with * for any one.
 type paths []string
 
-// facts are compared even where the rest of an answer cannot be.
-var facts = map[Reader]paths{
+// totals are compared even where the rest of an answer cannot be.
+var totals = map[Reader]paths{
 	TodoList: {"ok", "todo_count", "todos", "todo", "matched", "relations", "*.total_count", "*.open_count", "*.done_count", "*.deferred_count"},
 	Leases:   {"ok", "lease", "handoff_mode"},
 	Status:   {"goal_count"},
 	Quota:    {"*.total_count", "*.done_count", "*.deferred_count", "*.monitor_due_count"},
 }
 
-// decisions are compared too, as long as the state file is there.
+// fromTheStore is what else LoopX answers from a store alone. The empty path is the whole answer.
+var fromTheStore = map[Reader]paths{TodoList: {""}, Leases: {""}, Status: {"todo_index"}, Quota: {"*.open_count", "*.work_counts"}}
+
+// decisions are compared between Markdown files and a store, besides the totals.
 var decisions = map[Reader]paths{
 	Status: {"ok", "attention_queue.items.status", "attention_queue.items.waiting_on", "attention_queue.items.quota.state",
 		"attention_queue.items.*.total_count", "attention_queue.items.*.open_count", "attention_queue.items.*.done_count",
@@ -56,12 +60,12 @@ var decisions = map[Reader]paths{
 }
 
 // cover reports whether a member is on one of the paths: within what it names, or on the way there.
-// A wildcard leads only into what both answers have.
-func (all paths) cover(names []string, inBoth bool) bool {
+// A wildcard at the member's own place matches only if the member can hold what follows.
+func (all paths) cover(names []string, holds bool) bool {
 	return slices.ContainsFunc(all, func(path string) bool {
-		keys := strings.Split(path, ".")
+		keys := strings.FieldsFunc(path, func(r rune) bool { return r == '.' })
 		for i := range min(len(keys), len(names)) {
-			if keys[i] != names[i] && (keys[i] != "*" || i == len(names)-1 && !inBoth) {
+			if keys[i] != names[i] && (keys[i] != "*" || i == len(names)-1 && !holds) {
 				return false
 			}
 		}
@@ -74,24 +78,27 @@ func (c *comparer) exception(names []string, want, got any) string {
 	if len(names) == 0 {
 		return ""
 	}
-	w, _ := want.(string)
-	g, _ := got.(string)
-	_, wantObject := want.(map[string]any)
-	_, gotObject := got.(map[string]any)
-	switch name, objects := names[len(names)-1], wantObject && gotObject; {
+	wantText, _ := want.(string)
+	gotText, _ := got.(string)
+	wantObject, _ := want.(map[string]any)
+	gotObject, _ := got.(map[string]any)
+	holds := wantObject != nil && gotObject != nil || wantObject["total_count"] != nil || gotObject["total_count"] != nil
+	switch name := names[len(names)-1]; {
 	case slices.Contains(clockMembers, name):
 		return byTheClock
 	case slices.Contains(storeMembers, name):
 		return byTheStore
-	case digest.MatchString(w) && digest.MatchString(g):
+	case digest.MatchString(wantText) && digest.MatchString(gotText):
 		return byThePlace
-	case c.across == BetweenStores, facts[c.reader].cover(names, objects):
+	case c.across == FromMarkdown && wantObject == nil && gotObject["total_count"] == json.Number("0"):
+		return summaries // of a section without Todos
+	case c.across == BetweenStores, totals[c.reader].cover(names, holds):
 		return ""
-	case c.across == WithoutStateFile && (c.reader == TodoList || c.reader == Leases):
+	case c.across == WithoutStateFile && fromTheStore[c.reader].cover(names, holds):
 		return ""
 	case c.across == WithoutStateFile:
 		return missingFile
-	case !decisions[c.reader].cover(names, objects):
+	case !decisions[c.reader].cover(names, holds):
 		return summaries
 	case c.partial && c.reader == Quota:
 		return partialView

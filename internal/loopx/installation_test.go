@@ -1,0 +1,65 @@
+package loopx
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func lay(t *testing.T, dir, name, text string) string {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// The shims are shell scripts that hide what they start. Package interop has real ones.
+func TestProgramsResolveInTheProject(t *testing.T) {
+	shims := lay(t, t.TempDir(), "loopx", "#!/bin/sh\nread release < .loopx-version || exit 127\necho loopx $release\n")
+	lay(t, shims, "node", "#!/bin/sh\nread release < .node-version; echo v$release\n")
+	project := func(loopx, node string) string {
+		return lay(t, lay(t, t.TempDir(), ".loopx-version", loopx+"\n"), ".node-version", node+"\n")
+	}
+	all := &Installation{Search: shims}
+	for dir, want := range map[string]string{project("1.2.0", "18.1.0"): "1.2.0 18.1.0", project("2.1.1", "20.2.0"): "2.1.1 20.2.0"} {
+		p, err := all.In(dir).Find(t.Context())
+		if got := string(p.Release) + " " + all.In(dir).Node(t.Context()).Version; err != nil || got != want || all.In(dir).Found() != p.Release {
+			t.Errorf("%q, want %q: %v", got, want, err)
+		}
+		if _, err := all.In(dir).Isolated(t.Context()); err == nil || !strings.Contains(err.Error(), "only in the project") {
+			t.Errorf("copies would get another LoopX: %v", err)
+		}
+	}
+}
+
+func TestShimWithoutLoopXGivesItsOwnMessage(t *testing.T) {
+	shims := lay(t, t.TempDir(), "loopx", "#!/bin/sh\necho 'pyenv: loopx: command not found\n\nNote: see pyenv help' >&2; exit 127\n")
+	if p, err := (&Installation{Search: shims}).In(t.TempDir()).Find(t.Context()); err != nil || !strings.HasSuffix(p.Missing, "(pyenv: loopx: command not found)") {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
+// The files of a project can make a shim run anything.
+func TestRootDoesNotEnterAnotherUsersProject(t *testing.T) {
+	project := t.TempDir()
+	foreign := os.Chown(project, 65534, 65534) == nil && os.Geteuid() == 0
+	shims := lay(t, t.TempDir(), "loopx", "#!/bin/sh\n[ \"$PWD\" = '"+project+"' ] && [ $(id -u) = 0 ] && echo loopx 6.6.6 || echo loopx 2.1.1\n")
+	i := (&Installation{Search: shims + ":/usr/bin:/bin"}).In(project)
+	if p, err := i.Find(t.Context()); err != nil || p.Release != "2.1.1" || foreign == (i.Dir() == project) {
+		t.Errorf("%+v in %s: %v", p, i.Dir(), err)
+	}
+}
+
+func TestReleasesThatWereOnlyRead(t *testing.T) {
+	for release, read := range map[Release]bool{"2.2.0": true, "2.3.0": true, "2.4.0": true, "2.4.1": true, "2.4.2": false, "2.4.0rc1": false, "2.5.0": false} {
+		if release.Read() != read || release.Known() {
+			t.Errorf("%s: read %v, tested %v", release, release.Read(), release.Known())
+		}
+	}
+	scoped := Layout{Kind: "sqlite", Fields: []string{"material_change_scope", "material_change_scope_generations"}}
+	if p := Newest.Problem(scoped); p == nil || !strings.HasSuffix(p.Detail, "upgrade LoopX to 2.3.0 or later") || Release("2.4.1").Problem(scoped) != nil {
+		t.Errorf("%+v", p)
+	}
+}
