@@ -38,6 +38,8 @@ jobs:
           node-version: 24
       - run: python -m pip install loopx==2.1.1
       - run: go build ./...
+      - name: Compile the tests of the packages that differ by system
+        run: go vet -tags faultinject,installed ./internal/lockfile ./internal/pathname ./internal/platformtest ./internal/system
       - run: go test -v -tags faultinject,installed -skip PostgreSQL ./internal/platformtest
 
   # The whole suite, which is written for Linux.
@@ -51,5 +53,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the compatibility tests build earlier releases
-      - run: git config --global safe.directory '*' && apt-get update -qq && apt-get install -y -qq python3-venv
-      - run: .ci/run
+      - uses: actions/setup-node@v4 # Debian 12 has Node.js 18, which is too old for the linters
+        with:
+          node-version: 24
+      - run: git config --global safe.directory '*'
+      - run: .ci/run # installs the rest

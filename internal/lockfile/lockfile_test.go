@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -173,9 +174,11 @@ func TestWhatIsNoLockFileIsLeftAlone(t *testing.T) {
 		must(t, os.WriteFile(elsewhere, []byte("precious"), 0o600))
 		places := map[string]func() error{
 			"symbolic link": func() error { return os.Symlink(elsewhere, path) },
-			"named pipe":    func() error { return syscall.Mkfifo(path, 0o600) },
 			"directory":     func() error { return os.Mkdir(path, 0o700) },
 			"second name":   func() error { return os.Link(elsewhere, path) },
+		}
+		if runtime.GOOS != "windows" { // its named pipes are not in the file system
+			places["named pipe"] = exec.Command("mkfifo", path).Run
 		}
 		for name, take := range places {
 			if name == "second name" && family == lockfile.Marker {
