@@ -10,14 +10,14 @@ import (
 // however short. The zero count is no limit.
 type limits struct {
 	state, lease, folder   int // bytes
-	lines, boxes, metadata int // metadata is the bytes of one line
+	lines, boxes, todoLine int // todoLine is in bytes; a line of prose has no limit
 }
 
 var (
 	// admitted are the files that a migration may begin with (docs/locations.md).
-	admitted = limits{state: system.MaxState, lease: system.MaxMarker, folder: system.MaxFolder, lines: 1_000_000, boxes: 50_000, metadata: 1 << 20}
+	admitted = limits{state: system.MaxState, lease: system.MaxMarker, folder: system.MaxFolder, lines: 1_000_000, boxes: 50_000, todoLine: 1 << 20}
 	// watched leaves room for a display's markers and for later Todos.
-	watched = limits{state: 2 * admitted.state, lines: 2 * admitted.lines, boxes: 2 * admitted.boxes, metadata: 2 * admitted.metadata}
+	watched = limits{state: 2 * admitted.state, lines: 2 * admitted.lines, boxes: 2 * admitted.boxes, todoLine: 2 * admitted.todoLine}
 	// begun is what any release read. It must never be lowered: a migration could not be finished or rolled back.
 	begun = limits{state: system.MaxFile, lease: system.MaxFile}
 )
@@ -37,15 +37,16 @@ func (l limits) readState(path string) ([]byte, error) {
 	if count(text, "[ ]", "[x]", "[X]", "[-]") > l.boxes {
 		return nil, system.TooLarge(path, decimal(l.boxes)+" Todos")
 	}
-	if len(text) <= l.metadata {
+	if len(text) <= l.todoLine {
 		return text, nil
 	}
 	for i, line := range splitLines(text) {
-		if line.end-line.start <= l.metadata {
+		if line.end-line.start <= l.todoLine {
 			continue
 		}
-		if _, is := metadataBody(string(text[line.start:line.end])); is {
-			return nil, system.TooLarge(path, system.MiB(l.metadata)+" of Todo metadata in line "+decimal(i+1))
+		long := string(text[line.start:line.end])
+		if _, metadata := metadataBody(long); metadata || isTask(long) {
+			return nil, system.TooLarge(path, system.MiB(l.todoLine)+" a line of a Todo, in line "+decimal(i+1))
 		}
 	}
 	return text, nil

@@ -75,7 +75,7 @@ func TestLimitsOfAStateFile(t *testing.T) {
 	long := strings.Repeat("A", 1<<20)
 	for name, c := range map[string]struct{ more, limit string }{
 		"an embedded image": {"![](data:image/png;base64," + long + ")\n", ""},
-		"metadata":          {"  <!-- loopx:todo note=" + long + " -->\n", "1 MiB of Todo metadata in line 21"},
+		"metadata":          {"  <!-- loopx:todo note=" + long + " -->\n", "1 MiB a line of a Todo, in line 21"},
 		"lines":             {strings.Repeat("\n", 1_000_000), "1000000 lines"},
 		"check boxes":       {strings.Repeat("- [x] a\n", 50_000), "50000 Todos"},
 		"bytes":             {strings.Repeat(long, 16), "16 MiB"},
