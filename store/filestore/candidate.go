@@ -268,5 +268,9 @@ func CheckRow(row authority.Row) authority.Findings {
 			found = append(found, authority.Finding{Code: FindingDepth, Cursor: row.Cursor, Field: part.field, Detail: "nested deeper than LoopX reads back from a journal"})
 		}
 	}
+	const keys = 1 << 10 // and the cursor and revision
+	if size := keys + len(row.OperationID) + len(row.Projection) + len(row.Events) + len(row.Receipts); size > largestValue {
+		found = append(found, authority.Finding{Code: "commit_too_large", Cursor: row.Cursor, Field: "projection", Detail: "the commit " + errValueTooLarge.Error()})
+	}
 	return found
 }
