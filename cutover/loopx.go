@@ -60,6 +60,48 @@ func (a asked) liveForLoopX(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
+// liveForCopy plans a copy beside a live source. No agent works on that yet, so LoopX adds no hold,
+// but its trial lifts the one about added Todo fields.
+func (a asked) liveForCopy(ctx context.Context) (Plan, error) {
+	p, err := a.live(ctx)
+	if err != nil || !slices.ContainsFunc(p.Holds, addedFields) {
+		return p, err
+	}
+	c, err := a.f.checker(ctx)
+	if err != nil || c.Release == "" {
+		return p, err
+	}
+	projection, err := a.liveHead(ctx, p)
+	if err == nil {
+		_, err = judgeLoopX(ctx, c, &p, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: a.now.Observation.WriterFence.Schema}, projection, false)
+	}
+	return p, err
+}
+
+// addedFields reports whether a hold stands for Todo fields that a newer LoopX added.
+func addedFields(h hold.Hold) bool {
+	return h.Code == "contract_unknown" && h.Acceptable && !h.Accepted
+}
+
+// tryAddedFields lifts that hold from an inspection where a plan would lift it.
+func (f *Flow) tryAddedFields(ctx context.Context, seen *Inspection) error {
+	live := slices.IndexFunc(seen.Stores, func(s StoreInspection) bool { return s.Authority })
+	if live < 0 || !slices.ContainsFunc(seen.Holds, addedFields) {
+		return nil
+	}
+	c, err := f.checker(ctx)
+	if err != nil || c.Release == "" {
+		return err
+	}
+	p := Plan{Holds: slices.Clone(seen.Holds)}
+	l := loopx.Layout{Kind: seen.Stores[live].Kind, Selected: true, Fence: seen.Observation.WriterFence.Schema}
+	if _, err = judgeLoopX(ctx, c, &p, l, seen.Stores[live].Head.Projection, false); len(p.Holds) < len(seen.Holds) {
+		seen.Holds = p.Holds
+		seen.held(slices.DeleteFunc(seen.sight.Holds, addedFields))
+	}
+	return err
+}
+
 func (a asked) liveHead(ctx context.Context, p Plan) (authority.Canonical, error) {
 	if p.proved != nil && len(p.proved.Head) > 0 {
 		return p.proved.Head, nil
@@ -115,7 +157,7 @@ func judgeLoopX(ctx context.Context, c check.Checker, p *Plan, l loopx.Layout, p
 	if problem != nil || err != nil || projection == nil {
 		return problem, err
 	}
-	added := slices.IndexFunc(p.Holds, func(h hold.Hold) bool { return h.Code == "contract_unknown" && h.Acceptable && !h.Accepted })
+	added := slices.IndexFunc(p.Holds, addedFields)
 	if added >= 0 {
 		l = check.Local(l)
 	}

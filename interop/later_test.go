@@ -1,0 +1,138 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// imitate copies the installation of 2.1.1 as another release, with texts replaced in its sources, and returns its program.
+func imitate(t *testing.T, release string, replacements ...string) string {
+	t.Helper()
+	found, err := filepath.Glob(filepath.Join(environmentOf(newest), "lib", "*", "site-packages", "loopx"))
+	must(t, err)
+	prefix := t.TempDir()
+	packages := filepath.Join(prefix, "lib", "python3", "site-packages")
+	replacements = append(replacements, `__version__ = "`+newest+`"`, `__version__ = "`+release+`"`)
+	used := map[string]bool{}
+	must(t, filepath.WalkDir(found[0], func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		rel := strings.TrimPrefix(path, filepath.Dir(found[0]))
+		if filepath.Ext(path) == ".pyc" {
+			return err
+		}
+		for i := 0; i < len(replacements); i += 2 {
+			if from := []byte(replacements[i]); bytes.Contains(text, from) && (!strings.Contains(replacements[i], "material_change") || strings.Contains(path, "coordination_state_contract")) {
+				text, used[replacements[i]] = bytes.ReplaceAll(text, from, []byte(replacements[i+1])), true
+			}
+		}
+		layFile(t, packages+rel, text)
+		return err
+	}))
+	if len(used) != len(replacements)/2 {
+		t.Fatalf("only %v were found", used)
+	}
+	must(t, os.Mkdir(filepath.Join(packages, "loopx-"+release+".dist-info"), 0o700))
+	python, path := filepath.Join(environmentOf(newest), "bin", "python"), filepath.Join(prefix, "bin", "loopx")
+	layFile(t, path, []byte("#!"+python+"\nimport sys\nsys.path.insert(0, '"+packages+"')\nfrom loopx.entrypoint import main\nsys.exit(main())\n"))
+	must(t, os.Chmod(path, 0o700))
+	// Without bytecode each command would compile the package again.
+	command(t, nil, "sh", "-c", `"$0" -m compileall -q "$1" >&2; echo '{}'`, python, packages).done(t)
+	return path
+}
+
+// withScopes is LoopX 2.4 as far as its source is known: Todos have two more fields.
+func withScopes(t *testing.T) string {
+	return imitate(t, "2.4.1",
+		`"material_change_generation",`, `"material_change_generation", "material_change_scope", "material_change_scope_generations",`,
+		`'material_change_generation',`, `'material_change_generation', 'material_change_scope', 'material_change_scope_generations',`,
+		"  [\"completion_receipt_id\"],\n];", "  [\"completion_receipt_id\"],\n  [\"material_change_scope\", \"material_change_scope_generations\"],\n];")
+}
+
+func TestLongLaterRelease(t *testing.T) {
+	t.Parallel()
+	later := withScopes(t)
+	upgrade := func(d *desk) { d.release, d.path = "2.4.1", later }
+
+	t.Run("Markdown", func(t *testing.T) {
+		d := markdownDesk(t, newest)
+		upgrade(d)
+		d.move(cutoverTo("sqlite:", "--writers-stopped")...)
+		d.works("sqlite_v0")
+	})
+
+	journal := func(t *testing.T) *desk {
+		d := markdownDesk(t, newest)
+		d.ownImport()
+		upgrade(d)
+		d.works("file_v0")
+		if text, err := os.ReadFile(d.journal()); err != nil || !bytes.Contains(text, []byte("material_change_scope_generations")) {
+			t.Fatalf("the head does not declare the new fields: %v", err)
+		}
+		return d
+	}
+	t.Run("journal", func(t *testing.T) {
+		d := journal(t)
+		d.tool("inspect").done(t)
+		preview := d.tool(cutoverTo("sqlite:")...).done(t)
+		if preview.saysOfLoopX(t, "compatible", "worked on a disposable copy"); !strings.Contains(preview.text, "are copied unchanged") {
+			t.Errorf("no note names the fields: %s", preview.text)
+		}
+		d.refuses(cutoverTo("sqlite:", "--no-loopx-check"), "contract_unknown", "material_change_scope")
+		d.run(program(t, built), "--registry", d.registry(), "--output=json", "cutover", "--all", "--to=sqlite", "--max-stall=2m", "--yes").done(t)
+		d.works("sqlite_v0")
+		d.move("rollback")
+		d.works("file_v0")
+		for _, step := range [][]string{{"import", "--to=sqlite:"}, {"freeze"}, {"import"}, {"compare"}, {"promote"}} {
+			d.execute(step...).done(t)
+		}
+		d.works("sqlite_v0")
+
+		d.wrap(`case "$*" in */file/*" todo add "*) echo '{"ok":false,"error":"disk on fire"}'; exit 1; esac; exec "$real" "$@"`)
+		if a := d.tool("rollback"); a.exit != 3 || !strings.Contains(a.text, "disk on fire") || strings.Contains(a.text, newest) {
+			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head: %s", a.text)
+		}
+		d.install(newest)
+		if a := d.tool("status", "--check-loopx"); !strings.Contains(a.text, "upgrade LoopX to 2.3.0 or later") {
+			t.Error(a.text)
+		}
+	})
+
+	t.Run("PostgreSQL", func(t *testing.T) {
+		h := newHost(journal(t).goal, newSharedServer(t, "v0"))
+		h.release = later
+		h.followsThePage()
+	})
+}
+
+func TestLongReleaseThatExecRefuses(t *testing.T) {
+	t.Parallel()
+	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
+	h.release = imitate(t, "2.4.1", "openLocalAuthorityStoreHandle", "openAuthorityHandle")
+	h.plain("todo", "list").done(t)
+	if a := h.operate("rehearse", "--arms=postgresql", "--operations=1"); a.exit != 4 || !strings.Contains(a.text, "loopx_hook_mismatch") {
+		t.Errorf("the rehearsal: %s", a.text)
+	}
+	before := fixture.TreeHash(t, h.root)
+	if a := h.operate("cutover", "--to", h.server.operator); a.exit != 3 || !strings.Contains(a.text, `"code": "loopx_hook_mismatch"`) {
+		t.Errorf("the preview: %s", a.text)
+	}
+	fixture.Unchanged(t, h.root, before)
+	h.moveToServer()
+	if a := h.asAgent("todo", "list"); a.reason() != "loopx_hook_mismatch" {
+		t.Errorf("exec: %s", a.text)
+	}
+	if a := h.operate("status"); a.is("facts", "loopx", "reason_code") != "loopx_hook_mismatch" || a.is("facts", "agents_can") == "read and write" {
+		t.Errorf("status: %s", a.text)
+	}
+}
