@@ -90,6 +90,7 @@ platforms:
 		export GOOS="$${platform%/*}" GOARCH="$${platform#*/}"; \
 		$(GO) build ./... && $(GO) vet $$(find . -name "*_$$GOOS.go" -not -path './.*' -printf '%h\n' | sort -u) || exit 1; \
 	done
+	GOOS=windows GOARCH=amd64 $(GO) vet -tags faultinject ./internal/lockfile
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./internal/system
 
 vet:
@@ -176,7 +177,7 @@ golden:
 # Each LoopX command starts Python and Node.js. The short run leaves out whole days of work, most
 # releases, and Goals that take the same path as another. A failed installation or a skip is a failure.
 LONG_INTEROP := DayOnPostgreSQL|ExecByRelease|RehearsalFromPostgreSQL|UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|RollbackDiesBeforeItFroze|TamperedArchives|Contradictions
-interop-short: INTEROP_FLAGS := -skip '^(TestInterop($(LONG_INTEROP))|TestRehearsalWithLoopX|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropForward$$/^v0'
+interop-short: INTEROP_FLAGS := -skip '^(TestInterop($(LONG_INTEROP))|TestLong.*|TestRehearsalWithLoopX|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropForward$$/^v0'
 interop: TIMEOUT := 90m
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null

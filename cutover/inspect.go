@@ -94,6 +94,9 @@ func (i *Inspection) held(holds []hold.Hold) {
 // Foresee previews the first way of an inspection, so that the inspection says what the printed line
 // would say. The holds of that preview join those of the inspection; any other refusal is returned.
 func (f *Flow) Foresee(ctx context.Context, seen *Inspection) error {
+	if err := f.tryAddedFields(ctx, seen); err != nil {
+		return err
+	}
 	if len(seen.Next) == 0 || commands()[seen.Next[0].Do.Command].plan == nil {
 		return nil
 	}

@@ -41,7 +41,7 @@ func (a asked) imports(ctx context.Context) (p Plan, err error) {
 		if err := a.sameTarget(); err != nil {
 			return Plan{}, err
 		}
-		p, err = a.live(ctx)
+		p, err = a.liveForCopy(ctx)
 		p.Effects = []string{"leave the source live: it stays the authority"}
 	} else {
 		p, err = a.newPlan(), errors.Join(side.CannotFollow(a.r.Follow), frozenAs(a.now, m))

@@ -79,7 +79,8 @@ func (l leg) bind(ctx context.Context) error {
 	case l.to.Traits().Files:
 		holds = hold.OpenWork(behind.Head, l.w.f.Now())
 	case !l.back:
-		holds = hold.Head(behind.Head, l.w.f.Place.GoalID(), behind.Identity)
+		// Added Todo fields are copied exactly; whether LoopX reads them was the plan's question.
+		holds = slices.DeleteFunc(hold.Head(behind.Head, l.w.f.Place.GoalID(), behind.Identity), addedFields)
 	}
 	if left := hold.Unaccepted(holds, l.w.m.Accepted, false); len(left) > 0 {
 		refusal := hold.Refuse(hold.KindRefused, left[0].Code,
