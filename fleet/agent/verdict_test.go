@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func TestAnOutageFailsTheCheckAfterAMinute(t *testing.T) {
@@ -101,6 +102,23 @@ func TestASoakInPostgreSQLSaysWhetherAgentsWrote(t *testing.T) {
 		p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Cursor: "231", Ended: &noon, Destination: "db", Missing: []fleet.Check{fleet.CheckUse}}
 		if a.look(t.Context(), "r1", 1); p.item.Progress.State != fleet.Settled || p.item.Progress.Code != want {
 			t.Errorf("%s: %+v", status, p.item.Progress)
+		}
+	}
+}
+
+func TestTheRealProgramOnAHostWithoutLoopX(t *testing.T) {
+	t.Parallel()
+	a, folder := surveyor(t)
+	a.Registries["harbour"] = folder + "/registry.json"
+	p := a.ledger.(*paper)
+	g, _ := a.goal("harbour", fixture.HistoryGoal)
+	for loopx, missing := range map[string]bool{"": true, "none": false} {
+		a.program.Env = []string{"PATH=" + t.TempDir(), "HOME=" + t.TempDir(), "LOOPX_MIGRATE_LOOPX=" + loopx}
+		g.Env = a.program.Env
+		a.survey(t.Context(), false)
+		answer, line := a.preview(t.Context(), g, p.item, p.plan)
+		if stands(answer, "loopx_unreachable") != missing || (line == nil) != missing || strings.Contains(a.seen.trouble(), "no LoopX") != missing {
+			t.Errorf("with LoopX %q: host problem %q, preview %+v", loopx, a.seen.trouble(), answer)
 		}
 	}
 }
