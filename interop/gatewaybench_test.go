@@ -48,11 +48,47 @@ func BenchmarkGateway(b *testing.B) {
 	for _, agent := range agents {
 		agent.wait(b).done(b)
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", gateway.cmd.Process.Pid))
+	b.ReportMetric(peakMiB(b, gateway.cmd.Process.Pid), "peak-MiB")
+}
+
+func peakMiB(b *testing.B, pid int) float64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	must(b, err)
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
 	var kiB float64
 	_, err = fmt.Sscan(peak, &kiB)
 	must(b, err)
-	b.ReportMetric(kiB/1024, "peak-MiB")
+	return kiB / 1024
+}
+
+// BenchmarkService compares todo add on a joined host, at a round trip of 40 ms, with the same
+// command on the serving host. It then reports the service's peak memory under 16 agents on two
+// hosts. Run it with -benchtime=9x.
+func BenchmarkService(b *testing.B) {
+	desk := newService(withAgents(b, "ana"), nil)
+	laptop, other := desk.add("laptop", "ben"), desk.add("other", "cy")
+	hosts := []*host{desk.host, laptop.host}
+	for i, h := range append(hosts, other.host) {
+		h.asAgent(addTodo(fmt.Sprint("warm-", i))...).done(b)
+	}
+	laptop.link.delay.Store(int64(20 * time.Millisecond))
+	var times [2][]float64
+	for round := 0; b.Loop(); round++ {
+		for i, h := range hosts {
+			began := time.Now()
+			h.asAgent(addTodo(fmt.Sprint("timed-", i, "-", round))...).done(b)
+			times[i] = append(times[i], time.Since(began).Seconds())
+		}
+	}
+	median := func(i int) float64 { return slices.Sorted(slices.Values(times[i]))[len(times[i])/2] }
+	b.ReportMetric(1000*median(0), "add-local-ms")
+	b.ReportMetric(median(1)/median(0), "add-joined/local")
+	var agents []*process
+	for i := range 16 {
+		agents = append(agents, []joinedHost{laptop, other}[i%2].startAgent(addTodo(fmt.Sprint("crowd-", i))...))
+	}
+	for _, agent := range agents {
+		agent.wait(b).done(b)
+	}
+	b.ReportMetric(peakMiB(b, desk.running.Process.Pid), "peak-MiB")
 }

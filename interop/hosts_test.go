@@ -131,7 +131,9 @@ type host struct {
 func newHost(g goal, s *sharedServer) *host {
 	h := &host{goal: g, server: s, release: installed.loopx, home: publicDir(g.t)}
 	h.env = []string{"HOME=" + h.home, "TMPDIR=" + h.home, "LOOPX_MIGRATE_HOST_ID=" + h.home, "LOOPX_EFFECT_RUNTIME_IDLE_MS=300000"}
-	h.agent = h.connected(s.agents, "exec", "--")
+	if h.agent = []string{program(g.t, built), "exec", "--"}; s != nil {
+		h.agent = h.connected(s.agents, "exec", "--")
+	}
 	return h
 }
 
@@ -201,10 +203,23 @@ func awaitListening(t testing.TB, service *process) {
 }
 
 // isolate gives the host a network namespace from which only the server can be reached.
-// The short form also runs without the privilege for that.
 func (h *host) isolate() *host {
 	h.t.Helper()
 	address := fmt.Sprint("127.0.0.1:", h.server.Port())
+	if listener := h.ownNetwork(address); listener != nil {
+		go func() {
+			for inside, err := listener.Accept(); err == nil; inside, err = listener.Accept() {
+				go relayTo(address, inside)
+			}
+		}()
+	}
+	return h
+}
+
+// ownNetwork gives the host a network namespace and listens there. The short form also runs
+// without the privilege for that, and then gets nil.
+func (h *host) ownNetwork(address string) net.Listener {
+	h.t.Helper()
 	var listener net.Listener
 	ready := make(chan error)
 	go func() {
@@ -220,16 +235,11 @@ func (h *host) isolate() *host {
 	err := <-ready
 	if errors.Is(err, os.ErrPermission) && !fixture.Long() {
 		h.t.Log("the hosts share a network namespace:", err)
-		return h
+		return nil
 	}
 	must(h.t, err)
 	h.t.Cleanup(func() { must(h.t, listener.Close()) })
-	go func() {
-		for inside, err := listener.Accept(); err == nil; inside, err = listener.Accept() {
-			go relayTo(address, inside)
-		}
-	}()
-	return h
+	return listener
 }
 
 func enterNewNetwork() error {

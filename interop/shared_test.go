@@ -193,17 +193,7 @@ func TestInteropDayOnPostgreSQL(t *testing.T) {
 		h := newHost(w.goal, newSharedServer(t, format)).isolate()
 		h.env = append(h.env, "HOME="+installed.home) // answers name it
 		h.moveToServer()
-		var got []answer
-		for _, line := range slices.Concat(w.scripts["day"], w.scripts["evening"], w.scripts["night"]) {
-			equals := slices.Index(line, "=")
-			a := h.asAgent(w.filledIn(line[equals+1:])...)
-			a.argv = a.argv[len(h.enter)+len(h.agent):]
-			if equals > 0 {
-				w.todos[line[0]] = a.is("todo_id")
-			}
-			got = append(got, a)
-		}
-		sameDay(t, want, got)
+		sameDay(t, want, h.lives(w))
 		h.execute("rollback")
 		if back := h.plain("todo", "list").done(t); !reflect.DeepEqual(standing(back), standing(want[len(want)-1])) {
 			t.Errorf("after the rollback from %s: %v", format, standing(back))

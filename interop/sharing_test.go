@@ -64,7 +64,7 @@ func TestInteropSharingThroughPostgreSQL(t *testing.T) {
 	if !strings.Contains(south.stateFile(), three) {
 		t.Errorf("project did not write %s", three)
 	}
-	if status := south.start(south.agent, own, []string{"status"}).wait(t).done(t); status.is("facts", "agents_can") == "nothing" {
+	if status := south.start(south.agent, own, []string{"status"}).wait(t).done(t); !strings.Contains(fmt.Sprint(status.at("facts", "health", "evidence")), "agents") {
 		t.Errorf("status through the gateway: %s", status.text)
 	}
 

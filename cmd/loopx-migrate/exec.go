@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -20,7 +21,7 @@ import (
 
 func (e *env) execCommand() *cli.Command {
 	return &cli.Command{
-		Name: "exec", Usage: "run LoopX, an agent or a shell with access to Goals in PostgreSQL", ArgsUsage: "COMMAND...",
+		Name: "exec", Usage: "run LoopX, an agent or a shell with access to shared Goals", ArgsUsage: "COMMAND...",
 		Description: "Put -- before the command. Its streams, signals and exit status pass through.\n" +
 			"Database credentials are removed from its environment, but a process of the\n" +
 			"same user can still find them. exec loads a hook that LoopX does not support.",
@@ -31,14 +32,11 @@ func (e *env) execCommand() *cli.Command {
 	}
 }
 
-func (e *env) exec(_ context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	if err := gateway.Supported(); err != nil {
-		return nil, err
-	}
+func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if e.typedGlobal("timeout") {
 		return nil, usage("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
 	}
-	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Server: g.postgres, Explicit: e.typedGlobal("postgres"),
+	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.typedGlobal("postgres"),
 		Gateway: slices.Concat([]string{e.self}, e.given, []string{"--timeout=0s", "exec-gateway"})}
 	var err error
 	if launch.Path, err = exec.LookPath(launch.Argv[0]); err != nil {
@@ -53,13 +51,34 @@ func (e *env) exec(_ context.Context, c *cli.Context, g globals) (*answer.Answer
 		}
 	}
 	program := g.loopx
-	if filepath.Base(launch.Path) == "loopx" && program != loopx.None {
+	if strings.TrimSuffix(filepath.Base(launch.Path), ".exe") == "loopx" && program != loopx.None {
 		program = launch.Path
 	}
 	if err := e.checkHook(program); err != nil {
 		return nil, err
 	}
-	return nil, launch.Exec()
+	if root := e.defaultRoot(g); root != "" {
+		launch.Config.Follow = root
+		own := g.ownLoopX()
+		own.Program = program
+		if err := own.SyncAgents(ctx, root); err != nil {
+			e.progress.Warn("Cannot register the service's agents: " + hold.AsRefusal(err).Sentence)
+		}
+	}
+	status, err := launch.Exec()
+	if err != nil {
+		return nil, err
+	}
+	return &answer.Answer{Shown: true, Refusal: &hold.Refusal{Kind: hold.Kind(status)}}, nil
+}
+
+// defaultRoot is the runtime root that LoopX would use here, if there is one. The command may name another.
+func (e *env) defaultRoot(g globals) string {
+	set, err := goals.Open(g.Choice, e.surroundings)
+	if err != nil {
+		return ""
+	}
+	return set.Root
 }
 
 func (e *env) typedGlobal(flag string) bool {
@@ -86,7 +105,7 @@ func (e *env) execGatewayCommand() *cli.Command {
 			if err != nil {
 				return nil, usage("argument_invalid", "%q is not a process id", c.Args().First())
 			}
-			return &answer.Answer{Status: answer.Done}, gateway.ServeParent(ctx, parent, gateway.Config{Stores: e.stores, Server: g.postgres})
+			return &answer.Answer{Status: answer.Done}, gateway.ServeParent(ctx, parent, gateway.Config{Stores: e.stores, Server: g.postgres, Follow: e.defaultRoot(g)})
 		}),
 	}
 }

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"net"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -14,18 +16,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func (e *env) gatewayCommand() *cli.Command {
 	return &cli.Command{
-		Name: "gateway", Usage: "serve Goals in PostgreSQL to the agents of this host",
+		Name: "gateway", Usage: "serve Goals to this host's agents, and with --listen to other hosts",
 		Description: "The gateway holds the database credential and serves the Goals that the\n" +
 			"selectors of its runtime root name. Agents reach it with exec --socket, or\n" +
-			"with the variables of --print-env. They load a hook that LoopX does not support.",
+			"with the variables of --print-env. They load a hook that LoopX does not support.\n" +
+			"With --listen it also serves invited hosts over TLS, from any store.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "socket", Usage: "listen at this `PATH` (default: ~/.local/state/loopx-migrate/gateway.sock)"},
+			&cli.StringFlag{Name: "listen", Usage: "also serve invited hosts at this `HOST:PORT`; :7420 means every interface"},
+			&cli.StringFlag{Name: "tls-cert", Usage: "with --listen: a PEM `FILE` to use instead of a self-signed certificate"},
+			&cli.StringFlag{Name: "tls-key", Usage: "the private key of --tls-cert, a PEM `FILE`"},
 			&cli.StringSliceFlag{Name: "allow-user", Usage: "also admit this `USER`, a name or a number; can be repeated"},
 			&cli.BoolFlag{Name: "print-env", Usage: "install the hook for this user and print the variables that agents need"},
 			&cli.BoolFlag{Name: "print-unit", Usage: "print a systemd unit for this command"},
@@ -42,6 +49,10 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	switch {
 	case c.Bool("print-env") && (c.Bool("print-unit") || c.IsSet("allow-user")):
 		return nil, usage("flags_exclude", "--print-env goes with neither --print-unit nor --allow-user")
+	case c.IsSet("listen") && (c.Bool("print-env") || !isListenAddress(c.String("listen"))):
+		return nil, usage("flag_value", "--listen takes HOST:PORT or :PORT, and does not go with --print-env")
+	case (c.String("tls-cert") == "") != (c.String("tls-key") == "") || c.IsSet("tls-cert") && !c.IsSet("listen"):
+		return nil, usage("flag_without_effect", "--tls-cert and --tls-key go together, and with --listen")
 	case c.IsSet("run-as") && !c.Bool("print-unit"):
 		return nil, usage("flag_without_effect", "--run-as goes with --print-unit only")
 	case c.IsSet("allow-user") && !c.IsSet("socket") && !c.IsSet("run-as"):
@@ -59,34 +70,84 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	socket, err := gatewaySocket(c)
-	if err != nil {
-		return nil, err
-	}
 	if c.Bool("print-unit") {
-		return e.gatewayUnit(c, g, served.Root, socket), nil
-	}
-	listener, err := gateway.Listen(socket)
-	if err != nil {
-		return nil, err
+		return e.gatewayUnit(c, g, served.Root)
 	}
 	e.progress.Mute() // a signal is the normal end
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
-	go gateway.GuardAgents(ctx)
-	log.Info("listening", "socket", socket, "runtime_root", served.Root)
-	if err := gateway.Serve(ctx, listener, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
+	if err := serve(ctx, c, g, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil
 }
 
-// storesOf opens the stores of a Goal. Commands that only read its current state also work on a
-// host where only a gateway has the database credential.
-func (e *env) storesOf(place authority.Place) side.Stores {
-	if len(e.words) > 0 && slices.Contains([]string{"status", "goals", "project"}, e.words[0]) {
-		return gateway.Fallback(e.stores, place, e.getenv)
+func isListenAddress(address string) bool {
+	_, port, err := net.SplitHostPort(address)
+	_, outOfRange := strconv.ParseUint(port, 10, 16)
+	return err == nil && outOfRange == nil
+}
+
+// serve opens the socket and the port, and serves until ctx ends or one of them fails.
+func serve(ctx context.Context, c *cli.Context, g globals, config gateway.Config) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var servers []func() error
+	where := []any{"runtime_root", config.Root}
+	socket, err := gatewaySocket(c)
+	var local net.Listener
+	if err == nil {
+		local, err = gateway.Listen(socket)
 	}
-	return e.stores
+	switch {
+	case err == nil:
+		defer func() { _ = local.Close() }() // Serve has closed it, unless the port was unusable
+		where = append([]any{"socket", socket}, where...)
+		servers = append(servers, func() error { return gateway.Serve(ctx, local, config) })
+	case c.IsSet("listen") && !c.IsSet("socket"): // nobody asked for it
+		config.Log.Warn("serving other hosts only", "reason", hold.AsRefusal(err).Sentence)
+	default:
+		return err
+	}
+	if c.IsSet("listen") {
+		certificate, err := gateway.Certificate(config.Root, c.String("tls-cert"), c.String("tls-key"))
+		if err != nil {
+			return err
+		}
+		remote, err := gateway.ListenTCP(c.String("listen"))
+		if err != nil {
+			return err
+		}
+		if err := gateway.Publish(config.Root, certificate); err != nil {
+			return errors.Join(err, remote.Close())
+		}
+		where = append(where, "address", remote.Addr().String())
+		servers = append(servers, func() error { return gateway.ServeTLS(ctx, remote, certificate, config) })
+	}
+	go gateway.GuardAgents(ctx)
+	go g.ownLoopX().KeepAgents(ctx, config.Root, func(err error) {
+		config.Log.Warn("cannot register the service's agents", "reason", hold.AsRefusal(err).Sentence)
+	})
+	config.Log.Info("listening", where...)
+	ended := make(chan error)
+	for _, server := range servers {
+		go func() { ended <- server() }()
+	}
+	var failures []error
+	for range servers {
+		failures = append(failures, <-ended)
+		cancel()
+	}
+	return errors.Join(failures...)
+}
+
+// storesOf opens the stores of a Goal. Commands that only read its current state also work on a
+// host where only a gateway has the database credential or the token.
+func (e *env) storesOf(place authority.Place) side.Stores {
+	stores := gateway.Linked(e.stores, place)
+	if len(e.words) > 0 && slices.Contains([]string{"status", "goals", "project"}, e.words[0]) {
+		return gateway.Fallback(stores, place, e.getenv)
+	}
+	return stores
 }
 
 func (e *env) gatewayEnvironment(c *cli.Context, g globals) (*answer.Answer, error) {
@@ -104,7 +165,11 @@ func (e *env) gatewayEnvironment(c *cli.Context, g globals) (*answer.Answer, err
 	return &answer.Answer{Status: answer.Done, Raw: []byte(text), Facts: map[string]any{"environment": text}}, nil
 }
 
-func (e *env) gatewayUnit(c *cli.Context, g globals, root, socket string) *answer.Answer {
+func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answer, error) {
+	socket, err := gatewaySocket(c)
+	if err != nil {
+		return nil, err
+	}
 	argv := []string{e.self, "gateway", "--timeout=0s", "--runtime-root=" + root, "--socket=" + socket}
 	if g.postgres != "" {
 		argv = append(argv, "--postgres="+g.postgres)
@@ -112,8 +177,21 @@ func (e *env) gatewayUnit(c *cli.Context, g globals, root, socket string) *answe
 	for _, name := range c.StringSlice("allow-user") {
 		argv = append(argv, "--allow-user="+name)
 	}
+	if c.IsSet("listen") {
+		argv = append(argv, "--listen="+c.String("listen"))
+	}
+	for _, flag := range []string{"tls-cert", "tls-key"} {
+		if c.String(flag) == "" {
+			continue
+		}
+		path, err := filepath.Abs(c.String(flag))
+		if err != nil {
+			return nil, err
+		}
+		argv = append(argv, "--"+flag+"="+path)
+	}
 	text := gateway.Unit(argv, c.String("run-as"))
-	return &answer.Answer{Status: answer.Done, Raw: []byte(text), Facts: map[string]any{"unit": text}}
+	return &answer.Answer{Status: answer.Done, Raw: []byte(text), Facts: map[string]any{"unit": text}}, nil
 }
 
 func gatewaySocket(c *cli.Context) (path string, err error) {

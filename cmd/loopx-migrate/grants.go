@@ -2,13 +2,17 @@ package main
 
 import (
 	"context"
+	"strconv"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/sharing"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -24,21 +28,31 @@ func (e *env) grantCommand() *cli.Command {
 
 func (e *env) revokeCommand() *cli.Command {
 	return &cli.Command{
-		Name: "revoke", Usage: "withdraw a grant, from this moment on", ArgsUsage: "PRINCIPAL",
-		Description: "The principal then gets permission_denied, also for operations that had succeeded.\n" +
+		Name: "revoke", Usage: "withdraw a grant, or end a host's access", ArgsUsage: "NAME",
+		Description: "NAME is a principal or an invited host. A principal then gets permission_denied,\n" +
+			"also for operations that had succeeded; a host is refused at its next call.\n" +
 			"The grant of the runtime root's owner cannot be withdrawn.",
 		Flags: executeFlags(), Action: e.changing(e.changeGrants),
 	}
 }
 
 func (e *env) grantsCommand() *cli.Command {
-	return &cli.Command{Name: "grants", Usage: "list who may change this Goal", Action: e.onGoal(e.grants)}
+	return &cli.Command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.onGoal(e.grants)}
 }
 
 func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	flow, err := e.flow(g)
 	if err != nil {
 		return nil, err
+	}
+	if name := c.Args().First(); r.Command == cutover.CommandRevoke && !strings.Contains(name, ":") {
+		if hosts, err := gateway.LoadHosts(flow.Place); err != nil || len(hosts.Hosts) > 0 {
+			r.Principal = name
+			result, err := sharing.Revoke(ctx, flow, r)
+			return e.resultAnswer(r, result), err
+		}
+		return &answer.Answer{Next: append(e.words[:len(e.words)-1:len(e.words)-1], "os:"+name)},
+			usage("argument_invalid", "no host was invited to this Goal; os:%s is a user of this machine, and role:%[1]s a role of the database", name)
 	}
 	if r.Principal, err = principalOf(r.Command, c.Args().First(), flow); err != nil {
 		return nil, err
@@ -75,7 +89,43 @@ func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, err
 		"holders", append([]manifest.GrantChange{}, list.Holders...),
 		"changes", append([]manifest.GrantChange{}, list.Changes...))
 	a.Show(screen.Pairs("YOU", "principal", flow.Principal), view.Grants(list.Owner, list.Holders), view.GrantChanges(list.Changes))
-	return a, nil
+	return a, showHosts(a, flow)
+}
+
+// showHosts adds the hosts that were invited to the service, and the end of their trail.
+func showHosts(a *answer.Answer, flow *cutover.Flow) error {
+	const shownEvents = 10
+	hosts, err := gateway.LoadHosts(flow.Place)
+	if err != nil || len(hosts.Hosts) == 0 {
+		return err
+	}
+	events, err := gateway.Trail(flow.Place)
+	if err != nil {
+		return err
+	}
+	counts := map[[2]string]int{}
+	for _, event := range events {
+		counts[[2]string{event.Host, event.Event}]++
+	}
+	table := screen.Table{Title: "HOSTS", Head: []string{"host", "state", "agents", "commits", "refusals", "invited at"}}
+	var facts []map[string]any
+	for _, host := range hosts.Hosts {
+		if hosts.Named(host.Name).Invitation != host.Invitation {
+			continue // an earlier host of that name
+		}
+		state, commits, refusals := host.State(flow.Now()), counts[[2]string{host.Name, "commit"}], counts[[2]string{host.Name, "refused"}]
+		table.Add(host.Name, state, strings.Join(host.Agents, ", "), strconv.Itoa(commits), strconv.Itoa(refusals), host.InvitedAt.Format(screen.TimeLayout))
+		facts = append(facts, map[string]any{"name": host.Name, "state": state, "agents": host.Agents, "commits": commits, "refusals": refusals,
+			"invited_by": host.InvitedBy, "invited_at": host.InvitedAt})
+	}
+	events = append([]gateway.Event{}, events[max(0, len(events)-shownEvents):]...)
+	trail := screen.Table{Title: "latest events", Head: []string{"at", "host", "event", "reason", "operation"}}
+	for _, event := range events {
+		trail.Add(event.At.Format(screen.TimeLayout), event.Host, event.Event, string(event.Reason), event.OperationID)
+	}
+	a.Fact("hosts", facts, "trail", events)
+	a.Show(table, trail)
+	return nil
 }
 
 // permitted asks for a grant on the Goal where the flags name one with its runtime root.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"strconv"
 	"sync"
 	"time"
@@ -15,12 +14,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Description is what a gateway says of a Goal.
 type Description struct {
 	Glance authority.Glance `json:"glance"`
+	Store  authority.Kind   `json:"store"`   // that holds it
+	Skew   time.Duration    `json:"skew_ns"` // the server's clock minus the asking host's
+	// The rest comes from a service only.
+	Host      string   `json:"host,omitempty"` // the asking one
+	Agents    []string `json:"agents,omitempty"`
+	Objective string   `json:"objective,omitempty"` // for a host that is joining
 }
 
 func (d Description) answer() (object, error) {
@@ -58,7 +64,11 @@ func (c *client) ask(ctx context.Context, request object, expected string) (cano
 	if err == nil && canonical.Kind(line) != canonical.Object {
 		err = errors.New("malformed answer")
 	}
-	failure := &authority.Error{Verb: "read", Kind: c.Kind(), Goal: c.GoalID(), Class: authority.ClassUnavailable, Reason: "gateway_unreachable", Err: err}
+	failure := &authority.Error{Verb: "read", Kind: c.Kind(), Goal: c.GoalID(), Class: authority.ClassUnavailable, Reason: "gateway_unreachable",
+		Detail: "the gateway does not answer", Err: err}
+	if _, is := errors.AsType[*hold.Refusal](err); is {
+		return nil, err
+	}
 	if refused, is := errors.AsType[*authority.Error](err); is {
 		failure.Class, failure.Reason, failure.Detail, failure.Err = refused.Class, refused.Reason, refused.Detail, refused.Err
 	}
@@ -118,13 +128,27 @@ func (c *client) Scan(ctx context.Context, after authority.Cursor, limit int) (a
 	return page, nil
 }
 
-// CheckCommit reports whether the Goal takes commits. The request itself is not examined.
-func (c *client) CheckCommit(ctx context.Context, _ authority.CommitRequest) error {
-	d, err := c.describe(ctx, 0)
-	if err == nil && !d.Glance.Open {
-		return frozen(d.Glance)
+// Writability is the gateway's own test of whether it could commit for this host.
+func (c *client) Writability(ctx context.Context) (r writable.Report, err error) {
+	answer, err := c.ask(ctx, c.request("check"), "checked")
+	if err != nil {
+		return r, err
 	}
-	return err
+	return r, json.Unmarshal(answer["report"], &r)
+}
+
+func checked(r writable.Report, err error) (object, error) {
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(r)
+	return reply("checked").raw("report", text), err
+}
+
+// ClockSkew is the server's time minus this host's.
+func (c *client) ClockSkew(ctx context.Context) (time.Duration, error) {
+	d, err := c.describe(ctx, 0)
+	return d.Skew, err
 }
 
 func notThroughGateway() error {
@@ -135,6 +159,10 @@ func (c *client) Commit(context.Context, authority.CommitRequest) (authority.App
 	return authority.Applied{}, notThroughGateway()
 }
 
+func (c *client) CheckCommit(context.Context, authority.CommitRequest) error {
+	return notThroughGateway()
+}
+
 func (c *client) Audit(context.Context, *authority.Bookmark, func(authority.Row) error) (authority.Lineage, error) {
 	return authority.Lineage{}, notThroughGateway()
 }
@@ -142,6 +170,25 @@ func (c *client) Audit(context.Context, *authority.Bookmark, func(authority.Row)
 func (c *client) View(context.Context) (authority.View, error) { return nil, notThroughGateway() }
 
 func (c *client) Close() error { return nil }
+
+// A client is side.Led by another runtime root, so that no migration starts on this host.
+
+func (c *client) Leads(context.Context) error {
+	return &authority.Error{Class: authority.ClassConflict, Reason: hold.LedElsewhere, Detail: "another host owns the Goal and serves it"}
+}
+
+func (c *client) Claim(context.Context, bool) error                     { return notThroughGateway() }
+func (c *client) Confirm(context.Context) error                         { return notThroughGateway() }
+func (c *client) AdoptRows(context.Context) error                       { return notThroughGateway() }
+func (c *client) Had(context.Context, authority.Identity) (bool, error) { return false, nil }
+func (c *client) Aside(context.Context) (string, error)                 { return "", nil }
+func (c *client) Tenants(context.Context) (string, error)               { return "", nil }
+func (c *client) Users(context.Context) ([]string, error)               { return nil, nil }
+
+// Use has nothing to record: the service knows its hosts by their tokens.
+func (c *client) Use(context.Context, bool) error { return nil }
+
+var _ side.Led = (*client)(nil)
 
 // overSocket speaks to the first gateway at an address that is ready, as the hook does.
 func overSocket(address string) transport {
@@ -157,7 +204,7 @@ func overSocket(address string) transport {
 }
 
 func exchange(ctx context.Context, path string, request []byte) ([]byte, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
+	conn, err := dial(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -191,6 +238,7 @@ func Fallback(stores side.Stores, place authority.Place, getenv func(string) str
 type routed struct {
 	side.Stores
 	client *client
+	only   bool // there is no other way to it
 	decide sync.Once
 	direct bool // this process reaches the server itself, and then sees more
 }
@@ -198,6 +246,9 @@ type routed struct {
 func (r *routed) serves(ctx context.Context, ref side.Ref) bool {
 	if ref.Tenant != r.client.tenant || ref.Goal != r.client.GoalID() || ref.Quarantine != "" {
 		return false
+	}
+	if r.only {
+		return true
 	}
 	r.decide.Do(func() {
 		_, err := r.Stores.Glance(ctx, ref)

@@ -137,7 +137,7 @@ func privateDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	if file, known := system.Of(info); !known || !info.IsDir() || file.UID != os.Geteuid() || info.Mode().Perm()&0o022 != 0 {
+	if !info.IsDir() || !private(dir, info) {
 		return hold.Refuse(hold.KindRefused, "gateway_directory_unusable", "%q must be a directory that you own and nobody else can write to", dir)
 	}
 	return nil

@@ -69,8 +69,9 @@ function sockets() {
  */
 function connect(path) {
   const net = require("node:net");
-  if (!path.endsWith(".port")) return {socket: net.connect({path})};
-  const {port, client_key, gateway_key} = JSON.parse(require("node:fs").readFileSync(path, "utf8"));
+  if (process.platform !== "win32") return {socket: net.connect({path})};
+  const {port, pid, client_key, gateway_key} = JSON.parse(require("node:fs").readFileSync(path, "utf8"));
+  process.kill(pid, 0); // throws if it has ended; Windows takes seconds to refuse a connection
   const socket = net.connect({host: "127.0.0.1", port, noDelay: true});
   socket.write(client_key);
   return {socket, key: gateway_key};

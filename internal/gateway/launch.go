@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,7 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Launch is a command to be run with access to Goals in PostgreSQL.
+// Launch is a command to be run with access to shared Goals.
 type Launch struct {
 	Path      string
 	Argv, Env []string
@@ -25,34 +24,44 @@ type Launch struct {
 	Socket string
 	// Gateway is the command that calls ServeParent. The parent's process id is appended.
 	Gateway []string
-	// Server is the URL that Gateway will use, if it has one; Explicit says that it was typed.
-	Server   string
+	// Config is that of the command's own gateway; Explicit says that its server was typed.
+	Config   Config
 	Explicit bool
 }
 
-// Exec replaces this process with the command and returns only on failure. As with ssh-agent, the
-// gateway is a child that watches its parent, so streams, signals, job control and the exit
-// status need no forwarding.
-func (l Launch) Exec() error {
-	variables, err := l.connect()
+// Exec replaces this process with the command. As with ssh-agent, the gateway is a child that
+// watches its parent, so streams, signals, job control and the exit status need no forwarding.
+// Only on Windows does it return without an error, with the command's exit status.
+func (l Launch) Exec() (status int, err error) {
+	variables, stop, err := l.connect()
 	if err != nil {
-		return err
+		return 0, err
+	}
+	if stop != nil {
+		defer stop()
 	}
 	env := agentEnvironment(l.Env, variables)
 	evictUnhooked(lookup(env, "TMPDIR"))
-	err = replaceProcess(l.Path, l.Argv, env)
-	return hold.Refuse(hold.KindUsage, "command_not_executable", "cannot run %q: %s", l.Argv[0], err)
+	if status, err = become(l.Path, l.Argv, env); err != nil {
+		return 0, hold.Refuse(hold.KindUsage, "command_not_executable", "cannot run %q: %s", l.Argv[0], err)
+	}
+	return status, nil
 }
 
-func (l Launch) connect() (variables []string, err error) {
+// connect returns stop for a gateway that runs in this process.
+func (l Launch) connect() (variables []string, stop func(), err error) {
 	if l.Socket != "" {
-		if err := ping(l.Socket); err != nil {
-			return nil, hold.Refuse(hold.KindUnreachable, "gateway_unreachable", "no gateway answers: %s", err)
+		if err := Supported(); err != nil {
+			return nil, nil, err
 		}
-		return serviceVariables(l.Env, execDir(), l.Socket)
+		if err := ping(l.Socket); err != nil {
+			return nil, nil, hold.Refuse(hold.KindUnreachable, "gateway_unreachable", "no gateway answers: %s", err)
+		}
+		variables, err = serviceVariables(l.Env, execDir(), l.Socket)
+		return variables, nil, err
 	}
 	if l.inherits() {
-		return nil, nil
+		return nil, nil, nil
 	}
 	// Commands with the same settings share LoopX's background process, which takes long to
 	// start. It can use any of their gateways, so they may end in any order.
@@ -60,11 +69,19 @@ func (l Launch) connect() (variables []string, err error) {
 		return !isCredential(entry) && !strings.HasPrefix(entry, "PG") && !strings.HasPrefix(entry, "HOME=") && !strings.HasPrefix(entry, "TMPDIR=")
 	})
 	slices.Sort(settings)
-	dir, err := prepare(execDir(), "", append(settings, l.Server))
+	dir, err := prepare(execDir(), "", append(settings, l.Config.Server))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return agentVariables(l.Env, dir, dir), l.startGateway(dir)
+	for _, path := range sockets(dir) {
+		// A new socket also refuses connections, between its bind and its listen.
+		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
+			removeStale(path)
+		}
+	}
+	// Names sort by age. The hook prefers the oldest gateway, so that only one needs connections.
+	stop, err = l.startGateway(filepath.Join(dir, strconv.FormatInt(time.Now().Unix(), 36)+rand.Text()[:5]))
+	return agentVariables(l.Env, dir, dir), stop, err
 }
 
 // inherits reports whether an outer exec or a service, which has the credential, serves this process already.
@@ -73,32 +90,6 @@ func (l Launch) inherits() bool {
 	return address != "" && !l.Explicit && !slices.ContainsFunc(l.Env, isCredential) &&
 		strings.Contains(lookup(l.Env, "NODE_OPTIONS"), hookName) &&
 		slices.ContainsFunc(sockets(address), func(path string) bool { return ping(path) == nil })
-}
-
-// startGateway hands a listening socket to the gateway, so the command need not wait for it.
-func (l Launch) startGateway(dir string) (err error) {
-	for _, path := range sockets(dir) {
-		// A new socket also refuses connections, between its bind and its listen.
-		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
-			removeStale(path)
-		}
-	}
-	// Names sort by age. The hook prefers the oldest gateway, so that only one needs connections.
-	listener, err := Listen(filepath.Join(dir, strconv.FormatInt(time.Now().Unix(), 36)+rand.Text()[:5]+".sock"))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, listener.Close()) }()
-	file, err := listener.File()
-	if err != nil {
-		return err
-	}
-	child := exec.Command(l.Gateway[0], append(l.Gateway[1:], strconv.Itoa(os.Getpid()))...)
-	child.Env, child.ExtraFiles = l.Env, []*os.File{file}
-	detach(child)
-	err = errors.Join(child.Start(), file.Close())
-	listener.SetUnlinkOnClose(err != nil)
-	return err
 }
 
 // ServeParent serves on the socket inherited from Launch.Exec until the parent process ends.

@@ -4,29 +4,54 @@ package gateway
 
 import (
 	"errors"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
 	"os/signal"
+	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-func writable(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }
+func canWrite(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }
 
-// detach keeps the terminal's Ctrl-C and Ctrl-Z from a child.
-func detach(child *exec.Cmd) { child.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
+func private(_ string, info fs.FileInfo) bool {
+	file, known := system.Of(info)
+	return known && file.UID == os.Geteuid() && info.Mode().Perm()&0o022 == 0
+}
 
-func replaceProcess(path string, argv, env []string) error {
+// startGateway hands a listening socket to a child, so the command need not wait for it.
+func (l Launch) startGateway(path string) (stop func(), err error) {
+	listener, err := Listen(path + ".sock")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, listener.Close()) }()
+	file, err := listener.File()
+	if err != nil {
+		return nil, err
+	}
+	child := exec.Command(l.Gateway[0], append(l.Gateway[1:], strconv.Itoa(os.Getpid()))...)
+	child.Env, child.ExtraFiles = l.Env, []*os.File{file}
+	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of the terminal's Ctrl-C and Ctrl-Z
+	err = errors.Join(child.Start(), file.Close())
+	listener.SetUnlinkOnClose(err != nil)
+	return nil, err
+}
+
+func become(path string, argv, env []string) (int, error) {
 	// An ignored signal would stay ignored in the command; a handled one returns to its default.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
-	return syscall.Exec(path, argv, env)
+	return 0, syscall.Exec(path, argv, env)
 }
 
 // peerUser asks the kernel for the user id of the process that connected.
-func peerUser(conn *net.UnixConn) (uid int, err error) {
-	raw, err := conn.SyscallConn()
+func peerUser(conn net.Conn) (uid int, err error) {
+	raw, err := conn.(*net.UnixConn).SyscallConn()
 	if err != nil {
 		return 0, err
 	}

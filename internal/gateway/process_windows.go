@@ -1,14 +1,49 @@
 package gateway
 
 import (
+	"context"
+	"errors"
+	"io/fs"
 	"net"
+	"os"
 	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-func writable(string) bool { return false }
+func canWrite(string) bool { return false }
 
-func detach(*exec.Cmd) {}
+// private relies on the access list that a directory inherits from the user's temporary directory.
+func private(dir string, info fs.FileInfo) bool { return !system.Foreign(dir, info) }
 
-func replaceProcess(string, []string, []string) error { return Supported() }
+func peerUser(net.Conn) (int, error) { return 0, Supported() }
 
-func peerUser(*net.UnixConn) (int, error) { return 0, Supported() }
+// startGateway serves in this process, which stays while the command runs.
+func (l Launch) startGateway(path string) (stop func(), err error) {
+	listener, err := listenLoopback(path + portSuffix)
+	if err != nil {
+		return nil, err
+	}
+	return background(context.Background(), func(ctx context.Context) {
+		defer background(ctx, func(ctx context.Context) {
+			every(ctx, 250*time.Millisecond, func() { evictUnhooked(filepath.Join(filepath.Dir(path), "tmp")) })
+		})()
+		_ = Serve(ctx, listener, l.Config) // the command's calls then say that no gateway answers
+	}), nil
+}
+
+// become runs the command as a child, because Windows cannot replace a process.
+func become(path string, argv, env []string) (status int, err error) {
+	// The console sends Ctrl-C to both, and it is the command's to answer.
+	signal.Reset(os.Interrupt)
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	child := &exec.Cmd{Path: path, Args: append([]string{path}, argv[1:]...), Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	err = child.Run()
+	if ended, is := errors.AsType[*exec.ExitError](err); is {
+		return ended.ExitCode(), nil
+	}
+	return 0, err
+}

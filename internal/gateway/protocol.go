@@ -27,7 +27,7 @@ func parseRequest(line []byte) (request, error) {
 		return request{}, refuse(invalid, "the request is not a JSON object")
 	}
 	m := canonical.MapOf(value)
-	if string(m["protocol"]) != "1" || !slices.Contains([]string{"identity", "load", "receipt", "scan", "commit", "describe"}, m.Text("method")) {
+	if string(m["protocol"]) != "1" || !slices.Contains([]string{"identity", "load", "receipt", "scan", "commit", "describe", "check"}, m.Text("method")) {
 		return request{}, refuse(invalid, "unknown protocol or method; use the same release of loopx-migrate for agents and gateway")
 	}
 	for _, name := range []string{"expected_provider_revision", "after_cursor"} {
@@ -80,8 +80,18 @@ func refuse(reason authority.Reason, format string, args ...any) *authority.Erro
 	return &authority.Error{Class: authority.ClassFailed, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
-// fail answers with an error, in the shapes of LoopX's store interface.
+// fail answers with an error and logs it.
 func (s *server) fail(out io.Writer, r request, err error) error {
+	answer, e := failure(r, err)
+	if e != nil && e.Reason != errFrozen.Reason { // waiting agents ask several times a second
+		s.Log.Warn("call failed", "method", r.method, "goal", fmt.Sprintf("%.200s", r.goal), "code", e.Reason, "reason", explanation(e))
+	}
+	return send(out, answer)
+}
+
+// failure is an error in the shapes of LoopX's store interface. e is nil for the ordinary
+// answers that there is a conflict or that something is missing.
+func failure(r request, err error) (answer object, e *authority.Error) {
 	e, is := errors.AsType[*authority.Error](err)
 	if !is {
 		refusal := hold.AsRefusal(err)
@@ -90,17 +100,20 @@ func (s *server) fail(out io.Writer, r request, err error) error {
 	class := e.Class
 	switch {
 	case class == authority.ClassConflict:
-		return send(out, reply("conflict").text("conflict_kind", string(e.Reason)).
-			text("current_provider_revision", string(e.Current.Revision)).cursor("current_cursor", e.Current.Cursor))
+		return reply("conflict").text("conflict_kind", string(e.Reason)).
+			text("current_provider_revision", string(e.Current.Revision)).cursor("current_cursor", e.Current.Cursor), nil
 	case r.method == "commit" && class != authority.ClassAmbiguous:
 		class = authority.ClassFailed
 	case class == authority.ClassMissing:
-		return send(out, reply("missing"))
+		return reply("missing"), nil
 	}
-	reason := cmp.Or(e.Detail, string(e.Reason))
+	return reply(string(class)).text("reason_code", string(e.Reason)).text("reason", explanation(e)), e
+}
+
+func explanation(e *authority.Error) string {
+	text := cmp.Or(e.Detail, string(e.Reason))
 	if e.Err != nil {
-		reason += ": " + hold.FirstLine(e.Err) // the store has removed secrets and content
+		text += ": " + hold.FirstLine(e.Err) // the store has removed secrets and content
 	}
-	s.Log.Warn("call failed", "method", r.method, "goal", fmt.Sprintf("%.200s", r.goal), "code", e.Reason, "reason", reason)
-	return send(out, reply(string(class)).text("reason_code", string(e.Reason)).text("reason", reason))
+	return text
 }

@@ -11,8 +11,10 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -31,30 +33,67 @@ type Config struct {
 	// Root is the runtime root whose selectors name the Goals to serve. If empty, each request
 	// names its own root, which suits only a gateway that admits no other user.
 	Root string
+	// Follow is a runtime root whose joined Goals get their state files updated. So do Root and the
+	// roots of agents' calls.
+	Follow string
 	// Users are the user ids admitted in addition to the gateway's own.
 	Users []int
 	// Timeout limits each of waiting, receiving, querying and answering. Zero is 10 seconds.
 	Timeout time.Duration
 	// Log receives refusals and failures, never a Goal's content. It may be nil.
 	Log *slog.Logger
+
+	checking bool // it serves a check of LoopX, which changes no file
 }
 
 type server struct {
 	Config
 	calls chan struct{}
+	roots sync.Map // runtime roots to follow
+	// The rest belongs to the service.
+	goals        sync.Map // *served by Goal id
+	hostCalls    sync.Map // like calls, for each host
+	committed    chan struct{}
+	lastStranger atomic.Int64 // the second in which one was logged
+}
+
+func newServer(c Config) *server {
+	c.Timeout, c.Log = cmp.Or(c.Timeout, callTimeout), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	return &server{Config: c, calls: make(chan struct{}, maxCalls), committed: make(chan struct{}, 1)}
+}
+
+func (s *server) served(place authority.Place) *served {
+	g, _ := s.goals.LoadOrStore(place.GoalID(), newServed(s, place))
+	return g.(*served)
+}
+
+// background runs work until ctx ends or stop is called. stop waits for it.
+func background(ctx context.Context, work func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { work(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 // Serve answers calls until ctx ends. It then closes the listener and finishes the calls in progress.
-func Serve(ctx context.Context, listener *net.UnixListener, c Config) error {
-	c.Timeout, c.Log = cmp.Or(c.Timeout, callTimeout), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	s := &server{Config: c, calls: make(chan struct{}, maxCalls)}
+func Serve(ctx context.Context, listener net.Listener, c Config) error {
+	s := newServer(c)
+	if root := cmp.Or(c.Follow, c.Root); root != "" {
+		s.roots.Store(root, true)
+	}
+	if !c.checking {
+		defer background(ctx, s.followJoined)()
+	}
 	defer context.AfterFunc(ctx, func() { _ = listener.Close() })()
 	var running sync.WaitGroup
 	defer running.Wait()
 	connections := make(chan struct{}, maxConnections)
 	for {
 		connections <- struct{}{}
-		conn, err := listener.AcceptUnix()
+		conn, err := listener.Accept()
 		if err != nil {
 			if ctx.Err() != nil {
 				return nil
@@ -71,9 +110,9 @@ func Serve(ctx context.Context, listener *net.UnixListener, c Config) error {
 }
 
 // handle serves one connection. Its error means that the peer got no answer.
-func (s *server) handle(ctx context.Context, conn *net.UnixConn) error {
-	out := timedWriter{conn, s.Timeout}
-	uid, err := peerUser(conn)
+func (s *server) handle(ctx context.Context, conn net.Conn) error {
+	out := timedWriter{conn, conn, s.Timeout}
+	uid, err := peer(conn)
 	if err != nil {
 		return err
 	}
@@ -84,7 +123,7 @@ func (s *server) handle(ctx context.Context, conn *net.UnixConn) error {
 	case s.calls <- struct{}{}:
 		defer func() { <-s.calls }()
 	case <-time.After(s.Timeout):
-		return s.fail(out, request{}, refuse("gateway_busy", "the gateway is busy; try again"))
+		return s.fail(out, request{}, errBusy)
 	case <-ctx.Done():
 		return nil // not greeted, so the hook tries the next gateway
 	}
@@ -130,13 +169,17 @@ func readRequest(conn io.Reader) ([]byte, error) {
 
 // timedWriter keeps a peer that does not read from occupying the gateway.
 type timedWriter struct {
-	conn    net.Conn
+	conn      io.Writer
+	deadlines interface {
+		SetReadDeadline(time.Time) error
+		SetWriteDeadline(time.Time) error
+	}
 	timeout time.Duration
 }
 
 // Write fails after the timeout.
 func (w timedWriter) Write(p []byte) (int, error) {
-	if err := w.conn.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
+	if err := w.deadlines.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
 		return 0, err
 	}
 	return w.conn.Write(p)

@@ -66,5 +66,5 @@ func Unit(argv []string, account string) string {
 			"# The database password belongs in this file, owned by that user, mode 0600.",
 			"Environment=PGPASSFILE=/etc/loopx-gateway/pgpass", "ProtectSystem=full", "PrivateDevices=yes")
 	}
-	return systemd.Service{Name: "loopx-gateway", Description: "Gateway from LoopX to PostgreSQL", Argv: argv, User: account, Settings: settings}.Unit()
+	return systemd.Service{Name: "loopx-gateway", Description: "Gateway from LoopX to shared Goals", Argv: argv, User: account, Settings: settings}.Unit()
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -18,10 +19,10 @@ import (
 // maxSocketPath is the limit of macOS; that of Linux is 107 bytes.
 const maxSocketPath = 103
 
-// Supported refuses Windows, where Node.js cannot connect to a Unix socket.
+// Supported refuses a gateway on a Unix socket on Windows, where Node.js cannot connect to one. Launch does not need it.
 func Supported() error {
 	if runtime.GOOS == "windows" {
-		return hold.Refuse(hold.KindRefused, "gateway_unsupported", "exec and gateway do not run on Windows; use SQLite, or run LoopX under WSL")
+		return hold.Refuse(hold.KindRefused, "gateway_unsupported", "the gateway service does not run on Windows; use exec without --socket, or WSL")
 	}
 	return nil
 }
@@ -55,13 +56,29 @@ func Listen(path string) (*net.UnixListener, error) {
 }
 
 func removeStale(path string) {
-	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket && errors.Is(ping(path), syscall.ECONNREFUSED) {
+	if info, err := os.Lstat(path); err != nil || !isSocket(fs.FileInfoToDirEntry(info)) {
+		return
+	}
+	if err := ping(path); errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errEnded) {
 		_ = os.Remove(path) // one that stays is skipped by the hook and reported by Listen
 	}
 }
 
+func isSocket(entry fs.DirEntry) bool {
+	return entry.Type() == fs.ModeSocket || runtime.GOOS == "windows" && strings.HasSuffix(entry.Name(), portSuffix)
+}
+
+func dial(ctx context.Context, path string) (net.Conn, error) {
+	if runtime.GOOS == "windows" {
+		return dialLoopback(ctx, path)
+	}
+	return (&net.Dialer{}).DialContext(ctx, "unix", path)
+}
+
 func ping(path string) error {
-	conn, err := net.DialTimeout("unix", path, time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	conn, err := dial(ctx, path)
 	if err != nil {
 		return err
 	}
@@ -75,7 +92,7 @@ func sockets(address string) (paths []string) {
 		return []string{address}
 	}
 	for _, entry := range entries {
-		if entry.Type() == fs.ModeSocket {
+		if isSocket(entry) {
 			paths = append(paths, filepath.Join(address, entry.Name()))
 		}
 	}
@@ -87,7 +104,7 @@ func sockets(address string) (paths []string) {
 func shortTempDir() string {
 	const short = 20
 	dir := os.TempDir()
-	if runtime.GOOS == "windows" || filepath.IsAbs(dir) && (len(dir) <= short || !writable("/tmp")) {
+	if runtime.GOOS == "windows" || filepath.IsAbs(dir) && (len(dir) <= short || !canWrite("/tmp")) {
 		return dir
 	}
 	return "/tmp"
@@ -95,7 +112,7 @@ func shortTempDir() string {
 
 // execDir holds the directories of this user's exec commands.
 func execDir() string {
-	return filepath.Join(shortTempDir(), "loopx-migrate-"+strconv.Itoa(os.Geteuid()))
+	return filepath.Join(shortTempDir(), "loopx-migrate-"+strconv.Itoa(max(os.Geteuid(), 0)))
 }
 
 // Start serves in this process until stop is called. It returns env with the hook added and
@@ -122,6 +139,7 @@ func Start(c Config, env []string) (_ []string, stop func() error, err error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
+	c.checking = true
 	go func() { served <- Serve(ctx, listener, c) }()
 	return agentEnvironment(env, hookVariables(env, dir, socket)), func() error {
 		cancel()

@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -19,9 +21,12 @@ import (
 const scanBatch = 16
 
 func (s *server) call(ctx context.Context, out io.Writer, r request) error {
-	ref, err := s.authorize(r)
+	place, ref, err := s.authorize(r)
 	if err != nil {
 		return s.fail(out, r, err)
+	}
+	if ref.Tenant == ServiceTenant {
+		return s.relay(ctx, out, place, r)
 	}
 	store, err := s.Stores.Open(ctx, ref)
 	if err != nil {
@@ -31,15 +36,21 @@ func (s *server) call(ctx context.Context, out io.Writer, r request) error {
 	var answer object
 	switch r.method {
 	case "identity":
-		answer, err = s.identity(ctx, store, ref)
+		var identity authority.Identity
+		identity, err = s.identity(ctx, store, ref)
+		answer = available(identity)
 	case "load":
 		answer, err = load(ctx, store)
 	case "receipt":
 		answer, err = receipt(ctx, store, r.arguments)
 	case "commit":
-		answer, err = commit(ctx, store, r.arguments)
+		var applied authority.Applied
+		applied, err = store.Commit(ctx, commitOf(r.arguments))
+		answer = reply("applied").at(applied.Cursor, applied.Revision)
 	case "describe":
-		answer, err = s.describe(ctx, ref, r)
+		answer, err = s.glance(ctx, store, ref, r)
+	case "check":
+		answer, err = checked(s.writability(ctx, place, ref, authority.Head{}))
 	case "scan":
 		return s.scan(ctx, out, store, r)
 	}
@@ -51,7 +62,7 @@ func (s *server) call(ctx context.Context, out io.Writer, r request) error {
 
 // authorize returns the store of a request if the selector names exactly that one. The selector
 // is read for each call, so that a migration takes effect at once.
-func (s *server) authorize(r request) (side.Ref, error) {
+func (s *server) authorize(r request) (authority.Place, side.Ref, error) {
 	const notServed = "gateway_goal_not_served"
 	root := s.Root
 	if root == "" {
@@ -59,31 +70,31 @@ func (s *server) authorize(r request) (side.Ref, error) {
 	}
 	place, err := authority.NewPlace(root, r.goal)
 	if err != nil {
-		return side.Ref{}, refuse("gateway_request_invalid", "the request needs an absolute runtime root and a valid Goal id")
+		return place, side.Ref{}, refuse("gateway_request_invalid", "the request needs an absolute runtime root and a valid Goal id")
 	}
 	switch selector := fence.ReadSelector(place); {
 	case selector.State == fence.SelectorFrozen:
-		return side.Ref{}, refuse("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
+		return place, side.Ref{}, errFrozen
 	case selector.State == fence.SelectorUnreadable:
-		return side.Ref{}, refuse(notServed, "the gateway cannot use its selector of this Goal: %s", selector.Problem)
+		return place, side.Ref{}, refuse(notServed, "the gateway cannot use its selector of this Goal: %s", selector.Problem)
 	case selector.Selection == nil:
-		return side.Ref{}, refuse(notServed, "the gateway's runtime root has no selector for this Goal")
+		return place, side.Ref{}, refuse(notServed, "the gateway's runtime root has no selector for this Goal")
 	case selector.Selection.Provider != authority.KindPostgreSQL:
-		return side.Ref{}, refuse("goal_left_server", "the Goal has moved to %s", selector.Selection.Provider.Called())
+		return place, side.Ref{}, refuse("goal_left_server", "the Goal has moved to %s", selector.Selection.Provider.Called())
 	case selector.Selection.TenantID != r.tenant || selector.Selection.StoreIdentity != r.identity:
-		return side.Ref{}, refuse(notServed, "the gateway's selector of this Goal names another tenant or store identity")
+		return place, side.Ref{}, refuse(notServed, "the gateway's selector of this Goal names another tenant or store identity")
 	}
 	ref := side.Ref{Kind: authority.KindPostgreSQL, Goal: r.goal, Tenant: r.tenant, Identity: r.identity, Server: s.Server, Access: side.AccessWrite}
 	if ref.Server != "" {
-		return ref, nil
+		return place, ref, nil
 	}
 	host, err := manifest.Open(place).LoadHost()
 	ref.Server = host.Postgres
-	return ref, err
+	return place, ref, err
 }
 
 // identity is called whenever LoopX opens the store, and its reason reaches the user.
-func (s *server) identity(ctx context.Context, store authority.Store, ref side.Ref) (object, error) {
+func (s *server) identity(ctx context.Context, store authority.Store, ref side.Ref) (authority.Identity, error) {
 	seen, err := s.Stores.Glance(ctx, ref)
 	if errors.Is(err, authority.ErrUnavailable) { // a glance does not wait for a slow first connection
 		if _, err = store.Identity(ctx); err == nil {
@@ -91,19 +102,40 @@ func (s *server) identity(ctx context.Context, store authority.Store, ref side.R
 		}
 	}
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	return reply("available").text("store_identity", string(seen.Identity)), unreadable(seen)
+	return seen.Identity, unreadable(seen)
 }
 
-// describe is not one of LoopX's methods. It answers status on a host that has no database credential.
-func (s *server) describe(ctx context.Context, ref side.Ref, r request) (object, error) {
+func available(id authority.Identity) object {
+	return reply("available").text("store_identity", string(id))
+}
+
+// glance answers describe, which is not one of LoopX's methods: status asks it on a host
+// that has no database credential.
+func (s *server) glance(ctx context.Context, store authority.Store, ref side.Ref, r request) (object, error) {
 	ref.Marked, _ = authority.ParseCursor(r.arguments.Text("marked")) // optional
 	seen, err := s.Stores.Glance(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	return Description{Glance: seen}.answer()
+	d := Description{Glance: seen, Store: ref.Kind}
+	if clock, has := store.(interface {
+		ClockSkew(context.Context) (time.Duration, error)
+	}); has {
+		d.Skew, _ = clock.ClockSkew(ctx) // only for a warning
+	}
+	return d.answer()
+}
+
+// writability tests whether this gateway's own credential could commit.
+func (s *server) writability(ctx context.Context, place authority.Place, ref side.Ref, head authority.Head) (writable.Report, error) {
+	g := &side.Goal{Place: place, Folder: manifest.Open(place), Stores: s.Stores, Server: ref.Server}
+	live := manifest.Binding{Kind: ref.Kind, Identity: ref.Identity, Tenant: ref.Tenant}
+	if ref.Tenant != "" { // its runtime root may be a read-only copy
+		return writable.Server(ctx, g, live)
+	}
+	return writable.Check(ctx, g, live, head)
 }
 
 // unreadable refuses rows that may not be the Goal's current state. A cutover out of PostgreSQL
@@ -150,26 +182,32 @@ func (s *server) explain(ctx context.Context, ref side.Ref, r request, err error
 	return err
 }
 
-func load(ctx context.Context, store authority.Store) (object, error) {
+// reader is a store, or a served Goal.
+type reader interface {
+	Load(context.Context) (authority.Head, error)
+	Receipt(ctx context.Context, operation string) (authority.Receipt, error)
+	Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error)
+}
+
+func load(ctx context.Context, store reader) (object, error) {
 	head, err := store.Load(ctx)
 	return reply("loaded").at(head.Cursor, head.Revision).raw("head", head.Projection), err
 }
 
-func receipt(ctx context.Context, store authority.Store, arguments canonical.Map) (object, error) {
+func receipt(ctx context.Context, store reader, arguments canonical.Map) (object, error) {
 	found, err := store.Receipt(ctx, arguments.Text("operation_id"))
 	return reply("found").at(found.Cursor, found.Revision).raw("receipts", found.Receipts), err
 }
 
-func commit(ctx context.Context, store authority.Store, arguments canonical.Map) (object, error) {
-	applied, err := store.Commit(ctx, authority.CommitRequest{
+func commitOf(arguments canonical.Map) authority.CommitRequest {
+	return authority.CommitRequest{
 		Expected: authority.Revision(arguments.Text("expected_provider_revision")), OperationID: arguments.Text("operation_id"),
-		Events: arguments["events"], Projection: arguments["next_projection"], Receipts: arguments["receipts"]})
-	return reply("applied").at(applied.Cursor, applied.Revision), err
+		Events: arguments["events"], Projection: arguments["next_projection"], Receipts: arguments["receipts"]}
 }
 
 // scan streams a page in batches, which fit together because a history only grows. A failure
 // after the first batch cuts the answer off, and the hook reports the store as unavailable.
-func (s *server) scan(ctx context.Context, out io.Writer, store authority.Store, r request) (err error) {
+func (s *server) scan(ctx context.Context, out io.Writer, store reader, r request) (err error) {
 	var after authority.Cursor
 	if text := r.arguments.Text("after_cursor"); text != "" {
 		if after, err = authority.ParseCursor(text); err != nil {

@@ -1,0 +1,37 @@
+package cutover
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/position"
+)
+
+// service replaces what the selector of a joined host suggests. It names PostgreSQL, but whatever
+// goes wrong there concerns the service, the link to it or this host's token.
+func (x examination) service() {
+	h := &x.Health
+	if h.Joined = gateway.Joined(x.f.Place); !h.Joined || x.now.Observation.SelectedErr == nil {
+		return
+	}
+	refusal := hold.AsRefusal(x.now.Observation.SelectedErr)
+	cause := refusal.Sentence
+	if answer, is := errors.AsType[*authority.Error](x.now.Observation.SelectedErr); is {
+		cause = cmp.Or(answer.Detail, cause)
+	}
+	const again = "get a new invitation from the serving host, and run loopx-migrate join"
+	remedies := map[string]string{
+		"gateway_unreachable":   "start loopx-migrate gateway --listen on the serving host, or restore the network",
+		"goal_frozen":           "wait for the migration on the serving host",
+		"token_refused":         again,
+		"service_file_unusable": again,
+		"certificate_mismatch":  "find out why the service's key has changed; then " + again,
+	}
+	h.Answer, h.Reason, h.Live, h.Agents = no, refusal.Reason, false, position.AgentsNothing
+	h.Summary = "agents cannot work on " + h.goal + ": " + cause
+	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
+	x.advise(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow it"), Request{Command: "status"})
+}

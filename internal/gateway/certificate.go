@@ -1,0 +1,127 @@
+package gateway
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+const (
+	ownKeyName    = "self-signed.pem" // key and certificate
+	publishedName = "certificate.pem" // the one that the service presented last; invitations pin its key
+)
+
+func certificatePath(root, name string) string {
+	return filepath.Join(root, "loopx-migrate-service", name)
+}
+
+// pinOf identifies the public key, so that a certificate can be renewed without new invitations.
+func pinOf(c *x509.Certificate) authority.Digest {
+	return authority.DigestOf(c.RawSubjectPublicKeyInfo)
+}
+
+func unusableCertificate(err error) error {
+	return hold.Refuse(hold.KindRefused, "service_file_unusable", "cannot use the service's certificate or key: %s", err)
+}
+
+// Certificate reads a pair of PEM files. Without names it returns the runtime root's own
+// certificate, which it makes on first use.
+func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
+	if certFile == "" {
+		certFile = certificatePath(root, ownKeyName)
+		keyFile = certFile
+		if err := selfSign(certFile); err != nil {
+			return tls.Certificate{}, unusableCertificate(err)
+		}
+	}
+	chain, err := system.ReadFile(certFile)
+	if err != nil {
+		return tls.Certificate{}, unusableCertificate(err)
+	}
+	key, err := system.ReadFile(keyFile)
+	if err != nil {
+		return tls.Certificate{}, unusableCertificate(err)
+	}
+	pair, err := tls.X509KeyPair(chain, key)
+	if err != nil {
+		return pair, unusableCertificate(err)
+	}
+	return pair, nil
+}
+
+// selfSign does nothing if the file exists. Hosts check only the key, so the certificate never expires.
+func selfSign(path string) error {
+	if _, err := system.ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "loopx-migrate"}, NotBefore: time.Now().Add(-time.Hour),
+		NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // RFC 5280's "no expiration date"
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	signed, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		return err
+	}
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return err
+	}
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	err = atomicfile.Create(path, 0o600, append(certificatePEM(signed), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...))
+	if errors.Is(err, fs.ErrExist) {
+		return nil // gateway and invite started together
+	}
+	return err
+}
+
+func certificatePEM(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+}
+
+// Publish records the certificate that the service presents, for later invitations.
+func Publish(root string, c tls.Certificate) error {
+	path := certificatePath(root, publishedName)
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return install(path, certificatePEM(c.Certificate[0]))
+}
+
+// Pin identifies the key of the root's service. Before its first start that is the root's own.
+func Pin(root string) (authority.Digest, error) {
+	text, err := system.ReadFile(certificatePath(root, publishedName))
+	if errors.Is(err, fs.ErrNotExist) {
+		own, err := Certificate(root, "", "")
+		if err != nil {
+			return authority.Digest{}, err
+		}
+		return pinOf(own.Leaf), nil
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return authority.Digest{}, unusableCertificate(errors.Join(errors.New(publishedName+" holds no certificate; restart the gateway"), err))
+	}
+	published, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return authority.Digest{}, unusableCertificate(err)
+	}
+	return pinOf(published), nil
+}

@@ -1,0 +1,174 @@
+package gateway
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+)
+
+const hostsSchema = "loopx_migrate_service_hosts_v1"
+
+// Hosts are the grants of other hosts on a Goal. They permit LoopX's calls and no migration.
+type Hosts struct {
+	header
+	// Alias is the store identity in the selectors of joined hosts. It outlives every move.
+	Alias authority.Identity `json:"alias"`
+	Since time.Time          `json:"since"`
+	// Registry is LoopX's registry on this host, whose list of agents is that of all hosts.
+	Registry string `json:"registry"`
+	// Hosts are in the order of their invitations. A name recurs only after it has ended.
+	Hosts []Host `json:"hosts"`
+}
+
+// Host is one invitation and what became of it. Secrets are stored as digests only.
+type Host struct {
+	Name       string           `json:"name"`
+	Agents     []string         `json:"agents"`
+	InvitedBy  string           `json:"invited_by"`
+	InvitedAt  time.Time        `json:"invited_at"`
+	ExpiresAt  time.Time        `json:"expires_at"` // of the invitation
+	JoinedAt   time.Time        `json:"joined_at,omitzero"`
+	RevokedAt  time.Time        `json:"revoked_at,omitzero"`
+	Invitation authority.Digest `json:"invitation_sha256,omitzero"`
+	Token      authority.Digest `json:"token_sha256,omitzero"`
+}
+
+// The states of a Host.
+const (
+	StateInvited = "invited"
+	StateExpired = "expired"
+	StateJoined  = "joined"
+	StateRevoked = "revoked"
+)
+
+// State is one of those.
+func (h Host) State(now time.Time) string {
+	switch {
+	case !h.RevokedAt.IsZero():
+		return StateRevoked
+	case !h.JoinedAt.IsZero():
+		return StateJoined
+	case now.Before(h.ExpiresAt):
+		return StateInvited
+	}
+	return StateExpired
+}
+
+// LoadHosts is empty for a Goal to which nobody was invited.
+func LoadHosts(place authority.Place) (h Hosts, err error) {
+	if err = readRecord(place, hostsName, hostsSchema, &h); errors.Is(err, fs.ErrNotExist) {
+		return Hosts{}, nil
+	}
+	return h, err
+}
+
+// UpdateHosts changes the hosts under a lock, and saves them unless change fails.
+func UpdateHosts(ctx context.Context, place authority.Place, wait time.Duration, change func(*Hosts) error) (err error) {
+	path := recordPath(place, hostsName)
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	lock, err := lockfile.AcquireKernel(ctx, path, wait, "loopx-migrate grants")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	hosts, err := LoadHosts(place)
+	if err != nil {
+		return err
+	}
+	if hosts.Alias == "" {
+		var id [16]byte
+		_, _ = rand.Read(id[:]) // never fails
+		hosts = Hosts{header: header{hostsSchema, place.GoalID()}, Since: timestamp(),
+			Alias: authority.Identity(string(authority.KindPostgreSQL) + ":" + hex.EncodeToString(id[:]))}
+	}
+	if err := change(&hosts); err != nil {
+		return err
+	}
+	return writeRecord(place, hostsName, hosts)
+}
+
+func timestamp() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
+
+// Named returns the latest host of a name, or nil.
+func (h *Hosts) Named(name string) *Host {
+	for i := range slices.Backward(h.Hosts) {
+		if h.Hosts[i].Name == name {
+			return &h.Hosts[i]
+		}
+	}
+	return nil
+}
+
+// Free refuses the name of a host that has joined.
+func (h *Hosts) Free(name string) error {
+	if old := h.Named(name); old != nil && old.State(time.Now()) == StateJoined {
+		return hold.Refuse(hold.KindRefused, "already_granted", "the host %s has already joined; revoke it first, or choose another name", name)
+	}
+	return nil
+}
+
+// Invite adds a host and returns the secret of its invitation. An unused invitation of that name ends.
+func (h *Hosts) Invite(host Host, lifetime time.Duration) (secret string, err error) {
+	if err := h.Free(host.Name); err != nil {
+		return "", err
+	}
+	h.Hosts = slices.DeleteFunc(h.Hosts, func(old Host) bool { return old.Name == host.Name && old.JoinedAt.IsZero() })
+	secret, host.InvitedAt = rand.Text(), timestamp()
+	host.Invitation, host.ExpiresAt = authority.DigestOf([]byte(secret)), host.InvitedAt.Add(lifetime)
+	h.Hosts = append(h.Hosts, host)
+	return secret, nil
+}
+
+// authenticate finds the host of a token or an invitation. It also returns one that it refuses, for the trail.
+func (h *Hosts) authenticate(secret string, invitation bool) (*Host, error) {
+	digest := authority.DigestOf([]byte(secret))
+	for i := range h.Hosts {
+		host := &h.Hosts[i]
+		stored := host.Token
+		if invitation {
+			stored = host.Invitation
+		}
+		if subtle.ConstantTimeCompare(stored[:], digest[:]) == 0 {
+			continue
+		}
+		switch state := host.State(time.Now()); {
+		case !invitation && state != StateJoined:
+			return host, refuse("token_refused", "the access of host %s was revoked", host.Name)
+		case invitation && state == StateJoined:
+			return host, refuse("invitation_invalid", "the invitation was already used")
+		case invitation && state != StateInvited:
+			return host, refuse("invitation_invalid", "the invitation is %s", state)
+		}
+		return host, nil
+	}
+	if invitation {
+		return nil, refuse("invitation_invalid", "the service does not know this invitation; a newer one may have replaced it")
+	}
+	return nil, refuse("token_refused", "the service does not know this token for this Goal")
+}
+
+// redeem exchanges an invitation for a token, once.
+func redeem(ctx context.Context, place authority.Place, secret string) (token string, err error) {
+	err = UpdateHosts(ctx, place, lockWait, func(hosts *Hosts) error {
+		host, err := hosts.authenticate(secret, true)
+		if err == nil {
+			token = rand.Text()
+			host.Token, host.JoinedAt = authority.DigestOf([]byte(token)), timestamp()
+		}
+		return err
+	})
+	return token, err
+}

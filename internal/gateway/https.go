@@ -1,0 +1,248 @@
+package gateway
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// The service takes a POST to /v1/goals/GOAL/ENDPOINT, with a secret as its bearer token.
+const (
+	endpointCall    = "call"    // a request of the socket protocol, with a host's token
+	endpointPreview = "preview" // describe, with an invitation that stays valid
+	endpointJoin    = "join"    // exchanges an invitation for a token
+	// timeHeader is the sender's clock in milliseconds since 1970.
+	timeHeader  = "Loopx-Time"
+	contentType = "application/json"
+)
+
+// ListenTCP opens the service's port.
+func ListenTCP(address string) (net.Listener, error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot listen at %q: %s", address, errors.Unwrap(err))
+	}
+	return listener, nil
+}
+
+// ServeTLS serves the Goals of c.Root to the hosts that were invited, until ctx ends. It then
+// finishes the calls in progress.
+func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certificate, c Config) error {
+	s := newServer(c)
+	defer background(ctx, s.followServed)()
+	web := &http.Server{
+		Handler:           s,
+		ReadHeaderTimeout: s.Timeout / 2, // also limits the handshake
+		ReadTimeout:       s.Timeout,
+		WriteTimeout:      s.Timeout, // each write of an answer extends it
+		IdleTimeout:       2 * idleTimeout,
+		MaxHeaderBytes:    4 << 10,
+		ErrorLog:          slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return context.WithValue(ctx, connectionKey{}, conn.(*tls.Conn).NetConn())
+		},
+		DisableGeneralOptionsHandler: true,
+	}
+	stop := background(ctx, func(ctx context.Context) {
+		<-ctx.Done()
+		finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*s.Timeout)
+		defer cancel()
+		if web.Shutdown(finishing) != nil {
+			_ = web.Close() // what is still open has had its time
+		}
+	})
+	defer stop()
+	err := web.Serve(tls.NewListener(&limitedListener{Listener: listener, open: map[string]int{}},
+		&tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS13}))
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return err
+}
+
+type connectionKey struct{}
+
+// caller is a host whose secret is known.
+type caller struct {
+	name    string
+	invited bool // it has shown an invitation and no token
+	hosts   Hosts
+	skew    time.Duration // this clock minus the host's
+}
+
+// ServeHTTP reads no body before it knows the caller. The hosts are read for each call, so that revoke takes effect at once.
+func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", contentType)
+	out := timedWriter{w, http.NewResponseController(w), s.Timeout}
+	goal, endpoint, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/goals/"), "/")
+	secret := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+	place, err := authority.NewPlace(s.Root, goal)
+	sent, untimed := strconv.ParseInt(r.Header.Get(timeHeader), 10, 64)
+	if err != nil || untimed != nil || r.Method != http.MethodPost || endpoint != endpointCall && endpoint != endpointPreview && endpoint != endpointJoin {
+		s.turnAway(w, r, http.StatusBadRequest, refuse("gateway_request_invalid", "this is not a request of loopx-migrate, or one of a newer release"))
+		return
+	}
+	c := caller{invited: endpoint != endpointCall, skew: time.Since(time.UnixMilli(sent))}
+	if c.hosts, err = LoadHosts(place); err != nil && !s.quiet() {
+		s.Log.Error("cannot read the hosts; all are refused", "error", err)
+	}
+	host, err := c.hosts.authenticate(secret, c.invited)
+	if host == nil {
+		s.turnAway(w, r, http.StatusUnauthorized, err)
+		return
+	}
+	c.name = host.Name
+	g, asked := s.served(place), request{goal: goal}
+	switch {
+	case err != nil:
+		w.Header().Set("Connection", "close")
+		w.WriteHeader(http.StatusUnauthorized)
+	case c.invited:
+		w.Header().Set("Connection", "close")
+		err = g.welcome(r.Context(), out, c, endpoint, secret)
+	default:
+		if asked, err = g.answer(r, out, c); err != nil && asked.method == "" { // the body may be unread
+			w.Header().Set("Connection", "close")
+		}
+	}
+	if err != nil {
+		g.refused(out, c, asked, err)
+	}
+}
+
+// turnAway answers a stranger. Strangers do not enter the trail, and cannot flood the log.
+func (s *server) turnAway(w http.ResponseWriter, r *http.Request, status int, err error) {
+	w.Header().Set("Connection", "close")
+	w.WriteHeader(status)
+	if _, reason := authority.ReasonOf(err); !s.quiet() {
+		s.Log.Warn("request refused", "from", r.RemoteAddr, "code", reason)
+	}
+	answer, _ := failure(request{}, err)
+	_ = send(w, answer) // a stranger that is gone needs no answer
+}
+
+// quiet is false once a second.
+func (s *server) quiet() bool {
+	now := time.Now().Unix()
+	return s.lastStranger.Swap(now) == now
+}
+
+// welcome answers a host that has an invitation.
+func (g *served) welcome(ctx context.Context, out io.Writer, c caller, endpoint, secret string) error {
+	if err := checkClock(c.skew); err != nil {
+		return err
+	}
+	if endpoint == endpointPreview {
+		return g.answerDescribe(ctx, out, c)
+	}
+	token, err := redeem(ctx, g.place, secret)
+	if err != nil {
+		return err
+	}
+	g.record(Event{Host: c.name, Event: "joined"})
+	g.Log.Info("host joined", "goal", g.place.GoalID(), "host", c.name)
+	return delivered(send(out, reply("joined").text("token", token)))
+}
+
+func (g *served) answerDescribe(ctx context.Context, out io.Writer, c caller) error {
+	d, err := g.describe(ctx, c)
+	if err != nil {
+		return err
+	}
+	answer, err := d.answer()
+	if err != nil {
+		return err
+	}
+	return delivered(send(out, answer))
+}
+
+// delivered drops a connection whose answer is incomplete, so that nothing is appended to it.
+func delivered(err error) error {
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	return nil
+}
+
+// answer serves a joined host's call. After an error nothing has been sent.
+func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked request, err error) {
+	ctx, key := r.Context(), g.place.GoalID()+"/"+c.name
+	if !ctx.Value(connectionKey{}).(*limitedConn).belongsTo(key) {
+		return asked, errBusy
+	}
+	if r.ContentLength > maxRequest {
+		return asked, errTooLarge
+	}
+	release, err := g.admit(ctx, key)
+	if err != nil {
+		return asked, err
+	}
+	defer release()
+	if err := out.deadlines.SetReadDeadline(time.Now().Add(g.Timeout)); err != nil {
+		return asked, err
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxRequest+1))
+	switch {
+	case len(body) > maxRequest:
+		return asked, errTooLarge
+	case err != nil:
+		return asked, refuse("gateway_request_invalid", "the request did not arrive completely within %s", g.Timeout)
+	}
+	if asked, err = parseRequest(body); err != nil {
+		return asked, err
+	}
+	if asked.goal != g.place.GoalID() || asked.tenant != ServiceTenant || asked.identity != c.hosts.Alias {
+		return asked, refuse("gateway_goal_not_served", "the request names another Goal or store than the token covers")
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	var answer object
+	switch asked.method {
+	case "identity":
+		answer = available(c.hosts.Alias)
+	case "load":
+		answer, err = load(ctx, g)
+	case "receipt":
+		answer, err = receipt(ctx, g, asked.arguments)
+	case "commit":
+		var applied authority.Applied
+		if err = checkClock(c.skew); err == nil {
+			applied, err = g.commit(ctx, c, commitOf(asked.arguments))
+		}
+		answer = reply("applied").at(applied.Cursor, applied.Revision)
+	case "describe":
+		return asked, g.answerDescribe(ctx, out, c)
+	case "check":
+		answer, err = checked(g.check(ctx, c))
+	case "scan":
+		return asked, delivered(g.scan(ctx, out, g, asked))
+	}
+	if err != nil {
+		return asked, err
+	}
+	return asked, delivered(send(out, answer))
+}
+
+// refused answers a known host with an error. Conflicts, missing receipts and waiting are ordinary work and stay out of the trail.
+func (g *served) refused(out io.Writer, c caller, asked request, err error) {
+	answer, e := failure(asked, err)
+	if e != nil && e.Reason != errFrozen.Reason && (asked.method == "commit" && e != errBusy || !g.trail.repeats(c.name, e.Reason)) {
+		event := Event{Host: c.name, Event: "refused", Reason: e.Reason}
+		if asked.method == "commit" {
+			event.OperationID = asked.arguments.Text("operation_id")
+		}
+		g.record(event)
+		g.Log.Warn("call failed", "host", c.name, "method", asked.method, "goal", g.place.GoalID(), "code", e.Reason, "reason", explanation(e))
+	}
+	_ = send(out, answer) // a host that is gone needs no answer
+}

@@ -1,0 +1,219 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// ServiceTenant marks the selector of a joined host. LoopX calls the hook only for PostgreSQL, so
+// that selector names this tenant and the service's alias, whichever store holds the Goal.
+const ServiceTenant = "loopx-migrate-service"
+
+const (
+	linkSchema     = "loopx_migrate_service_link_v1"
+	connectTimeout = 5 * time.Second
+	idleTimeout    = 30 * time.Second // half the service's, so that it never closes a connection in use
+	// commitTimeout covers all that the service may wait for, and ends before the hook gives up.
+	commitTimeout = 25 * time.Second
+)
+
+// Link is how a joined host reaches the service.
+type Link struct {
+	header
+	Endpoint
+	Alias authority.Identity `json:"alias"`
+	Host  string             `json:"host"` // this one, as the service knows it
+	Token string             `json:"token"`
+	// Invitation is the digest of the one that was used, by which an interrupted join continues.
+	Invitation authority.Digest `json:"invitation_sha256"`
+	Registry   string           `json:"registry"` // LoopX's, on this host
+}
+
+// Joined reports whether a service on another host holds the Goal.
+func Joined(place authority.Place) bool {
+	selected := fence.ReadSelector(place).Selection
+	return selected != nil && selected.TenantID == ServiceTenant
+}
+
+// LoadLink fails with fs.ErrNotExist on a host that has not joined.
+func LoadLink(place authority.Place) (l Link, err error) {
+	err = readRecord(place, linkName, linkSchema, &l)
+	return l, err
+}
+
+// Save stores the link, readable by its owner only.
+func (l Link) Save(place authority.Place) error {
+	l.header = header{linkSchema, place.GoalID()}
+	return writeRecord(place, linkName, l)
+}
+
+// Describe asks the service with the link's token.
+func (l Link) Describe(ctx context.Context) (Description, error) {
+	selection := fence.Selection{Provider: authority.KindPostgreSQL, GoalID: l.GoalID, TenantID: ServiceTenant, StoreIdentity: l.Alias}
+	return newClient(l.sender(l.GoalID, endpointCall, l.Token), "", selection).describe(ctx, 0)
+}
+
+// linkOf is LoadLink for a Goal whose selector says that it was joined.
+func linkOf(place authority.Place) (Link, error) {
+	link, err := LoadLink(place)
+	if errors.Is(err, fs.ErrNotExist) {
+		return link, refuse("service_file_unusable", "this host has lost its token for the Goal; join again with a new invitation")
+	}
+	return link, err
+}
+
+var errCertificate = refuse("certificate_mismatch", "the service presents another certificate than the invitation named; nothing was sent to it")
+
+// transports keep connections open, by Endpoint.
+var transports sync.Map
+
+// transport uses no proxy and no certificate authority: the pinned key alone identifies the service.
+func (e Endpoint) transport() *http.Transport {
+	t, _ := transports.LoadOrStore(e, &http.Transport{
+		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true,
+			VerifyConnection: func(state tls.ConnectionState) error {
+				if pinOf(state.PeerCertificates[0]) != e.Pin {
+					return errCertificate
+				}
+				return nil
+			}},
+		TLSHandshakeTimeout: connectTimeout,
+		IdleConnTimeout:     idleTimeout,
+		MaxIdleConnsPerHost: maxHostCalls,
+	})
+	return t.(*http.Transport)
+}
+
+// post returns the body of the service's answer. After an error, sent says whether the request may have arrived.
+func (e Endpoint) post(ctx context.Context, goal, endpoint, secret string, body []byte) (answer io.ReadCloser, sent bool, err error) {
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+e.Address+"/v1/goals/"+url.PathEscape(goal)+"/"+endpoint, bytes.NewReader(body))
+	if err != nil {
+		return nil, false, refuse("service_file_unusable", "the service's address %q is not HOST:PORT", e.Address)
+	}
+	r.Header.Set("Authorization", "Bearer "+secret)
+	r.Header.Set(timeHeader, strconv.FormatInt(time.Now().UnixMilli(), 10))
+	response, err := e.transport().RoundTrip(r)
+	if err == nil && response.Header.Get("Content-Type") != contentType {
+		err = errors.Join(errors.New("HTTP status "+strconv.Itoa(response.StatusCode)), response.Body.Close())
+	}
+	switch {
+	case err == nil:
+		return response.Body, true, nil
+	case errors.Is(err, errCertificate):
+		return nil, false, errCertificate
+	case ctx.Err() != nil:
+		err = errors.New("timed out") // not this command's --timeout
+	}
+	e.transport().CloseIdleConnections() // they have probably gone the same way
+	return nil, connected.Load(), &authority.Error{Class: authority.ClassUnavailable, Reason: "gateway_unreachable",
+		Detail: "the service at " + e.Address + " does not answer", Err: err}
+}
+
+// sender is the transport of this program's own reads.
+func (e Endpoint) sender(goal, endpoint, secret string) transport {
+	return func(ctx context.Context, request []byte) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		answer, _, err := e.post(ctx, goal, endpoint, secret, request)
+		if err != nil {
+			return nil, err
+		}
+		text, err := io.ReadAll(answer)
+		return text, errors.Join(err, answer.Close())
+	}
+}
+
+// relay passes an agent's call on to the service. Only the identity is answered here: it is the
+// selector's own constant, and half of all calls.
+func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place, r request) error {
+	link, err := linkOf(place)
+	if err != nil {
+		return s.fail(out, r, err)
+	}
+	s.roots.Store(place.Root(), true)
+	if r.method == "identity" {
+		return send(out, available(r.identity))
+	}
+	if r.method == "commit" {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
+		defer cancel()
+	}
+	delete(r.arguments, "runtime_root")
+	answer, sent, err := link.post(ctx, r.goal, endpointCall, link.Token, r.arguments.Spell())
+	if err != nil && sent && r.method != "commit" && ctx.Err() == nil { // the connection was from before a restart
+		answer, _, err = link.post(ctx, r.goal, endpointCall, link.Token, r.arguments.Spell())
+	}
+	if err != nil && sent && r.method == "commit" {
+		err = &authority.Error{Class: authority.ClassAmbiguous, Reason: authority.ReasonOutcomeUnknown,
+			Detail: "the service did not answer the commit; read the receipt before any retry"}
+	}
+	if err != nil {
+		return s.fail(out, r, err)
+	}
+	_, err = io.Copy(out, answer)
+	return errors.Join(err, answer.Close())
+}
+
+// joinedClient reads a joined Goal with this host's token.
+func joinedClient(place authority.Place, selected fence.Selection) *client {
+	return newClient(func(ctx context.Context, request []byte) ([]byte, error) {
+		link, err := linkOf(place)
+		if err != nil {
+			return nil, err
+		}
+		return link.sender(place.GoalID(), endpointCall, link.Token)(ctx, request)
+	}, "", selected)
+}
+
+// Linked returns stores that read a joined Goal from its service. Any other Goal's stores are returned as they are.
+func Linked(stores side.Stores, place authority.Place) side.Stores {
+	selected := fence.ReadSelector(place).Selection
+	if selected == nil || selected.TenantID != ServiceTenant {
+		return stores
+	}
+	return &routed{Stores: stores, client: joinedClient(place, *selected), only: true}
+}
+
+func (i Invitation) client(endpoint string) *client {
+	return newClient(i.sender(i.GoalID, endpoint, i.Secret), "", fence.Selection{Provider: authority.KindPostgreSQL, GoalID: i.GoalID, TenantID: ServiceTenant})
+}
+
+// Preview describes the Goal, and leaves the invitation valid.
+func (i Invitation) Preview(ctx context.Context) (Description, error) {
+	return i.client(endpointPreview).describe(ctx, 0)
+}
+
+// Redeem uses the invitation up and returns the host's token.
+func (i Invitation) Redeem(ctx context.Context) (string, error) {
+	c := i.client(endpointJoin)
+	answer, err := c.ask(ctx, c.request("join"), "joined")
+	return answer.Text("token"), err
+}
+
+// Described returns stores in which the service's Goal is as described, for a host that has no selector of it yet.
+func Described(stores side.Stores, goal string, d Description) side.Stores {
+	return &routed{Stores: stores, only: true, client: newClient(func(context.Context, []byte) ([]byte, error) {
+		answer, err := d.answer()
+		return append(answer, '}'), err
+	}, "", fence.Selection{Provider: authority.KindPostgreSQL, GoalID: goal, TenantID: ServiceTenant})}
+}

@@ -1,0 +1,98 @@
+package gateway
+
+import (
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+)
+
+// maxSkew bounds how early a host can see a lease as expired.
+const maxSkew = 30 * time.Second
+
+// checkClock takes the service's time minus the host's.
+func checkClock(skew time.Duration) error {
+	if skew > maxSkew || skew < -maxSkew {
+		return refuse("clock_skew", "this host's clock is %s from the service's, and the limit is %s; synchronize them", skew.Abs().Round(time.Second), maxSkew)
+	}
+	return nil
+}
+
+// checkChange applies the rules that need none of LoopX's decisions. agents is called only if
+// the commit gives a lease or a claim to somebody.
+func checkChange(before, after authority.Canonical, agents func() ([]string, error)) error {
+	if canonical.Kind(after) != canonical.Object {
+		return refuse(authority.ReasonInvalidCommit, "the next state is not an object")
+	}
+	oldTodos, oldLeases := records(before, "todos"), records(before, "leases")
+	todos, leases := records(after, "todos"), records(after, "leases")
+	if todos == nil && oldTodos != nil || leases == nil && oldLeases != nil {
+		return refuse(authority.ReasonInvalidCommit, "the next state lacks a list of Todos or leases with one record for each id")
+	}
+	for id, old := range oldLeases {
+		lease, kept := leases[id]
+		if !kept && (todos[id] == nil || field(todos[id], "archive_state") == "archive") {
+			continue
+		}
+		if !kept || counter(lease, "lease_epoch") < counter(old, "lease_epoch") || counter(lease, "version") < counter(old, "version") {
+			return refuse("lease_epoch_fell", "the commit would lower the epoch or version of the lease on %.100s", id)
+		}
+	}
+	var owners []string
+	for id, lease := range leases {
+		if field(lease, "status") == "active" && !slices.Equal(lease, oldLeases[id]) {
+			owners = append(owners, field(lease, "owner"))
+		}
+	}
+	for id, todo := range todos {
+		if claim := field(todo, "claimed_by"); claim != "" && claim != field(oldTodos[id], "claimed_by") {
+			owners = append(owners, claim)
+		}
+	}
+	if owners == nil {
+		return nil
+	}
+	listed, err := agents()
+	if err != nil {
+		return err
+	}
+	for _, owner := range owners {
+		if !slices.Contains(listed, owner) {
+			return refuse("agent_not_listed", "agent %.100s is not registered on the serving host", owner)
+		}
+	}
+	return nil
+}
+
+// records are the Todos or leases of a state by Todo id; nil if they are no such list.
+func records(state authority.Canonical, name string) map[string][]byte {
+	list := canonical.Member(state, name)
+	if len(list) == 0 || !canonical.IsObjectList(list) {
+		return nil
+	}
+	byID := map[string][]byte{}
+	for _, r := range head.RecordsOf(list) {
+		if byID[r.TodoID] != nil {
+			return nil
+		}
+		byID[r.TodoID] = r.Text
+	}
+	return byID
+}
+
+func field(record []byte, name string) string {
+	if record == nil {
+		return ""
+	}
+	return canonical.Text(canonical.Member(record, name))
+}
+
+// counter is 1 in a lease that lacks it, as LoopX reads an epoch.
+func counter(lease []byte, name string) int64 {
+	if n, is := canonical.Integer(canonical.Member(lease, name)); is {
+		return n
+	}
+	return 1
+}

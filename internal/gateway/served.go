@@ -1,0 +1,290 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/writable"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// lockWait is how long a call waits for other writers. It is then told to try again.
+const lockWait = 5 * time.Second
+
+// served is a Goal of this runtime root as other hosts use it. Each method reads the selector,
+// opens the store that it names and closes it again, so no handle outlives a freeze.
+type served struct {
+	*server
+	place authority.Place
+	trail trail
+	turn  chan struct{} // held by the commit in progress
+	// files lets one call at a time open a local store: closing a file drops all of a process's locks on it.
+	files sync.Mutex
+	// behind is set while the state file may lack a remote commit.
+	behind atomic.Bool
+}
+
+func newServed(s *server, place authority.Place) *served {
+	return &served{server: s, place: place, turn: make(chan struct{}, 1),
+		trail: trail{path: recordPath(place, trailName), refused: map[[2]string]time.Time{}}}
+}
+
+var (
+	errFrozen = refuse("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
+	errBusy   = refuse("gateway_busy", "the gateway is busy; try again")
+)
+
+// Servable returns the store of a Goal that this runtime root can serve to other hosts.
+func Servable(place authority.Place, server string) (side.Ref, error) {
+	return storeOf(place, fence.ReadSelector(place), server)
+}
+
+func storeOf(place authority.Place, selector fence.SelectorView, server string) (side.Ref, error) {
+	const notServed = "gateway_goal_not_served"
+	g, selected := side.Goal{Place: place}, selector.Selection
+	switch {
+	case selector.State == fence.SelectorFrozen:
+		return side.Ref{}, errFrozen
+	case selector.State == fence.SelectorUnreadable:
+		return side.Ref{}, refuse(notServed, "the serving host cannot use its selector of this Goal: %s", selector.Problem)
+	case fence.ReadWriterFence(place).State != fence.WriterFenceEngaged:
+		return side.Ref{}, refuse(notServed, "the Goal is not in a store on the serving host; run loopx-migrate cutover --to sqlite there")
+	case selected == nil:
+		if _, err := os.Lstat(place.Database()); err == nil {
+			return side.Ref{}, refuse(notServed, "the serving host has lost its selector of this Goal; see loopx-migrate status there")
+		}
+		return g.Ref(authority.KindFile, side.AccessLive), nil
+	case selected.TenantID == ServiceTenant:
+		return side.Ref{}, refuse(notServed, "this host has only joined the Goal; another one serves it")
+	}
+	ref := g.Ref(selected.Provider, side.AccessLive)
+	ref.Identity, ref.Tenant = selected.StoreIdentity, selected.TenantID
+	if ref.Tenant == "" {
+		return ref, nil
+	}
+	host, err := manifest.Open(place).LoadHost()
+	ref.Server = cmp.Or(server, host.Postgres)
+	return ref, err
+}
+
+// with runs do on the selected store. If the selector changed meanwhile, whatever was read or
+// refused may be of a retired store, and the host is told to ask again. method is that of the call.
+func (g *served) with(ctx context.Context, method string, do func(side.Ref, authority.Store) error) error {
+	selector := fence.ReadSelector(g.place)
+	ref, err := storeOf(g.place, selector, g.Server)
+	if err != nil {
+		return err
+	}
+	if method == "commit" {
+		ref.Access = side.AccessWrite
+	}
+	if ref.Tenant == "" {
+		g.files.Lock()
+		defer g.files.Unlock()
+	}
+	err = g.open(ctx, ref, func(store authority.Store) error { return do(ref, store) })
+	if err != nil && ref.Tenant != "" {
+		err = g.explain(ctx, ref, request{method: method}, err)
+	}
+	written := method == "commit" && (err == nil || errors.Is(err, authority.ErrAmbiguous))
+	if !written && !bytes.Equal(fence.ReadSelector(g.place).Text, selector.Text) {
+		return errFrozen
+	}
+	return err
+}
+
+// open checks the store's identity, which the alias hides from joined hosts.
+func (g *served) open(ctx context.Context, ref side.Ref, do func(authority.Store) error) error {
+	store, err := g.Stores.Open(ctx, ref)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = store.Close() }() // must not turn an applied commit into a failure
+	var found authority.Identity
+	if ref.Tenant != "" {
+		found, err = g.identity(ctx, store, ref)
+	} else if _, err = os.Lstat(ref.Path); err == nil {
+		found, err = store.Identity(ctx)
+	}
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, authority.ErrMissing) || err == nil && ref.Identity != "" && found != ref.Identity {
+		return refuse("gateway_goal_not_served", "the serving host's store is missing or was replaced; see loopx-migrate status there")
+	}
+	if err != nil {
+		return err
+	}
+	return do(store)
+}
+
+func (g *served) Load(ctx context.Context) (head authority.Head, err error) {
+	err = g.with(ctx, "load", func(_ side.Ref, store authority.Store) (err error) {
+		head, err = store.Load(ctx)
+		return err
+	})
+	return head, err
+}
+
+func (g *served) Receipt(ctx context.Context, operation string) (found authority.Receipt, err error) {
+	err = g.with(ctx, "receipt", func(_ side.Ref, store authority.Store) (err error) {
+		found, err = store.Receipt(ctx, operation)
+		return err
+	})
+	return found, err
+}
+
+func (g *served) Scan(ctx context.Context, after authority.Cursor, limit int) (page authority.Page, err error) {
+	err = g.with(ctx, "scan", func(_ side.Ref, store authority.Store) (err error) {
+		page, err = store.Scan(ctx, after, limit)
+		return err
+	})
+	return page, err
+}
+
+// commit applies a joined host's commit. It is given up if ctx ends while it waits, but not once it has begun.
+func (g *served) commit(ctx context.Context, c caller, request authority.CommitRequest) (applied authority.Applied, err error) {
+	locked, release, err := g.lock(ctx)
+	if err != nil {
+		return applied, err
+	}
+	defer release()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
+	defer cancel()
+	err = g.with(ctx, "commit", func(ref side.Ref, store authority.Store) error {
+		if ref.Tenant == "" && !locked {
+			return errFrozen // it has just left PostgreSQL
+		}
+		head, err := store.Load(ctx)
+		if err != nil {
+			return err
+		}
+		if head.Revision != request.Expected { // also that of the store before a move, which this one would call malformed
+			return &authority.Error{Class: authority.ClassConflict, Reason: authority.ReasonRevisionMismatch,
+				Current: authority.Applied{Cursor: head.Cursor, Revision: head.Revision}}
+		}
+		if err := checkChange(head.Projection, request.Projection, func() ([]string, error) {
+			registration, err := g.registration(c.hosts)
+			return registration.Agents, err
+		}); err != nil {
+			return err
+		}
+		if err := g.trail.append(Event{Host: c.name, Event: "commit", OperationID: request.OperationID, Cursor: head.Cursor + 1}); err != nil {
+			g.Log.Error("cannot write the trail", "goal", g.place.GoalID(), "error", err)
+			return refuse("service_file_unusable", "the service cannot write its trail; see its log")
+		}
+		if applied, err = store.Commit(ctx, request); errors.Is(err, authority.ErrConflict) { // with a host that uses PostgreSQL directly
+			g.record(Event{Host: c.name, Event: "refused", OperationID: request.OperationID, Reason: authority.ReasonRevisionMismatch})
+		}
+		return err
+	})
+	if err == nil {
+		g.behind.Store(true)
+		g.wake()
+	}
+	return applied, err
+}
+
+// lock waits for other remote commits and, unless the Goal is in PostgreSQL, for LoopX's
+// maintenance lock. Plain LoopX on this host does not repeat a write that lost a collision.
+func (g *served) lock(ctx context.Context) (locked bool, release func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, lockWait)
+	defer cancel()
+	select {
+	case g.turn <- struct{}{}:
+	case <-ctx.Done():
+		return false, nil, errBusy
+	}
+	if selected := fence.ReadSelector(g.place).Selection; selected != nil && selected.TenantID != "" {
+		return false, func() { <-g.turn }, nil
+	}
+	lock, err := acquireMaintenance(ctx, g.place)
+	if err != nil {
+		<-g.turn
+		return false, nil, err
+	}
+	return true, func() {
+		if err := lock.Release(); err != nil {
+			g.Log.Warn("cannot release LoopX's maintenance lock", "goal", g.place.GoalID(), "error", err)
+		}
+		<-g.turn
+	}, nil
+}
+
+func acquireMaintenance(ctx context.Context, place authority.Place) (*lockfile.Lock, error) {
+	if err := atomicfile.MkdirAll(place.ShadowManagement(), 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := lockfile.AcquireMarker(ctx, place.MaintenanceLock(), lockWait)
+	if _, busy := errors.AsType[*lockfile.BusyError](err); busy || err != nil && ctx.Err() != nil {
+		return nil, errBusy
+	}
+	return lock, err
+}
+
+func (g *served) registration(hosts Hosts) (fence.Registration, error) {
+	registration, err := fence.ReadRegistry(hosts.Registry, g.place.GoalID())
+	if err != nil {
+		return registration, refuse("gateway_goal_not_served", "on the serving host, %s", hold.AsRefusal(err).Sentence)
+	}
+	return registration, nil
+}
+
+// record adds an event that does not hold up its call.
+func (g *served) record(e Event) {
+	if err := g.trail.append(e); err != nil {
+		g.Log.Error("cannot write the trail", "goal", g.place.GoalID(), "error", err)
+	}
+}
+
+// check tests whether a commit of that host would be accepted now.
+func (g *served) check(ctx context.Context, c caller) (r writable.Report, err error) {
+	if wrong, is := errors.AsType[*authority.Error](checkClock(c.skew)); is {
+		r.Obstacle = &writable.Finding{Code: string(wrong.Reason), Cause: wrong.Detail, Remedy: "synchronize this host's clock with the serving host's"}
+		return r, nil
+	}
+	head, err := g.Load(ctx)
+	if err != nil {
+		return r, err
+	}
+	ref, err := Servable(g.place, g.Server)
+	if err != nil {
+		return r, err
+	}
+	g.files.Lock()
+	defer g.files.Unlock()
+	if r, err = g.writability(ctx, g.place, ref, head); r.Obstacle != nil {
+		r.Obstacle.Cause, r.Obstacle.Remedy = "on the serving host, "+r.Obstacle.Cause, "on the serving host, "+r.Obstacle.Remedy
+	}
+	r.Evidence = "the service accepts this host as " + c.name + " and has the Goal in " + ref.Kind.Called() + "; " + r.Evidence
+	return r, err
+}
+
+// describe says what a joined host shows in its status, and what a joining one needs.
+func (g *served) describe(ctx context.Context, c caller) (Description, error) {
+	registration, err := g.registration(c.hosts)
+	if err != nil {
+		return Description{}, err
+	}
+	name, _ := os.Hostname() // only for people
+	d := Description{Host: c.name, Agents: registration.Agents, Skew: c.skew,
+		Glance: authority.Glance{Identity: c.hosts.Alias, Open: true, Lead: string(c.hosts.Alias), LeadName: cmp.Or(name, "the serving host"), LeadAt: c.hosts.Since}}
+	if c.invited {
+		d.Objective = objectiveOf(registration.StateFile)
+	}
+	err = g.with(ctx, "load", func(ref side.Ref, store authority.Store) error {
+		head, err := store.Load(ctx)
+		d.Store, d.Glance.End = ref.Kind, authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
+		return err
+	})
+	return d, err
+}

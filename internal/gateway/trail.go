@@ -1,0 +1,93 @@
+package gateway
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// maxTrail is the size at which the trail is renamed, replacing the previous one. That is about 50,000 commits.
+const maxTrail = 8 << 20
+
+// Event is a line of the trail. It holds no secret and none of the Goal's content.
+type Event struct {
+	At   time.Time `json:"at"`
+	Host string    `json:"host"`
+	// Event is joined, commit or refused. A commit is recorded before it is applied; if it then
+	// fails, a refusal with the same operation follows.
+	Event       string           `json:"event"`
+	OperationID string           `json:"operation_id,omitempty"`
+	Cursor      authority.Cursor `json:"cursor,omitempty"`
+	Reason      authority.Reason `json:"reason,omitempty"`
+}
+
+// trail appends the events of one Goal.
+type trail struct {
+	path    string
+	mu      sync.Mutex
+	refused map[[2]string]time.Time // by host and reason
+}
+
+func (t *trail) append(e Event) error {
+	e.At, e.OperationID = timestamp(), e.OperationID[:min(len(e.OperationID), 200)]
+	line, err := json.Marshal(e)
+	if err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if info, err := os.Stat(t.path); err == nil && info.Size() >= maxTrail {
+		if err := faultio.Rename(t.path, t.path+".1"); err != nil {
+			return err
+		}
+	}
+	file, err := faultio.OpenFile(t.path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	if info, err := file.Stat(); err == nil && info.Size() > 0 {
+		last := make([]byte, 1)
+		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash tore the previous line
+			line = append([]byte{'\n'}, line...)
+		}
+	}
+	_, err = file.Write(append(line, '\n'))
+	return errors.Join(err, file.Sync(), file.Close())
+}
+
+// repeats reports whether the host had the same refusal within a minute. A revoked host keeps polling.
+func (t *trail) repeats(host string, reason authority.Reason) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := [2]string{host, string(reason)}
+	if last, seen := t.refused[key]; seen && time.Since(last) < time.Minute {
+		return true
+	}
+	t.refused[key] = time.Now()
+	return false
+}
+
+// Trail returns the retained events of a Goal, oldest first.
+func Trail(place authority.Place) (events []Event, err error) {
+	for _, name := range []string{trailName + ".1", trailName} {
+		text, err := system.ReadAtMost(recordPath(place, name), 2*maxTrail)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		for line := range bytes.Lines(text) {
+			var e Event
+			if json.Unmarshal(line, &e) == nil { // a torn line preceded no commit
+				events = append(events, e)
+			}
+		}
+	}
+	return events, nil
+}

@@ -1,0 +1,346 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// service is a host that runs gateway --listen. Its agents use plain LoopX.
+type service struct {
+	*host
+	address string
+	running *exec.Cmd
+}
+
+// newService may be given no server: SQLite needs none.
+func newService(g goal, server *sharedServer) *service {
+	s := &service{host: newHost(g, server), address: "127.0.0.1:0"}
+	s.agent = nil
+	s.listen()
+	g.t.Cleanup(s.kill)
+	return s
+}
+
+// listen does not use start, whose time limit is shorter than some tests.
+func (s *service) listen() {
+	s.t.Helper()
+	argv := []string{program(s.t, built)}
+	if s.server != nil {
+		argv = s.connected(s.server.agents)
+	}
+	log, err := os.Create(filepath.Join(s.home, "service.log"))
+	must(s.t, err)
+	defer log.Close()
+	s.running = exec.Command(argv[0], append(argv[1:], "--registry", s.registry(), "gateway", "--listen", s.address)...)
+	s.running.Env, s.running.Stdout, s.running.Stderr = append(os.Environ(), s.env...), log, log
+	must(s.t, s.running.Start())
+	awaitThat(s.t, "the service listens", func() bool {
+		text, err := os.ReadFile(log.Name())
+		_, address, found := strings.Cut(string(text), " address=")
+		s.address, _, _ = strings.Cut(address, "\n")
+		return err == nil && found
+	})
+}
+
+func (s *service) kill() {
+	_ = s.running.Process.Kill() // it may have been killed already
+	_ = s.running.Wait()
+}
+
+func (h *host) own(words ...string) answer {
+	h.t.Helper()
+	return h.start([]string{program(h.t, built), "--registry", h.registry(), "--output=json"}, words).wait(h.t)
+}
+
+// link is the only way out of a joined host's network namespace.
+type link struct {
+	address string
+	delay   atomic.Int64 // each way
+	down    atomic.Bool
+	// cutWhen is asked before each part of an answer is passed on.
+	cutWhen atomic.Pointer[func() bool]
+}
+
+func (h *host) linkTo(service string) *link {
+	listener := h.ownNetwork("127.0.0.1:0")
+	if listener == nil {
+		var err error
+		listener, err = net.Listen("tcp", "127.0.0.1:0")
+		must(h.t, err)
+		h.t.Cleanup(func() { must(h.t, listener.Close()) })
+	}
+	l := &link{address: listener.Addr().String()}
+	go func() {
+		for inside, err := listener.Accept(); err == nil; inside, err = listener.Accept() {
+			go func() {
+				time.Sleep(2 * time.Duration(l.delay.Load())) // TCP's handshake
+				outside, err := net.Dial("tcp", service)
+				if err != nil {
+					_ = inside.Close()
+					return
+				}
+				go l.carry(inside, outside, false)
+				l.carry(outside, inside, true)
+			}()
+		}
+	}()
+	return l
+}
+
+func (l *link) carry(from, to net.Conn, answers bool) {
+	type packet struct {
+		due  time.Time
+		data []byte
+	}
+	packets := make(chan packet, 1024)
+	defer close(packets)
+	go func() {
+		for p := range packets {
+			time.Sleep(time.Until(p.due))
+			_, _ = to.Write(p.data) // the reader of that end notices
+		}
+		_, _ = from.Close(), to.Close()
+	}()
+	for {
+		data := make([]byte, 32<<10)
+		n, err := from.Read(data)
+		if cut := l.cutWhen.Load(); answers && cut != nil && (*cut)() && l.cutWhen.CompareAndSwap(cut, nil) {
+			l.down.Store(true)
+		}
+		if err != nil || l.down.Load() {
+			return
+		}
+		packets <- packet{time.Now().Add(time.Duration(l.delay.Load())), data[:n]}
+	}
+}
+
+// joinedHost is a host in a network namespace of its own.
+type joinedHost struct {
+	*host
+	link *link
+}
+
+func emptyGoal(t testing.TB) goal {
+	root, err := filepath.EvalSymlinks(t.TempDir())
+	must(t, err)
+	must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
+	return goal{t, root, fixture.SHA256([]byte(goalID))}
+}
+
+func (s *service) invited(g goal, name string, agents ...string) (joinedHost, string) {
+	s.t.Helper()
+	h := joinedHost{host: newHost(g, nil)}
+	h.link, h.agent = h.linkTo(s.address), []string{program(s.t, built), "--registry", h.registry(), "exec", "--"}
+	invite := []string{"invite", name, "--address", h.link.address}
+	for _, agent := range agents {
+		invite = append(invite, "--agent", agent)
+	}
+	return h, s.own(invite...).done(s.t).is("facts", "invitation")
+}
+
+func (h *host) join(invitation string) answer {
+	h.t.Helper()
+	return h.start([]string{"sh", "-c", `cd "$1" && echo "$2" | "$0" --output=json --runtime-root "$3" join`,
+		program(h.t, built), filepath.Join(h.root, "project"), invitation, h.runtime()}).wait(h.t)
+}
+
+func (s *service) add(name string, agents ...string) joinedHost {
+	s.t.Helper()
+	h, invitation := s.invited(emptyGoal(s.t), name, agents...)
+	h.join(invitation).done(s.t)
+	return h
+}
+
+func (h *host) awaitShown(todo string) {
+	h.t.Helper()
+	awaitThat(h.t, "the state file shows "+todo, func() bool { return strings.Contains(h.stateFile(), todo) })
+}
+
+// TestInteropInviteAndJoin: the four commands of the manual, and then what each host may and may not do.
+func TestInteropInviteAndJoin(t *testing.T) {
+	t.Parallel()
+	desk := newService(withAgents(t, "ana"), nil)
+	one := desk.plain(addTodo("one")...).done(t).is("todo_id")
+	laptop, invitation := desk.invited(emptyGoal(t), "laptop", "ben")
+
+	busy := newHost(withAgents(t, "eve"), nil)
+	busy.enter = laptop.enter
+	busy.plain(addTodo("own-work")...).done(t)
+	if a := busy.join(invitation); a.reason() != "goal_is_here" || len(standing(busy.plain("todo", "list").done(t))) != 1 {
+		t.Errorf("a host with work of its own: %s", a.text)
+	}
+	laptop.join(invitation).done(t)
+	if a := laptop.join(invitation); a.reason() != "invitation_invalid" {
+		t.Errorf("a used invitation: %s", a.text)
+	}
+	if !strings.Contains(laptop.stateFile(), one) || !strings.Contains(laptop.stateFile(), "Ship it") {
+		t.Errorf("the joined host's state file:\n%s", laptop.stateFile())
+	}
+	two := laptop.asAgent(addTodo("two")...).done(t).is("todo_id")
+	desk.awaitShown(two)
+	laptop.asAgent(acquireLease(two, "ben")...).done(t)
+	desk.plain(acquireLease(two, "ana")...).refused(t, "todo_lease_conflict")
+	laptop.start(laptop.agent, laptop.lineBy(laptop.release, "connect", "--project", filepath.Join(laptop.root, "project"))).wait(t).done(t)
+	if a := laptop.own("status", "--check-loopx").done(t); a.is("facts", "health", "agents_can_work") != "yes" || !strings.Contains(a.text, "has the Goal in SQLite") {
+		t.Errorf("status on a joined host: %s", a.text)
+	}
+	if a := laptop.own("cutover", "--to", "sqlite", "--yes"); a.reason() != "led_elsewhere" {
+		t.Errorf("a joined host migrates: %s", a.text)
+	}
+
+	// The serving host's list of agents is the list.
+	laptop.plain("configure-goal", "--registered-agent=ana", "--registered-agent=ben", "--registered-agent=eve", "--execute").done(t)
+	if a := laptop.asAgent(acquireLease(one, "eve")...); a.exit == 0 || !strings.Contains(a.text, "not registered on the serving host") {
+		t.Errorf("an agent of one host only: %s", a.text)
+	}
+	desk.own("invite", "spare", "--address", desk.address, "--agent", "cy").done(t)
+	idle := laptop.start(laptop.agent, []string{"sleep", "600"})
+	laptop.awaitShown(desk.plain(addTodo("three")...).done(t).is("todo_id"))
+	idle.cancel()
+	laptop.asAgent(acquireLease(one, "cy")...).done(t)
+
+	desk.kill()
+	before := laptop.stateFile()
+	for _, words := range [][]string{{"todo", "list"}, addTodo("offline")} {
+		if a := laptop.asAgent(words...); a.exit == 0 || !strings.Contains(a.text, "does not answer") || laptop.stateFile() != before {
+			t.Errorf("without the service: %s", a.text)
+		}
+	}
+	if a := laptop.own("status"); a.exit == 0 || a.reason() != "gateway_unreachable" {
+		t.Errorf("status without the service: %s", a.text)
+	}
+	desk.listen()
+	desk.own("revoke", "laptop", "--yes").done(t)
+	if a := laptop.asAgent(addTodo("revoked")...); a.exit == 0 || !strings.Contains(a.text, "was revoked") {
+		t.Errorf("a revoked host: %s", a.text)
+	}
+	if a := laptop.own("status"); a.exit == 0 || a.reason() != "token_refused" {
+		t.Errorf("status on a revoked host: %s", a.text)
+	}
+	hosts := desk.own("grants").done(t).at("facts", "hosts").([]any)
+	if got := (answer{fields: hosts[0].(map[string]any)}); len(hosts) != 2 || got.is("state") != "revoked" || got.at("commits") != 3.0 {
+		t.Errorf("grants lists %v", hosts)
+	}
+	laptop.join(desk.own("invite", "laptop", "--address", laptop.link.address).done(t).is("facts", "invitation")).done(t)
+	if list := laptop.asAgent("todo", "list").done(t); len(standing(list)) != 3 {
+		t.Errorf("after joining again: %s", list.text)
+	}
+}
+
+// TestInteropDayOnAJoinedHost: the user's day has the same answers there as on one host.
+func TestInteropDayOnAJoinedHost(t *testing.T) {
+	t.Parallel()
+	w := newWorker(t, installed.loopx)
+	morning := w.save()
+	want := w.lives(func() {}, func() {}, func() {})
+	w.restore(morning)
+	// The Goal moves to another host, and this one joins it in the same folder: answers name paths.
+	elsewhere := emptyGoal(t)
+	elsewhere.restore(morning)
+	registry, err := os.ReadFile(elsewhere.registry())
+	must(t, err)
+	must(t, os.WriteFile(elsewhere.registry(), []byte(strings.ReplaceAll(string(registry), w.root, elsewhere.root)), 0o600))
+	for _, gone := range []string{"project/.loopx", "runtime/authority", "runtime/authority-transition"} {
+		must(t, os.RemoveAll(filepath.Join(w.root, gone)))
+	}
+	h, invitation := newService(elsewhere, nil).invited(w.goal, "laptop")
+	h.env = append(h.env, "HOME="+installed.home)
+	h.join(invitation).done(t)
+	must(t, os.RemoveAll(filepath.Join(w.runtime(), "registry.global.json"))) // as bootstrapped leaves it
+	sameDay(t, want, h.lives(w))
+}
+
+// lives runs the day's scripts as this host's agent.
+func (h *host) lives(w *worker) (got []answer) {
+	for _, line := range slices.Concat(w.scripts["day"], w.scripts["evening"], w.scripts["night"]) {
+		equals := slices.Index(line, "=")
+		a := h.asAgent(w.filledIn(line[equals+1:])...)
+		a.argv = a.argv[len(h.enter)+len(h.agent):]
+		if equals > 0 {
+			w.todos[line[0]] = a.is("todo_id")
+		}
+		got = append(got, a)
+	}
+	return got
+}
+
+// TestInteropEightWriters: two agents on each of four hosts, all starting together. A joined host
+// knows only its own agents. In the long form there are 200 independent writes and 100 races.
+func TestInteropEightWriters(t *testing.T) {
+	t.Parallel()
+	for _, store := range []string{"sqlite", "postgresql"} {
+		t.Run(store, func(t *testing.T) {
+			var server *sharedServer
+			if store == "postgresql" {
+				server = newSharedServer(t, "v0")
+			}
+			desk := newService(withAgents(t, "agent-0", "agent-1"), server)
+			if server != nil {
+				desk.moveToServer()
+				desk.agent = desk.connected(server.agents, "exec", "--")
+			}
+			hosts := []*host{desk.host}
+			for n := 2; n < 8; n += 2 {
+				own := []string{fmt.Sprint("agent-", n), fmt.Sprint("agent-", n+1)}
+				h := desk.add(fmt.Sprint("host-", n), own...)
+				h.plain("configure-goal", "--registered-agent", own[0], "--registered-agent", own[1], "--execute").done(t)
+				h.agent = []string{program(t, built), "exec", "--"} // outside the project, it does not register the others again
+				hosts = append(hosts, h.host)
+			}
+			together := func(words func(writer int, agent string) []string) []answer {
+				answers := make([]answer, 8)
+				var writers sync.WaitGroup
+				for n := range answers {
+					running := hosts[n/2].startAgent(words(n, fmt.Sprint("agent-", n))...)
+					writers.Go(func() { answers[n] = running.wait(t) })
+				}
+				writers.Wait()
+				return answers
+			}
+			claim := func(todo, agent string) []string {
+				return []string{"todo", "claim", "--todo-id", todo, "--claimed-by", agent, "--agent-id", agent, "--task-lease-idempotency-key", agent + todo}
+			}
+			commits, raced := 1, 0
+			for round := range fixture.Scale(1, 13) {
+				added := together(func(n int, _ string) []string { return addTodo(fmt.Sprint("own-", round, "-", n)) })
+				for _, a := range together(func(n int, agent string) []string { return claim(added[n].done(t).is("todo_id"), agent) }) {
+					a.done(t)
+				}
+				commits += 16
+				// Leases without a claim, which only the hook protects. Each race has a writer of every host.
+				open := together(func(n int, _ string) []string { return addTodo(fmt.Sprint("race-", round, "-", n)) })
+				for pair := 0; pair < fixture.Scale(2, 8); pair += 2 {
+					var winners [2]int
+					for n, a := range together(func(n int, agent string) []string { return acquireLease(open[pair+n%2].done(t).is("todo_id"), agent) }) {
+						if a.exit == 0 {
+							winners[n%2]++
+						} else {
+							a.refused(t, "todo_lease_conflict")
+						}
+					}
+					if raced += 2; winners != [2]int{1, 1} {
+						t.Fatalf("two races have %v winners", winners)
+					}
+				}
+				commits += 8
+			}
+			if cursor := desk.asAgent("todo", "list").done(t).is("authority_read", "cursor"); cursor != fmt.Sprint(commits+raced) {
+				t.Errorf("the Goal has %s commits, and %d were acknowledged", cursor, commits+raced)
+			}
+			t.Logf("%d independent writes and %d races", commits-1, raced)
+		})
+	}
+}
