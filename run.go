@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -87,7 +88,7 @@ func (g *Goal) connect() (_ *cutover.Flow, release func()) {
 		return &flow, func() {}
 	}
 	pooled := opener.Pooled()
-	flow.Stores = pooled
+	flow.Stores = gateway.Linked(pooled, flow.Place)
 	return &flow, pooled.Close
 }
 

@@ -28,6 +28,8 @@ type Health struct {
 	Evidence []string `json:"evidence,omitempty"`
 	// Warnings need attention, but do not decide the answer.
 	Warnings []Warning `json:"warnings,omitempty"`
+	// Joined is set if a service on another host holds the Goal. The selector then names PostgreSQL, whatever the store is.
+	Joined bool `json:"joined,omitempty"`
 
 	// Live reports whether the store accepts writes, whichever LoopX makes them.
 	Live   bool            `json:"-"`
@@ -143,6 +145,7 @@ func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.
 	if writable.ServerDown(now.Observation.SelectedErr) && h.Answer == unknown {
 		h.lower(no, h.Reason, "its server is unreachable")
 	}
+	x.service()
 	x.locks()
 	x.retired()
 	var head authority.Head

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -34,10 +33,6 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	if target.Kind == authority.KindPostgreSQL {
 		holds = append(holds, hold.Hold{Code: "needs_service_runtime", Record: target.Tenant, Acceptable: true,
 			Detail: "LoopX's plain command line cannot open PostgreSQL; the goal then needs LoopX's service runtime"})
-		if runtime.GOOS == "windows" {
-			holds = append(holds, hold.Hold{Code: "gateway_unsupported", Record: runtime.GOOS, Acceptable: true,
-				Detail: "exec and gateway do not run on Windows, so agents on this host cannot use a Goal in PostgreSQL"})
-		}
 	}
 	return holds, nil
 }

@@ -125,7 +125,9 @@ func (n Night) Facts(now time.Time) []any {
 
 // headline is the first line, in two parts, so that the word can be coloured.
 func (n Night) headline(now time.Time) (word, rest string) {
-	if store := n.p.Leading().Kind; store != "" && n.health.Live {
+	if store := n.p.Leading().Kind; n.health.Joined && n.health.Live {
+		rest = " on another host"
+	} else if store != "" && n.health.Live {
 		rest = " on " + store.Called()
 	}
 	if !n.since.IsZero() && n.word != wordBlocked {
@@ -172,6 +174,8 @@ func (n Night) lines(commands []string) []string {
 	found := Sentence(n.p.Means())
 	if running := n.health.Running; running.PID != 0 {
 		found = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", command(running), running.PID)
+	} else if n.health.Joined {
+		found = "Another host serves the Goal, and only that host can move it or back it up."
 	} else if n.p.Live() && n.word == wordBlocked {
 		found = "The Goal is in " + n.p.Leading().Kind.Called() + "."
 	}

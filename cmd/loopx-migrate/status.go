@@ -72,7 +72,7 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	place := goal.Flow.Place
 	seen := view.Seen{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
 	night := seen.Tonight(place.GoalID())
-	if s.Health.Live && s.Verdict.Kind == authority.KindPostgreSQL {
+	if s.Health.Live && !s.Health.Joined && s.Verdict.Kind == authority.KindPostgreSQL {
 		for _, note := range sharedgoal.Consequences() {
 			night.Notes = append(night.Notes, note.Label+": "+note.Text+".")
 		}

@@ -28,7 +28,7 @@ var tasks = []cmdline.Task{
 	{Title: "Move step by step", Commands: []string{"freeze", "import", "compare", "promote"}},
 	{Title: "Examine", Example: "status --all", Commands: []string{"status", "goals", "inspect"}},
 	{Title: "Recover", Commands: []string{"resume", "abort", "adopt", "explain"}},
-	{Title: "PostgreSQL", Commands: []string{"pg", "exec", "gateway"}},
+	{Title: "Share", Commands: []string{"gateway", "invite", "join", "exec", "pg"}},
 	{Title: "Verify and report", Commands: []string{"verify", "rehearse", "read", "qualify", "manifest", "export", "report", "evidence"}},
 	{Title: "Maintain", Commands: []string{"prune", "project", "upgrade-head", "rebind", "grants", "grant", "revoke"}},
 	{Title: "This program", Commands: []string{"demo", "ladder", "canary", "soak", "version", "completion"}},
@@ -85,6 +85,8 @@ var examples = map[string]string{
 	"explain":            "explain lease_active",
 	"exec":               "exec -- loopx todo list --goal-id shop",
 	"gateway":            "gateway --print-unit",
+	"invite":             "invite laptop --address desk.example:7420 --agent ben",
+	"join":               "join",
 	"version":            "version",
 	"completion":         "completion bash",
 }

@@ -158,9 +158,28 @@ type server interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
 }
 
+// gateway is a store whose commits another process makes, which then does the test.
+type gateway interface {
+	Writability(context.Context) (Report, error)
+}
+
+// Server is Check for a gateway, which needs only the PostgreSQL server and none of LoopX's files.
+func Server(ctx context.Context, g *side.Goal, live manifest.Binding) (r Report, err error) {
+	err = checker{goal: g, report: &r}.server(ctx, live)
+	return r, err
+}
+
 func (c checker) server(ctx context.Context, live manifest.Binding) error {
 	const code = string(authority.ReasonWriteUnavailable)
 	return c.goal.With(ctx, c.goal.Live(live, side.AccessUntouched), func(store side.History) error {
+		if g, is := store.(gateway); is {
+			found, err := g.Writability(ctx)
+			c.report.Evidence, c.report.Warnings = found.Evidence, append(c.report.Warnings, found.Warnings...)
+			if o := found.Obstacle; o != nil {
+				c.stop(o.Code, o.Cause, o.Remedy)
+			}
+			return err
+		}
 		s, able := store.(server)
 		if !able {
 			return nil
