@@ -169,7 +169,7 @@ func TestEachProjectKeepsItsRelease(t *testing.T) {
 				return
 			}
 			w.works("mill", "sqlite_v0", "After the cutover")
-			checkedWithBoth(w.tool("rollback", "--all", "--yes"))
+			checkedWithBoth(w.tool(withAccepted([]string{"rollback", "--all", "--yes"}, "receipts_not_replayable")...))
 			w.works("bakery", "", "After the rollback")
 			w.works("mill", "file_v0", "After the rollback")
 

@@ -226,18 +226,11 @@ func (t *trial) model(ctx context.Context) (err error) {
 		return err
 	}
 	defer side.Closing(store, &err)
-	now, err := store.Load(ctx)
-	if err != nil {
-		return err
-	}
 	b := builder{w: Workload{Begins: t.run.now()}}
 	b.create(modelTodo, `"role":"agent","task_class":"`+check.Advancement+`"`)
-	if lease := `"lease_ttl_seconds":` + strconv.Itoa(check.LeaseSeconds); check.Leased(now.Projection) {
-		b.ask(check.Agent, coordination.ClaimWork, modelTodo, lease)
-		b.ask(check.Agent, coordination.RenewWork, modelTodo, lease)
-	} else {
-		b.ask(check.Agent, coordination.ClaimWork, modelTodo, "")
-	}
+	lease := `"lease_ttl_seconds":` + strconv.Itoa(check.LeaseSeconds)
+	b.ask(check.Agent, coordination.ClaimWork, modelTodo, lease) // a soft claim ignores the length
+	b.ask(check.Agent, coordination.RenewWork, modelTodo, lease) // and is refused here, without effect
 	b.ask(check.Agent, coordination.CompleteWork, modelTodo, `"no_followup":true`)
 	for i := range b.w.Operations { // the ids of the workload are taken
 		b.w.Operations[i].ID = "model-" + strconv.Itoa(i+1)

@@ -79,7 +79,7 @@ func (d Driver) Work(ctx context.Context, projection authority.Canonical) (w Wor
 		for n := 2; bytes.Contains(projection, []byte(title)); n++ { // LoopX would answer with the Todo that has this text
 			title = "Try the migrated Goal " + strconv.Itoa(n) + " as " + class
 		}
-		a := attempt{Driver: d, work: &w, leased: Leased(projection), version: 1}
+		a := attempt{Driver: d, work: &w, leased: h.Members.Text("handoff_mode") != "soft_claim", version: 1}
 		a.todo = a.do(ctx, "todo", "add", "--role", "agent", "--task-class", class, "--text", "[P2] "+title).TodoID
 		if h.Todos.Text(a.todo) != nil {
 			return w, &loopx.RunError{Why: "todo add answered with " + a.todo + ", which the Goal already had"}
@@ -93,11 +93,6 @@ func (d Driver) Work(ctx context.Context, projection authority.Canonical) (w Wor
 		}
 	}
 	return w, nil
-}
-
-// Leased reports whether agents take leases on a head.
-func Leased(projection authority.Canonical) bool {
-	return head.Of(projection).Members.Text("handoff_mode") != "soft_claim"
 }
 
 // attempt is the work on one Todo. It ends with its first refusal or error.
