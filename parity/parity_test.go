@@ -208,6 +208,12 @@ func TestPagesOfOtherSizes(t *testing.T) {
 			}
 			return p, err
 		}, Difference{Code: "next_cursor_wrong", Arm: "b"}},
+		"a page of two in reverse": {func(p authority.Page, after authority.Cursor, limit int, err error) (authority.Page, error) {
+			if limit == 2 && len(p.Transactions) == 2 {
+				p.Transactions = []authority.Transaction{p.Transactions[1], p.Transactions[0]}
+			}
+			return p, err
+		}, Difference{Code: "page_out_of_order", Arm: "b"}},
 		"beyond the head is empty": {func(p authority.Page, after authority.Cursor, limit int, err error) (authority.Page, error) {
 			if _, reason := authority.ReasonOf(err); reason == authority.ReasonScanRange {
 				return authority.Page{Next: after}, nil
