@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -61,6 +64,11 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	sides, table, problem := view.RecordSides(proof)
 	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps, "sides", sides)
 	a.Show(table)
+	if slices.ContainsFunc(proof.Sides, func(s side.SideProof) bool {
+		return s.Side != "quarantine" && s.Problem != "" && !strings.HasPrefix(s.Problem, "it is gone")
+	}) {
+		suspect(flow.Goal())
+	}
 	if problem != "" {
 		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", problem)
 	}

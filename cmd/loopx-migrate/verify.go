@@ -10,7 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -40,6 +43,11 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	}
 	goal := &side.Goal{Stores: e.stores, Watch: e.watch()}
 	lineage, err := goal.Reread(ctx, ref, nil, func(row authority.Row) error { held.Add(row); return nil })
+	if damage.Is(err) {
+		if home, failed := g.Home(); failed == nil && (ref.Tenant != "" || ref.Path == home.Place.Journal() || ref.Path == home.Place.Database()) {
+			suspect(&side.Goal{Folder: manifest.Open(home.Place)})
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -58,3 +66,6 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	a.Show(view.Lineage("STORE "+string(ref.Kind), filepath.Base(ref.Path), lineage), screen.Pairs("ANCHOR", "keep it elsewhere", now))
 	return a, nil
 }
+
+// suspect makes status verify the Goal's stores from now on. Without a writable migration folder it cannot.
+func suspect(g *side.Goal) { _ = reconcile.Remember(g, true) }
