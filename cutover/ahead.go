@@ -220,9 +220,8 @@ func (w *walk) toBound(ctx context.Context) error {
 
 // promote makes the candidate the authority, and reads both whole histories again.
 func (w *walk) promote(ctx context.Context) error {
-	if w.f.refrozen(w.m) {
-		return hold.Refuse(hold.KindUnproved, "incident",
-			"the target was found to differ after its publication and the goal was frozen; it is not published again")
+	if w.leg().failed() {
+		return notAgain()
 	}
 	return w.on(ctx, StepSettled)
 }

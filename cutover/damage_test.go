@@ -113,6 +113,7 @@ func (r *rig) publishesDamaged(request cutover.Request, kind authority.Kind, spo
 	if _, err := r.try(request); hold.AsRefusal(err).Kind != hold.KindUnproved {
 		r.Fatalf("%s: %v", request.Command, err)
 	}
+	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "incident") // undoing the move would lose the two
 	r.selectorIs(fence.SelectorFrozen)
 	return commits
 }

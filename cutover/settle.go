@@ -115,6 +115,11 @@ func (l leg) foundWrong(ctx context.Context, found error) error {
 	if passing(found) {
 		return found
 	}
+	if l.back { // the record does not say yet that the source was open, and a frozen selector would hide it
+		if err := l.w.save(); err != nil {
+			return err
+		}
+	}
 	if err := l.freeze(ctx); err != nil {
 		return err
 	}
@@ -134,6 +139,17 @@ func (l leg) foundWrong(ctx context.Context, found error) error {
 // selector says it, which turns before anything else of it is on record.
 func (f *Flow) refrozen(m *manifest.Manifest) bool {
 	return m.Promotion != nil && !m.Promotion.FullReread && m.Rollback == nil && ours(fence.ReadSelector(f.Place), m)
+}
+
+// failed reports whether the leg's new store was open, and the Goal was then frozen again by foundWrong.
+func (l leg) failed() bool {
+	m := l.w.m
+	return l.w.f.refrozen(m) || l.back && m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() && ours(fence.ReadSelector(l.w.f.Place), m)
+}
+
+func notAgain() error {
+	return hold.Refuse(hold.KindUnproved, "incident",
+		"the new store was found to differ after its publication and the Goal was frozen; it is not published again")
 }
 
 // closeMoved closes a promotion that died after LoopX had taken the Goal elsewhere.

@@ -248,6 +248,9 @@ func (w *walk) whole(ctx context.Context) error {
 	if accepted(w.m, hold.TargetRewound) {
 		return w.asRetired(ctx)
 	}
+	if w.leg().failed() { // to undo it would drop the commits that the new store took
+		return notAgain()
+	}
 	watched := ctx
 	if w.reached(ctx) == position.ReachedLive && !ours(fence.ReadSelector(w.f.Place), w.m) {
 		if err := w.ahead(ctx); err != nil {

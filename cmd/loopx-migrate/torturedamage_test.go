@@ -26,6 +26,7 @@ const everyDamaged = 3
 // rot is the one row that a schedule damages.
 type rot struct {
 	operation string
+	cursor    authority.Cursor
 	original  []byte // its receipts or events
 	// undo is the backup that an operator restores; nil for a rewritten row, which never needs one.
 	undo func()
@@ -85,7 +86,7 @@ func (m *machine) damage(rng *rand.Rand) bool {
 		return false
 	}
 	after, _ := os.ReadFile(ref.Path)
-	m.rot = &rot{operation: row.OperationID, original: row.Receipts}
+	m.rot = &rot{operation: row.OperationID, cursor: row.Cursor, original: row.Receipts}
 	if bytes.Contains(after, row.Receipts) {
 		m.rot.original = row.Events
 	}
@@ -113,6 +114,8 @@ func (m *machine) spare() string {
 	for _, path := range m.storeFiles() {
 		current := snap.Manifest != nil && !snap.Manifest.Phase.Closed() &&
 			strings.Contains(path, snap.Manifest.MigrationID) && !strings.Contains(path, "quarantine")
+		// Of two histories that verify, only the manifest can tell which one was committed.
+		current = current && (m.rot.undo != nil || snap.Manifest.Copied != nil && snap.Manifest.Target.Cursor >= m.rot.cursor)
 		if text, _ := os.ReadFile(path); current && bytes.Contains(text, m.rot.original) {
 			return path
 		}
