@@ -316,6 +316,7 @@ func (r *rig) spoilOnServer(cursor int) {
 func TestDamageInPostgreSQL(t *testing.T) {
 	const pg = authority.KindPostgreSQL
 	served := func(t *testing.T) *rig {
+		t.Parallel()
 		r := tinyRig(t)
 		r.onServer()
 		r.commits(authority.KindFile, "before", 3)

@@ -101,7 +101,9 @@ func TestRehearsalOfAStoreThatForgets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.ContainsFunc(answer.Facts.Rehearsal.Verdicts, func(v evidence.CheckVerdict) bool {
-		return slices.ContainsFunc(v.Differences, func(d parity.Difference) bool { return d.Code == "answer_differs" && d.OperationID == "rehearsal-000002" })
+		return slices.ContainsFunc(v.Differences, func(d parity.Difference) bool {
+			return d.Code == "answer_differs" && d.OperationID == "rehearsal-000002"
+		})
 	}) {
 		t.Errorf("the operation is not named: %+v", answer.Facts.Rehearsal.Verdicts)
 	}
