@@ -184,7 +184,7 @@ func (a *adoption) detach() {
 	if a.host.Place != nil {
 		owner = *a.host.Place
 	}
-	a.found(hold.LedElsewhere, owner.ID, owner.Name+" leads the goal, and this copy can never move it in the server",
+	a.found(hold.LedElsewhere, owner.ID, owner.Name+" owns the Goal, and this copy can never move it in the server",
 		"give this runtime root a name of its own; the server is not contacted, and nothing changes there")
 }
 
@@ -216,8 +216,8 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 		}
 	case seen.Lead == "":
 		a.leads = true
-		a.found(hold.NotLed, a.ref.Tenant, "nobody leads the goal in the server: it was put there by LoopX, or by an earlier release of this program",
-			"this runtime root leads the goal from now on; no other one can move it")
+		a.found(hold.NotLed, a.ref.Tenant, "no host owns the Goal in the server: it was put there by LoopX, or by an earlier release of this program",
+			"this runtime root owns the Goal from now on; no other one can move it")
 	case own && (a.conflict || !a.snap.Lead().Knows(seen.LeadEpoch, seen.LeadStep)):
 		a.leads, a.suspect = true, true
 		a.found(hold.Outdated, a.ref.Tenant, "this runtime root or the server was restored; "+unknowable+
@@ -258,8 +258,8 @@ func (a *adoption) examineShared(ctx context.Context) error {
 func (a *adoption) take(ctx context.Context) error {
 	seen, known := a.standing, a.snap.Lead()
 	a.leads, a.takes = true, true
-	a.found(hold.LedElsewhere, seen.Lead, seen.LeadName+" leads the goal, and can never move it again",
-		"take the lead from it: this needs the owner of the tables, and no step may be open there")
+	a.found(hold.LedElsewhere, seen.Lead, seen.LeadName+" owns the Goal, and can never move it again",
+		"take ownership from it, which requires connecting as the owner of the tables")
 	if a.host.Place == nil || a.host.Place.ID != seen.Lead || known == nil || known.Epoch != seen.LeadEpoch {
 		a.suspect = true
 	}
@@ -305,8 +305,8 @@ func (a *adoption) rotated(ctx context.Context, now authority.Identity) error {
 	if a.seen.Identity == a.named {
 		a.seen.Identity = now
 	}
-	a.found(hold.IdentityRotated, string(a.named), "the database was given the identity "+string(now)+"; revisions that agents hold conflict once",
-		"selector and record name the database by its present identity")
+	a.found(hold.IdentityRotated, string(a.named), "the database was given the identity "+string(now)+"; each agent's next write may report a conflict once",
+		"write the new identity to the selector and the manifest")
 	return nil
 }
 

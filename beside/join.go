@@ -54,7 +54,7 @@ func (a *adoption) join(ctx context.Context) error {
 	const effect = "this host's selector names the server; what its legacy files say of the goal counts no more"
 	// Earlier releases always raised the hold, and the commands that they printed keep their digest.
 	if a.hasLegacyWork() || slices.ContainsFunc(a.r.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
-		a.found(hold.LedElsewhere, to.Tenant, "the goal is led by "+seen.LeadName+"; this host uses it, and can never move it", effect)
+		a.found(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+seen.LeadName+"; this host uses it, and can never move it", effect)
 	} else {
 		a.effect(effect)
 	}
@@ -191,7 +191,7 @@ func (a *adoption) leave(seen authority.Glance) (is bool, err error) {
 		said = gone
 	}
 	a.heads, a.host.Left = leaves, &manifest.Left{Name: seen.LeadName, Server: a.ref.Server, Tenant: a.ref.Tenant}
-	a.found(hold.LedElsewhere, a.ref.Tenant, seen.LeadName+" leads the goal and closed it in the server: "+strings.Replace(said, "that owns it", "that leads it", 1), // as released: it enters the digest
+	a.found(hold.LedElsewhere, a.ref.Tenant, seen.LeadName+" owns the Goal and closed it in the server: "+said,
 		"this host's selector is taken away: its agents are refused at once, and have to go where the goal is")
 	return true, nil
 }

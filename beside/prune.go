@@ -190,7 +190,7 @@ func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []stri
 			plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 				Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.Place()}} // and not of what it is a copy of
 			for _, l := range chosen {
-				plan.Effects = append(plan.Effects, "remove "+l.Name+", "+strconv.FormatInt(l.Bytes, 10)+" bytes, for good")
+				plan.Effects = append(plan.Effects, "remove "+l.Name+", "+strconv.FormatInt(l.Bytes, 10)+" bytes, permanently")
 			}
 			return plan, err
 		},

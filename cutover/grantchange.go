@@ -96,9 +96,9 @@ func planGrants(f *Flow, r Request) (Plan, error) {
 	case r.Command == CommandRevoke && standing == nil:
 		return p, hold.Refuse(hold.KindRefused, "no_such_grant", "%s holds no grant", r.Principal)
 	}
-	p.Effects = []string{"from then on " + r.Principal + " may run every mutating command on this goal, this one too"}
+	p.Effects = []string{"from then on " + r.Principal + " may run every changing command on this Goal, this one too"}
 	if r.Command == CommandRevoke {
-		p.Effects = []string{"from then on " + r.Principal + " may run no mutating command on this goal, not even one that succeeded before",
+		p.Effects = []string{"from then on " + r.Principal + " may run no changing command on this Goal, not even one that succeeded before",
 			"a step that it began is finished by whoever holds a grant: resume, or abort"}
 	}
 	return p, nil

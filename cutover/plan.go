@@ -150,7 +150,7 @@ func previousPromotion(before manifest.Snapshot) string {
 // lastWayBack is what a promotion costs a Goal that an earlier migration promoted: there is a
 // way back through the newest migration only.
 func lastWayBack(previous string, source authority.Kind) string {
-	return "from then on the way back leads to " + string(source) + " and no further: migration " + previous + " can never be rolled back again"
+	return "from then on a rollback leads to " + source.Called() + " and no further: migration " + previous + " can never be rolled back again"
 }
 
 // asked is a request over what was seen when it came: what every plan is made of.

@@ -21,18 +21,7 @@ func (a asked) freeze(ctx context.Context) (Plan, error) {
 		return Plan{}, err
 	}
 	p, err := a.liveForLoopX(ctx)
-	formats := p.Effects
-	p.Effects = []string{
-		"take LoopX's locks of this goal, both families",
-		"publish a frozen selector at " + a.f.Place.Rel(a.f.Place.Selector()) + " (it was: " + string(a.now.Observation.Selector.State) + ")",
-		"read the source again behind it and bind its lineage",
-		"try to write as a LoopX writer would, which must fail",
-		"while frozen, LoopX refuses reads as well as writes of this goal",
-	}
-	if a.f.Goal().Store(&manifest.Manifest{Source: a.now.Authority()}, side.Source).Traits().Files {
-		p.Effects = slices.Insert(p.Effects, 2, "keep a copy of the legacy files, engage LoopX's writer fence and compare the files again")
-	}
-	p.Effects = slices.Concat(p.Effects, formats, hold.ModeMeans(p.Mode))
+	p.Effects = slices.Concat(a.effects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	return p, err
 }
 
@@ -42,17 +31,12 @@ func (a asked) imports(ctx context.Context) (p Plan, err error) {
 			return Plan{}, err
 		}
 		p, err = a.liveForCopy(ctx)
-		p.Effects = []string{"leave the source live: it stays the authority"}
 	} else {
 		p, err = a.newPlan(), errors.Join(side.CannotFollow(a.r.Follow), frozenAs(a.now, m))
 	}
-	where := "authority-transition/loopx-migrate/…/staging/" + p.MigrationID
-	if p.Target.Elsewhere {
-		where = "the path given by --to"
-	}
-	p.Effects = append(p.Effects, "copy every transaction into a candidate at "+where, "audit the candidate in full and compare the logical digests")
+	p.Effects = a.effects(p.Source.Kind, p.Target.Kind)
 	if a.r.Follow {
-		p.Effects = append(p.Effects, "compare both stores, and go on copying what is committed, until it is stopped")
+		p.Effects = append(p.Effects, "keep copying and comparing new commits until the command is stopped")
 	}
 	return p, err
 }
@@ -84,16 +68,7 @@ func (a asked) promote(ctx context.Context) (Plan, error) {
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "no writer was seen to be refused behind this fence"})
 	}
-	inPlace, err := target.Ref(side.OwnPlace, side.AccessUntouched)
-	if err != nil {
-		return p, err
-	}
-	rest := "take the source out of LoopX's place; it is kept"
-	if source.Traits().Files {
-		rest = "leave the legacy files where they are: LoopX only displays them from now on"
-	}
-	p.Effects = []string{"bring the candidate to LoopX's place: " + g.Where(inPlace), rest, "read both back",
-		"publish the selector: provider " + string(m.Target.Kind) + ", " + string(m.Target.Identity), "read both whole histories again"}
+	p.Effects = a.effects(m.Source.Kind, m.Target.Kind)
 	if m.Previous != "" {
 		p.Effects = append(p.Effects, lastWayBack(m.Previous, m.Source.Kind))
 	}
@@ -124,15 +99,7 @@ func (a asked) cutover(ctx context.Context) (Plan, error) {
 		}
 	}
 	p.Limits = a.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stall.Milliseconds(), 10)})
-	formats := p.Effects
-	p.Effects = []string{
-		"copy the history into a candidate while the source stays live, and compare all of it",
-		"hold LoopX's locks and publish a frozen selector: the write stall begins",
-		"copy and compare what was added since; undo everything if the write stall exceeds the limit",
-		"move candidate and journal, publish the selector: the write stall ends",
-		"read both whole histories again",
-	}
-	p.Effects = slices.Concat(p.Effects, formats, hold.ModeMeans(p.Mode))
+	p.Effects = slices.Concat(a.effects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	if previous := previousPromotion(a.now.Snapshot); previous != "" {
 		p.Effects = append(p.Effects, lastWayBack(previous, a.now.Verdict.Kind))
 	}
@@ -165,12 +132,12 @@ func (a asked) abort(ctx context.Context) (Plan, error) {
 	}
 	restore, back := "leave the selector as it is", "put the journal back if a promotion had moved it"
 	if m.Fence != nil {
-		restore = "restore the selector: " + originalState(m.Selector)
+		restore = restoring(m.Selector)
 	}
 	if source.Files {
 		back = "lift the writer fence that this migration engaged, last of all"
 	}
-	p.Effects = []string{back, "set the candidate aside in quarantine (it is kept)", restore, "keep the source as the authority"}
+	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
 	// A target that is gone does not change that the selector names it.
 	named := m.Fence != nil && selects(a.now.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
 	return p, published(named, "already_published", "the target is already the authority")
@@ -184,11 +151,11 @@ func published(is bool, reason, sentence string) error {
 	return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
 }
 
-func originalState(s manifest.Selector) string {
+func restoring(s manifest.Selector) string {
 	if s.Present {
-		return "the selection that stood there"
+		return "restore the previous selector"
 	}
-	return "absent"
+	return "remove the frozen selector"
 }
 
 func (a asked) rollback(ctx context.Context) (Plan, error) {
@@ -225,17 +192,14 @@ func (a asked) rollback(ctx context.Context) (Plan, error) {
 	if err := a.rollbackForLoopX(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}
-	p.Effects, err = a.rollbackEffects(m)
+	p.Effects = a.effects(m.Target.Kind, m.Source.Kind)
 	if onto.Format != m.Source.Format {
 		format := strings.TrimPrefix(string(onto.Format), "file-")
-		p.Effects = append(p.Effects, "the journal comes back in format "+format+", written anew from its first row on")
+		p.Effects = append(p.Effects, "rewrite the whole journal in format "+format)
 		p.Notes = append(p.Notes, Note{Label: "Journal", Text: "rewritten in format " + format + ", with the same commits and revisions"})
 	}
 	if a.r.MaxStall != 0 {
 		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(a.r.MaxStall.Milliseconds(), 10)}
-	}
-	if err != nil {
-		return p, err
 	}
 	return p, nil
 }
@@ -247,47 +211,9 @@ func (a asked) rewound(p Plan, ends authority.Cursor) Plan {
 	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
 		Detail: "the target ends there and was promoted at cursor " + m.Target.Cursor.String() + ": it was restored, or its rows are gone"}}
 	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
-		"set aside what is left of the target (it is kept)", "restore the selector: " + originalState(m.Selector),
+		"set aside what is left of the target (it is kept)", restoring(m.Selector),
 		"commits that only the target had are lost; leases continue above the epochs that were seen there"}
 	return p
-}
-
-// rollbackEffects says what a rollback does, side by side.
-func (a asked) rollbackEffects(m *manifest.Manifest) ([]string, error) {
-	g := a.f.Goal()
-	source, target := g.Store(m, side.Source), g.Store(m, side.Target).Traits()
-	stop := "freeze the selector and fence the target inside the database"
-	if target.Bare {
-		stop = "freeze the selector: a journal has no fence inside"
-	}
-	restore := "restore the selector: " + originalState(m.Selector)
-	inPlace, err := source.Ref(side.OwnPlace, side.AccessUntouched)
-	switch traits := source.Traits(); {
-	case traits.Files:
-		return []string{
-			stop,
-			"write the target's whole history into an archive in the migration's folder, and read it back",
-			"build the legacy files from its head there, based on the files as they are, and compare both sides",
-			"write lease files and state file, prose untouched; set the target aside in quarantine (it is kept)",
-			restore + "; lift the writer fence, last of all; the files keep their handoff mode",
-		}, err
-	case traits.Fixed:
-		return []string{
-			stop,
-			"append what was added after cursor " + m.Source.Cursor.String() + " to the fenced source, which then takes the importer only",
-			"compare both sides, all of them",
-			"set the target aside in quarantine (it is kept)",
-			restore + "; open the source to everybody",
-		}, err
-	}
-	return []string{
-		"append what was added after cursor " + m.Source.Cursor.String() + " to a copy of the retired " + string(m.Source.Kind) + " store and compare both, all of them, while the target is live",
-		stop + ": the write stall begins",
-		"append and compare what was added since",
-		"put the source back at " + g.Where(inPlace) + ", set the target aside in quarantine (it is kept)",
-		restore + "; the write stall ends",
-		"read the whole history of the source again",
-	}, err
 }
 
 // rollbackHolds: open work, a retired store that was written to, and what the source

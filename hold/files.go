@@ -24,7 +24,7 @@ func Outside(registration fence.Registration, id string) []Hold {
 		return nil
 	}
 	return []Hold{{Code: StateOutside, Record: id,
-		Detail: "the state file is outside the project's folder, and the way back would write it: move it into the project"}}
+		Detail: "the state file is outside the project's folder, and a rollback would write it: move it into the project"}}
 }
 
 // Beside are the holds for what LoopX left beside legacy files that are the authority, each with the file to move: a
@@ -32,7 +32,7 @@ func Outside(registration fence.Registration, id string) []Hold {
 func Beside(findings []string, place authority.Place) (holds []Hold) {
 	left := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
-		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "it would become the authority for a moment on the way back: " +
+		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "it would become the authority for a moment during a rollback: " +
 			"finish the import that LoopX prepared, or move " + place.Rel(left[finding]) + " away"})
 	}
 	return holds

@@ -252,7 +252,7 @@ func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, lon
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonCapacity {
 		detail := "the journal would be longer than LoopX can read, 512 MiB of text"
 		if onto.Format == authority.FormatFileV0 {
-			detail += "; with --upgrade-journal the way back writes it in format v1, which is much shorter"
+			detail += "; with --upgrade-journal a rollback writes it in format v1, which is much shorter"
 		}
 		return []hold.Hold{{Code: "journal_too_large", Record: g.Place.Rel(g.Place.Journal()), Detail: detail}}, nil
 	}

@@ -144,7 +144,7 @@ func Left(ctx context.Context, g *Goal, there manifest.Binding) (said string, er
 		}
 		names, err := led.Users(ctx)
 		if len(names) > 0 {
-			said = strings.Join(names, ", ") + " use the goal there, too: their agents are refused from then on"
+			said = strings.Join(names, ", ") + ": agents on these other hosts lose access to the Goal"
 		}
 		return err
 	})

@@ -24,8 +24,7 @@ func Facts(b screen.Table, facts map[string]string) screen.Table {
 // Plan shows a preview: first what a person needs to decide, then the holds. With details it adds
 // the steps and the identities that the plan pins.
 func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
-	overview, steps := planOverview(p), wording.Steps(p)
-	tables := []screen.Table{overview}
+	tables := []screen.Table{planOverview(p)}
 	// A hold about lost commits is shown in full even when it is accepted: it says what is lost.
 	holds := slices.DeleteFunc(slices.Clone(p.Holds), func(h hold.Hold) bool { return h.Accepted && !hold.ByRecord(h.Code) })
 	if details && len(p.Holds) > 0 {
@@ -33,17 +32,15 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	} else if len(holds) > 0 {
 		tables = append(tables, Holds(holds, false))
 	}
-	if steps == nil {
-		for i, effect := range p.Effects {
-			tables[0].Add(fmt.Sprintf("%d.", i+1), wording.Plain(effect))
-		}
+	numbered := screen.Table{Title: "Steps"}
+	for i, effect := range p.Effects {
+		numbered.Add(fmt.Sprintf("%d.", i+1), effect)
+	}
+	if !wording.Stepwise(p) { // its overview says nothing else
+		tables[0].Rows, numbered.Rows = append(tables[0].Rows, numbered.Rows...), nil
 	}
 	if !details {
 		return tables
-	}
-	numbered := screen.Table{Title: "Steps"}
-	for i, step := range steps {
-		numbered.Add(fmt.Sprintf("%d.", i+1), step)
 	}
 	source, target := sideText(p.Source, "at"), sideText(p.Target, "at")
 	if p.Target.Copied != 0 {
@@ -55,7 +52,7 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 
 func planOverview(p cutover.Plan) screen.Table {
 	title := wording.Action(p.Command) + " " + p.GoalID
-	if from, to := wording.Direction(p); from != "" && to != "" && (wording.Moves(p.Command) || wording.Steps(p) != nil) {
+	if from, to := wording.Direction(p); from != "" && to != "" && (wording.Moves(p.Command) || wording.Stepwise(p)) {
 		title += ": " + wording.Store(from) + " -> " + wording.Store(to)
 	}
 	t := screen.Pairs(title, "Data", wording.Data(p), "Tenant", cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
@@ -63,7 +60,7 @@ func planOverview(p cutover.Plan) screen.Table {
 		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
 	}
 	for _, note := range p.Notes {
-		t.Add(note.Label, wording.Plain(note.Text))
+		t.Add(note.Label, note.Text)
 	}
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {

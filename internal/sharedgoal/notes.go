@@ -1,9 +1,6 @@
 // Package sharedgoal tells users what a Goal in PostgreSQL requires of each host that works on it.
 package sharedgoal
 
-// NeedsGateway explains the hold needs_service_runtime.
-const NeedsGateway = "plain LoopX cannot open PostgreSQL; agents stop until they run under loopx-migrate exec or gateway"
-
 // Note is a labelled row of a preview, a result or a status.
 type Note = struct{ Label, Text string }
 

@@ -24,7 +24,7 @@ func Direction(p cutover.Plan) (from, to authority.Kind) {
 func Data(p cutover.Plan) string {
 	s := p.Summary
 	if s.Commits == 0 {
-		if p.Source.Cursor == 0 || Steps(p) == nil {
+		if p.Source.Cursor == 0 || !Stepwise(p) {
 			return ""
 		}
 		return screen.Count(p.Source.Cursor, "commit")
@@ -68,7 +68,7 @@ func copiesAhead(kind authority.Kind) bool {
 // Downtime says for how long a plan keeps agents from working.
 func Downtime(p cutover.Plan) string {
 	switch {
-	case Steps(p) == nil:
+	case !Stepwise(p):
 		return ""
 	case p.Command == cutover.CommandFreeze:
 		return "agents can neither read nor write until promote or abort"
@@ -94,7 +94,7 @@ func Changes(p cutover.Plan) string {
 	if m := p.Mode; m != nil {
 		return "handoff mode: " + m.From + " -> " + m.To + " (" + Mode(m.To) + ")"
 	}
-	if p.Command == cutover.CommandRollback && p.Source.Kind == authority.KindLegacy && Steps(p) != nil {
+	if p.Command == cutover.CommandRollback && p.Source.Kind == authority.KindLegacy && Stepwise(p) {
 		return "the history goes to an archive; the files keep their handoff mode"
 	}
 	return ""
@@ -115,40 +115,10 @@ func Rollback(p cutover.Plan) string {
 	return "available, and keeps later commits"
 }
 
-// Steps lists the steps of a move between the plan's two stores. It returns nil for any other
-// plan, whose Effects describe it.
-func Steps(p cutover.Plan) []string {
+// Stepwise reports whether a plan is a move between its two stores, or one step of such a move.
+func Stepwise(p cutover.Plan) bool {
 	if p.MigrationID == "" || slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.TargetRewound }) {
-		return nil
+		return false
 	}
-	from, to := Direction(p)
-	freeze := "freeze the Goal, and check that a write to " + from.Called() + " is refused"
-	copyAll := "copy the history to " + to.Called() + " and verify the copy"
-	publish := "make " + to.Called() + " the authority, which ends the downtime"
-	keep := "verify the history again, and keep " + from.Called() + " for a rollback"
-	ahead := from != authority.KindLegacy
-	if !ahead {
-		copyAll = "import the Todos and leases into " + to.Called() + " and compare them with the files"
-		keep = "keep the Markdown file as a display of the Goal"
-	}
-	switch p.Command {
-	case cutover.CommandFreeze:
-		return []string{freeze}
-	case cutover.CommandImport:
-		return []string{copyAll}
-	case cutover.CommandPromote:
-		return []string{publish, keep}
-	case cutover.CommandRollback:
-		ahead, keep = copiesAhead(to), "keep the data of "+from.Called()+" in quarantine"
-		if to == authority.KindLegacy {
-			copyAll = "archive the history, write the Todos and leases to the files, and compare both"
-		}
-	case cutover.CommandCutover:
-	default:
-		return nil
-	}
-	if ahead {
-		return []string{copyAll + " while agents work", freeze, "copy and compare the commits made meanwhile", publish, keep}
-	}
-	return []string{freeze, copyAll, publish, keep}
+	return Moves(p.Command) || p.Command == cutover.CommandFreeze || p.Command == cutover.CommandImport
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 )
 
 var actions = map[string]string{
@@ -62,10 +61,7 @@ func Mode(mode string) string {
 	}[mode]
 }
 
-// Hold explains a group of holds. A hold's own detail enters the plan's digest and cannot be reworded.
+// Hold explains a group of holds, with the path that only this host may see.
 func Hold(group hold.Group) string {
-	if group.Code == "needs_service_runtime" {
-		return sharedgoal.NeedsGateway
-	}
-	return strings.TrimSpace(Plain(group.Means()) + " " + group.Holds[0].Local)
+	return strings.TrimSpace(group.Means() + " " + group.Holds[0].Local)
 }

@@ -37,9 +37,9 @@ func led(err error) error {
 	field := "loopx_migrate_fences.lead"
 	switch word {
 	case "elsewhere":
-		return refuse(authority.ClassConflict, ReasonLedElsewhere, "the goal is led by "+name+"").Field(field)
+		return refuse(authority.ClassConflict, ReasonLedElsewhere, "the Goal is owned by "+name).Field(field)
 	case "nobody":
-		return refuse(authority.ClassConflict, ReasonNotLed, "nobody leads the goal in the server yet").Field(field)
+		return refuse(authority.ClassConflict, ReasonNotLed, "no host owns the Goal in the server yet").Field(field)
 	case "outdated":
 		return refuse(authority.ClassConflict, ReasonOutdated,
 			"the record is from before the last change in the server").Field("loopx_migrate_fences.epoch")
