@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
@@ -98,6 +99,11 @@ func (g *Goal) complete(r Request) (_ Request, err error) {
 		return r, hold.Refuse(hold.KindUsage, "flag_without_effect", "%s takes no target; the manifest names both stores", r.Command)
 	case r.Command == cutover.CommandGrant:
 		if r.Principal, err = manifest.ParsePrincipal(r.Principal); err != nil {
+			return r, err
+		}
+	}
+	if r.Demand.Rehearsed == nil {
+		if r.Demand.Rehearsed, err = rehearsal.Read(r.Demand.File); err != nil {
 			return r, err
 		}
 	}

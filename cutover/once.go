@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/request"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -96,6 +97,9 @@ func (f *Flow) previewed(r Request, plan Plan, more ...hold.Hold) (Result, error
 		if !slices.ContainsFunc(plan.Holds, func(h hold.Hold) bool { return h.Code == a.Hold }) {
 			plan.Notes = append(plan.Notes, Note{"Warning", "--accept " + a.Hold + " is not needed here"})
 		}
+	}
+	for _, flag := range request.Ignored(r) {
+		plan.Notes = append(plan.Notes, Note{"Warning", flag + " has no effect on " + r.Command})
 	}
 	plan.Holds = append(more, plan.Holds...)
 	result := Result{Command: r.Command, Status: "preview", OperationID: r.OperationID, MigrationID: plan.MigrationID,

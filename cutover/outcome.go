@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"regexp"
-	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/request"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -157,48 +154,17 @@ func (op Operation) observed(ctx context.Context) map[string]string {
 	return seen
 }
 
-// operationShape keeps an operation id usable in file names and messages.
-var operationShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._:-]{1,128}$`) })
-
 func (f *Flow) identify(r Request) (Operation, error) {
 	if r.OperationID == "" || r.PlanDigest == "" {
 		return Operation{}, hold.Refuse(hold.KindUsage, "plan_required",
 			"--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
 	}
-	if !operationShape().MatchString(r.OperationID) {
-		return Operation{}, hold.Refuse(hold.KindUsage, "operation_id_invalid",
-			"an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
+	if err := validOperation(r.OperationID); err != nil {
+		return Operation{}, err
 	}
-	arguments := map[string]string{"plan": r.PlanDigest, "place": r.To.Place(), "parity": parityText(r.Parity), "to": string(r.To.Kind), "tenant": r.To.Tenant, "through": strconv.FormatUint(uint64(r.Through), 10)}
-	for name, set := range map[string]bool{"writers_stopped": r.WritersStopped, "without_record": r.WithoutRecord,
-		"detach": r.Detach, "take_the_lead": r.TakeLead, "upgrade_journal": r.UpgradeJournal, "follow": r.Follow} {
-		if set {
-			arguments[name] = "true"
-		}
-	}
-	if r.MaxStall != 0 {
-		arguments["max_stall"] = r.MaxStall.String()
-	}
-	for name, value := range map[string]string{"principal": r.Principal, "store_identity": string(r.Store), "handoff_mode": r.HandoffMode} {
-		if value != "" {
-			arguments[name] = value
-		}
-	}
-	maps.Copy(arguments, r.Demand.Arguments())
-	for _, a := range r.Accept {
-		arguments["accept "+a.Hold+":"+a.Record] = a.Owner + ": " + a.Reason
-	}
-	command := manifest.Command{Kind: r.Command, OperationID: r.OperationID, Principal: f.Principal, GoalID: f.Place.GoalID(), Arguments: arguments}
+	command := manifest.Command{Kind: r.Command, OperationID: r.OperationID, Principal: f.Principal, GoalID: f.Place.GoalID(), Arguments: request.Arguments(r)}
 	fingerprint, err := command.Fingerprint()
 	return Operation{f, command, fingerprint}, err
-}
-
-// parityText is what was asked of a comparison, as part of a command's content.
-func parityText(o ParityOptions) string {
-	if intentParity(o).IsZero() {
-		return ""
-	}
-	return fmt.Sprintf("%d %q %v", o.MinimumOperations, o.RequireEventKinds, o.PageSizes)
 }
 
 func intentParity(o ParityOptions) manifest.Parity {

@@ -1,10 +1,13 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"regexp"
 	"strconv"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
@@ -18,7 +21,7 @@ import (
 // [Flow.Run], [Flow.Resume] and [Flow.Once] call it before their first effect.
 func (f *Flow) Validate(r Request) error {
 	switch {
-	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0:
+	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0 || r.Demand.MaxAge < 0:
 		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
 	case r.HandoffMode != "" && !hold.TakesMode(r.HandoffMode):
 		return hold.Refuse(hold.KindUsage, "flag_value", "--handoff-mode is %q and must be soft_claim or hard_lease", r.HandoffMode)
@@ -27,10 +30,20 @@ func (f *Flow) Validate(r Request) error {
 	case r.Follow && r.Command != CommandImport, r.For != 0 && !r.Follow:
 		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--for needs --follow, which applies to import only")
 	}
-	if err := hold.Selectable(r.To.Kind); err != nil {
+	if err := cmp.Or(hold.Selectable(r.To.Kind), validOperation(r.OperationID)); err != nil {
 		return err
 	}
 	return f.shareable(r.Accept)
+}
+
+var operationShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._:-]{0,128}$`) })
+
+// validOperation keeps an operation id usable in file names and messages.
+func validOperation(id string) error {
+	if operationShape().MatchString(id) {
+		return nil
+	}
+	return hold.Refuse(hold.KindUsage, "operation_id_invalid", "an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
 }
 
 // shareable refuses labels that evidence must not contain. Once in the manifest, they would

@@ -39,10 +39,6 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 			return nil, err
 		}
 	}
-	r.Detach, r.TakeLead = c.Bool("detach"), c.Bool("take-the-lead")
-	if r.Detach && r.TakeLead {
-		return nil, usage("flags_exclude", "--detach and --take-the-lead exclude each other")
-	}
 	if r.To.Server != "" && r.To.Tenant == "" {
 		return nil, usage(string(pgstore.ReasonTenant), "under which tenant does that server have the goal? give --tenant")
 	}

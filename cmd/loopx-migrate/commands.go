@@ -5,9 +5,6 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
 func (e *env) promoteCommand() *cli.Command {
@@ -106,20 +103,6 @@ func rehearsalFlags() []cli.Flag {
 		&cli.DurationFlag{Name: "rehearsal-max-age", Usage: "how old the rehearsal may be (default 24h)"},
 		&cli.StringFlag{Name: "qualification", Usage: "the ledger.json of qualify, a `FILE`; a long history needs one"},
 	}
-}
-
-// demandOf reads the flags, and the result that was named.
-func demandOf(c *cli.Context) (hold.Demand, error) {
-	d := hold.Demand{File: c.String("rehearsal"), Required: c.Bool("require-rehearsal"), MaxAge: c.Duration("rehearsal-max-age")}
-	switch {
-	case d.MaxAge < 0:
-		return d, usage("flag_value", "--rehearsal-max-age must not be negative")
-	case d.MaxAge != 0 && d.File == "":
-		return d, usage("flag_without_effect", "--rehearsal-max-age goes with --rehearsal only")
-	}
-	var err error
-	d.Rehearsed, err = rehearsal.Read(d.File)
-	return d, err
 }
 
 // waitFlag is for the commands that may meet leases which cannot go with the Goal.

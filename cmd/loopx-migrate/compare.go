@@ -30,13 +30,6 @@ func (e *env) compareCommand() *cli.Command {
 }
 
 func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	r.Parity = cutover.ParityOptions{MinimumOperations: c.Uint64("minimum-operations"), RequireEventKinds: c.StringSlice("require-event-kind")}
-	if c.IsSet("page") {
-		if c.Int("page") < 1 {
-			return nil, usage("flag_value", "--page must be at least 1")
-		}
-		r.Parity.PageSizes = []int{c.Int("page")}
-	}
 	left, right := c.String("left"), c.String("right")
 	switch {
 	case c.Bool("witness") && (left == "" || r.Parity.MinimumOperations > 0 || len(r.Parity.RequireEventKinds) > 0 || c.IsSet("page")):

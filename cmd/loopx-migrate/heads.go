@@ -32,9 +32,8 @@ func (e *env) rebindCommand() *cli.Command {
 	}
 }
 
-func (e *env) changeHead(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) changeHead(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	if r.Command == cutover.CommandUpgradeHead {
-		r.Store = authority.Identity(c.String("store-identity"))
 		if !validIdentity(r.Store) {
 			return nil, usage("store_identity_required", "%q is no store's identity: give --store-identity KIND:32-DIGITS of the store you verified (inspect shows it)", r.Store)
 		}

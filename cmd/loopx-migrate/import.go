@@ -34,8 +34,8 @@ func (e *env) importCommand() *cli.Command {
 
 func (e *env) importCommandRun(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	from := c.String("from")
-	if r.Follow && from != "" || r.For != 0 && !r.Follow {
-		return nil, usage("flag_without_effect", "--for needs --follow, and --follow cannot be used with --from")
+	if r.Follow && from != "" {
+		return nil, usage("flag_without_effect", "--follow cannot be used with --from")
 	}
 	if from != "" {
 		return e.importAlone(ctx, g, r, from, c.String("to"))

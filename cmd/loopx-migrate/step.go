@@ -1,17 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/request"
 	"github.com/loopx-project/loopx-migrate/qualify"
 )
 
@@ -57,56 +56,23 @@ func (e *env) changing(run func(context.Context, *cli.Context, globals, cutover.
 	})
 }
 
-// request reads the flags that steps share; those that a command does not have are not set.
+// request reads and validates the flags of a command that can change something.
 func (e *env) request(c *cli.Context) (cutover.Request, error) {
-	r := cutover.Request{Command: c.Command.Name, OperationID: c.String("operation-id"), Execute: c.Bool("execute"),
-		PlanDigest: c.String("plan-digest"), MaxStall: c.Duration("max-stall"), Wait: c.Duration("wait"),
-		WritersStopped: c.Bool("writers-stopped"), HandoffMode: c.String("handoff-mode"), WithoutRecord: c.Bool("without-record"),
-		UpgradeJournal: c.Bool("upgrade-journal"), Follow: c.Bool("follow"), For: c.Duration("for")}
-	if err := pairedFlags(c, r); err != nil {
-		return r, err
-	}
-	if through := c.String("through"); through != "" {
-		cursor, err := authority.ParseCursor(through)
-		if err != nil {
-			return r, usage("flag_value", "--through is %q and must be a cursor, a number from 1", through)
-		}
-		r.Through = cursor
-	}
-	for _, text := range c.StringSlice("accept") {
-		accepted, err := hold.ParseAccepted(text)
-		if err != nil {
-			return r, err
-		}
-		accepted.Owner, accepted.Reason = c.String("owner"), c.String("reason")
-		r.Accept = append(r.Accept, accepted)
-	}
-	for _, name := range []string{"max-stall", "wait", "for"} {
-		if c.IsSet(name) && c.Duration(name) <= 0 {
-			return r, usage("flag_value", "--%s must be greater than zero", name)
-		}
-	}
-	if !c.IsSet("max-stall") && !r.Execute {
-		r.MaxStall = 0 // the preview says what is needed
-	}
-	var err error
-	if r.Demand, err = demandOf(c); err != nil {
-		return r, err
-	}
-	if r.OperationID == "" && !r.Execute {
+	r, err := request.Read(c.Command.Name, c)
+	if err = cmp.Or(pairedFlags(c), err); err == nil && r.OperationID == "" && !r.Execute {
 		r.OperationID, err = e.mintOperation()
 	}
-	return r, err
+	return r, cmp.Or(err, (&cutover.Flow{}).Validate(r))
 }
 
 // pairedFlags refuses a flag that would have no effect beside the others.
-func pairedFlags(c *cli.Context, r cutover.Request) error {
+func pairedFlags(c *cli.Context) error {
 	for _, name := range []string{"plan-digest", "through"} {
-		if c.String(name) != "" && !r.Execute {
+		if c.String(name) != "" && !c.Bool("execute") {
 			return usage("flag_without_effect", "--%s goes with --execute only", name)
 		}
 	}
-	if c.Bool("all") && slices.Contains(takesAll, r.Command) {
+	if c.Bool("all") && slices.Contains(takesAll, c.Command.Name) {
 		return nil // the batch has checked the rest, and supplies the owner
 	}
 	accepting := len(c.StringSlice("accept")) > 0
@@ -119,9 +85,6 @@ func pairedFlags(c *cli.Context, r cutover.Request) error {
 	}
 	if (c.String("owner") != "" || c.String("reason") != "") && !accepting {
 		return usage("flag_without_effect", "--owner and --reason go with --accept only")
-	}
-	if id := r.OperationID; id != "" && (!canonical.ValidID(id) || len(id) > 200 || strings.ContainsAny(id, "\n\r\x00")) {
-		return usage("operation_id_invalid", "--operation-id must be one trimmed line of at most 200 bytes")
 	}
 	return nil
 }

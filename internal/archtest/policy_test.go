@@ -18,7 +18,7 @@ const (
 const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl"
 
 var layers = []layer{
-	{".", nouns + "manifest fence hold position side cutover beside follow goals store store/... internal/build internal/gateway internal/loopx internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},
+	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/build internal/gateway internal/loopx internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},
 	{"internal/system", "", "what operating systems do differently, for whoever needs it"},
 	{"internal/faultio", "internal/system", "every change passes it, so it can stand on nothing else"},
 	{"internal/atomicfile", "internal/system internal/faultio", "files, without a notion of what is in them"},
@@ -40,6 +40,7 @@ var layers = []layer{
 	{"internal/sharedgoal", nouns + base + "manifest fence side internal/gateway internal/screen", "what a host lacks to work on a shared Goal"},
 	{"internal/reconcile", nouns + base + "internal/damage manifest fence bootstrap export hold side", "decides which copy may take writes, for whichever command asks"},
 	{"internal/wording", nouns + "hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
+	{"internal/request", "authority hold position internal/screen", "the fields of a request, for the API and the command line alike"},
 	{"internal/build", "evidence", "names this build as evidence does"},
 	{"internal/ending", "manifest position", "reads from the manifest what an operation did"},
 	{"internal/writable", nouns + base + "manifest side internal/screen", "tests whether a store would take a write, and makes none"},
@@ -69,7 +70,7 @@ var layers = []layer{
 	{"hold", nouns + base + sources + "internal/trial manifest fence bootstrap", "says why a step may not run: it opens no store and changes nothing"},
 	{"position", "authority manifest fence hold parity", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
 	{"side", nouns + base + sources + "internal/damage manifest fence bootstrap parity export hold", "what a kind of store does on the line, without knowing who walks it"},
-	{"cutover", nouns + base + sources + "evidence writer internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
+	{"cutover", nouns + base + sources + "internal/request evidence writer internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
 	{"beside", nouns + base + sources + "internal/reconcile internal/registryedit manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
 	{"follow", nouns + base + "manifest bootstrap hold side cutover", "keeps a copy close behind a live source: it goes by the record that the flow keeps, and moves no authority"},
 	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness", "runs the flow and changes nothing about it"},
@@ -93,7 +94,7 @@ var layers = []layer{
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
 	{"goals", nouns + "manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
 	{"view", nouns + "internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore", "puts results into words and tables: it is handed them, and opens nothing"},
-	{"answer", nouns + "internal/system internal/wording internal/screen manifest fence hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
+	{"answer", nouns + "internal/request internal/system internal/wording internal/screen manifest fence hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
 	{"scripts/...", "", "packs what the build made: it knows no package of the program"},
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},
 	{"fleet/wave", "fleet", "decides what begins next, from facts alone"},
@@ -109,7 +110,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", ". internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
 
 const (
