@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -37,6 +38,9 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 	}
 	for _, remark := range h.Display.Remarks {
 		h.Warnings = append(h.Warnings, Warning{Reason: remark.Code, Summary: remark.Detail})
+		if remark.Code == "file_too_large" && !inStore && x.Position.Walk == position.WalkStanding && h.Live {
+			x.advise("shorten it, if the Goal is to be migrated", Request{Command: "status"})
+		}
 		if remark.Code == side.WorkOutside && h.err == nil {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
 		}
@@ -59,8 +63,8 @@ func (x examination) display(ctx context.Context, unread error) {
 		x.Idle = false
 		return
 	}
-	if why := writable.StateFile(x.f.Goal()); why != "" {
-		stale("no_permission", why, "make the state file's directory writable for the agents")
+	if f := writable.StateFile(x.f.Goal()); f != nil {
+		stale(f.Code, f.Cause, f.Remedy)
 		return
 	}
 	if unread != nil {
@@ -79,7 +83,7 @@ func (x examination) display(ctx context.Context, unread error) {
 		stale(r.Reason, r.Sentence, "take either side of the conflict")
 	case malformed:
 		stale(r.Reason, syntax.Error(), "repair the state file")
-	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files"}, r.Reason): // only project is hindered
+	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // only project is hindered
 	case r.Kind == hold.KindRefused:
 		stale(r.Reason, r.Sentence, "repair the state file, or restore it from version control")
 	case err != nil:

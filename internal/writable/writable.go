@@ -3,6 +3,7 @@
 package writable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,7 @@ func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head author
 		if path = g.Registration.StateFile; path == "" {
 			return r, nil
 		}
+		r.Obstacle = cmp.Or(r.Obstacle, StateFile(g))
 		fallthrough
 	case authority.KindFile: // each write makes a new copy of the file
 		size := sizeOf(path)
@@ -61,12 +63,16 @@ func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head author
 	return r, err
 }
 
-// StateFile says why LoopX could not replace the state file of a Goal in a store, or returns "".
-func StateFile(g *side.Goal) string {
-	if err := system.Writable(side.Nearest(filepath.Dir(g.Registration.StateFile)), agentUID(g)); denied(err) {
-		return "its directory is not writable: " + errors.Unwrap(err).Error()
+// StateFile says why LoopX could not replace the state file, or returns nil.
+func StateFile(g *side.Goal) *Finding {
+	path := g.Registration.StateFile
+	if system.MountPoint(path) {
+		return &Finding{"state_file_mounted", "the state file is a mount point", "mount the state file's directory instead"}
 	}
-	return ""
+	if err := system.Writable(side.Nearest(filepath.Dir(path)), agentUID(g)); denied(err) {
+		return &Finding{"no_permission", "the state file's directory is not writable: " + errors.Unwrap(err).Error(), "make it writable for the agents"}
+	}
+	return nil
 }
 
 // agentUID is the user that agents run as: the owner of the runtime root.
