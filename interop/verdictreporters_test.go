@@ -1,0 +1,142 @@
+//go:build interop
+
+package interop
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// reading is what a reporter said.
+type reading struct {
+	answer string
+	exit   int
+	text   string // contains the reason codes, if coded is set
+	coded  bool
+}
+
+const anyExit = -1
+
+func (r reading) want(t *testing.T, reporter string, c condition, exit int) {
+	t.Helper()
+	if r.answer != c.answer || exit != anyExit && r.exit != exit || r.coded && !strings.Contains(r.text, c.code) {
+		t.Errorf("%s says %q and exits %d; want %q, %d and %q:\n%s", reporter, r.answer, r.exit, c.answer, exit, c.code, r.text)
+	}
+}
+
+func asStatus(c condition) int { return c.exit }
+
+func ownExit(condition) int { return anyExit }
+
+var reporters = []struct {
+	name string
+	exit func(condition) int
+	ask  func(*scene) reading
+}{
+	{"status", asStatus, func(s *scene) reading { a := s.tool("status"); return healthIn(a, a.at("facts")) }},
+	{"the screen of status", asStatus, func(s *scene) reading { return s.screen("--goal-id", goalID, "status") }},
+	{"status --all", asStatus, func(s *scene) reading {
+		a := command(s.t, s.environment(), s.line("status", "--all")...)
+		return healthIn(a, firstGoal(a)["facts"])
+	}},
+	{"goals", func(c condition) int { return min(c.exit, 6) }, func(s *scene) reading {
+		a := command(s.t, s.environment(), s.line("goals")...)
+		return healthIn(a, firstGoal(a))
+	}},
+	{"a refusal", ownExit, func(s *scene) reading { return s.screen("--goal-id", goalID, "rebind") }},
+	{"the API", asStatus, apiStatus},
+	{"the evidence report", ownExit, evidenceReport},
+}
+
+func afterCheck(s *scene) reading {
+	a := s.tool("status", "--check-loopx")
+	return healthIn(a, a.at("facts"))
+}
+
+func firstGoal(a answer) map[string]any {
+	rows, _ := a.at("facts", "goals").([]any)
+	if len(rows) != 1 {
+		return nil
+	}
+	row, _ := rows[0].(map[string]any)
+	return row
+}
+
+func healthIn(a answer, object any) reading {
+	fields, _ := object.(map[string]any)
+	health := answer{fields: fields}
+	text, _ := json.Marshal(health.at("health"))
+	if health.at("health") == nil {
+		text = []byte(a.text)
+	}
+	return reading{health.is("health", "agents_can_work"), a.exit, string(text), true}
+}
+
+var phrases = map[string]*regexp.Regexp{
+	"yes":     regexp.MustCompile(`(: a|[.] A|^A)gents can work on`),
+	"no":      regexp.MustCompile(`gents (cannot work|can neither|can read \S+ and cannot)|Agents could not work|agents could not work`),
+	"unknown": regexp.MustCompile(`(is|was) unknown whether|obody can tell`),
+}
+
+// answerIn reads a text as a person would. Two different answers in it are none.
+func answerIn(text string) (found string) {
+	for answer, phrase := range phrases {
+		if phrase.MatchString(strings.Join(strings.Fields(text), " ")) {
+			found += answer
+		}
+	}
+	return found
+}
+
+func (s *scene) screen(words ...string) reading {
+	text, exit := s.output(append([]string{program(s.t, built), "--registry", s.registry()}, words...))
+	return reading{answer: answerIn(text), exit: exit, text: text}
+}
+
+func apiStatus(s *scene) reading {
+	o := migrate.Options{Registry: s.registry(), GoalID: goalID}
+	if s.server != nil {
+		o.Postgres = strings.Replace(s.server.operator, "@", ":"+s.server.Password()+"@", 1)
+	}
+	goal, err := migrate.Open(o)
+	must(s.t, err)
+	goal.Flow.LoopX.Search = s.searchPath()
+	status, err := goal.Status(s.t.Context())
+	must(s.t, err)
+	text, _ := json.Marshal(status.Health)
+	r := reading{answer: status.Health.Answer, text: string(text), coded: true}
+	if err := status.Health.Err(); err != nil {
+		r.exit = int(hold.AsRefusal(err).Kind)
+	}
+	if status.Idle && (r.exit != 0 || r.answer == "no") || r.answer == "no" && len(status.Next) == 0 {
+		s.t.Errorf("idle: %v, next steps: %v, with %s", status.Idle, status.Next, text)
+	}
+	return r
+}
+
+func evidenceReport(s *scene) reading {
+	dir := filepath.Join(s.t.TempDir(), "evidence")
+	a := s.tool("report", "--to", dir)
+	if a.reason() == "privacy_scan_incomplete" { // without a readable store there is no report, and so no answer to be wrong
+		return healthIn(a, s.tool("status").at("facts"))
+	}
+	a.done(s.t)
+	text, err := os.ReadFile(filepath.Join(dir, "health.json"))
+	must(s.t, err)
+	page, err := os.ReadFile(filepath.Join(dir, "report.html"))
+	must(s.t, err)
+	var health answer
+	must(s.t, json.Unmarshal(text, &health.fields))
+	r := reading{answer: health.is("agents_can_work"), text: string(text), coded: true}
+	if want := map[string]string{"yes": "made, agents could work", "no": "made, agents could not work", "unknown": "made, it was unknown"}[r.answer]; !strings.Contains(string(page), want) {
+		s.t.Errorf("the page lacks %q", want)
+	}
+	return r
+}

@@ -1,0 +1,206 @@
+//go:build interop
+
+package interop
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+// scene is a Goal that LoopX made and this program moved, with the surroundings of its agents.
+type scene struct {
+	*desk
+	search string // PATH, behind LoopX's directory
+	env    []string
+	server *sharedServer
+	host   *host
+}
+
+func newScene(t *testing.T, c condition) *scene {
+	root, err := filepath.EvalSymlinks(t.TempDir())
+	must(t, err)
+	s := &scene{desk: &desk{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}, search: os.Getenv("PATH")}
+	if c.code == "no_space" {
+		s.mounted(root, unix.Mount("tmpfs", root, "tmpfs", 0, "size=32m,nr_inodes=500"))
+	}
+	if s.install(newest); c.store == "legacy" {
+		s.install("1.2.0")
+	}
+	must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
+	s.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").done(t)
+	s.addTodo().done(t)
+	switch c.store {
+	case "legacy": // an aborted migration gives the report something to tell
+		s.change("freeze", "--to=sqlite:", "--writers-stopped", "--handoff-mode=soft_claim")
+		s.change("abort")
+	case "postgresql":
+		s.server = newSharedServer(t, "v0")
+		s.host = newHost(s.goal, s.server)
+		s.env = append(s.host.env, "PGPASSWORD="+s.server.Password())
+		s.change("cutover", "--to", s.server.operator, "--tenant=acme", "--max-stall=5m", "--accept=needs_service_runtime", "--accept=rehearsal_missing", "--reason=a test")
+	default:
+		s.change("cutover", "--to=file:", "--max-stall=5m")
+		if c.store == "sqlite" {
+			s.change("rollback")
+		}
+	}
+	return s
+}
+
+func (s *scene) searchPath() string { return filepath.Dir(s.path) + ":" + s.search }
+
+func (s *scene) environment() []string { return append(slices.Clone(s.env), "PATH="+s.searchPath()) }
+
+func (s *scene) line(words ...string) []string {
+	return append([]string{program(s.t, built), "--registry", s.registry(), "--output=json", lockWait}, words...)
+}
+
+func (s *scene) tool(words ...string) answer {
+	s.t.Helper()
+	return command(s.t, s.environment(), s.line(append([]string{"--goal-id", goalID}, words...)...)...)
+}
+
+func (s *scene) change(words ...string) {
+	s.t.Helper()
+	s.tool(append(words, "--no-loopx-check", "--yes")...).done(s.t)
+}
+
+// output runs a program that need not print JSON. One that waits for a lock for a minute has failed.
+func (s *scene) output(argv []string) (text string, exit int) {
+	out, err := os.Create(filepath.Join(s.t.TempDir(), "out"))
+	must(s.t, err)
+	defer out.Close()
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Stdout, cmd.Stderr, cmd.Dir = out, out, filepath.Join(s.root, "project")
+	cmd.Env = slices.Concat(os.Environ(), []string{"TMPDIR=" + filepath.Join(installed.home, "tmp")}, s.environment())
+	failed := cmd.Run()
+	said, err := os.ReadFile(out.Name())
+	must(s.t, err)
+	return fmt.Sprint(string(said), failed), cmd.ProcessState.ExitCode()
+}
+
+func (s *scene) agentWrites() (bool, string) {
+	argv := s.lineBy(s.path, "todo", "add", "--role", "agent", "--text", "[P2] The judge's")
+	if s.host != nil {
+		argv = slices.Concat(s.host.agent, argv)
+	}
+	text, exit := s.output(argv)
+	return exit == 0, text
+}
+
+// besideStores lists the names in the directories of the stores.
+func (s *scene) besideStores() string {
+	names, err := filepath.Glob(filepath.Join(s.runtime(), "authority", "*", "*"))
+	must(s.t, err)
+	// LoopX's background process closes the database when it likes.
+	return strings.Join(slices.DeleteFunc(names, func(name string) bool { return strings.Contains(name, ".sqlite-") }), "\n")
+}
+
+func (s *scene) stateFile() string {
+	found, err := filepath.Glob(filepath.Join(s.root, "project", ".*", "goals", goalID, "ACTIVE_GOAL_STATE.md"))
+	if err != nil || len(found) != 1 {
+		s.t.Fatal("state files:", found, err)
+	}
+	return found[0]
+}
+
+func (s *scene) write(path, text string) { must(s.t, os.WriteFile(path, []byte(text), 0o600)) }
+
+func (s *scene) removeAll(pattern string) {
+	paths, err := filepath.Glob(pattern)
+	must(s.t, err)
+	for _, path := range paths {
+		must(s.t, os.Remove(path))
+	}
+}
+
+// conflict leaves the state file as git does after two branches have each added a Todo.
+func (s *scene) conflict() {
+	dir, state := s.t.TempDir(), s.stateFile()
+	keep := func(name string) string {
+		text, err := os.ReadFile(state)
+		must(s.t, err)
+		s.write(filepath.Join(dir, name), string(text))
+		return filepath.Join(dir, name)
+	}
+	base := keep("base")
+	s.addTodo().done(s.t)
+	side := keep("side")
+	s.addTodo().done(s.t)
+	if text, exit := s.output([]string{"git", "merge-file", state, base, side}); exit < 1 {
+		s.t.Fatal("no conflict:", text)
+	}
+}
+
+func (s *scene) mounted(path string, err error) {
+	if errors.Is(err, unix.EPERM) {
+		s.t.Skip("only root can mount")
+	}
+	must(s.t, err)
+	s.t.Cleanup(func() { must(s.t, unix.Unmount(path, unix.MNT_DETACH)) })
+}
+
+func (s *scene) mount(path string, flags uintptr) {
+	s.mounted(path, unix.Mount(path, path, "", unix.MS_BIND, ""))
+	must(s.t, unix.Mount("", path, "", unix.MS_BIND|unix.MS_REMOUNT|flags, ""))
+}
+
+func (s *scene) readOnly(path string) { s.mount(path, unix.MS_RDONLY) }
+
+func (s *scene) leaveFree(bytes int64) {
+	var disk unix.Statfs_t
+	must(s.t, unix.Statfs(s.root, &disk))
+	must(s.t, os.WriteFile(filepath.Join(s.root, "filler"), make([]byte, int64(disk.Bfree)*disk.Bsize-bytes), 0o600))
+}
+
+func (s *scene) useUpInodes() {
+	for i := 0; os.WriteFile(filepath.Join(s.root, fmt.Sprint("filler", i)), nil, 0o600) == nil; i++ {
+		if i > 500 {
+			s.t.Fatal("the file system has too many inodes")
+		}
+	}
+}
+
+// beginInSQLite is a person who has typed BEGIN IMMEDIATE into a shell and gone to lunch.
+func (s *scene) beginInSQLite() {
+	cmd := exec.CommandContext(s.t.Context(), filepath.Join(filepath.Dir(installed.loopx), "python"), "-uc",
+		"import sqlite3, sys, time; db = sqlite3.connect(sys.argv[1]); db.execute('BEGIN IMMEDIATE'); print(); time.sleep(600)", s.database())
+	out, err := cmd.StdoutPipe()
+	must(s.t, err)
+	must(s.t, cmd.Start())
+	s.t.Cleanup(func() { _ = cmd.Wait() }) // the test's context kills it
+	_, err = bufio.NewReader(out).ReadString('\n')
+	must(s.t, err)
+}
+
+// sql runs a statement as the administrator. AGENTS and OPERATOR stand for those roles.
+func sql(statement string) func(*scene) {
+	return func(s *scene) {
+		role := func(url string) string { return url[len("postgres://"):strings.Index(url, "@")] }
+		s.server.Exec(s.t, strings.NewReplacer("AGENTS", role(s.server.agents), "OPERATOR", role(s.server.operator)).Replace(statement))
+	}
+}
+
+// holding runs a statement in a transaction that stays open.
+func holding(statement string) func(*scene) {
+	return func(s *scene) {
+		_, err := s.server.Connect(s.t, pgtest.Admin).Exec(s.t.Context(), "BEGIN; "+statement)
+		must(s.t, err)
+	}
+}
