@@ -1,9 +1,23 @@
 // Package migrate moves a LoopX Goal between Markdown files, a JSON journal, SQLite and
 // PostgreSQL. It is the API that the loopx-migrate command uses.
 //
-// [Open] finds a Goal and [Goal.Status] reports its state. Every change takes two calls:
-// [Goal.Preview] returns a plan and changes nothing, and [Goal.Execute] carries out exactly that
-// plan. Errors can be examined as [*Error].
+// # Basics
+//
+// [Open] finds a Goal, and [Goal.Status] says whether agents can work on it. Every change takes two
+// calls: [Goal.Preview] returns a plan and changes nothing, and [Goal.Execute] carries out exactly
+// that plan. A [Request] says what to do. Every error can be examined as [*Error].
+//
+// # Holds
+//
+// A hold is a condition that blocks a plan, such as an active lease. Preview then returns the plan
+// with an error whose Holds lists them. Remove the cause, or, if the hold is Acceptable, add an
+// [Acceptance] to the request, and preview again.
+//
+// # After a crash
+//
+// Each step is recorded before it is taken. If the process dies during a move, executing the same
+// plan again finishes it. Another process can preview and execute [Resume] to do the same, or
+// [Abort] to return the Goal to its source. Status.Next lists the requests that apply.
 package migrate
 
 import (
@@ -48,7 +62,7 @@ type Options struct {
 	Surroundings goals.Looking
 }
 
-// Progress is a sign of life of a command: Act says what it does, and Rows and Bytes how far it is.
+// Progress is a sign of life of a command: Act says what it does, and Done of Total rows how far it is.
 type Progress = side.Progress
 
 // Goal is an opened Goal. It holds no lock or connection between calls and need not be closed.
@@ -69,8 +83,15 @@ type Goal struct {
 // of the command line, and Holds lists what blocks the request.
 type Error = hold.Refusal
 
-// Status is the state of a Goal. Position.Live reports whether agents can write, Verdict.Kind
-// names the authority, and Next lists the possible next requests.
+// Status is the state of a Goal. Its main fields:
+//
+//	Health.Answer    "yes", "no" or "unknown": can agents work?
+//	Health.Summary   that answer with its cause, for people; Health.Reason is its code
+//	Health.Warnings  what needs attention although it stops nobody
+//	Health.Err()     the error that the status command exits with, or nil
+//	Verdict.Kind     the store that is the authority
+//	Next             the possible next requests (Do), best first, and what to do before each (Need)
+//	Idle             nothing has to be done
 type Status = cutover.Status
 
 // Open finds a Goal by LoopX's rules. It changes nothing.

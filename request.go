@@ -16,15 +16,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-type (
-	// Request is a command with its arguments. Command is required, and To for a new migration.
-	Request = cutover.Request
-	// Target is the store that a migration goes to. Kind alone means LoopX's default location,
-	// or for PostgreSQL the server and tenant of the [Options].
-	Target = cutover.Target
-	// Acceptance accepts a hold. Reason is required; Owner defaults to the system user.
-	Acceptance = manifest.Accepted
-)
+// Request is a command with its arguments. Its main fields:
+//
+//	Command         [Cutover], [Rollback], [Resume] or [Abort]; required
+//	To              the [Target] of a new migration
+//	Accept          the holds that are accepted
+//	MaxStall        the downtime after which a move is undone; the preview chooses one if it is zero
+//	WritersStopped  for Markdown files: you have stopped every writer that ignores the fence
+//	HandoffMode     for Markdown files: "soft_claim" or "hard_lease"
+//	Wait            for Markdown files: how long to wait for active leases
+//	Demand.File     the result of a rehearsal, which a move to PostgreSQL asks for
+type Request = cutover.Request
+
+// Target is the store that a migration goes to. Kind ([File], [SQLite] or [PostgreSQL]) alone means
+// LoopX's default location. For PostgreSQL, Server and Tenant default to those of the [Options].
+type Target = cutover.Target
+
+// Acceptance accepts the holds whose code is Hold, or with Record just one of them. Reason is
+// required; Owner defaults to the system user.
+type Acceptance = manifest.Accepted
 
 // The usual values of Request.Command. Package cutover names the others.
 const (

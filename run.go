@@ -22,8 +22,14 @@ type Plan struct {
 	execute Request // bound to the plan's digest; zero if the preview was refused
 }
 
-// Result is the outcome of a command. Status is "done", or "replayed" for a plan that had been
-// executed before. After a failure, Next lists the requests that recover from it.
+// Result is the outcome of a command. Its main fields and methods:
+//
+//	Status       "done", or "replayed" for a plan that had been executed before
+//	Authority()  the store that a move ended in
+//	Downtime()   how long it kept agents from writing
+//	Health       whether agents can work now, as in [Status]; also set with an error
+//	Effect       after an error, what the command has changed; empty for nothing
+//	Next         after an error, the requests that recover from it
 type Result = cutover.Result
 
 // Preview verifies the Goal and returns what the request would do. It changes nothing.

@@ -47,7 +47,7 @@ func Line() []Step {
 			"fence the old store itself: a database by triggers, legacy files by LoopX's writer fence; a journal has none",
 			"its own fence is removed, after the selector names it"},
 		{leg.bind, StepBound, position.ReachedClosed,
-			"read the old store again behind the fence, record where it ends, and see a writer refused",
+			"read the old store again behind the fence, record its last commit, and check that a write is refused",
 			"nothing has to be undone"},
 		{leg.load, StepLoaded, position.ReachedLoaded,
 			"copy what the new store lacks; what an earlier import copied is kept",

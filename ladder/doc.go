@@ -1,12 +1,7 @@
 // Package ladder tries what this program claims, claim by claim, through its own command line.
 //
 // Each claim is a script, scripts/ID.txtar, for testscript (github.com/rogpeppe/go-internal): the
-// claim, where it is made, and the lines that hold the program to it. Whoever reads one can paste
-// its lines into a shell:
-//
-//	unzip testdata/fixtures/goal-file-v0.zip -d /tmp/goal
-//	export LOOPX_MIGRATE_RUNTIME_ROOT=/tmp/goal/runtime LOOPX_MIGRATE_GOAL_ID=harbour-crane
-//	export LOOPX_MIGRATE_OUTPUT=json   # as scripts get it; tables are for people
+// claim, where it is made, and the lines that hold the program to it.
 //
 // The commands beside testscript's own (cp, rm, cmp, grep, stdout, env ...); the first three, and owner,
 // demand the opposite after !:

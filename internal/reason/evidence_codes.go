@@ -52,7 +52,7 @@ func init() {
 			"Run `verify`."),
 		failure("witness_unproved", 1,
 			"The independent reader missed a planted difference.",
-			"Report this defect."),
+			"Report this defect at github.com/loopx-project/loopx-migrate/issues."),
 		failure("evidence_altered evidence_of_another_seal", 3,
 			"The bundle was changed, or is another one.",
 			"Obtain the original."),

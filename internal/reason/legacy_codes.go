@@ -124,7 +124,7 @@ func init() {
 			"Rename their heading to `## Agent Todo`."),
 		hold("parity_mismatch prose_changed revision_invalid",
 			"The rendered file differs from the store.",
-			"Stay in the store and report this defect."),
+			"Stay in the store and report this defect at github.com/loopx-project/loopx-migrate/issues."),
 		note("crlf_line_ends",
 			"The file has CRLF line ends, which LoopX 0.5 rewrites.",
 			"None."),

@@ -12,7 +12,7 @@ import (
 var update = flag.Bool("update", false, "rewrite docs/errors.md")
 
 var topics = []string{"Usage", "Finding the Goal", "LoopX releases", "Migration", "Recovery", "Legacy files",
-	"Stores", "PostgreSQL", "Gateway", "System", "Rehearsal and evidence", "Fleet"}
+	"Stores", "PostgreSQL", "Gateway", "Shared Goals", "System", "Rehearsal and evidence", "Fleet"}
 
 func TestEachCodeHasOneCompleteEntry(t *testing.T) {
 	seen := map[string]bool{}

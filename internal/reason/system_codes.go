@@ -4,7 +4,7 @@ func init() {
 	register("System",
 		failure("internal_error", 1,
 			"An unexpected error occurred.",
-			"Run `status`, and report the message."),
+			"Run `status`, and report the message at github.com/loopx-project/loopx-migrate/issues."),
 		failure("interrupted", 130,
 			"A signal stopped the command at a safe point.",
 			"Run it again to continue.").retry(),
