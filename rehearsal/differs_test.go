@@ -1,0 +1,21 @@
+package rehearsal
+
+import (
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+func TestRecordThatLoopXWritesOtherwiseIsNamed(t *testing.T) {
+	model, written := canonical.Map{}, canonical.Map{}
+	model.SetText("role", "agent")
+	written.SetText("role", "agent")
+	model.SetText("status", "done")
+	written.SetText("status", "open")
+	v := newVerdict(checkWorks, "sqlite")
+	v.alike("todo_1", model, written, "role", "status")
+	if d := v.Differences; v.Outcome != parity.Differs || len(d) != 1 || d[0].Code != "loopx_differs" || d[0].Field != "status" || d[0].Arm != "sqlite" {
+		t.Errorf("%s: %+v", v.Outcome, d)
+	}
+}

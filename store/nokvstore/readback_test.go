@@ -1,0 +1,21 @@
+package nokvstore_test
+
+import (
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/nokvtest"
+	"github.com/loopx-project/loopx-migrate/store/nokvstore"
+)
+
+func TestPublishThatIsOnlyCalledApplied(t *testing.T) {
+	server := nokvtest.New(t)
+	store := open(t, server)
+	first, err := commit(t, store, "", "one")
+	must(t, err)
+	server.Break(t, `cas_publish_blob:say {"status":"applied","generation":2}`)
+	_, err = commit(t, store, first.Revision, "two")
+	if class, reason := authority.ReasonOf(err); class != authority.ClassAmbiguous || reason != nokvstore.ReasonUnproved {
+		t.Error(err)
+	}
+}
