@@ -97,7 +97,8 @@ func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSid
 		return p, hold.Refuse(hold.KindUsage, "plan_required", "--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
 	}
 	found, err := side.ProveLive(ctx, f.Goal(), from, manifest.Binding{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Cursor: to.Cursor}, r.Through)
-	p.Source = PlanSide{Kind: from.Kind, Identity: found.Identity, Cursor: found.At.Cursor, Revision: found.At.Revision}
+	p.Source = PlanSide{Kind: from.Kind, Identity: found.Identity}
+	p.bind(&p.Source, found.At)
 	p.Holds = found.Oversized
 	hold.Sort(p.Holds)
 	return p, err
@@ -127,7 +128,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	if errors.Is(err, fs.ErrExist) {
 		status = "replayed"
 		seal, err = export.ProveArchive(ctx, path)
-		if end := seal.Lineage.End; err == nil && (end.Revision != plan.Source.Revision || end.Cursor != plan.Source.Cursor) {
+		if end := seal.Lineage.End; err == nil && (end.Revision != plan.Source.Revision || end.Cursor != plan.Source.Cursor || seal.Lineage.Logical != plan.Source.Logical) {
 			err = hold.Refuse(hold.KindConflict, "archive_exists", "there is already another archive; nothing is ever overwritten")
 		}
 	} else if _, after := os.Lstat(path); before != nil && after == nil {

@@ -89,6 +89,9 @@ func HealthOf(goal string, p Position) Health {
 	case hold.CommitsMissing, "fence_lost", "record_missing", "record_unreadable", "record_outdated":
 		reason, found = state, p.Means()
 	}
+	if reason == "" && p.Row().ID == "store_damaged" {
+		reason, found = "store_damaged", p.Means()
+	}
 	if reason == "" {
 		reason, found = "authority_closed", p.Means()
 	}

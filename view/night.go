@@ -237,7 +237,7 @@ func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] 
 func (n Night) label(w position.Way) string {
 	ends := ""
 	switch {
-	case w.Do.Command == "status" || w.Do.Command == "export" || w.Do.Command == cutover.CommandProject:
+	case w.Do.Command == "status" || w.Do.Command == cutover.CommandProject:
 	case w.Ends != "":
 		ends = ", ends on " + w.Ends.Called()
 	case w.Do.Command != position.CommandAdopt:
@@ -252,8 +252,6 @@ func (n Night) does(r position.Request) string {
 		return "check again"
 	case cutover.CommandProject:
 		return "update the state file"
-	case "export":
-		return "save its commits"
 	case position.CommandFreeze:
 		return "migrate step by step"
 	case position.CommandCutover:

@@ -51,7 +51,7 @@ func init() {
 			"Something changed since the preview.",
 			"Preview again.").retry(),
 		failure("operation_identity_mismatch", 5,
-			"The operation id was used for another request.",
+			"The operation id was used for another request, or for a store that was replaced.",
 			"Preview again for a new id.").retry(),
 		failure("wrong_phase", 3,
 			"The command does not apply in this phase.",

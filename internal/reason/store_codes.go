@@ -13,7 +13,7 @@ func init() {
 			"Upgrade it with LoopX, or upgrade loopx-migrate."),
 		failure("provider_protocol_violation history_defect store_identity_invalid", 3,
 			"The store is damaged.",
-			"Locate the damage with `verify`; restore a backup."),
+			"Run `adopt` to rebuild it from other copies, or restore a backup."),
 		failure("history_rewritten", 3,
 			"History that was verified earlier has changed.",
 			"Find out who restored or edited the store.").or(5, 6).abort(),
