@@ -21,7 +21,7 @@ type registryEntry struct {
 // read decodes the registry. Keys are matched exactly, which decoding into a struct would not do,
 // and entries that LoopX skips are skipped.
 func (r *Registry) read() error {
-	text, err := system.ReadAtMost(r.path, system.MaxRegistry)
+	text, err := system.ReadFile(r.path)
 	if err != nil {
 		return &RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read: " + cause(err), Err: err}
 	}

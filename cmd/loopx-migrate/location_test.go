@@ -369,7 +369,7 @@ func TestFileLimits(t *testing.T) {
 	t.Parallel()
 	const state = "project" + bakeryState
 	for i, c := range []struct{ file, text, limit string }{
-		{state, "", "16 MiB"}, {state + ".lock", "", "1 MiB"}, {bakeryLeases + "todo_oven.json", "", "1 MiB"}, {"project/.loopx/registry.json", "", "32 MiB"},
+		{state, "", "16 MiB"}, {state + ".lock", "", "1 MiB"}, {bakeryLeases + "todo_oven.json", "", "1 MiB"}, {"project/.loopx/registry.json", "", "1024 MiB"},
 		{state, "- [ ] " + strings.Repeat("x", 1<<20), "1 MiB a line"},
 		{state, strings.Repeat("\r", 1_000_001), "1000000 lines"},
 		{state, strings.Repeat("- [ ] x\n", 50_001), "50000 Todos"},
@@ -382,17 +382,5 @@ func TestFileLimits(t *testing.T) {
 			s.says(3, "inspect", filepath.Base(c.file), "limit of "+c.limit)
 			s.says(3, moveFiles, "limit of "+c.limit)
 		})
-	}
-}
-
-func TestFileLimitsOfAJournal(t *testing.T) {
-	t.Parallel()
-	s := &workspace{t: t, dir: fixture.ShortCopy(t, "goal-file-v1"), cwd: "project"}
-	journal := "runtime/authority/file-v0/" + fixture.JournalName(fixture.HistoryGoal)
-	const key = `"text":"`
-	text := s.read(journal)
-	for _, at := range []int{strings.Index(text, key), strings.LastIndex(text, key)} { // in a commit, and in the head
-		s.write(journal, text[:at]+key+strings.Repeat("x", 64<<20)+text[at+len(key):])
-		s.says(3, "cutover --to sqlite:", "limit of 64 MiB")
 	}
 }

@@ -19,7 +19,7 @@ import (
 // byte. The key says that this host created the Goal's store. loopx connect then looks for the
 // receipt of that creation, which a Goal that was joined does not have.
 func DropStorageTarget(ctx context.Context, registry, goal string, wait time.Duration) (err error) {
-	text, err := system.ReadAtMost(registry, system.MaxRegistry)
+	text, err := system.ReadFile(registry)
 	if err != nil || len(withoutStorageTarget(text, goal)) == len(text) {
 		return err
 	}
@@ -37,7 +37,7 @@ func DropStorageTarget(ctx context.Context, registry, goal string, wait time.Dur
 	if err != nil {
 		return err
 	}
-	if text, err = system.ReadAtMost(registry, system.MaxRegistry); err != nil {
+	if text, err = system.ReadFile(registry); err != nil {
 		return err
 	}
 	return atomicfile.ReplaceLike(registry, info, withoutStorageTarget(text, goal))

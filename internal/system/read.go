@@ -11,12 +11,11 @@ import (
 
 // The largest files that are read whole, in bytes (docs/locations.md).
 const (
-	MaxMarker   = 1 << 20  // a selector, fence, lock holder or lease
-	MaxRecord   = 4 << 20  // a record of LoopX's own migrations
-	MaxState    = 16 << 20 // a state file
-	MaxRegistry = 32 << 20
-	MaxFolder   = 32 << 20 // all files of a lease folder together
-	MaxFile     = 1 << 30  // any other file; the first releases wrote and read that much
+	MaxMarker = 1 << 20  // a selector, fence, lock holder or lease
+	MaxRecord = 4 << 20  // a record of LoopX's own migrations
+	MaxState  = 16 << 20 // a state file
+	MaxFolder = 32 << 20 // all files of a lease folder together
+	MaxFile   = 1 << 30  // any other file; the first releases wrote and read that much
 )
 
 // What can stand in the place of a file, beside a file.

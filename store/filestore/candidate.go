@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // CandidateOptions says where a candidate is built. Its identity file is its own: no
@@ -269,8 +270,8 @@ func CheckRow(row authority.Row) authority.Findings {
 		}
 	}
 	const keys = 1 << 10 // and the cursor and revision
-	if size := keys + len(row.OperationID) + len(row.Projection) + len(row.Events) + len(row.Receipts); size > largestValue {
-		found = append(found, authority.Finding{Code: "commit_too_large", Cursor: row.Cursor, Field: "projection", Detail: "the commit " + errValueTooLarge.Error()})
+	if size := keys + len(row.OperationID) + len(row.Projection) + len(row.Events) + len(row.Receipts); size > largestCommit {
+		found = append(found, authority.Finding{Code: "commit_too_large", Cursor: row.Cursor, Field: "projection", Detail: "the commit exceeds the limit of " + system.MiB(largestCommit)})
 	}
 	return found
 }

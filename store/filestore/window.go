@@ -17,8 +17,12 @@ type span struct{ start, end int64 }
 // twice the length of the value at hand.
 const windowSize = 1 << 20
 
-// largestValue bounds one commit or head, at four times what LoopX's SQLite store takes.
-const largestValue = 64 << 20
+// largestValue bounds one commit or head that is read. It is no less than LoopX's limit for the
+// whole journal, because earlier releases wrote commits of any size.
+const largestValue = 512 << 20
+
+// largestCommit bounds one that is written, at four times what LoopX's SQLite store takes.
+const largestCommit = 64 << 20
 
 var errValueTooLarge = &system.LimitError{Name: "the journal", Limit: system.MiB(largestValue) + " a commit"}
 
