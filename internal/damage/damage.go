@@ -18,11 +18,20 @@ func Is(err error) bool {
 		return false
 	}
 	// LoopX reports a corrupt database as unavailable, and so does the SQLite store.
-	const sqliteCorrupt, sqliteNotADatabase = 11, 26
+	const missingColumn, corrupt, notADatabase = 1, 11, 26
 	if driver, is := errors.AsType[sqliteError](err); is && said.Kind == authority.KindSQLite {
-		return driver.Code()&0xff == sqliteCorrupt || driver.Code()&0xff == sqliteNotADatabase
+		return said.Reason == authority.ReasonReadUnavailable && driver.Code() == missingColumn ||
+			slices.Contains([]int{corrupt, notADatabase}, driver.Code()&0xff)
 	}
 	return said.Class == authority.ClassFailed && !slices.Contains(notRows, said.Field) &&
+		(said.Reason == authority.ReasonProtocolViolation || said.Reason == authority.ReasonDefect)
+}
+
+// Frozen is Is for a local store behind a frozen selector. It was read before, and no LoopX can have changed it
+// since, so an unknown format or a strange trigger is damage too.
+func Frozen(err error) bool {
+	said, is := errors.AsType[*authority.Error](err)
+	return Is(err) || is && said.Kind != authority.KindPostgreSQL && said.Class == authority.ClassFailed && said.Field != "store-identity" &&
 		(said.Reason == authority.ReasonProtocolViolation || said.Reason == authority.ReasonDefect)
 }
 

@@ -48,7 +48,7 @@ func Read(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 // Examine is Read for which damage is a finding and no error.
 func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	c, err := Read(ctx, g, ref)
-	if c.Damaged = damage.Is(err); !c.Damaged {
+	if c.Damaged = damage.Is(err) || damage.Frozen(err) && fence.ReadSelector(g.Place).State == fence.SelectorFrozen; !c.Damaged {
 		return c, err
 	}
 	now, err := g.Stores.Glance(ctx, ref)

@@ -169,7 +169,7 @@ func (r Repair) extend(ctx context.Context, before Repair, c Copy, trail *author
 			return err
 		})
 	})
-	if visitors == nil && (damage.Is(err) || errors.Is(err, errOtherState)) {
+	if visitors == nil && (damage.Frozen(err) || errors.Is(err, errOtherState)) {
 		return nil // the rows that verify end here
 	}
 	return err
