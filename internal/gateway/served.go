@@ -160,6 +160,7 @@ func (g *served) commit(ctx context.Context, c caller, request authority.CommitR
 	defer release()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
 	defer cancel()
+	inTrail := false
 	err = g.with(ctx, "commit", func(ref side.Ref, store authority.Store) error {
 		if ref.Tenant == "" && !locked {
 			return errFrozen // it has just left PostgreSQL
@@ -182,11 +183,14 @@ func (g *served) commit(ctx context.Context, c caller, request authority.CommitR
 			g.Log.Error("cannot write the trail", "goal", g.place.GoalID(), "error", err)
 			return refuse("service_file_unusable", "the service cannot write its trail; see its log")
 		}
-		if applied, err = store.Commit(ctx, request); errors.Is(err, authority.ErrConflict) { // with a host that uses PostgreSQL directly
-			g.record(Event{Host: c.name, Event: "refused", OperationID: request.OperationID, Reason: authority.ReasonRevisionMismatch})
-		}
+		inTrail = true
+		applied, err = store.Commit(ctx, request)
 		return err
 	})
+	// Other refusals are recorded with their answer. These are ordinary, but the trail has announced the commit.
+	if class, reason := authority.ReasonOf(err); inTrail && (class == authority.ClassConflict || reason == errFrozen.Reason) {
+		g.record(Event{Host: c.name, Event: "refused", OperationID: request.OperationID, Reason: reason})
+	}
 	if err == nil {
 		g.behind.Store(true)
 		g.wake()
