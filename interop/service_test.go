@@ -3,6 +3,8 @@
 package interop
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -16,6 +18,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
 // service is a host that runs gateway --listen. Its agents use plain LoopX.
@@ -277,6 +280,51 @@ func (h *host) lives(w *worker) (got []answer) {
 	return got
 }
 
+// resident runs an agent's LoopX commands in one Python process. They then start at once, and collide more often.
+func (h *host) resident(t *testing.T) func(words ...string) answer {
+	script, err := filepath.Abs("testdata/loopx_worker.py")
+	must(t, err)
+	argv := slices.Concat(h.enter, h.agent, []string{filepath.Join(filepath.Dir(h.release), "python"), script})
+	worker := exec.Command(argv[0], argv[1:]...)
+	worker.Env, worker.Dir = append(os.Environ(), h.env...), h.home
+	in, err := worker.StdinPipe()
+	must(t, err)
+	out, err := worker.StdoutPipe()
+	must(t, err)
+	must(t, worker.Start())
+	t.Cleanup(func() { must(t, errors.Join(in.Close(), worker.Wait())) })
+	answers := json.NewDecoder(out)
+	return func(words ...string) answer {
+		var ended struct {
+			Exit int
+			Text string
+		}
+		a := answer{argv: h.lineBy(h.release, words...)}
+		err := errors.Join(json.NewEncoder(in).Encode(a.argv), answers.Decode(&ended))
+		a.exit, a.text = ended.Exit, ended.Text
+		if err := errors.Join(err, json.Unmarshal([]byte(a.text), &a.fields)); err != nil {
+			a.exit, a.text = -1, fmt.Sprint(err, ": ", a.text)
+		}
+		return a
+	}
+}
+
+// TestLongJoinContinuesAfterAnInterruption: the invitation is used up, and the selector not yet written.
+func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
+	t.Parallel()
+	desk := newService(withAgents(t, "ana"), nil)
+	laptop, invitation := desk.invited(withAgents(t, "ana"), "laptop")
+	laptop.env = append(laptop.env, "LOOPX_MIGRATE_LOCK_TIMEOUT=200ms")
+	lock, err := lockfile.AcquireMarker(t.Context(), strings.TrimSuffix(laptop.maintenance(), ".ts-effect.lock"), 0)
+	must(t, err)
+	if a := laptop.join(invitation); a.reason() != "lock_timeout" || !strings.Contains(desk.own("grants").text, `"joined"`) {
+		t.Fatalf("behind LoopX's lock: %s", a.text)
+	}
+	must(t, lock.Release())
+	laptop.join(invitation).done(t)
+	desk.awaitShown(laptop.asAgent(addTodo("one")...).done(t).is("todo_id"))
+}
+
 // TestInteropEightWriters: two agents on each of four hosts, all starting together. A joined host
 // knows only its own agents. In the long form there are 200 independent writes and 100 races.
 func TestInteropEightWriters(t *testing.T) {
@@ -300,12 +348,16 @@ func TestInteropEightWriters(t *testing.T) {
 				h.agent = []string{program(t, built), "exec", "--"} // outside the project, it does not register the others again
 				hosts = append(hosts, h.host)
 			}
+			var loopx [8]func(words ...string) answer
+			for n := range loopx {
+				loopx[n] = hosts[n/2].resident(t)
+			}
 			together := func(words func(writer int, agent string) []string) []answer {
 				answers := make([]answer, 8)
 				var writers sync.WaitGroup
 				for n := range answers {
-					running := hosts[n/2].startAgent(words(n, fmt.Sprint("agent-", n))...)
-					writers.Go(func() { answers[n] = running.wait(t) })
+					line := words(n, fmt.Sprint("agent-", n))
+					writers.Go(func() { answers[n] = loopx[n](line...) })
 				}
 				writers.Wait()
 				return answers

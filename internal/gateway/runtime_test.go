@@ -1,0 +1,32 @@
+//go:build unix
+
+package gateway
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestOnlyAProcessWithoutTheHookIsEvicted(t *testing.T) {
+	t.Setenv("HOME", t.TempDir())
+	base, err := stateDir()
+	must(t, err)
+	dir, err := prepare(base, "", nil)
+	must(t, err)
+	tmp := filepath.Join(dir, "tmp")
+	locator := func(name string) string { return filepath.Join(tmp, "loopx-effect-runtime-1", "runtime-"+name+".json") }
+	must(t, os.Mkdir(filepath.Dir(locator("")), 0o700))
+	for name, announced := range map[string]string{"hooked": "now", "unhooked": "of an earlier process"} {
+		must(t, os.WriteFile(locator(name), fmt.Appendf(nil, `{"pid": %d, "token": "now"}`, os.Getpid()), 0o600))
+		must(t, os.WriteFile(locator(name)+".hook", []byte(announced), 0o600))
+	}
+	if !Unhooked() {
+		t.Error("status would not report it")
+	}
+	evictUnhooked(tmp)
+	if left := glob(tmp, "*/*.json"); len(left) != 1 || left[0] != locator("hooked") {
+		t.Errorf("the locators are %v", left)
+	}
+}
