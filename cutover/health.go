@@ -2,7 +2,6 @@ package cutover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -154,6 +153,11 @@ func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.
 	var head authority.Head
 	if !now.Verdict.Blocked && s.Position.Live() {
 		head = x.store(ctx)
+	} else if h.Agents == position.AgentsUnknown && f.InStore(now) {
+		if _, err := f.load(ctx, side.Beside(f.Goal(), now.Authority())); damaged(err) { // LoopX refuses it too
+			h.lower(no, h.Reason, "its store is damaged")
+			h.Agents = position.AgentsNothing
+		}
 	}
 	x.stateFile(ctx, head)
 	x.installation(ctx, checked)
@@ -213,8 +217,8 @@ func (x examination) store(ctx context.Context) (head authority.Head) {
 	if x.f.InStore(x.now) {
 		head, err = x.f.load(ctx, side.Beside(g, live))
 	}
-	if damage, is := errors.AsType[*authority.Error](err); is && damage.Reason == authority.ReasonProtocolViolation {
-		x.blocked(writable.Finding{Code: string(damage.Reason), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
+	if damaged(err) {
+		x.blocked(writable.Finding{Code: string(authority.ReasonProtocolViolation), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
 		h.Agents = position.AgentsNothing
 		return head
 	}
@@ -241,6 +245,11 @@ func (x examination) store(ctx context.Context) (head authority.Head) {
 	}
 	x.rollbackRoom(ctx)
 	return head
+}
+
+func damaged(err error) bool {
+	_, reason := authority.ReasonOf(err)
+	return reason == authority.ReasonProtocolViolation
 }
 
 func (x examination) rollbackRoom(ctx context.Context) {

@@ -82,7 +82,7 @@ var conditions = []condition{
 	{store: "file", name: "healthy", cause: nothing, answer: "yes"},
 	{store: "file", name: "read-only directory", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.journal())) }},
 	{store: "file", name: "full disk", answer: "no", exit: 6, code: "no_space", cause: func(s *scene) { s.leaveFree(0) }},
-	{store: "file", name: "changed row", answer: "no", exit: 6, code: "provider_protocol_violation", cause: func(s *scene) { s.rewrite(s.journal(), "Task 0", "Task 9") }},
+	{store: "file", name: "changed row", answer: "no", exit: 6, code: "store_damaged", cause: func(s *scene) { s.rewrite(s.journal(), "Task 0", "Task 9") }},
 	{store: "file", name: "deleted journal", answer: "no", exit: 6, code: "selected_store_missing", cause: func(s *scene) { s.removeAll(s.journal()) }},
 
 	{store: "legacy", name: "healthy", cause: nothing, answer: "yes"},

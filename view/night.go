@@ -64,7 +64,7 @@ func Tonight(goal string, s cutover.Status) Night {
 	for _, w := range h.Warnings {
 		n.Notes = append(n.Notes, screen.Clean(warning(w)))
 	}
-	if r := h.LoopX; r != nil && r.Doubt == "" && r.Version != "" && !strings.Contains(h.Summary, r.Summary) && !r.Unusable() {
+	if r := h.LoopX; r != nil && h.Live && r.Doubt == "" && r.Version != "" && !strings.Contains(h.Summary, r.Summary) && !r.Unusable() {
 		n.Notes = append(n.Notes, screen.Clean(Sentence(r.Summary)))
 	}
 	return n

@@ -110,7 +110,7 @@ func Rollback(p cutover.Plan) string {
 	case p.Summary.Supersedes != "":
 		return "to " + p.Source.Kind.Called() + " only: migration " + p.Summary.Supersedes + " can never be rolled back again"
 	case p.Source.Kind == authority.KindLegacy:
-		return "keeps later work, but LoopX 2 cannot write to a Goal in Markdown files"
+		return "keeps later work, but LoopX 2 cannot write Markdown Goals, and 2.2 cannot read them"
 	}
 	return "available, and keeps later commits"
 }
