@@ -29,7 +29,7 @@ type walk struct {
 	sealed     bool
 	row        authority.Row // newest; of its slices only Projection stays valid
 	spare      []byte        // the projection before it
-	operations map[string]struct{}
+	operations map[operationKey]struct{}
 	trail      authority.Trail
 	again      record // the line as LoopX writes it
 }
@@ -38,7 +38,7 @@ func newWalk(a *Archive, from *authority.Bookmark, visit func(authority.Row) err
 	if from != nil && from.Cursor == 0 {
 		from = nil
 	}
-	w = &walk{verb: "audit", lines: a.lines(), tenant: a.Tenant, from: from, opened: &a.header, operations: map[string]struct{}{}}
+	w = &walk{verb: "audit", lines: a.lines(), tenant: a.Tenant, from: from, opened: &a.header, operations: map[operationKey]struct{}{}}
 	w.row.Projection = authority.Canonical("{}")
 	w.trail, err = authority.NewTrail(nil, func(row authority.Row) error {
 		if visit == nil || from != nil && row.Cursor <= from.Cursor {
@@ -218,7 +218,7 @@ func (w *walk) readRow(l *line) (row authority.Row, err error) {
 	row.Events, row.Receipts = l.objects("events"), l.objects("receipts")
 	row.StateDigest = l.sha256("projection_sha256")
 	previous := l.sha256("previous_sha256")
-	_, twice := w.operations[row.OperationID]
+	_, twice := w.operations[keyOf(row.OperationID)]
 	switch {
 	case l.fault != nil:
 		return row, l.fault
@@ -234,10 +234,18 @@ func (w *walk) readRow(l *line) (row authority.Row, err error) {
 	return row, nil
 }
 
+// operationKey stands for an operation id, which in an untrusted archive may be as long as a line.
+type operationKey [16]byte
+
+func keyOf(operationID string) operationKey {
+	sum := authority.DigestOf([]byte(operationID))
+	return operationKey(sum[:16])
+}
+
 // add shows the row. The remembered one, and by the logical digest all before it, must be what
 // they were.
 func (w *walk) add(row authority.Row) error {
-	w.operations[row.OperationID] = struct{}{}
+	w.operations[keyOf(row.OperationID)] = struct{}{}
 	w.row = row
 	if err := w.trail.Show(row); err != nil || w.from == nil || row.Cursor != w.from.Cursor {
 		return err
