@@ -1,0 +1,22 @@
+package reason
+
+func init() {
+	register("Recovery",
+		failure("backup_unreadable", 3, "The backup cannot be opened or read.", "Check its path and permissions.").final(),
+		failure("backup_invalid", 3, "The file is no backup, is damaged, or has a member that is unsafe to unpack.", "Copy the file again, or use another backup.").final(),
+		failure("backup_lacks_goal", 3, "The backup has no Goal of that id.", "Give one of the ids that the message lists.").final(),
+		failure("backup_lacks_history", 3, "The backup lists the Goal but not its commits. LoopX does not back up a Goal in PostgreSQL.",
+			"Use another backup. `export --to backup:FILE` backs up a Goal in any store.").final(),
+		failure("backup_outdated", 3, "A store on this host has every commit of the backup, and more.",
+			"Follow `status`. If it offers no command, write that store to an archive with `export --from`, and restore the archive.").run("status"),
+		failure("goal_exists", 3, "The Goal is already here and is not lost, or another project uses its id.",
+			"To look at the backup, restore it in another folder with another `--runtime-root`.").run("status"),
+		failure("goal_in_server", 3, "The Goal's authority is a server or a service, which may only be unreachable.",
+			"Bring the server back. If it is gone for good, restore in another folder with another `--runtime-root`.").run("status"),
+		failure("hand_over_undone", 3, "This hand-over failed or was aborted, and the Goal is back.", "Preview a new one.").retry(),
+		acceptable("handed_over", "The Goal was handed over, and may be live on another machine.",
+			"Hand it back from there and `restore` that file. Accept only if the file was never restored, or that copy is gone.").or(6).byRecord(),
+		acceptable("commands_in_backup", "The backup has commands that LoopX or an agent would run on this machine.",
+			"Read them in the preview. Accept them only if you trust whoever made the file."),
+	)
+}

@@ -1,0 +1,111 @@
+package registry
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+)
+
+// Object is a JSON object that keeps the order of its keys and the spelling of its values,
+// so that an edit of a user's file changes nothing else.
+type Object []Field
+
+// Field is one member of an Object.
+type Field struct {
+	Key   string
+	Value json.RawMessage
+}
+
+// maxFields bounds the memory and the time that an object from a backup can take.
+const maxFields = 1000
+
+// ParseObject reads an object. Of a repeated key the last value counts, as in LoopX.
+func ParseObject(text []byte) (Object, error) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	if open, err := decoder.Token(); err != nil || open != json.Delim('{') || !json.Valid(text) {
+		return nil, errors.New("it is not a JSON object")
+	}
+	o := Object{}
+	for n := 0; decoder.More(); n++ {
+		if n == maxFields {
+			return nil, errors.New("it has too many keys")
+		}
+		token, err := decoder.Token()
+		if err != nil {
+			return nil, err
+		}
+		var value json.RawMessage
+		if err := decoder.Decode(&value); err != nil {
+			return nil, err
+		}
+		key, _ := token.(string) // the text is valid
+		o.Set(key, value)
+	}
+	return o, nil
+}
+
+// Get returns the value of a key, or nil.
+func (o Object) Get(key string) json.RawMessage {
+	if i := o.index(key); i >= 0 {
+		return o[i].Value
+	}
+	return nil
+}
+
+// Text returns the value of a key if it is a string, and otherwise "".
+func (o Object) Text(key string) (text string) {
+	_ = json.Unmarshal(o.Get(key), &text)
+	return text
+}
+
+// Set replaces the value of a key, or appends it.
+func (o *Object) Set(key string, value json.RawMessage) {
+	if i := o.index(key); i >= 0 {
+		(*o)[i].Value = value
+		return
+	}
+	*o = append(*o, Field{key, value})
+}
+
+// SetText is Set of a string.
+func (o *Object) SetText(key, text string) { o.Set(key, Quote(text)) }
+
+// Delete removes keys.
+func (o *Object) Delete(keys ...string) {
+	*o = slices.DeleteFunc(*o, func(f Field) bool { return slices.Contains(keys, f.Key) })
+}
+
+func (o Object) index(key string) int {
+	return slices.IndexFunc(o, func(f Field) bool { return f.Key == key })
+}
+
+// JSON spells the object on one line, with Python's separators.
+func (o Object) JSON() json.RawMessage {
+	members := make([][]byte, len(o))
+	for i, f := range o {
+		members[i] = slices.Concat(Quote(f.Key), []byte(": "), f.Value)
+	}
+	return slices.Concat([]byte("{"), bytes.Join(members, []byte(", ")), []byte("}"))
+}
+
+// Quote spells a string without escaping it for HTML.
+func Quote(text string) json.RawMessage {
+	var b bytes.Buffer
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(text) // every string can be encoded
+	return bytes.TrimSpace(b.Bytes())
+}
+
+// List spells values as a JSON array.
+func List(values []json.RawMessage) json.RawMessage {
+	list := []byte("[")
+	for i, value := range values {
+		if i > 0 {
+			list = append(list, ',')
+		}
+		list = append(list, value...)
+	}
+	return append(list, ']')
+}

@@ -1,0 +1,190 @@
+// Package record stores the intent and the result of a restore or a hand-over.
+//
+// The open record is transfer.json in the Goal's migration folder, and closed ones are in
+// transfers/. They hold paths of this host and are never shared.
+package record
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+const (
+	schema   = "loopx_migrate_transfer_v1"
+	openName = "transfer.json"
+)
+
+// The states of an open record. Each is saved before the effects that lead out of it.
+const (
+	Restoring  = "restoring"    // the new store is staged and verified
+	Freezing   = "handing_over" // no file has its name yet
+	Publishing = "publishing"   // the file is complete, and may have its name
+	HandedOver = "handed_over"  // it stays open until the Goal comes back
+	TakingBack = "taking_back"
+)
+
+// The states of a closed record.
+const (
+	Restored  = "restored"
+	Abandoned = "abandoned" // a restore that had changed nothing
+	TakenBack = "taken_back"
+	Returned  = "returned" // a restore ended the hand-over
+)
+
+// Record is one restore or hand-over.
+type Record struct {
+	SchemaVersion string `json:"schema_version"`
+	ID            string `json:"id"`
+	GoalID        string `json:"goal_id"`
+	State         string `json:"state"`
+
+	Command     string              `json:"command"`
+	OperationID string              `json:"operation_id"`
+	Principal   string              `json:"principal"`
+	Actor       string              `json:"actor,omitempty"`
+	Fingerprint authority.Digest    `json:"fingerprint"`
+	Accepted    []manifest.Accepted `json:"accepted,omitempty"`
+	At          time.Time           `json:"at"`
+
+	File   string           `json:"file"`
+	SHA256 authority.Digest `json:"file_sha256"`
+	// Store is the new store of a restore, or the one that a hand-over fences.
+	Store manifest.Binding `json:"store"`
+	// Selector is the one that was there before.
+	Selector manifest.Selector `json:"original_selector"`
+
+	Registry  string `json:"registry"` // of the project
+	Entry     string `json:"registry_entry"`
+	Project   string `json:"project"`
+	StateFile string `json:"state_file"`
+	// Global says that the Goal belongs in the machine's registry too.
+	Global bool `json:"global"`
+	// Replaces is a digest of what a restore found here.
+	Replaces string `json:"replaces,omitempty"`
+	// Ends is the id of the hand-over that a restore ends.
+	Ends string `json:"ends,omitempty"`
+}
+
+// FenceID names the frozen selector and the fence in the store.
+func (r *Record) FenceID() string { return "loopx-migrate:" + r.ID }
+
+// Called names the command of an open record in a sentence.
+func (r *Record) Called() string {
+	switch r.State {
+	case Restoring, Restored:
+		return "the restore"
+	case TakingBack, TakenBack:
+		return "the abort of the hand-over"
+	}
+	return "the hand-over"
+}
+
+// Refusal is what a new command gets while the record is open.
+func (r *Record) Refusal() error {
+	if r.State == HandedOver {
+		return hold.Refuse(hold.KindRefused, "handed_over", "Goal %s was handed over on %s", r.GoalID, r.At.Format(time.DateOnly))
+	}
+	return hold.Refuse(hold.KindUnproved, "step_unfinished", "%s that operation %s began did not finish", r.Called(), r.OperationID)
+}
+
+type envelope struct {
+	Body   json.RawMessage  `json:"body"`
+	SHA256 authority.Digest `json:"sha256"`
+}
+
+// Open reads the open record of a Goal. It returns nil if there is none.
+func Open(folder *manifest.Folder) (*Record, error) {
+	return read(filepath.Join(folder.Dir(), openName))
+}
+
+// Closed reads a closed record. It returns nil if there is none.
+func Closed(folder *manifest.Folder, id string) (*Record, error) { return read(closedPath(folder, id)) }
+
+func closedPath(folder *manifest.Folder, id string) string {
+	return filepath.Join(folder.Dir(), "transfers", id+".json")
+}
+
+// History lists the closed records that can be read.
+func History(folder *manifest.Folder) []*Record {
+	return matching(filepath.Join(folder.Dir(), "transfers"), "*.json")
+}
+
+// Under lists the open records of a runtime root that can be read.
+func Under(root string) []*Record {
+	return matching(root, "authority-transition/loopx-migrate/*/"+openName)
+}
+
+func matching(dir, pattern string) (records []*Record) {
+	names, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a malformed pattern
+	for _, name := range names {
+		if r, err := read(filepath.Join(dir, filepath.FromSlash(name))); err == nil && r != nil {
+			records = append(records, r)
+		}
+	}
+	return records
+}
+
+func read(path string) (*Record, error) {
+	text, err := system.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	var sealed envelope
+	var r Record
+	name := filepath.Base(path)
+	if json.Unmarshal(text, &sealed) != nil || authority.DigestOf(sealed.Body) != sealed.SHA256 {
+		return nil, &manifest.TamperedError{File: name, Detail: "its digest differs"}
+	}
+	if err := manifest.CheckFormat(name, sealed.Body, schema); err != nil {
+		return nil, err
+	}
+	if json.Unmarshal(sealed.Body, &r) != nil || r.SchemaVersion != schema {
+		return nil, &manifest.TamperedError{File: name, Detail: fmt.Sprintf("it is not a %s", schema)}
+	}
+	return &r, nil
+}
+
+func (r Record) write(path, state string) error {
+	r.SchemaVersion, r.State = schema, state
+	body, err := manifest.Encode(r)
+	if err != nil {
+		return err
+	}
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return atomicfile.Replace(path, 0o600, fmt.Appendf(nil, "{\"body\":%s,\"sha256\":\"%s\"}\n", body, authority.DigestOf(body)))
+}
+
+// Save makes the record the open one, in a new state. After an error the state on disk is unknown.
+func (r *Record) Save(folder *manifest.Folder, state string) error {
+	r.State = state
+	return r.write(filepath.Join(folder.Dir(), openName), state)
+}
+
+// Keep stores a closed copy of the record, and leaves the open one.
+func (r *Record) Keep(folder *manifest.Folder, state string) error {
+	return r.write(closedPath(folder, r.ID), state)
+}
+
+// Close ends the open record.
+func (r *Record) Close(folder *manifest.Folder, state string) error {
+	if err := r.Keep(folder, state); err != nil {
+		return err
+	}
+	r.State = state
+	return atomicfile.Remove(filepath.Join(folder.Dir(), openName))
+}
