@@ -176,7 +176,7 @@ golden:
 
 # Each LoopX command starts Python and Node.js. The short run leaves out whole days of work, most
 # releases, and Goals that take the same path as another. A failed installation or a skip is a failure.
-LONG_INTEROP := DayOnAJoinedHost|EightWriters|InviteAndJoin|OneAgentReplacesNodeOptions|DayOnPostgreSQL|ExecByRelease|RehearsalFromPostgreSQL|UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|RollbackDiesBeforeItFroze|TamperedArchives|Contradictions
+LONG_INTEROP := Restore|RestoreRefusals|HandOver|DayOnAJoinedHost|EightWriters|InviteAndJoin|OneAgentReplacesNodeOptions|DayOnPostgreSQL|ExecByRelease|RehearsalFromPostgreSQL|UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|RollbackDiesBeforeItFroze|TamperedArchives|Contradictions
 interop-short: INTEROP_FLAGS := -skip '^(TestInterop($(LONG_INTEROP))|TestLong.*|TestRehearsalWithLoopX|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropForward$$/^v0'
 interop: TIMEOUT := 90m
 interop interop-short: $(GOTESTSUM)

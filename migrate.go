@@ -30,6 +30,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
@@ -77,6 +78,8 @@ type Goal struct {
 	OnWait func(message string)
 	// OnFollow, if set, receives the progress of an import with Follow.
 	OnFollow func(follow.Stand)
+
+	backup *backup.File // what OpenBackup checked
 }
 
 // Error describes a failure. Reason is a stable code from docs/errors.md, Kind is the exit status

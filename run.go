@@ -112,6 +112,9 @@ func destination(result Result) authority.Kind {
 }
 
 func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
+	if transfers(flow, r) {
+		return g.transfer(ctx, flow, r)
+	}
 	switch r.Command {
 	case Resume:
 		return flow.Resume(ctx, r)

@@ -11,7 +11,7 @@ import (
 
 // Spell writes a request as the arguments that mean it.
 func (l Lines) Spell(r cutover.Request) []string {
-	if r.Command == "export" && !r.Execute { // into the folder where the operator stands
+	if r.Command == "export" && r.Backup == "" && !r.Execute { // into the folder where the operator stands
 		return append(append([]string{r.Command}, l.from(r.Store)...), "--to", ".")
 	}
 	if l.Tenant != "" { // it is among the global flags

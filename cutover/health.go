@@ -85,7 +85,7 @@ func HealthOf(goal string, p Position) Health {
 	switch state := p.State(); state {
 	case "unfinished":
 		reason, found = "step_unfinished", "a command was begun and did not finish"
-	case hold.CommitsMissing, "fence_lost", "record_missing", "record_unreadable", "record_outdated":
+	case hold.CommitsMissing, "handed_over", "fence_lost", "record_missing", "record_unreadable", "record_outdated":
 		reason, found = state, p.Means()
 	}
 	if reason == "" && p.Row().ID == "store_damaged" {

@@ -126,6 +126,9 @@ func (f *Flow) gather(ctx context.Context, snap manifest.Snapshot, err error) (p
 	if seen.Known, err = f.Folder.Known(); err != nil {
 		return record, seen, err
 	}
+	if seen.Transfer, err = f.transfer(); err != nil {
+		return record, seen, err
+	}
 	a, b := record.Stores(o)
 	m := record.Manifest
 	if m == nil || m.Source.Kind != a.Kind || m.Target.Kind != b.Kind {

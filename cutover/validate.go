@@ -78,7 +78,7 @@ func (f *Flow) admit(r Request) error {
 	if f.Probes == nil {
 		f.Probes = func(arm authority.Kind) fence.Prober { return simulatedWriter{f, arm} }
 	}
-	return f.Validate(r)
+	return cmp.Or(f.Validate(r), f.transferring(r))
 }
 
 // simulatedWriter tests a fence from inside this process.

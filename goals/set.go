@@ -109,6 +109,9 @@ func rootWith(registry *fence.Registry, given string) (string, error) {
 
 // Home resolves one Goal. An empty id means the only one; among several the error is *Several.
 func (s *Set) Home(id string) (h Home, err error) {
+	if h, found := s.unregistered(id); found {
+		return h, nil
+	}
 	if id == "" {
 		if id, err = s.Choice.single(s.IDs); err != nil {
 			return h, err

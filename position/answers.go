@@ -58,7 +58,8 @@ func (p Position) answered(a answer) []Way {
 		again = p.Row().ways(p)[0]
 	}
 	// The position knows what a damaged store leaves to do, and how commits can be kept.
-	if a.request.Command != CommandAdopt && (a.reason == hold.CommitsLost || p.damaged().Damaged || p.open() && (p.A.Damaged || p.B.Damaged)) {
+	recovers := a.request.Command == CommandAdopt || a.request.Command == commandRestore && len(a.holds) > 0
+	if !recovers && (a.reason == hold.CommitsLost || p.damaged().Damaged || p.open() && (p.A.Damaged || p.B.Damaged)) {
 		return nil
 	}
 	heads := []string{CommandUpgradeHead, CommandRebind} // they change the head, and no leg
@@ -69,7 +70,7 @@ func (p Position) answered(a answer) []Way {
 		return []Way{way(commandStatus, p.leading().Kind)}
 	case slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, a.reason) && (p.A.served || p.B.served) && a.request.Command != CommandAdopt:
 		return []Way{way(CommandAdopt, p.leading().Kind)}
-	case len(a.holds) > 0 && a.request.Command == CommandAdopt: // whatever died, it goes on from what is there
+	case len(a.holds) > 0 && recovers: // whatever died, it goes on from what is there
 		return []Way{Way{Do: a.request}.cleared(a.holds)}
 	case a.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
 		follows := way(CommandImport, p.A.Kind).cleared(p.holds)

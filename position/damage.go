@@ -41,7 +41,7 @@ func damageRows() []Row {
 		when:  func(p Position) bool { return p.damaged().Damaged },
 		ways: func(p Position) []Way {
 			s := p.damaged()
-			adopt, restore := way(CommandAdopt, ""), way(commandStatus, "").once(s.mended())
+			adopt, restore := way(CommandAdopt, ""), way(commandStatus, "").once(s.orRestored())
 			switch {
 			case p.repair == "", p.Lead == LeadAnother, p.repair == RepairAsIs && !p.nobody() && !p.closed() && p.died == "":
 				return []Way{restore}

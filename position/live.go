@@ -215,7 +215,7 @@ func blockedRows() []Row {
 				return s.anothers()
 			}
 			if s.Kind != "" && s.lost() {
-				return []Way{mended.once(s.mended())}
+				return []Way{mended.once(s.orRestored())}
 			}
 			return []Way{mended.once("repair what LoopX needs: " + p.Authority.Detail)}
 		}}}

@@ -36,7 +36,9 @@ type Sight struct {
 	// Holds stand against the next stop of the line. None is an answer only with HoldsAsked.
 	Holds      []manifest.Hold
 	HoldsAsked bool
-	Repair     Repair
+	// Transfer is the state of an open restore or hand-over, and empty for none.
+	Transfer string
+	Repair   Repair
 }
 
 // Glance is a short look at one store, and no audit. On the way back the copy that is to be the
@@ -111,6 +113,7 @@ func Locate(record Record, seen Sight) Position {
 	}
 	p.left, p.lacks = seen.Left, p.lacking(seen.Seen)
 	p.saw, p.blind = seen.Seen.Cursor, seen.SeenDamaged
+	p.transfer = seen.Transfer
 	return p
 }
 

@@ -45,6 +45,7 @@ type Position struct {
 	told  *answer          // what a command was told here; see After
 
 	repair   Repair
+	transfer string // see Sight.Transfer
 	conflict conflict
 	join     Target           // the server of a conflict
 	saw      authority.Cursor // the newest commit that this host saw
@@ -265,6 +266,10 @@ func (p Position) Exit() hold.Kind {
 // State is one word for where the Goal stands: the phase of the record, or what is the matter.
 func (p Position) State() string {
 	switch {
+	case p.transfer == "handed_over":
+		return p.transfer
+	case p.transfer != "":
+		return "unfinished"
 	case p.Record == RecordMissing, p.Record == RecordUnreadable:
 		return "record_" + string(p.Record)
 	case p.Walk != WalkStanding:

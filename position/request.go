@@ -75,6 +75,10 @@ type Request struct {
 	Detach, TakeLead bool
 	// WithoutRecord is an abort whose record is gone: it goes by what the frozen selector holds.
 	WithoutRecord bool
+	// Backup is the path of the file that a restore reads or an export writes. With HandOver
+	// the export also retires the Goal here.
+	Backup   string
+	HandOver bool
 	// CheckLoopX marks a next step "status" that runs LoopX on the Goal.
 	CheckLoopX bool
 }

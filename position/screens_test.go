@@ -122,6 +122,9 @@ var screens = []struct {
 	{onB, func(_ *position.Record, s *position.Sight) { s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9} }},
 	{onB, func(_ *position.Record, s *position.Sight) { s.SeenDamaged = true }},
 	{onB, func(_ *position.Record, s *position.Sight) { s.Adopting = true }},
+	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "restoring" }},
+	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handing_over" }},
+	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handed_over" }},
 	{onB, served(elsewhere)},
 	{onB, served(func(_ *position.Record, s *position.Sight) { s.B.Lead = "" })},
 

@@ -49,7 +49,7 @@ type Row struct {
 func PositionsTable() []Row { return slices.Clone(positions()) }
 
 var positions = sync.OnceValue(func() []Row {
-	rows := slices.Concat(leadRows(), servedRows(), recordRows(), fenceRows(), damageRows(), liveRows(), lostRows(),
+	rows := slices.Concat(transferRows(), leadRows(), servedRows(), recordRows(), fenceRows(), damageRows(), liveRows(), lostRows(),
 		forwardRows(), openedRows(), backRows(), blockedRows())
 	for i, row := range rows {
 		rows[i].template, rows[i].Means = row.Means, Position{}.fill(row.Means)

@@ -31,7 +31,7 @@ type Seen struct {
 // Tonight is the screen of the status.
 func (s Seen) Tonight(goal string) Night {
 	n := Tonight(goal, s.Status)
-	if record := s.Position.Record; record == position.RecordMissing || record == position.RecordUnreadable {
+	if record := s.Position.Record; (record == position.RecordMissing || record == position.RecordUnreadable) && s.State == "record_"+string(record) {
 		n.Notes = append(n.Notes, "The manifest belongs in "+s.Folder+" below the runtime root.")
 	}
 	return n

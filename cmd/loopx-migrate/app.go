@@ -48,7 +48,7 @@ func (e *env) app() *cli.App {
 func (e *env) commands() []*cli.Command {
 	all := []*cli.Command{
 		e.demoCommand(), e.inspectCommand(), e.freezeCommand(), e.importCommand(), e.compareCommand(), e.promoteCommand(),
-		e.cutoverCommand(), e.readCommand(), e.statusCommand(), e.goalsCommand(), e.resumeCommand(), e.abortCommand(), e.rollbackCommand(), e.projectCommand(), e.exportCommand(),
+		e.cutoverCommand(), e.readCommand(), e.statusCommand(), e.goalsCommand(), e.resumeCommand(), e.abortCommand(), e.rollbackCommand(), e.projectCommand(), e.exportCommand(), e.restoreCommand(),
 		e.verifyCommand(), e.manifestCommand(), e.upgradeHeadCommand(), e.rebindCommand(), e.grantCommand(), e.revokeCommand(), e.grantsCommand(), e.adoptCommand(), e.pruneCommand(), e.pgCommand(),
 		e.rehearseCommand(), e.qualifyCommand(), e.reportCommand(), e.evidenceCommand(), e.ladderCommand(), e.canaryCommand(), e.soakCommand(),
 		e.execCommand(), e.gatewayCommand(), e.inviteCommand(), e.joinCommand(), e.execGatewayCommand(),

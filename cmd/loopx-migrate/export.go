@@ -27,11 +27,13 @@ const archiveScheme = "archive:"
 func (e *env) exportCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "export",
-		Usage: "write a Goal's history into an archive or another store",
-		Description: "--to DIR writes DIR/GOAL-CURSOR.archive.jsonl; --to archive:FILE names the file;\n" +
+		Usage: "back up or hand over a Goal, or copy its history",
+		Description: "--to backup:FILE writes everything that restore needs. The other targets take the history alone:\n" +
+			"--to DIR writes DIR/GOAL-CURSOR.archive.jsonl; --to archive:FILE names the file;\n" +
 			"--to sqlite:FILE, file:FILE.json or nokv:WORKBENCH copies into another store. --from is the authority when it is not given.",
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "a folder, archive:FILE or a store's `URL`", Required: false},
+			&cli.StringFlag{Name: "to", Usage: "backup:FILE, archive:FILE, a folder or a store's `URL`"},
+			&cli.BoolFlag{Name: "hand-over", Usage: "with backup:FILE: also retire the Goal here, to move it to another machine"},
 			&cli.StringFlag{Name: "from", Usage: "the `STORE`; by default the authority"},
 			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview recorded"},
 		}, executeFlags()...),
@@ -42,7 +44,13 @@ func (e *env) exportCommand() *cli.Command {
 func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	to := c.String("to")
 	if to == "" {
-		return nil, usage("target_required", "export needs --to: a folder, archive:FILE or a store's URL")
+		return nil, usage("target_required", "export needs --to: backup:FILE, archive:FILE, a folder or a store's URL")
+	}
+	if file, is := strings.CutPrefix(to, backupScheme); is {
+		return e.exportBackup(ctx, c, g, r, file)
+	}
+	if r.HandOver {
+		return nil, usage("flag_without_effect", "--hand-over needs --to backup:FILE; an archive lacks the prose, agents and run history")
 	}
 	from, err := e.exported(ctx, g, c.String("from"))
 	if err != nil {

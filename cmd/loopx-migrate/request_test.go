@@ -25,7 +25,7 @@ func fullRequest(t *testing.T) cutover.Request {
 		Parity: cutover.ParityOptions{MinimumOperations: 3, RequireEventKinds: []string{"a", "b"}, PageSizes: []int{5}},
 		Follow: true, For: time.Minute, WritersStopped: true, HandoffMode: "soft_claim", MaxStall: 1500 * time.Millisecond, Wait: time.Hour,
 		UpgradeJournal: true, Demand: hold.Demand{File: "r.json", Required: true, MaxAge: 2 * time.Hour}, Principal: "os:ann",
-		Store: "file:1", Detach: true, TakeLead: true, WithoutRecord: true, CheckLoopX: true}
+		Store: "file:1", Detach: true, TakeLead: true, WithoutRecord: true, CheckLoopX: true, Backup: "/b.tar.gz", HandOver: true}
 	for field, value := range reflect.ValueOf(r).Fields() {
 		if value.IsZero() {
 			t.Fatalf("set Request.%s here", field.Name)
@@ -37,6 +37,12 @@ func fullRequest(t *testing.T) cutover.Request {
 // --yes executes what is printed, so a field that is not spelled would never reach the execution.
 func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 	want := fullRequest(t)
+	for command, spelled := range map[string][]string{"restore": {want.Backup}, "export": {"--to", "backup:" + want.Backup}} {
+		if line := request.Spell(cutover.Request{Command: command, Backup: want.Backup}); !slices.Equal(line[1:], spelled) {
+			t.Errorf("the backup is spelled %q", line)
+		}
+	}
+	want.Backup = "" // it takes the place of To
 	set, app := flag.NewFlagSet("all", flag.ContinueOnError), newEnv("loopx-migrate", io.Discard, io.Discard).app()
 	flags := app.Flags
 	for _, command := range app.Commands {
@@ -61,12 +67,12 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 	}
 }
 
-// The keys are those that release b1effc32 stored.
+// The keys are those that release b1effc32 stored, and hand_over.
 func TestFingerprintKeys(t *testing.T) {
 	r := fullRequest(t)
 	want := map[string]string{"plan": "sha256:00", "place": r.To.Place(), "parity": `3 ["a" "b"] [5]`, "to": "postgresql", "tenant": "acme",
 		"through": "7", "writers_stopped": "true", "without_record": "true", "detach": "true", "take_the_lead": "true", "upgrade_journal": "true",
-		"follow": "true", "max_stall": "1.5s", "principal": "os:ann", "store_identity": "file:1", "handoff_mode": "soft_claim",
+		"hand_over": "true", "follow": "true", "max_stall": "1.5s", "principal": "os:ann", "store_identity": "file:1", "handoff_mode": "soft_claim",
 		"require_rehearsal": "true", "rehearsal_max_age": "2h0m0s", "accept text_over_500:todo_1": "ops: it is long"}
 	if got := request.Arguments(r); !maps.Equal(got, want) {
 		t.Errorf("got %v", got)

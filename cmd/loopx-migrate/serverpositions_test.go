@@ -247,6 +247,9 @@ var unmet = map[string]string{
 	"the server has this Goal from another root":       "TestRestoreSchedules",
 	"the store lacks commits that were seen":           "TestMissingCommitsInLocalStores",
 	"seen.json unreadable":                             "TestDamagedSeenFile",
+	"restore interrupted":                              "TestEveryEffectOfABackupBroken",
+	"hand-over interrupted":                            "TestEveryEffectOfABackupBroken",
+	"handed over":                                      "TestEveryEffectOfABackupBroken",
 	"adopt interrupted":                                "TestRestoreSchedules",
 }
 

@@ -45,7 +45,8 @@ func (s *subcommand) with(words ...string) *subcommand {
 func (s *subcommand) add(flags ...string) (added bool) {
 	for _, flag := range flags {
 		if !slices.Contains(s.words, flag) {
-			s.words, added = append(s.words, flag), true
+			end := slices.Index(append(slices.Clone(s.words), "--"), "--") // arguments follow it
+			s.words, added = slices.Insert(s.words, end, flag), true
 		}
 	}
 	return added

@@ -82,7 +82,7 @@ func init() {
 			"Look for a backup first. Accepting loses commits.").byRecord(),
 		acceptable("commits_missing other_commits",
 			"The store lacks commits that this host has seen, or has different ones.",
-			"Restore a newer copy, or record the loss with `adopt`.").or(6).byRecord(),
+			"Restore a newer copy, or accept the loss in `adopt` or `restore`.").or(6).byRecord(),
 		acceptable("record_outdated",
 			"The runtime root or the server was restored to an earlier state.",
 			"Run `status`, which prints the recovery command.").or(6).byRecord(),

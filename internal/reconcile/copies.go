@@ -3,6 +3,7 @@ package reconcile
 import (
 	"cmp"
 	"context"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -45,10 +46,17 @@ func Read(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	})
 }
 
+// emptied reports a file without a byte, as a power loss can leave. SQLite takes it for a database of an unknown format.
+func emptied(ref side.Ref) bool {
+	info, err := os.Stat(ref.Path)
+	return err == nil && info.Size() == 0
+}
+
 // Examine is Read for which damage is a finding and no error.
 func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	c, err := Read(ctx, g, ref)
-	if c.Damaged = damage.Is(err) || damage.Frozen(err) && fence.ReadSelector(g.Place).State == fence.SelectorFrozen; !c.Damaged {
+	frozen := damage.Frozen(err) && fence.ReadSelector(g.Place).State == fence.SelectorFrozen
+	if c.Damaged = damage.Is(err) || frozen || err != nil && emptied(ref); !c.Damaged {
 		return c, err
 	}
 	now, err := g.Stores.Glance(ctx, ref)

@@ -135,7 +135,7 @@ func keep(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer 
 	from.Access = side.AccessWrite
 	unsettled := g.Stores.Settle(ctx, from)
 	// A database whose metadata is damaged is not recognised as LoopX's.
-	if _, reason := authority.ReasonOf(unsettled); unsettled != nil && !damage.Frozen(unsettled) && reason != authority.ReasonForeignStore {
+	if _, reason := authority.ReasonOf(unsettled); unsettled != nil && !damage.Frozen(unsettled) && reason != authority.ReasonForeignStore && !emptied(from) {
 		return unsettled
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {

@@ -24,11 +24,12 @@ const (
 
 // fields are in the order in which they are spelled. A key is part of stored fingerprints, and must never change.
 var fields = []field{
-	principal, target,
+	principal, target, backup,
+	boolean("hand-over", "hand_over", only("export"), func(r *Request) *bool { return &r.HandOver }),
 	boolean("follow", "follow", only(imports), func(r *Request) *bool { return &r.Follow }),
 	limit("for", "", only(imports), func(r *Request) *time.Duration { return &r.For }),
 	boolean("writers-stopped", "writers_stopped", only(freeze, imports, promote, cutover, rollback), func(r *Request) *bool { return &r.WritersStopped }),
-	text("handoff-mode", "handoff_mode", only(freeze, imports, cutover), func(r *Request) *string { return &r.HandoffMode }),
+	text("handoff-mode", "handoff_mode", only(freeze, imports, cutover, "restore"), func(r *Request) *string { return &r.HandoffMode }),
 	boolean("without-record", "without_record", only(position.CommandAbort), func(r *Request) *bool { return &r.WithoutRecord }),
 	boolean("upgrade-journal", "upgrade_journal", only(rollback), func(r *Request) *bool { return &r.UpgradeJournal }),
 	boolean("check-loopx", "", only("status"), func(r *Request) *bool { return &r.CheckLoopX }),
@@ -68,6 +69,18 @@ var target = field{flag: "to",
 	},
 	identify: func(r Request, arguments map[string]string) {
 		arguments["to"], arguments["place"], arguments["tenant"] = string(r.To.Kind), r.To.Place(), r.To.Tenant
+	}}
+
+// backup is not in the fingerprint: the plan binds the file, which a retry may name by another path.
+var backup = field{flag: "FILE", commands: only("restore", "export"),
+	spell: func(r Request) []string {
+		switch {
+		case r.Backup == "":
+			return nil
+		case r.Command == "restore":
+			return []string{r.Backup}
+		}
+		return flagged("to", "backup:"+r.Backup)
 	}}
 
 // What a printed command leaves to the operator: who accepts a hold, and why. Both contain a

@@ -15,7 +15,7 @@ var actions = map[string]string{
 	"cutover": "Migrate", "rollback": "Roll back", "freeze": "Freeze", "import": "Copy", "compare": "Compare",
 	"promote": "Promote", "abort": "Abort the move of", "resume": "Resume the move of", "adopt": "Adopt",
 	"grant": "Grant access to", "revoke": "Revoke access to", "export": "Export", "prune": "Prune",
-	"project": "Update the state file of", "upgrade-head": "Upgrade the head of", "rebind": "Rebind",
+	"project": "Update the state file of", "upgrade-head": "Upgrade the head of", "rebind": "Rebind", "restore": "Restore",
 }
 
 // Action says what a command does, to be followed by the Goal's id.

@@ -1,0 +1,91 @@
+package migrate
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/transfer"
+)
+
+// Values of Request.Command that need Request.Backup. Export writes the Goal to that file, and
+// with Request.HandOver retires it here. Restore needs a Goal from [OpenBackup], unless it is still registered.
+const (
+	Restore = transfer.CommandRestore
+	Export  = transfer.CommandExport
+)
+
+// OpenBackup checks a backup and returns its Goal at the place where a [Restore] would put it:
+// the project in the working directory, or that of Options.Registry. It changes nothing.
+func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
+	if o.LockTimeout < 0 {
+		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
+	}
+	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
+		return nil, typed(err)
+	}
+	if o.Surroundings == nil {
+		o.Surroundings = goals.Environment
+	}
+	around, err := o.Surroundings()
+	if err != nil {
+		return nil, typed(err)
+	}
+	if path, err = filepath.Abs(path); err != nil {
+		return nil, typed(err)
+	}
+	file, err := backup.Open(ctx, path)
+	if err != nil {
+		return nil, typed(err)
+	}
+	home, err := transfer.Locate(file, goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, around)
+	if err != nil {
+		return nil, typed(err)
+	}
+	goal := At(home, o)
+	goal.backup, goal.Found = file, goals.Choice{GoalID: home.Place.GoalID(), Registry: home.Registration.Path, RuntimeRoot: home.Place.Root()}
+	return goal, nil
+}
+
+// transfers reports whether a request is about a backup, a restore or a hand-over.
+func transfers(flow *cutover.Flow, r Request) bool {
+	return r.Command == Restore || r.Command == Export || (r.Command == Resume || r.Command == Abort) && transfer.Pending(flow)
+}
+
+func (g *Goal) transfer(ctx context.Context, flow *cutover.Flow, r Request) (result Result, err error) {
+	switch r.Command {
+	case Abort:
+		return transfer.Abort(ctx, flow, r)
+	case Resume:
+		result, err = transfer.Resume(ctx, flow, r)
+	default:
+		result, err = g.withBackup(ctx, flow, r)
+	}
+	if flow.Registration.StateFile != g.Flow.Registration.StateFile { // a restore has registered the Goal
+		g.Flow.Registration = flow.Registration
+	}
+	return result, err
+}
+
+func (g *Goal) withBackup(ctx context.Context, flow *cutover.Flow, r Request) (_ Result, err error) {
+	if r.Backup == "" {
+		return Result{}, hold.Refuse(hold.KindUsage, "target_required", "%s needs the path of a backup", r.Command)
+	}
+	if r.Backup, err = filepath.Abs(r.Backup); err != nil {
+		return Result{}, err
+	}
+	if r.Command == Export {
+		return transfer.Export(ctx, flow, r)
+	}
+	file := g.backup
+	if file == nil || file.Path != r.Backup {
+		if file, err = backup.Open(ctx, r.Backup); err != nil {
+			return Result{}, err
+		}
+	}
+	return transfer.Restore(ctx, flow, r, file)
+}

@@ -1,0 +1,260 @@
+//go:build faultinject
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/writer"
+)
+
+// workstation is a project, a runtime root and a folder for backups, all in one folder.
+type workstation struct {
+	*site
+	place authority.Place
+	// operations are the commits that the Goal must have, in order.
+	operations []string
+}
+
+func newWorkstation(t *testing.T) *workstation {
+	t.Helper()
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	w := &workstation{site: newSite(t, dir, nil), operations: []string{"goal-create:dc7bb406c40f4b9e81b39c1bbc7651d8", "add-docs", "add-val", "add-soak"}}
+	w.check(err)
+	w.place, err = authority.NewPlace(w.path("runtime"), "shop")
+	w.check(errors.Join(err, os.Mkdir(w.path("project"), 0o700), os.Mkdir(w.path("drive"), 0o700), os.WriteFile(w.path("loopx.tar.gz"), backuptest.State, 0o600)))
+	return w
+}
+
+func (w *workstation) check(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *workstation) path(elem ...string) string {
+	return filepath.Join(append([]string{w.world.root}, elem...)...)
+}
+
+func (w *workstation) file() string { return w.path("drive", "shop.tar.gz") }
+
+func (w *workstation) tool(words ...string) reply {
+	w.t.Helper()
+	return w.exec(nil, append([]string{w.program, "--registry", w.path("project", ".loopx", "registry.json"), "--runtime-root", w.place.Root(),
+		"--goal-id", "shop", "--loopx", "none", "--output", "json", "--lock-timeout", "100ms"}, words...))
+}
+
+// planned previews a command, accepts its holds, and returns the command that executes it.
+func (w *workstation) planned(words ...string) []string {
+	w.t.Helper()
+	r := w.tool(words...)
+	if r.Exit == 3 && r.Next != nil && slices.Contains(r.Next.Argv, "--accept") {
+		r = w.exec(nil, r.Next.Argv)
+	}
+	if r.Exit != 0 {
+		w.t.Fatalf("%q: %s: %s", words, r.ReasonCode, r.Sentence)
+	}
+	return r.Next.Argv
+}
+
+func (w *workstation) perform(words ...string) {
+	w.t.Helper()
+	if r := w.exec(nil, w.planned(words...)); r.Exit != 0 {
+		w.t.Fatalf("%q: %s: %s", words, r.ReasonCode, r.Sentence)
+	}
+}
+
+// writes commits as an agent would, and reports whether that was acknowledged.
+func (w *workstation) writes(operation string) bool {
+	w.ageTornLocks()
+	_, err := writer.Writer{Place: w.place, Stores: store.Opener{}}.Write(w.t.Context(), operation)
+	if err == nil {
+		w.operations = append(slices.Clone(w.operations), operation)
+	}
+	return err == nil
+}
+
+// works demands a live, registered Goal with every acknowledged commit and its files.
+func (w *workstation) works() {
+	w.t.Helper()
+	if r := w.tool("status"); r.Exit != 0 || !w.writes("in-the-end") {
+		w.t.Fatalf("the Goal is %s: %s", r.Facts.State, r.Sentence)
+	}
+	var got []string
+	g := &side.Goal{Place: w.place, Stores: store.Opener{}}
+	_, err := g.Reread(w.t.Context(), g.Ref(authority.KindSQLite, side.AccessUntouched), nil, func(row authority.Row) error {
+		got = append(got, row.OperationID)
+		return nil
+	})
+	if w.check(err); !slices.Equal(got, w.operations) {
+		w.t.Errorf("the store has %q, want %q", got, w.operations)
+	}
+	for path, want := range map[string]string{"project/.loopx/registry.json": "agent-north", "project/.loopx/goals/shop/ACTIVE_GOAL_STATE.md": "> Ship it",
+		"runtime/goals/shop/runs/index.jsonl": "state_refreshed"} {
+		if text, err := os.ReadFile(w.path(path)); err != nil || !strings.Contains(string(text), want) {
+			w.t.Errorf("%s lacks %q: %v", path, want, err)
+		}
+	}
+}
+
+func (w *workstation) onDrive() (names []string) {
+	entries, err := os.ReadDir(w.path("drive"))
+	w.check(err)
+	for _, entry := range entries {
+		names = append(names, entry.Name())
+	}
+	return names
+}
+
+// settled demands that a hand-over is either undone without a file, or done with every commit in its file.
+func (w *workstation) settled() {
+	w.t.Helper()
+	if len(w.onDrive()) == 0 {
+		w.works()
+		return
+	}
+	if r := w.tool("status"); r.Facts.State != "handed_over" || w.writes("too-late") || !slices.Equal(w.onDrive(), []string{"shop.tar.gz"}) {
+		w.t.Fatalf("the Goal is %s, and the drive has %q", r.Facts.State, w.onDrive())
+	}
+	other := newWorkstation(w.t)
+	other.operations = w.operations
+	goal, err := migrate.OpenBackup(w.t.Context(), w.file(), migrate.Options{Registry: other.path("project", ".loopx", "registry.json"), RuntimeRoot: other.place.Root(), LoopX: "none"})
+	w.check(err)
+	plan, err := goal.Preview(w.t.Context(), migrate.Request{Command: migrate.Restore, Backup: w.file(), Accept: []migrate.Acceptance{{Hold: "commands_in_backup", Reason: "test"}}})
+	w.check(err)
+	_, err = goal.Execute(w.t.Context(), plan)
+	w.check(err)
+	other.works()
+}
+
+// Each effect of a restore, a hand-over and its abort is broken in a real process. An agent then
+// tries to write, and the operator goes on by the same command, a new one, resume or abort.
+func TestEveryEffectOfABackupBroken(t *testing.T) {
+	restore := func(w *workstation) []string { return []string{"restore", w.path("loopx.tar.gz")} }
+	handOver := func(w *workstation) []string { return []string{"export", "--to", "backup:" + w.file(), "--hand-over"} }
+	away := func(w *workstation) { w.perform(restore(w)...); w.perform(handOver(w)...) }
+	for name, prepare := range map[string]func(w *workstation) []string{
+		"restore": restore,
+		"restore a damaged store": func(w *workstation) []string {
+			w.perform(restore(w)...)
+			w.writes("lost")
+			w.tool("status")
+			w.operations = w.operations[:4]
+			w.check(os.WriteFile(w.place.Database(), []byte("damaged"), 0o600))
+			return restore(w)
+		},
+		"hand over": func(w *workstation) []string { w.perform(restore(w)...); return handOver(w) },
+		"take back": func(w *workstation) []string { away(w); return []string{"abort"} },
+		"hand back": func(w *workstation) []string {
+			away(w)
+			other := newWorkstation(w.t)
+			other.perform("restore", w.file())
+			other.writes("on-the-road")
+			other.perform(handOver(other)...)
+			w.operations = other.operations
+			w.check(os.Remove(w.file()))
+			return []string{"restore", other.file()}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorkstation(t)
+			words := prepare(w)
+			line, operations, before := w.planned(words...), w.operations, filepath.Join(t.TempDir(), "before")
+			w.check(os.CopyFS(before, os.DirFS(w.world.root)))
+			trace := filepath.Join(t.TempDir(), "trace")
+			if r := w.exec([]string{"LM_FAULT_TRACE=" + trace}, line); r.Exit != 0 {
+				t.Fatalf("%s: %s", r.ReasonCode, r.Sentence)
+			}
+			effects, err := os.ReadFile(trace)
+			w.check(err)
+			for i, fault := range backupFaults(strings.Split(strings.TrimSpace(string(effects)), "\n")) {
+				t.Run(fault, func(t *testing.T) {
+					w := &workstation{site: newSite(t, w.world.root, nil), place: w.place, operations: operations}
+					w.check(errors.Join(os.RemoveAll(w.world.root), os.CopyFS(w.world.root, os.DirFS(before))))
+					w.breakAndRecover(words, line, fault, i)
+				})
+			}
+		})
+	}
+}
+
+// backupFaults breaks every effect but those on locks. The short run takes every third of those that turn something.
+func backupFaults(effects []string) (faults []string) {
+	for i, effect := range effects {
+		if testing.Short() && !turns(effect) || strings.Contains(effect, ".lock") {
+			continue
+		}
+		faults = append(faults, fmt.Sprintf("kill:%d", i+1), fmt.Sprintf("error:%d:%s", i+1, []string{"EIO", "ENOSPC"}[i%2]))
+		if turns(effect) && !testing.Short() {
+			faults = append(faults, fmt.Sprintf("lost:%d:EIO", i+1))
+		}
+	}
+	if !testing.Short() {
+		return faults
+	}
+	var sample []string
+	for i := 0; i < len(faults); i += 3 {
+		sample = append(sample, faults[i])
+	}
+	return sample
+}
+
+func (w *workstation) breakAndRecover(words, line []string, fault string, n int) {
+	w.execOnce([]string{"LM_FAULT=" + fault}, line)
+	if w.writes("meanwhile") && slices.Contains(w.onDrive(), "shop.tar.gz") {
+		w.t.Fatal("the Goal takes writes beside the file that hands it over")
+	}
+	interrupted := w.tool("status").Facts.State == "unfinished"
+	switch {
+	case !interrupted || n%3 == 0:
+		if r := w.exec(nil, line); r.Exit != 0 && w.tool("status").Exit != 0 { // a refusal is the stored outcome of that operation
+			w.perform(words...)
+		}
+	case n%3 == 1 && words[0] == "restore":
+		w.perform(words...)
+	case n%3 == 1:
+		w.perform("abort")
+	default:
+		w.perform("resume")
+	}
+	if words[0] == "export" {
+		w.settled()
+	} else if w.works(); len(w.onDrive()) > 0 {
+		w.t.Errorf("the drive still has %q", w.onDrive())
+	}
+}
+
+// A store that lacks commits still takes writes. One that comes between a kill and resume must not be quarantined unasked.
+func TestARestoreIsNotResumedOverALaterCommit(t *testing.T) {
+	w := newWorkstation(t)
+	w.perform("restore", w.path("loopx.tar.gz"))
+	older, err := os.ReadFile(w.place.Database())
+	w.check(err)
+	w.writes("lost")
+	w.tool("status")
+	w.check(os.WriteFile(w.place.Database(), older, 0o600))
+	killed := w.execOnce([]string{"LM_FAULT=kill-after:1", "LM_FAULT_OP=rename", "LM_FAULT_MATCH=transfer.json"}, w.planned("restore", w.path("loopx.tar.gz")))
+	if !killed.killed || !w.writes("meanwhile") {
+		t.Fatal("the restore was not killed before it froze the Goal")
+	}
+	if r := w.tool("resume", "--yes"); r.ReasonCode != "step_unfinished" {
+		t.Errorf("resume: %s: %s", r.ReasonCode, r.Sentence)
+	}
+	w.perform("abort")
+	if !w.writes("afterwards") {
+		t.Error("the store was replaced or frozen")
+	}
+}

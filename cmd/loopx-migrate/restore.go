@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+)
+
+// backupScheme names a backup where a store's URL is asked for.
+const backupScheme = "backup:"
+
+func (e *env) restoreCommand() *cli.Command {
+	return &cli.Command{
+		Name: migrate.Restore, Usage: "make a Goal live in SQLite from a backup", ArgsUsage: "FILE",
+		Description: "Run it in the project's folder. FILE is from export --to backup:FILE, loopx backup-state\n" +
+			"or LoopX's own import, or is a portable archive. A healthy Goal is never replaced.",
+		Flags:  slices.Concat([]cli.Flag{handoffModeFlag()}, ownedFlags(), executeFlags()),
+		Action: e.changing(e.restore),
+	}
+}
+
+func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	r.Backup = pathname.Expand(strings.TrimPrefix(strings.TrimPrefix(c.Args().First(), backupScheme), archiveScheme))
+	o := g.options()
+	o.GoalID, o.Registry, o.RuntimeRoot, o.StateFile, o.Surroundings = g.GoalID, g.Registry, g.RuntimeRoot, g.StateFile, e.surroundings
+	goal, err := migrate.OpenBackup(ctx, r.Backup, o)
+	if err != nil {
+		return nil, err
+	}
+	e.goal, e.globals.GoalID = e.equip(g, goal), goal.Found.GoalID
+	a, err := e.perform(ctx, g, r)
+	if a != nil && a.Status == answer.Done {
+		a.Sentence = "Restored " + goal.Found.GoalID + " to SQLite."
+	}
+	return a, err
+}
+
+func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cutover.Request, file string) (*answer.Answer, error) {
+	if c.IsSet("from") || c.IsSet("through") {
+		return nil, usage("flags_exclude", "a backup is of the Goal's authority as it is then, and takes neither --from nor --through")
+	}
+	r.Backup = pathname.Expand(file)
+	a, err := e.perform(ctx, g, r)
+	if a != nil && a.Status == answer.Done {
+		if a.Sentence = "The backup is written, durable, and was read back."; r.HandOver {
+			a.Sentence = "The Goal is handed over, and no longer runs here. Restore the file on one machine only."
+		}
+	}
+	return a, err
+}

@@ -1,0 +1,185 @@
+package transfer_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/writer"
+)
+
+var abort = migrate.Request{Command: migrate.Abort}
+
+// direct commits to a store without a look at the selector, as another host or an old writer would.
+func (m *machine) direct(ref side.Ref, operation string) error {
+	_, err := writer.Mark(m.t.Context(), store.Opener{}, ref, operation, "test_event_v0")
+	return err
+}
+
+func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []migrate.Target{{Kind: migrate.SQLite}, {Kind: migrate.File}} {
+		t.Run(string(kind.Kind), func(t *testing.T) {
+			t.Parallel()
+			old, laptop := withShop(t), newMachine(t, "shop")
+			if kind.Kind == migrate.File {
+				must(t, old.do(migrate.Request{Command: migrate.Cutover, To: kind, MaxStall: time.Minute}))
+			}
+			must(t, old.commit("at-home"))
+			there := old.export(true)
+			if old.commit("too-late") == nil || old.direct(old.database(side.AccessWrite), "too-late") == nil || strings.Contains(read(t, old.options.Registry), `"shop"`) {
+				t.Fatal("the Goal still takes writes here, or is still registered")
+			}
+			old.options.GoalID = "" // it is found without its registry entry
+			if s := old.status(); s.State != "handed_over" || s.Position.Live() {
+				t.Errorf("the state is %s", s.State)
+			}
+			for _, r := range []migrate.Request{{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}, {Command: cutover.CommandAdopt}, abort,
+				{Command: migrate.Abort, WithoutRecord: true}, {Command: migrate.Export, Backup: there + "2", HandOver: true}} {
+				refused(t, old.do(r), "handed_over")
+			}
+			old.held(there, "handed_over:5") // restoring its own file would take it back
+
+			must(t, os.Remove(there))
+			must(t, laptop.restore(old.export(false), "commands_in_backup")) // a lost file can be written again
+			must(t, laptop.commit("on-the-road"))
+			write(t, laptop.stateFile(), read(t, laptop.stateFile())+"- Written on the road.\n")
+			write(t, filepath.Join(laptop.place.Root(), "goals", "shop", "rollout-event-log.jsonl"), "longer\n")
+			want, _ := laptop.live()
+
+			must(t, old.restore(laptop.export(true)))
+			if got, _ := old.live(); !slices.Equal(got, want) || len(got) != 6 {
+				t.Errorf("it came back with\n%q, want\n%q", got, want)
+			}
+			if !strings.Contains(read(t, old.stateFile()), "on the road") || read(t, old.place.Root(), "goals", "shop", "rollout-event-log.jsonl") != "longer\n" {
+				t.Error("the prose or the log of the other machine did not come back")
+			}
+			must(t, old.commit("home-again"))
+		})
+	}
+}
+
+func TestTakingBackNeedsTheHoldAndRemovesTheFile(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	before := read(t, m.options.Registry)
+	file := m.export(true)
+	must(t, m.do(abort, "handed_over:4"))
+	must(t, m.commit("back"))
+	if left, err := os.ReadDir(filepath.Dir(file)); err != nil || len(left) > 0 || read(t, m.options.Registry) != before {
+		t.Errorf("%v is left, and the registry is %s: %v", left, read(t, m.options.Registry), err)
+	}
+}
+
+func TestAFileThatDoesNotExtendTheFencedStore(t *testing.T) {
+	t.Parallel()
+	m, fork := withShop(t), withShop(t)
+	older := fork.export(false)
+	must(t, m.commit("here"))
+	must(t, fork.commit("there"))
+	m.export(true)
+	refused(t, m.restore(older), "backup_outdated")
+	m.held(fork.export(true), "other_commits:5")
+}
+
+func TestAFailedHandOverIsUndone(t *testing.T) {
+	t.Parallel()
+	m, dir := withShop(t), t.TempDir()
+	goal := m.goal()
+	plan, err := goal.Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: filepath.Join(dir, "goal.tar.gz"), HandOver: true})
+	must(t, err)
+	must(t, os.Truncate(m.stateFile(), 17<<20)) // no restore would take it
+	_, err = goal.Execute(t.Context(), plan)
+	refused(t, err, "backup_invalid")
+	must(t, m.commit("still-here"))
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("%v is left: %v", left, err)
+	}
+}
+
+func TestExportRefusals(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	taken := saved(t, []byte("mine"))
+	for file, want := range map[string]string{taken: "archive_exists", filepath.Join(taken+"s", "x"): "folder_missing", "": "target_required",
+		filepath.Join(m.place.Root(), "goals", "shop", "x"): "flag_value"} {
+		for _, handOver := range []bool{false, true} {
+			refused(t, m.do(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}), want)
+		}
+	}
+	must(t, m.do(migrate.Request{Command: cutover.CommandImport, To: migrate.Target{Kind: migrate.File}}))
+	refused(t, m.do(migrate.Request{Command: migrate.Export, Backup: taken + "2", HandOver: true}), "wrong_phase")
+}
+
+func TestMarkdownIsBackedUpButNotHandedOver(t *testing.T) {
+	t.Parallel()
+	bakery := fixture.NewBakery(t, fixture.BakeryState)
+	m, other := &machine{t: t, options: migrate.Options{Registry: bakery.Registry, LoopX: "none"}}, newMachine(t, "bakery")
+	refused(t, m.do(migrate.Request{Command: migrate.Export, Backup: filepath.Join(t.TempDir(), "x"), HandOver: true}), "no_store_is_authority")
+	must(t, other.restore(m.export(false)))
+	if _, last := other.live(); len(last.Todos) != 2 {
+		t.Errorf("the head is %s", last.Spell())
+	}
+}
+
+func TestAGoalInPostgreSQL(t *testing.T) {
+	d := pgtest.New(t)
+	operator := d.Role(t, "operator")
+	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
+	must(t, err)
+	t.Setenv("PGPASSWORD", d.Password())
+	m := withShop(t)
+	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
+	toServer := migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}, MaxStall: time.Minute}
+	must(t, m.do(toServer, "needs_service_runtime", "rehearsal_missing"))
+	server := side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
+	must(t, m.direct(server, "in-the-server"))
+
+	file := m.export(false)
+	for _, member := range backuptest.Unpack(t, []byte(read(t, file))) {
+		if strings.Contains(string(member.Content), d.Name) {
+			t.Errorf("%s names the server", member.Name)
+		}
+	}
+	refused(t, m.restore(file), "goal_in_server")
+	elsewhere := newMachine(t, "shop")
+	elsewhere.options.Postgres, elsewhere.options.Tenant = m.options.Postgres, "acme"
+	refused(t, elsewhere.restore(file, "commands_in_backup"), "goal_in_server")
+
+	copied := newMachine(t, "shop")
+	must(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
+	write(t, copied.options.Registry, `{"goals": [{"id": "shop", "repo": ".", "state_file": "GOAL.md"}]}`)
+	refused(t, copied.do(migrate.Request{Command: migrate.Export, Backup: file + "2", HandOver: true}), "led_elsewhere")
+
+	m.export(true)
+	if m.direct(server, "another-host") == nil {
+		t.Fatal("another host can still write")
+	}
+	must(t, m.do(abort, "handed_over:5"))
+	must(t, m.direct(server, "taken-back"))
+	if s := m.status(); s.Position.Row().ID != "migrated" {
+		t.Fatalf("after the abort: %s", s.Position.Means())
+	}
+
+	laptop := newMachine(t, "shop")
+	must(t, laptop.restore(m.export(true), "commands_in_backup"))
+	must(t, laptop.commit("on-the-road"))
+	must(t, m.restore(laptop.export(true)))
+	if got := m.operations()[4:]; !slices.Equal(got, []string{"in-the-server", "taken-back", "on-the-road"}) || m.direct(server, "stale-host") == nil {
+		t.Errorf("it came back with %q, or the server takes writes", got)
+	}
+	must(t, m.do(toServer, "needs_service_runtime", "rehearsal_missing"))
+	must(t, m.direct(server, "served-again"))
+}

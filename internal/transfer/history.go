@@ -1,0 +1,172 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// history is what the verification of a backup's commits found.
+type history struct {
+	authority.Lineage
+	head  authority.Canonical
+	first canonical.Map // the first event
+	// digests are kept only if this host has something to compare them with.
+	digests reconcile.History
+}
+
+// stagedFlow works on the Goal in the stage, where nobody else writes.
+func (x *restore) stagedFlow() *cutover.Flow {
+	f, place := x.f, x.stage.Place
+	staged := &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: f.Stores, Clock: f.Clock, LockWait: f.LockWait, Principal: manifest.Principal(),
+		Registration: fence.Registration{StateFile: x.stage.StateFile()}}
+	if f.LoopX != nil { // LoopX must not work on a backup before its commands are accepted
+		staged.LoopX = f.LoopX.In(f.Registration.Project).ByTable()
+	}
+	if entry, found := legacy.RegistryEntry([]byte(`{"goals":[`+string(x.entry.JSON())+`]}`), x.goal.ID, ""); found {
+		staged.Registration.Agents = entry.Agents
+	}
+	return staged
+}
+
+// withHistory opens the backup's commits.
+func (x *restore) withHistory(ctx context.Context, read func(authority.Auditor) error) (err error) {
+	if x.contents.Archive == "" {
+		g, kind := x.stagedFlow().Goal(), x.contents.Kind
+		if kind == authority.KindLegacy {
+			kind = authority.KindSQLite // they were imported
+		}
+		return g.With(ctx, g.Ref(kind, side.AccessUntouched), func(store side.History) error { return read(store) })
+	}
+	archive, err := export.OpenArchive(x.contents.Archive)
+	if err != nil {
+		return err
+	}
+	defer side.Closing(archive, &err)
+	return read(archive)
+}
+
+// readHistory verifies every commit. It returns false if holds keep Markdown files from being imported.
+func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
+	if x.contents.Kind == authority.KindLegacy {
+		if imported, err := x.importMarkdown(ctx); !imported {
+			return false, err
+		}
+	} else if x.r.HandoffMode != "" {
+		return false, hold.Refuse(hold.KindUsage, "flag_without_effect", "--handoff-mode applies only to a backup of Markdown files")
+	}
+	h, rows := &x.history, authority.NewLogicalHash()
+	compares := len(x.here.copies) > 0 || x.here.recorded.Cursor > 0
+	err = x.withHistory(ctx, func(source authority.Auditor) (err error) {
+		h.Lineage, err = source.Audit(ctx, nil, func(row authority.Row) error {
+			if unfit := hold.UnholdableInSQLite(row); len(unfit) > 0 { // this also bounds the state in memory
+				return hold.Refuse(hold.KindRefused, unfit[0].Code, "commit %s does not fit into SQLite: %s", row.Cursor, unfit[0].Detail)
+			}
+			if row.Cursor == 1 {
+				for event := range canonical.Elements(slices.Clone(row.Events)) {
+					h.first = canonical.MapOf(event)
+					break
+				}
+			}
+			if compares {
+				rows.Add(row)
+				h.digests = append(h.digests, rows.Digest())
+			}
+			h.head = append(h.head[:0], row.Projection...)
+			x.progress("verify", row)
+			return nil
+		})
+		return err
+	})
+	_, ofStore := errors.AsType[*authority.Error](err)
+	switch {
+	case ofStore && ctx.Err() == nil:
+		return false, &hold.Refusal{Kind: hold.KindRefused, Reason: "backup_invalid", Err: err,
+			Sentence: "the Goal's history in the backup is damaged: " + hold.AsRefusal(err).Sentence}
+	case err != nil:
+		return false, err
+	case h.End.Cursor == 0:
+		return false, hold.Refuse(hold.KindRefused, "backup_lacks_history", "the store in the backup has no commit")
+	case canonical.Text(canonical.Member(h.head, "goal_id")) != x.goal.ID:
+		return false, hold.Refuse(hold.KindRefused, "backup_invalid", "the history in the backup is that of another Goal")
+	}
+	if x.plan.Source.Cursor = h.End.Cursor; x.contents.Kind != authority.KindLegacy { // an import's commit has the time in it
+		x.plan.Source.Logical = h.Logical
+	}
+	// These block a migration, where they can be repaired first. A backup cannot be repaired.
+	for _, found := range hold.ByKind(hold.Head(h.head, x.goal.ID, "")) {
+		x.note("Warning", found.Code+" ("+found.Examples()+"): "+found.Means())
+	}
+	return true, nil
+}
+
+func (x *restore) progress(act string, row authority.Row) {
+	const everyRows = 256
+	if row.Cursor%everyRows == 0 {
+		x.f.Goal().Tell(side.Progress{Act: act, Arm: string(kindBackup), Done: uint64(row.Cursor), Total: x.history.Transactions})
+	}
+}
+
+// importMarkdown runs cutover in the stage. Its holds become those of the restore.
+func (x *restore) importMarkdown(ctx context.Context) (imported bool, err error) {
+	if err := faultio.MkdirAll(x.stage.Place.Root(), 0o700); err != nil {
+		return false, err
+	}
+	flow := x.stagedFlow()
+	r := cutover.Request{Command: cutover.CommandCutover, OperationID: x.id, To: cutover.Target{Kind: authority.KindSQLite},
+		WritersStopped: true, HandoffMode: x.r.HandoffMode, MaxStall: time.Hour}
+	preview, err := flow.Run(ctx, r)
+	if preview.Plan == nil {
+		return false, err
+	}
+	holds := slices.DeleteFunc(slices.Clone(preview.Plan.Holds), func(h hold.Hold) bool { return h.Code == hold.WritersRunning })
+	x.plan.Holds, x.plan.Mode = append(x.plan.Holds, holds...), preview.Plan.Mode
+	if slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == hold.ModeUnsaid }) {
+		x.suggestedMode = side.SuggestMode(flow.Goal())
+	}
+	if r.Accept = raised(x.r.Accept, holds); len(r.Accept) > 0 {
+		preview, err = flow.Run(ctx, r)
+	}
+	if preview.Plan != nil && cutover.Held(*preview.Plan) != nil {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	_, err = flow.Run(ctx, preview.Next[0].Do)
+	return err == nil, err
+}
+
+// agentsOf lists the agents that a head names, for a backup without a registry entry.
+func agentsOf(projection authority.Canonical) registry.Object {
+	var names []string
+	for list, keys := range map[string][]string{"todos": {"claimed_by", "bound_agent", "blocks_agent", "last_actor_agent_id"}, "leases": {"owner"}} {
+		for item := range canonical.Elements(canonical.Member(projection, list)) {
+			for _, key := range keys {
+				if name := canonical.Text(canonical.Member(item, key)); name != "" && name != "loopx-migrate" {
+					names = append(names, name)
+				}
+			}
+		}
+	}
+	slices.Sort(names)
+	var coordination registry.Object
+	if list, err := manifest.Encode(slices.Compact(names)); err == nil && len(names) > 0 {
+		coordination.Set("registered_agents", list)
+		coordination.SetText("agent_model", "peer_v1")
+	}
+	return coordination
+}

@@ -1,0 +1,122 @@
+package transfer
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+)
+
+// Locate finds the Goal in a backup and the place to restore it to. Neither the project's registry
+// nor the runtime root has to exist. No path comes from the file.
+func Locate(file *backup.File, c goals.Choice, around fence.Surroundings) (h goals.Home, err error) {
+	if c.StateFile != "" {
+		return h, hold.Refuse(hold.KindUsage, "flag_without_effect", "restore takes no --state-file; it uses the one in the project or in the backup")
+	}
+	path := filepath.Join(around.Folder, ".loopx", "registry.json")
+	for _, given := range []string{around.Registry, c.Registry} {
+		if given != "" {
+			path = pathname.Resolve(given, around.Folder)
+		}
+	}
+	h.Registration = fence.Registration{Path: pathname.Resolve(path, ""), Project: pathname.Resolve(projectOf(path), "")}
+	if !pathname.Exists(h.Registration.Project) {
+		return h, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the project that --registry names does not exist")
+	}
+	id, err := chooseGoal(file, c.GoalID, h.Registration.Project)
+	if err != nil {
+		return h, err
+	}
+	root, err := chooseRoot(h.Registration, pathname.Resolve(c.RuntimeRoot, around.Folder), around)
+	if err != nil {
+		return h, err
+	}
+	h.Place, err = authority.NewPlace(root, id)
+	return h, err
+}
+
+// projectOf is the folder that a registry's relative paths start at.
+func projectOf(registryPath string) string {
+	dir := filepath.Dir(registryPath)
+	if filepath.Base(dir) == ".loopx" {
+		return filepath.Dir(dir)
+	}
+	return dir
+}
+
+// chooseGoal takes the Goal that was named, the only one, or the only one of a project at this path.
+func chooseGoal(file *backup.File, id, project string) (string, error) {
+	const listed = 20
+	candidates := file.IDs
+	switch {
+	case id != "":
+		candidates = []string{id}
+	case len(candidates) > 1 && len(candidates) <= listed:
+		candidates = slices.DeleteFunc(slices.Clone(candidates), func(id string) bool {
+			g, err := file.Goal(id)
+			return err != nil || g.Project != project
+		})
+	}
+	names := strings.Join(file.IDs[:min(len(file.IDs), listed)], ", ")
+	if len(file.IDs) > listed {
+		names += " and others"
+	}
+	switch {
+	case len(candidates) != 1:
+		return "", hold.Refuse(hold.KindUsage, goals.GoalOpen, "the backup has %d Goals; choose one with --goal-id: %.2000s", len(file.IDs), names)
+	case !slices.Contains(file.IDs, candidates[0]):
+		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q, only %.2000s", id, names)
+	}
+	_, err := file.Goal(candidates[0])
+	return candidates[0], err
+}
+
+// chooseRoot follows LoopX, except that it ignores a missing runtime root in a registry that was
+// copied from another machine.
+func chooseRoot(at fence.Registration, given string, around fence.Surroundings) (string, error) {
+	r, err := readRegistry(at.Path)
+	if err != nil {
+		return "", err
+	}
+	named := pathname.Resolve(r.Root(), at.Project)
+	if named != "" && !pathname.Exists(named) {
+		writtenHere := slices.ContainsFunc(r.IDs(), func(id string) bool {
+			return pathname.Same(pathname.Resolve(r.Entry(id).Text("repo"), at.Project), at.Project)
+		})
+		if given != "" || !writtenHere || !pathname.Exists(filepath.Dir(named)) {
+			named = ""
+		}
+	}
+	switch {
+	case named != "" && given != "" && !pathname.Same(named, given):
+		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root is another folder than the registry's common_runtime_root")
+	case named != "":
+		return named, nil
+	case given != "":
+		return given, nil
+	case around.Home == "":
+		return "", hold.Refuse(hold.KindUsage, goals.RootOpen, "there is no home folder: give --runtime-root")
+	}
+	root, err := fence.DefaultRoot(around)
+	if root == "" {
+		root = filepath.Join(around.Home, ".loopx")
+	}
+	return pathname.Resolve(root, ""), err
+}
+
+// readRegistry leaves it to package fence to say what is wrong with a registry.
+func readRegistry(path string) (registry.Registry, error) {
+	if pathname.Exists(path) {
+		if _, err := fence.OpenRegistry(path); err != nil {
+			return registry.Registry{}, err
+		}
+	}
+	return registry.Read(path)
+}

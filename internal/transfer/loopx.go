@@ -1,0 +1,97 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// askLoopX raises a hold if the installed LoopX could not work on the restored Goal.
+func (x *restore) askLoopX(ctx context.Context) error {
+	installed := x.f.LoopX.In(x.f.Registration.Project)
+	program, err := installed.Find(ctx)
+	switch {
+	case err != nil:
+		return cmp.Or(ctx.Err(), error(&hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
+			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err)}))
+	case program.Release == "":
+		x.note("LoopX", "not checked: "+program.Missing)
+		return nil
+	case x.contents.Kind == authority.KindLegacy: // cutover has asked it
+		return nil
+	}
+	c := check.Checker{Program: program, Installation: installed, Goal: x.f.Goal()}
+	schema := cmp.Or(fence.ReadWriterFence(x.stage.Place).Schema, fence.ReadWriterFence(x.f.Place).Schema, fence.WriterFenceSchema)
+	problem, err := c.Planned(ctx, loopx.Layout{Kind: authority.KindSQLite, Selected: true, Fence: schema}, x.history.head)
+	if problem != nil {
+		x.hold(problem.Code, string(program.Release), problem.Detail)
+	}
+	return err
+}
+
+// checked ends a restore with LoopX's check. Like that of a migration, it is no part of the stored outcome.
+func checked(ctx context.Context, f *cutover.Flow, done *record.Record, result cutover.Result, err error) (cutover.Result, error) {
+	if err != nil || !(installation{f: f, open: done}).selected() {
+		return result, err
+	}
+	result.Idle = true // nobody asked for a migration
+	if f.Registration, err = fence.ReadRegistry(done.Registry, done.GoalID); err != nil {
+		return result, err
+	}
+	if slices.ContainsFunc(done.Accepted, func(a manifest.Accepted) bool { return loopx.IsProblem(a.Hold) }) {
+		return result, nil
+	}
+	if result.LoopX, err = f.CheckLoopX(ctx); result.LoopX.Unusable() {
+		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was restored with all its data, but %s", result.LoopX.Summary)
+	}
+	if err != nil {
+		result.Status, result.Idle, result.Next, result.Effect = "", false, nil, "the Goal is restored"
+	}
+	return result, err
+}
+
+// syncGlobal has LoopX copy the Goal's entry to the machine's registry. The Goal works without that.
+func syncGlobal(ctx context.Context, f *cutover.Flow, r *record.Record) []cutover.Note {
+	if !r.Global {
+		return nil
+	}
+	if err := runSyncGlobal(ctx, f, r); err != nil {
+		return []cutover.Note{note("Warning", "run loopx sync-global in the project, so that LoopX's machine-wide commands list the Goal ("+hold.FirstLine(err)+")")}
+	}
+	return nil
+}
+
+func runSyncGlobal(ctx context.Context, f *cutover.Flow, r *record.Record) (err error) {
+	installed := f.LoopX.In(r.Project)
+	program, err := installed.Find(ctx)
+	switch {
+	case err != nil:
+		return err
+	case program.Release == "":
+		return errors.New(program.Missing)
+	case f.LoopX.SkipCheck:
+		return errors.New("--no-loopx-check was given")
+	}
+	session, err := installed.Session(program, loopx.Owner(f.Place.Root()))
+	if err != nil {
+		return err
+	}
+	defer side.Closing(session, &err)
+	// The plan has refused an id that another project uses, so a route that differs is a stale one.
+	reply, err := session.Run(ctx, loopx.Goal{Registry: r.Registry, Place: f.Place}, "sync-global", "--replace-state")
+	if err == nil && reply.Code() != "" {
+		err = errors.New("LoopX answered " + reply.Refusal())
+	}
+	return err
+}

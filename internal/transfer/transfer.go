@@ -1,0 +1,184 @@
+// Package transfer takes a Goal into a machine from a backup, and out of it into one.
+//
+// A restore builds and verifies the new store in a private stage, records its intent, and installs
+// everything behind a frozen selector (restore.go, install.go). A hand-over freezes and fences the Goal,
+// writes the file, records it, and only then gives the file its name (handover.go). Both go through
+// [cutover.Flow.Once]. Every effect after the intent can be repeated, so resume runs the same code again.
+package transfer
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// The commands.
+const (
+	CommandRestore = "restore"
+	CommandExport  = "export"
+)
+
+// kindBackup stands for the file in a plan.
+const kindBackup authority.Kind = "backup"
+
+// Pending reports whether resume and abort concern a restore or a hand-over, and not a migration.
+func Pending(f *cutover.Flow) bool {
+	open, err := record.Open(f.Folder)
+	return open != nil || err != nil
+}
+
+// Resume previews or finishes an interrupted restore, hand-over or abort of a hand-over.
+func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	var open *record.Record
+	result, err := f.Once(ctx, r, cutover.Deed{
+		Plan: func(context.Context) (p cutover.Plan, err error) {
+			if open, err = record.Open(f.Folder); err != nil {
+				return p, err
+			}
+			if open == nil || open.State == record.HandedOver {
+				return p, hold.Refuse(hold.KindRefused, "nothing_to_resume", "no command on this Goal is unfinished")
+			}
+			return planToFinish(f, r, open), nil
+		},
+		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) { return finish(ctx, f, open) },
+	})
+	if open != nil && open.State == record.Restored {
+		return checked(ctx, f, open, result, err)
+	}
+	return result, err
+}
+
+func newPlan(f *cutover.Flow, r cutover.Request) cutover.Plan {
+	return cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
+		Limits: map[string]string{"runtime_root": cutover.Target{Path: f.Place.Root()}.Place()}}
+}
+
+func planToFinish(f *cutover.Flow, r cutover.Request, open *record.Record) cutover.Plan {
+	p := newPlan(f, r)
+	p.Effects = []string{"finish " + open.Called() + " that operation " + open.OperationID + " began"}
+	return p
+}
+
+// finish runs an open record to its end.
+func finish(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+	switch open.State {
+	case record.Restoring:
+		return install(ctx, f, open)
+	case record.TakingBack:
+		return takeBack(ctx, f, open)
+	}
+	return handOver(ctx, f, open)
+}
+
+// idOf names the record of an operation.
+func idOf(prefix, principal, operationID string) string {
+	return prefix + "-" + authority.DigestOf([]byte(principal + "\n" + operationID)).String()[:16]
+}
+
+// begun finishes an operation that has a record and no outcome. It returns nil for a new operation.
+func begun(ctx context.Context, f *cutover.Flow, op cutover.Operation, id string) (*record.Record, *cutover.Result, error) {
+	known, err := record.Open(f.Folder)
+	open := known != nil && known.ID == id
+	if err == nil && !open {
+		known, err = record.Closed(f.Folder, id)
+	}
+	switch {
+	case err != nil || known == nil:
+		return nil, nil, err
+	case known.Fingerprint != op.Fingerprint:
+		return nil, nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "operation %s was a %s with other content", op.OperationID, known.Command)
+	case known.State == record.TakenBack, known.State == record.TakingBack:
+		return nil, nil, hold.Refuse(hold.KindRefused, "hand_over_undone", "the hand-over of operation %s was undone", op.OperationID)
+	case known.State == record.Abandoned:
+		return nil, nil, nil
+	case !open || known.State == record.HandedOver:
+		return known, &cutover.Result{Facts: facts(known)}, nil
+	}
+	result, err := finish(ctx, f, known)
+	return known, &result, err
+}
+
+// intent begins the record of an operation.
+func intent(f *cutover.Flow, op cutover.Operation, id string, accepted []manifest.Accepted) record.Record {
+	return record.Record{ID: id, GoalID: op.GoalID, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal, Actor: f.Actor,
+		Fingerprint: op.Fingerprint, Accepted: accepted, At: f.Now(), Selector: fence.ReadSelector(f.Place).Original(), Global: true}
+}
+
+func facts(r *record.Record) map[string]string {
+	facts := map[string]string{"cursor": r.Store.Cursor.String(), "backup_sha256": r.SHA256.String()}
+	if r.Command == CommandRestore {
+		facts["authority"], facts["store_identity"] = string(r.Store.Kind), string(r.Store.Identity)
+	}
+	return facts
+}
+
+// unfinished is an error after the intent. It must not be stored as the outcome, since resume goes on from it.
+func unfinished(open *record.Record, err error) error {
+	if err == nil {
+		return nil
+	}
+	refusal := hold.AsRefusal(err)
+	if refusal.Kind == hold.KindInterrupted {
+		return refusal
+	}
+	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "step_unfinished", Err: err,
+		Sentence: open.Called() + " did not finish: " + refusal.Sentence}
+}
+
+// locked runs do while LoopX's writers are kept out.
+func locked(ctx context.Context, f *cutover.Flow, stateFile, command string, do func() error) error {
+	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: stateFile, Wait: f.LockWait, Operation: "loopx-migrate " + command})
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(), held.Release())
+}
+
+func freeze(f *cutover.Flow, open *record.Record) error {
+	return fence.Freeze(f.Place, fence.Frozen{MigrationID: open.ID, FenceID: open.FenceID(), Original: open.Selector, From: open.Store.Kind})
+}
+
+// asOwner changes the fence of a record's store. In a server that is a step which no manifest
+// knows, so this root claims the Goal again afterwards, as adopt does.
+func asOwner(ctx context.Context, f *cutover.Flow, r *record.Record, change func(side.Store) error) error {
+	g := f.Goal()
+	m := &manifest.Manifest{MigrationID: r.ID, Source: r.Store}
+	store := g.Store(m, side.Source)
+	if r.Store.Tenant == "" {
+		return change(store)
+	}
+	now, err := f.Stores.Glance(ctx, g.Live(r.Store, side.AccessUntouched))
+	if err != nil {
+		return err
+	}
+	m.Lead = manifest.NewLead()
+	m.Lead.Epoch = now.LeadEpoch
+	if err := change(store); err != nil {
+		return err
+	}
+	return inServer(ctx, g, store, func(led side.Led) error { return led.Claim(ctx, false) })
+}
+
+// inServer opens a store for one change that only a server can make.
+func inServer[T any](ctx context.Context, g *side.Goal, store side.Store, change func(T) error) error {
+	ref, err := store.Ref(side.OwnPlace, side.AccessWrite)
+	if err != nil {
+		return err
+	}
+	return g.With(ctx, ref, func(opened side.History) error {
+		server, able := opened.(T)
+		if !able {
+			return hold.Refuse(hold.KindRefused, "store_cannot_be_led", "the %s store cannot have an owner", ref.Kind)
+		}
+		return change(server)
+	})
+}
+
+func note(label, text string) cutover.Note { return cutover.Note{Label: label, Text: text} }
