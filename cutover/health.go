@@ -177,11 +177,13 @@ func (x examination) blocked(f writable.Finding) {
 	x.advise(f.Remedy, Request{Command: "status"})
 }
 
-// advise replaces the next steps, unless an interrupted command has to be finished first.
+// advise replaces the next steps of a Goal at rest. Those of an open migration or a damaged store come first.
 func (x examination) advise(need string, then Request) {
-	if x.Position.Walk == position.WalkStanding {
-		x.Next, x.Idle = []Way{x.Position.Remedy(need, then)}, false
+	way, row := x.Position.Remedy(need, then), x.Position.Row()
+	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {
+		x.Next = nil
 	}
+	x.Next, x.Idle = append(x.Next[:min(2, len(x.Next))], way), false
 }
 
 func (x examination) locks() {

@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -38,7 +37,7 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 	}
 	for _, remark := range h.Display.Remarks {
 		h.Warnings = append(h.Warnings, Warning{Reason: remark.Code, Summary: remark.Detail})
-		if remark.Code == "file_too_large" && !inStore && x.Position.Walk == position.WalkStanding && h.Live {
+		if remark.Code == "file_too_large" && !inStore && h.Live {
 			x.advise("shorten it, if the Goal is to be migrated", Request{Command: "status"})
 		}
 		if remark.Code == side.WorkOutside && h.err == nil {

@@ -56,7 +56,7 @@ func (x examination) adviseLoopX(report *loopx.Report, recheck Request) {
 		return
 	}
 	x.advise("repair or upgrade LoopX", recheck)
-	if i := slices.IndexFunc(ways, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 {
+	if i := slices.IndexFunc(ways, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 && len(x.Next) == 1 {
 		x.Next = append(x.Next, ways[i])
 	}
 }
