@@ -129,7 +129,7 @@ func TestLongReleaseThatExecRefuses(t *testing.T) {
 	}
 	fixture.Unchanged(t, h.root, before)
 	h.moveToServer()
-	if a := h.asAgent("todo", "list"); a.reason() != "loopx_hook_mismatch" {
+	if a := command(t, nil, program(t, built), "--output=json", "exec", "--", h.release); a.reason() != "loopx_hook_mismatch" {
 		t.Errorf("exec: %s", a.text)
 	}
 	if a := h.operate("status"); a.is("facts", "loopx", "reason_code") != "loopx_hook_mismatch" || a.is("facts", "agents_can") == "read and write" {

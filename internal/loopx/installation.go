@@ -94,7 +94,7 @@ func (i *Installation) lookups() *lookups {
 // lock returns what is known of this project, locked.
 func (i *Installation) lock() *lookup {
 	stored, _ := i.lookups().projects.LoadOrStore(i.project, &lookup{})
-	l := stored.(*lookup) //nolint:errcheck // nothing else is stored
+	l := stored.(*lookup)
 	l.Lock()
 	return l
 }

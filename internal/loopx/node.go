@@ -44,7 +44,7 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 		return node
 	}
 	if known, is := i.lookups().nodes.Load(path); is {
-		return known.(Node) //nolint:errcheck // nothing else is stored
+		return known.(Node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
 	defer cancel()

@@ -203,7 +203,7 @@ func shown(value any) string {
 	if value == (absent{}) {
 		return "absent"
 	}
-	text, _ := json.Marshal(value) //nolint:errcheck // it was decoded from JSON
+	text, _ := json.Marshal(value)
 	switch value.(type) {
 	case nil, bool, json.Number:
 		return string(text)
