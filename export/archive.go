@@ -56,6 +56,7 @@ func OpenArchive(path string) (*Archive, error) {
 // open proves the first line.
 func (a *Archive) open() error {
 	w := &walk{verb: "open", lines: a.lines()}
+	w.next = w.lines.parse
 	err := w.takeHeader()
 	a.header = w.header
 	return err
@@ -114,7 +115,7 @@ func (a *Archive) lines() *lineReader {
 	return &lineReader{in: bufio.NewReaderSize(io.NewSectionReader(a.content, 0, math.MaxInt64), 64<<10)}
 }
 
-// lineReader cuts the file into lines and never holds more than one.
+// lineReader cuts the file into lines and holds one at a time.
 type lineReader struct {
 	in     *bufio.Reader
 	line   []byte

@@ -18,6 +18,8 @@ var kinds = []authority.Kind{authority.KindFile, authority.KindSQLite, authority
 type walk struct {
 	verb  string
 	lines *lineReader
+	next  func() parsed
+	last  parsed // what next returned
 	// tenant is whose history it is in NoKV, empty where nobody said.
 	tenant string
 	from   *authority.Bookmark
@@ -50,6 +52,9 @@ func newWalk(a *Archive, from *authority.Bookmark, visit func(authority.Row) err
 }
 
 func (w *walk) run(ctx context.Context) error {
+	var stop func()
+	w.next, stop = w.lines.readAhead()
+	defer stop()
 	if err := w.takeHeader(); err != nil {
 		return err
 	}
@@ -64,7 +69,8 @@ func (w *walk) run(ctx context.Context) error {
 			return err
 		}
 	}
-	switch _, err := w.lines.next(); {
+	w.last = w.next()
+	switch err := w.last.unread; {
 	case errors.Is(err, io.EOF):
 		return nil
 	case err != nil && !isDefect(err):
@@ -90,7 +96,7 @@ func (w *walk) refuse(err error, at place) error {
 	if !is {
 		return unreadable(w.verb, w.header.Goal, err)
 	}
-	return d.at(w.verb, w.header.Goal, w.lines.number, at.cursor, at.operation)
+	return d.at(w.verb, w.header.Goal, w.last.number, at.cursor, at.operation)
 }
 
 func (w *walk) takeHeader() error {
@@ -106,14 +112,15 @@ func (w *walk) takeHeader() error {
 }
 
 func (w *walk) read() (*line, error) {
-	text, err := w.lines.next()
+	w.last = w.next()
+	err := w.last.unread
 	if errors.Is(err, io.EOF) {
 		return nil, violation("", "the archive is cut short: the seal is missing")
 	}
 	if err != nil {
 		return nil, err
 	}
-	return parseLine(text)
+	return w.last.line, w.last.invalid
 }
 
 func (w *walk) readHeader(l *line) error {
@@ -261,7 +268,7 @@ func (w *walk) add(row authority.Row) error {
 func (w *walk) rewritten() error {
 	d := violation("", "the remembered row does not stand here")
 	d.Reason = authority.ReasonRewritten
-	return d.at(w.verb, w.header.Goal, w.lines.number, w.from.Cursor, "")
+	return d.at(w.verb, w.header.Goal, w.last.number, w.from.Cursor, "")
 }
 
 func (w *walk) takeSeal(l *line) error {
@@ -289,7 +296,7 @@ func (w *walk) takeSeal(l *line) error {
 func (w *walk) lineage() authority.Lineage {
 	w.trail.Finish("")
 	l := w.trail.Lineage
-	l.Format, l.Identity, l.Bytes = FormatArchive, w.header.Identity, w.lines.bytes
+	l.Format, l.Identity, l.Bytes = FormatArchive, w.header.Identity, w.last.bytes
 	if w.header.Kind == authority.KindNoKV && w.tenant == "" {
 		l.Findings = append(l.Findings, authority.Finding{Code: FindingRevisions, Field: "provider_revision",
 			Detail: "they contain the tenant, whom an archive does not name: give --tenant to have them checked"})

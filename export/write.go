@@ -28,7 +28,7 @@ type Source interface {
 // WriteArchive writes the source's history, up to the head it has when called, to a
 // new file at path (mode 0600, in a folder that exists) and returns its seal. The
 // bytes are those that LoopX's authority-archive export writes. Memory holds two
-// states, one line and, while it is read back, the operation ids.
+// states, a few lines and, while it is read back, a digest of each operation id.
 //
 // The source is audited on the way, commits behind the head it had are left out, and
 // the file appears under its name only when it was read back and proved; it is then
