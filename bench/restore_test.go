@@ -17,12 +17,14 @@ func BenchmarkRestore(b *testing.B) {
 			run(b, g.line(path, "--registry", filepath.Join(g.runtime, "..", "project", ".loopx", "registry.json"), "export", "--to", "backup:"+file, "--yes"), "PATH=")
 			var cutover, restore perf.Cost
 			for b.Loop() {
-				cutover.Wall += g.copied(b).whole(b, path, l.cutover()...).Wall
+				moved := g.copied(b).whole(b, path, l.cutover()...)
+				cutover.Wall, cutover.CPU = cutover.Wall+moved.Wall, cutover.CPU+moved.CPU
 				dir := b.TempDir()
 				cost := goalAt(dir).whole(b, path, "--registry", filepath.Join(dir, ".loopx", "registry.json"), "restore", file)
-				restore.Wall, restore.Peak = restore.Wall+cost.Wall, max(restore.Peak, cost.Peak)
+				restore.Wall, restore.CPU, restore.Peak = restore.Wall+cost.Wall, restore.CPU+cost.CPU, max(restore.Peak, cost.Peak)
 			}
 			b.ReportMetric(float64(restore.Wall)/float64(cutover.Wall), "x-cutover")
+			b.ReportMetric(float64(restore.CPU)/float64(cutover.CPU), "cpu-x-cutover")
 			b.ReportMetric(float64(restore.Peak)/(1<<20), "MiB-peak")
 		})
 	}

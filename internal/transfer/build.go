@@ -11,9 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/google/uuid"
-
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -29,9 +26,7 @@ import (
 
 // build makes the stage hold, durably, everything that install needs. The backup is not read again afterwards.
 func (x *restore) build(ctx context.Context, op cutover.Operation) (manifest.Binding, error) {
-	// Random, so that one command that is run on two machines gives two identities.
-	ref := stagedStore(x.stage, side.MintIdentity(authority.KindSQLite, x.goal.ID, uuid.NewString()))
-	proof, err := x.buildStore(ctx, ref)
+	proof, err := x.proveStore(ctx)
 	if err != nil {
 		return manifest.Binding{}, err
 	}
@@ -44,23 +39,12 @@ func (x *restore) build(ctx context.Context, op cutover.Operation) (manifest.Bin
 			err = step()
 		}
 	}
-	return proof.Bound(manifest.Binding{Kind: ref.Kind}), err
+	return proof.Bound(manifest.Binding{Kind: x.store.Kind}), err
 }
 
-func (x *restore) buildStore(ctx context.Context, ref side.Ref) (side.Proof, error) {
-	g := x.f.Goal()
-	err := x.withHistory(ctx, func(source authority.Auditor) (err error) {
-		candidate, err := g.Stores.Candidate(ctx, ref)
-		if err != nil {
-			return err
-		}
-		defer side.Closing(candidate, &err)
-		_, err = bootstrap.Copy(ctx, source, nil, candidate, func(row authority.Row) { x.progress("copy", row) })
-		return err
-	})
-	if err != nil {
-		return side.Proof{}, err
-	}
+// proveStore verifies the staged store, and has it skip the lease epochs that this host knows.
+func (x *restore) proveStore(ctx context.Context) (side.Proof, error) {
+	g, ref := x.f.Goal(), x.store
 	proof, err := g.ProveCandidate(ctx, ref, nil)
 	if err == nil {
 		err = bootstrap.Done(x.history.Lineage, proof.Lineage)

@@ -1,13 +1,17 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -69,36 +73,25 @@ func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	} else if x.r.HandoffMode != "" {
 		return false, hold.Refuse(hold.KindUsage, "flag_without_effect", "--handoff-mode applies only to a backup of Markdown files")
 	}
-	h, rows := &x.history, authority.NewLogicalHash()
-	compares := len(x.here.copies) > 0 || x.here.recorded.Cursor > 0
+	h := &x.history
+	var unwritten error
 	err = x.withHistory(ctx, func(source authority.Auditor) (err error) {
-		h.Lineage, err = source.Audit(ctx, nil, func(row authority.Row) error {
-			if unfit := hold.UnholdableInSQLite(row); len(unfit) > 0 { // this also bounds the state in memory
-				return hold.Refuse(hold.KindRefused, unfit[0].Code, "commit %s does not fit into SQLite: %s", row.Cursor, unfit[0].Detail)
-			}
-			if row.Cursor == 1 {
-				for event := range canonical.Elements(slices.Clone(row.Events)) {
-					h.first = canonical.MapOf(event)
-					break
-				}
-			}
-			if compares {
-				rows.Add(row)
-				h.digests = append(h.digests, rows.Digest())
-			}
-			h.head = append(h.head[:0], row.Projection...)
-			x.progress("verify", row)
-			return nil
-		})
-		return err
+		reading := &reading{Auditor: source, x: x, rows: authority.NewLogicalHash()}
+		if !x.r.Execute {
+			h.Lineage, err = reading.Audit(ctx, nil, nil)
+			return err
+		}
+		// Verifying an archive is most of the work, so the execution fills the staged store in the same pass.
+		h.Lineage, unwritten = x.copyHistory(ctx, reading)
+		return reading.defect
 	})
 	_, ofStore := errors.AsType[*authority.Error](err)
 	switch {
 	case ofStore && ctx.Err() == nil:
 		return false, &hold.Refusal{Kind: hold.KindRefused, Reason: "backup_invalid", Err: err,
 			Sentence: "the Goal's history in the backup is damaged: " + hold.AsRefusal(err).Sentence}
-	case err != nil:
-		return false, err
+	case err != nil || unwritten != nil:
+		return false, cmp.Or(err, unwritten)
 	case h.End.Cursor == 0:
 		return false, hold.Refuse(hold.KindRefused, "backup_lacks_history", "the store in the backup has no commit")
 	case canonical.Text(canonical.Member(h.head, "goal_id")) != x.goal.ID:
@@ -114,11 +107,64 @@ func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	return true, nil
 }
 
-func (x *restore) progress(act string, row authority.Row) {
+// reading is the backup's history, which fills in x.history while it is audited.
+type reading struct {
+	authority.Auditor
+	x    *restore
+	rows *authority.LogicalHash
+	// defect is an error of the backup, as opposed to one of whoever visits its rows.
+	defect error
+}
+
+// Audit shows each row to visit, which may be nil, after it has taken note of it.
+func (r *reading) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+	var visited error
+	lineage, err := r.Auditor.Audit(ctx, from, func(row authority.Row) error {
+		if err := r.note(row); err != nil || visit == nil {
+			return err
+		}
+		visited = visit(row)
+		return visited
+	})
+	if visited == nil {
+		r.defect = err
+	}
+	return lineage, err
+}
+
+func (r *reading) note(row authority.Row) error {
+	x, h := r.x, &r.x.history
+	if unfit := hold.UnholdableInSQLite(row); len(unfit) > 0 { // this also bounds the state in memory
+		return hold.Refuse(hold.KindRefused, unfit[0].Code, "commit %s does not fit into SQLite: %s", row.Cursor, unfit[0].Detail)
+	}
+	if row.Cursor == 1 {
+		for event := range canonical.Elements(slices.Clone(row.Events)) {
+			h.first = canonical.MapOf(event)
+			break
+		}
+	}
+	if len(x.here.copies) > 0 || x.here.recorded.Cursor > 0 {
+		r.rows.Add(row)
+		h.digests = append(h.digests, r.rows.Digest())
+	}
+	h.head = append(h.head[:0], row.Projection...)
 	const everyRows = 256
 	if row.Cursor%everyRows == 0 {
-		x.f.Goal().Tell(side.Progress{Act: act, Arm: string(kindBackup), Done: uint64(row.Cursor), Total: x.history.Transactions})
+		x.f.Goal().Tell(side.Progress{Act: "verify", Arm: string(kindBackup), Done: uint64(row.Cursor)})
 	}
+	return nil
+}
+
+// copyHistory builds the staged store. Its identity is random, so that one command that is run
+// on two machines gives two.
+func (x *restore) copyHistory(ctx context.Context, source authority.Auditor) (lineage authority.Lineage, err error) {
+	x.store = stagedStore(x.stage, side.MintIdentity(authority.KindSQLite, x.goal.ID, uuid.NewString()))
+	candidate, err := x.f.Stores.Candidate(ctx, x.store)
+	if err != nil {
+		return lineage, err
+	}
+	defer side.Closing(candidate, &err)
+	return bootstrap.Copy(ctx, source, nil, candidate, nil)
 }
 
 // importMarkdown runs cutover in the stage. Its holds become those of the restore.

@@ -38,6 +38,7 @@ type restore struct {
 	contents backup.Contents
 	history  history
 	here     destination
+	store    side.Ref // the staged one; an execution fills it
 
 	entry     registry.Object
 	stateFile string
