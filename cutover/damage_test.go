@@ -365,3 +365,19 @@ func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
 	commits := r.publishesDamaged(request, authority.KindSQLite, func() { r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 1) })
 	r.recovers("adopt store_damaged", authority.KindSQLite, commits)
 }
+
+// A kill has come between moving the damaged database away and renaming the rebuilt one.
+func TestRebuiltDatabaseIsFoundAfterAKill(t *testing.T) {
+	r := tinyRig(t)
+	r.forward()
+	r.commits(authority.KindSQLite, "late", 2)
+	commits, database := r.commitsOf(authority.KindSQLite), r.flow.Place.Database()
+	verified := filepath.Join(r.flow.Folder.Quarantine("adopt-1"), "verified")
+	must(t, os.MkdirAll(verified, 0o700))
+	must(t, os.Rename(database, filepath.Join(verified, filepath.Base(database))))
+	must(t, r.flow.Folder.BeginAdoption())
+	r.followsStatus()
+	if got := r.commitsOf(authority.KindSQLite); !slices.Equal(got, commits) {
+		t.Errorf("commits %q, want %q", got, commits)
+	}
+}

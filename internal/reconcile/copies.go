@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -153,6 +154,14 @@ func InPlace(g *side.Goal, ref side.Ref) bool {
 
 func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 	refs := []side.Ref{g.Ref(authority.KindFile, side.AccessUntouched), g.Ref(authority.KindSQLite, side.AccessUntouched)}
+	adoptions, _ := os.ReadDir(g.Folder.Quarantine("")) // there may be none
+	for _, adoption := range adoptions {
+		rebuilt := refs[1]
+		rebuilt.Path = filepath.Join(g.Folder.Quarantine(adoption.Name()), verifiedDir, filepath.Base(rebuilt.Path))
+		if pathname.Exists(rebuilt.Path) {
+			refs = append(refs, rebuilt)
+		}
+	}
 	if m == nil {
 		return refs, nil
 	}

@@ -75,7 +75,19 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	if now, err := r.g.Stores.Glance(ctx, r.Store.Ref); err == nil && now.End.Cursor > max(c.End(), r.Store.Claimed) {
 		return hold.Refuse(hold.KindConflict, "plan_changed", "the damaged store took a commit after it was read; stop the agents")
 	}
-	if err := keep(ctx, r.g, home, filepath.Join(dir, filepath.Base(home.Path)), atomicfile.Copy); err != nil {
+	transfer := atomicfile.Copy
+	if logged, err := side.Exists(home.Path + "-wal"); err != nil {
+		return err
+	} else if logged {
+		// The log has to go before the rename, and a database without it may lack commits. So a crash
+		// must leave no database in place, and the verified one where the next adopt finds it.
+		verified := filepath.Join(dir, verifiedDir, filepath.Base(home.Path))
+		if err := errors.Join(atomicfile.MkdirAll(filepath.Dir(verified), 0o700), atomicfile.Move(built.Path, verified)); err != nil {
+			return err
+		}
+		built.Path, transfer = verified, atomicfile.Move
+	}
+	if err := keep(ctx, r.g, home, filepath.Join(dir, filepath.Base(home.Path)), transfer); err != nil {
 		return err
 	}
 	if err := faultio.Rename(built.Path, home.Path); err != nil {
@@ -83,6 +95,9 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	}
 	return faultio.SyncDir(filepath.Dir(home.Path))
 }
+
+// verifiedDir holds a rebuilt database between its verification and its rename.
+const verifiedDir = "verified"
 
 var errEnough = errors.New("the journal takes no more rows")
 
