@@ -64,6 +64,10 @@ func checkSettings(settings map[string]string) error {
 		return errors.New("the connection string must have one port, or one for each host")
 	case strings.Contains(database, "://") || passwordKeyword().MatchString(database):
 		return errors.New("dbname holds another connection string; give that one itself")
+	case slices.ContainsFunc(slices.Collect(maps.Keys(settings)), func(name string) bool {
+		return !strings.HasSuffix(name, "password") && passwordKeyword().MatchString(settings[name])
+	}):
+		return errors.New("a parameter without a value has taken the password as its value; remove it or give it one")
 	}
 	if seconds, given := settings["connect_timeout"]; given {
 		if _, err := strconv.ParseUint(seconds, 10, 31); err != nil {

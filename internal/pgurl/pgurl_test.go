@@ -113,3 +113,10 @@ func TestSpellingsThatPeoplePaste(t *testing.T) {
 		}
 	}
 }
+
+// An unset shell variable leaves "user= password=…", which libpq reads as one parameter.
+func TestPasswordAsAnotherParametersValue(t *testing.T) {
+	if _, err := Parse("host=db user= password=s3cret"); err == nil || strings.Contains(err.Error(), "s3cret") {
+		t.Error(err)
+	}
+}
