@@ -32,11 +32,13 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if err == nil {
 				err = cutover.Held(a.plan) // an agent may have committed since the plan was checked
 			}
+			result := cutover.Result{Facts: map[string]string{}}
 			if err == nil {
 				a.doing = authority.Operation{Principal: op.Principal, ID: op.OperationID, Command: op.Kind, Fingerprint: op.Fingerprint}
-				err = a.perform(ctx, op)
+				if err = a.perform(ctx, op); err != nil {
+					result.Effect = "the adoption did not finish, and may have changed something"
+				}
 			}
-			result := cutover.Result{Facts: map[string]string{}}
 			if a.host.Place != nil {
 				result.Facts["leads"] = a.host.Place.Name
 			}

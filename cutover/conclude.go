@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/ending"
 	"github.com/loopx-project/loopx-migrate/position"
 )
+
+// lastLook limits the examination once the command has been told to stop.
+const lastLook = 4 * time.Second
 
 // Conclude completes the result of a command with the Goal's health and, after a failure, with what
 // the command changed. migrate.Goal calls it. It also works after ctx has ended.
@@ -16,7 +20,10 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if err == nil && result.Plan != nil || err != nil && hold.AsRefusal(err).Kind == hold.KindUsage {
 		return result, err
 	}
-	s, unseen := f.status(context.WithoutCancel(ctx), result.LoopX)
+	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastLook, stop) })()
+	s, unseen := f.status(looking, result.LoopX)
 	h := s.Health
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
 		// A step that leaves a migration open keeps its next step, and a finished move its rollback.
@@ -33,7 +40,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		result.Effect = "the copy made so far is kept"
 	} else if result.begun != "" {
 		r.OperationID = result.begun
-		result.Effect = ending.Effect(r, s.Manifest, s.Position)
+		result.Effect = cmp.Or(ending.Effect(r, s.Manifest, s.Position), result.Effect)
 		if _, walks := commands()[r.Command]; unseen != nil || !walks {
 			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
 		}

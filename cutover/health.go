@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
@@ -154,7 +155,7 @@ func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.
 	if !now.Verdict.Blocked && s.Position.Live() {
 		head = x.store(ctx)
 	} else if h.Agents == position.AgentsUnknown && f.InStore(now) {
-		if _, err := f.load(ctx, side.Beside(f.Goal(), now.Authority())); damaged(err) { // LoopX refuses it too
+		if _, err := f.load(ctx, side.Beside(f.Goal(), now.Authority())); damage.Is(err) { // LoopX refuses it too
 			h.lower(no, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
@@ -219,7 +220,7 @@ func (x examination) store(ctx context.Context) (head authority.Head) {
 	if x.f.InStore(x.now) {
 		head, err = x.f.load(ctx, side.Beside(g, live))
 	}
-	if damaged(err) {
+	if damage.Is(err) {
 		x.blocked(writable.Finding{Code: string(authority.ReasonProtocolViolation), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
 		h.Agents = position.AgentsNothing
 		return head
@@ -247,11 +248,6 @@ func (x examination) store(ctx context.Context) (head authority.Head) {
 	}
 	x.rollbackRoom(ctx)
 	return head
-}
-
-func damaged(err error) bool {
-	_, reason := authority.ReasonOf(err)
-	return reason == authority.ReasonProtocolViolation
 }
 
 func (x examination) rollbackRoom(ctx context.Context) {

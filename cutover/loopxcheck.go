@@ -14,6 +14,8 @@ import (
 
 // LoopXStatus says whether the installed LoopX can work on the Goal, by the table of releases and
 // the latest check on record. It returns nil while the Goal has no authority.
+//
+// Deprecated: use Health.LoopX of [Flow.Status].
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
 	now, err := f.Look(ctx)
 	if err != nil || f.LoopX == nil {
@@ -42,7 +44,7 @@ func (f *Flow) knownLoopX(ctx context.Context, now Seen) *loopx.Report {
 	problem, unread := c.Current(ctx, now.Authority(), now.Observation)
 	last, err := c.Recorded(ctx)
 	var report *loopx.Report
-	switch here := last != nil && last.Store == now.Verdict.Kind; {
+	switch here := last != nil && last.Store == now.Verdict.Kind && last.Node == c.Installation.Node(ctx).Version; {
 	case here && !last.Passed && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason):
 		report = c.Report(loopx.Failed, last.Reason, last.Summary)
 	case problem != nil:
@@ -52,7 +54,7 @@ func (f *Flow) knownLoopX(ctx context.Context, now Seen) *loopx.Report {
 	case err != nil:
 		return doubt("record_unreadable", "the record of the last check with LoopX cannot be read")
 	case last != nil && last.Reason == loopx.CheckFailed:
-		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, while the Goal was in "+last.Store.Called())
+		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, with another store or Node.js")
 	case here && last.Passed:
 		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind)+"; it was checked on "+last.At.Format("2006-01-02 15:04 MST"))
 	case !c.Release.Known():

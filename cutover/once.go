@@ -71,7 +71,7 @@ func (op Operation) doOnce(ctx context.Context, r Request, d Deed) (Result, erro
 		if result.begun == "" && !hold.AsRefusal(err).Kind.Decided() {
 			result.begun = op.OperationID
 		}
-		return Result{begun: result.begun}, op.keepDecided(ctx, err)
+		return Result{begun: result.begun, Effect: result.Effect}, op.keepDecided(ctx, err)
 	}
 	return op.done(ctx, result)
 }

@@ -75,6 +75,7 @@ func (s memoStore) Load(ctx context.Context) (authority.Head, error) {
 	head, err := s.Store.Load(ctx)
 	if err == nil {
 		s.memo.heads[asked] = head
+		clear(s.memo.glances) // a later glance asks whether the store has moved beyond this head
 	}
 	return head, err
 }

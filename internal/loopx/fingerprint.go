@@ -9,10 +9,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Fingerprint changes when the project's LoopX, what starts it, or its Node.js is replaced.
+// Fingerprint changes when the project's LoopX, or what starts it, is replaced.
 func (i *Installation) Fingerprint(ctx context.Context) string {
 	p, _ := i.Find(ctx) // its absence is a state too
-	text := fmt.Append(nil, p.Release, " ", i.Node(ctx).Version)
+	text := []byte(p.Release)
 	for _, path := range []string{p.Path, p.launcher} {
 		if real, err := filepath.EvalSymlinks(path); err == nil {
 			path = real

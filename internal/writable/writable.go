@@ -204,14 +204,14 @@ func (c checker) server(ctx context.Context, live manifest.Binding) error {
 }
 
 // ServerDown reports whether an error shows that PostgreSQL serves nobody on this host. A refusal
-// of this user's credentials or privileges says nothing about the agents.
+// of this user's session says nothing about the agents.
 func ServerDown(err error) bool {
 	type serverError interface {
 		error
 		SQLState() string
 	}
-	if said, is := errors.AsType[serverError](err); is && (strings.HasPrefix(said.SQLState(), "28") || said.SQLState() == "42501") {
-		return false
+	if said, is := errors.AsType[serverError](err); is {
+		return strings.HasPrefix(said.SQLState(), "57P0") || said.SQLState() == "55000" // stopping, starting, or closed to connections
 	}
 	failure, is := errors.AsType[*authority.Error](err)
 	return is && failure.Kind == authority.KindPostgreSQL && failure.Class == authority.ClassUnavailable

@@ -36,7 +36,8 @@ SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 			WHERE name = 'default_transaction_read_only' AND source NOT IN ('user', 'database user', 'client', 'session')))
 		END::boolean THEN 'default_transaction_read_only is on'
 	WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local'
-		AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication) THEN 'commits wait for a synchronous standby, and none is connected'
+		AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum'))
+		THEN 'commits wait for a synchronous standby, and none is connected'
 	WHEN NOT has_column_privilege(r.oid, heads, 'head', 'UPDATE') THEN 'the role lacks UPDATE on authority_heads'
 	ELSE (SELECT 'the role lacks ' || privilege || ' on ' || name
 		FROM unnest(ARRAY['authority_heads', 'authority_commits', 'authority_events', 'authority_receipts', 'authority_checkpoints']) AS name,

@@ -24,6 +24,7 @@ const (
 type Record struct {
 	SchemaVersion string         `json:"schema_version"`
 	Installation  string         `json:"installation_sha256"`
+	Node          string         `json:"node"`
 	Store         authority.Kind `json:"store"`
 	At            time.Time      `json:"at"`
 	Passed        bool           `json:"passed"`
@@ -36,7 +37,8 @@ func (c Checker) recordPath() string { return filepath.Join(c.Goal.Folder.Dir(),
 
 // Save records a check that passed or failed.
 func (c Checker) Save(ctx context.Context, store authority.Kind, report *loopx.Report) error {
-	text, err := manifest.Encode(Record{recordSchema, c.Installation.Fingerprint(ctx), store, report.CheckedAt, !report.Unusable(), c.Release, report.Reason, report.Summary})
+	text, err := manifest.Encode(Record{recordSchema, c.Installation.Fingerprint(ctx), c.Installation.Node(ctx).Version, store,
+		report.CheckedAt, !report.Unusable(), c.Release, report.Reason, report.Summary})
 	if err != nil {
 		return err
 	}
