@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -262,8 +263,19 @@ func TestInteropDayOnAJoinedHost(t *testing.T) {
 	h, invitation := newService(elsewhere, nil).invited(w.goal, "laptop")
 	h.env = append(h.env, "HOME="+installed.home)
 	h.join(invitation).done(t)
-	must(t, os.RemoveAll(filepath.Join(w.runtime(), "registry.global.json"))) // as bootstrapped leaves it
+	for _, a := range want {
+		dropKey(a.fields, "storage_target") // some answers repeat the registry, from which join removes it
+	}
 	sameDay(t, want, h.lives(w))
+}
+
+func dropKey(value any, key string) {
+	list, _ := value.([]any)
+	object, _ := value.(map[string]any)
+	delete(object, key)
+	for _, inner := range slices.AppendSeq(slices.Clone(list), maps.Values(object)) {
+		dropKey(inner, key)
+	}
 }
 
 // lives runs the day's scripts as this host's agent.
