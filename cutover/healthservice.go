@@ -3,6 +3,7 @@ package cutover
 import (
 	"cmp"
 	"errors"
+	"io/fs"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -15,6 +16,12 @@ import (
 func (x examination) service() {
 	h := &x.Health
 	if h.Joined = gateway.Joined(x.f.Place); !h.Joined || x.now.Observation.SelectedErr == nil {
+		return
+	}
+	if errors.Is(x.now.Observation.SelectedErr, fs.ErrPermission) { // the agents' user may well have the token
+		h.Answer, h.Live, h.Agents, h.err = "", false, position.AgentsUnknown, nil
+		h.unexamined("the service", x.now.Observation.SelectedErr)
+		x.advise("switch to the user that agents run as", Request{Command: "status"})
 		return
 	}
 	refusal := hold.AsRefusal(x.now.Observation.SelectedErr)

@@ -335,6 +335,13 @@ func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
 	must(t, lock.Release())
 	laptop.join(invitation).done(t)
 	desk.awaitShown(laptop.asAgent(addTodo("one")...).done(t).is("todo_id"))
+
+	// An unreachable service does not free the project for another Goal of that name.
+	desk.kill()
+	other, invitation := newService(withAgents(t, "ana"), nil).invited(laptop.goal, "laptop")
+	if a := other.join(invitation); a.reason() != "goal_is_here" {
+		t.Errorf("another team's invitation: %s", a.text)
+	}
 }
 
 // TestInteropEightWriters: two agents on each of four hosts, all starting together. A joined host

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	ownKeyName    = "self-signed.pem" // key and certificate
-	publishedName = "certificate.pem" // the one that the service presented last; invitations pin its key
+	ownKeyName    = "private/self-signed.pem" // key and certificate
+	publishedName = "certificate.pem"         // the one that the service presented last; invitations pin its key
 )
 
 func certificatePath(root, name string) string {
@@ -82,7 +82,7 @@ func selfSign(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := secretDir(filepath.Dir(path)); err != nil {
 		return err
 	}
 	err = atomicfile.Create(path, 0o600, append(certificatePEM(signed), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...))

@@ -86,6 +86,9 @@ func (s *server) wake() {
 // followServed keeps the serving host's state files current.
 func (s *server) followServed(ctx context.Context) {
 	said := map[authority.Place]string{}
+	for _, place := range goalsWith(s.Root, hostsName) {
+		s.served(place).behind.Store(true) // an earlier run may have been killed after a commit
+	}
 	for ctx.Err() == nil {
 		select {
 		case <-s.committed:

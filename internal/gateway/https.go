@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -109,7 +110,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
 	case c.invited:
 		w.Header().Set("Connection", "close")
-		err = g.welcome(r.Context(), out, c, endpoint, secret)
+		err = g.welcome(r, out, c, endpoint, secret)
 	default:
 		if asked, err = g.answer(r, out, c); err != nil && asked.method == "" { // the body may be unread
 			w.Header().Set("Connection", "close")
@@ -138,20 +139,32 @@ func (s *server) quiet() bool {
 }
 
 // welcome answers a host that has an invitation.
-func (g *served) welcome(ctx context.Context, out io.Writer, c caller, endpoint, secret string) error {
+func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, secret string) error {
 	if err := checkClock(c.skew); err != nil {
 		return err
 	}
+	release, err := g.admit(r.Context(), g.place.GoalID()+"/"+c.name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	ctx, cancel := context.WithTimeout(r.Context(), g.Timeout)
+	defer cancel()
 	if endpoint == endpointPreview {
 		return g.answerDescribe(ctx, out, c)
 	}
-	token, err := redeem(ctx, g.place, secret)
-	if err != nil {
+	var asked struct {
+		Token authority.Digest `json:"token_sha256"`
+	}
+	if json.NewDecoder(io.LimitReader(r.Body, 1<<10)).Decode(&asked) != nil || asked.Token.IsZero() {
+		return refuse("gateway_request_invalid", "the request names no token")
+	}
+	if err := redeem(ctx, g.place, secret, asked.Token); err != nil {
 		return err
 	}
 	g.record(Event{Host: c.name, Event: "joined"})
 	g.Log.Info("host joined", "goal", g.place.GoalID(), "host", c.name)
-	return delivered(send(out, reply("joined").text("token", token)))
+	return delivered(send(out, reply("joined")))
 }
 
 func (g *served) answerDescribe(ctx context.Context, out io.Writer, c caller) error {

@@ -5,6 +5,7 @@ package gateway
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -118,8 +119,8 @@ func (r *serviceRig) invite(goal, name string, lifetime time.Duration) Invitatio
 }
 
 func (r *serviceRig) join(goal, name string) string {
-	token, err := r.invite(goal, name, time.Hour).Redeem(r.Context())
-	must(r.T, err)
+	token := rand.Text()
+	must(r.T, r.invite(goal, name, time.Hour).Redeem(r.Context(), token))
 	r.secrets = append(r.secrets, token)
 	return token
 }
@@ -221,6 +222,7 @@ func TestAnInvitationWorksOnce(t *testing.T) {
 	r.update("shop", func(h *Hosts) error { h.Named("gone").RevokedAt = time.Now(); return nil })
 	misdirected.GoalID = "shop"
 	r.expect(r.post("/v1/goals/shop/join", i.Secret, time.Hour, nil), failed("clock_skew"))
+	r.expect(r.post("/v1/goals/shop/join", i.Secret, 0, nil), failed("gateway_request_invalid"))
 	r.expect(r.post(shopCall, i.Secret, 0, r.body("commit")), failed("token_refused"))
 	if d, err := i.Preview(t.Context()); err != nil || d.Host != "desk" || !slices.Equal(d.Agents, []string{"ana"}) || d.Store != authority.KindSQLite {
 		t.Errorf("the preview is %+v, %v", d, err)
@@ -228,7 +230,11 @@ func TestAnInvitationWorksOnce(t *testing.T) {
 	var racing sync.WaitGroup
 	tokens := make([]string, 8)
 	for n := range tokens {
-		racing.Go(func() { tokens[n], _ = i.Redeem(t.Context()) })
+		racing.Go(func() {
+			if token := rand.Text(); i.Redeem(t.Context(), token) == nil {
+				tokens[n] = token
+			}
+		})
 	}
 	racing.Wait()
 	if tokens = slices.DeleteFunc(tokens, func(token string) bool { return token == "" }); len(tokens) != 1 {
@@ -237,7 +243,7 @@ func TestAnInvitationWorksOnce(t *testing.T) {
 	for _, void := range []Invitation{i, replaced, expired, revoked, misdirected, {r.Endpoint, "shop", tokens[0]}} {
 		_, err := void.Preview(t.Context())
 		refusedAs(t, "invitation_invalid", err)
-		_, err = void.Redeem(t.Context())
+		err = void.Redeem(t.Context(), "token")
 		refusedAs(t, "invitation_invalid", err)
 	}
 	r.token = tokens[0]
@@ -268,7 +274,7 @@ func TestAnotherCertificateGetsNoSecret(t *testing.T) {
 	var err error
 	i.Pin, err = Pin(t.TempDir())
 	must(t, err)
-	_, err = i.Redeem(t.Context())
+	err = i.Redeem(t.Context(), "token")
 	refusedAs(t, "certificate_mismatch", err)
 	r.expectTrail("laptop joined")
 
@@ -278,7 +284,7 @@ func TestAnotherCertificateGetsNoSecret(t *testing.T) {
 	must(t, errors.Join(err, Publish(elsewhere, given)))
 	i.Pin, err = Pin(elsewhere)
 	must(t, err)
-	_, err = i.Redeem(t.Context())
+	err = i.Redeem(t.Context(), "token")
 	must(t, err)
 }
 
@@ -455,5 +461,20 @@ func TestALoopbackGatewayNeedsItsKey(t *testing.T) {
 	must(t, err)
 	if said, _ := io.ReadAll(stranger); len(said) > 0 {
 		t.Errorf("a peer without the key got %q", said)
+	}
+}
+
+func TestSecretsStayPrivateInAnOpenRuntimeRoot(t *testing.T) {
+	root := t.TempDir()
+	must(t, os.Chmod(root, 0o777))
+	place, err := authority.NewPlace(root, "shop")
+	must(t, err)
+	_, err = Certificate(root, "", "")
+	must(t, errors.Join(err, Link{}.SavePending(place), Link{}.Save(place)))
+	for _, path := range []string{certificatePath(root, ownKeyName), recordPath(place, pendingName), LinkPath(place)} {
+		info, err := os.Stat(path)
+		if must(t, err); info.Mode().Perm() != 0o600 {
+			t.Errorf("%s has the mode %v", path, info.Mode())
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -58,10 +60,33 @@ func LoadLink(place authority.Place) (l Link, err error) {
 }
 
 // Save stores the link, readable by its owner only.
-func (l Link) Save(place authority.Place) error {
+func (l Link) Save(place authority.Place) error { return l.save(place, linkName) }
+
+func (l Link) save(place authority.Place, name string) error {
+	if err := secretDir(filepath.Dir(recordPath(place, name))); err != nil {
+		return err
+	}
 	l.header = header{linkSchema, place.GoalID()}
-	return writeRecord(place, linkName, l)
+	return writeRecord(place, name, l)
 }
+
+// SavePending stores a link before the service knows its token, so that no interruption loses the
+// token. An earlier link stays in use.
+func (l Link) SavePending(place authority.Place) error { return l.save(place, pendingName) }
+
+// PendingLink is the link of an interrupted join, or the zero value.
+func PendingLink(place authority.Place) (l Link) {
+	if readRecord(place, pendingName, linkSchema, &l) != nil {
+		return Link{}
+	}
+	return l
+}
+
+// EndJoin removes the pending link.
+func EndJoin(place authority.Place) error { return atomicfile.Remove(recordPath(place, pendingName)) }
+
+// LinkPath is the file that holds a joined host's token.
+func LinkPath(place authority.Place) string { return recordPath(place, linkName) }
 
 // Describe asks the service with the link's token.
 func (l Link) Describe(ctx context.Context) (Description, error) {
@@ -203,11 +228,10 @@ func (i Invitation) Preview(ctx context.Context) (Description, error) {
 	return i.client(endpointPreview).describe(ctx, 0)
 }
 
-// Redeem uses the invitation up and returns the host's token.
-func (i Invitation) Redeem(ctx context.Context) (string, error) {
-	c := i.client(endpointJoin)
-	answer, err := c.ask(ctx, c.request("join"), "joined")
-	return answer.Text("token"), err
+// Redeem uses the invitation up, and has the service accept a token that this host made.
+func (i Invitation) Redeem(ctx context.Context, token string) error {
+	_, err := i.client(endpointJoin).ask(ctx, object("{").text("token_sha256", authority.DigestOf([]byte(token)).String()), "joined")
+	return err
 }
 
 // Described returns stores in which the service's Goal is as described, for a host that has no selector of it yet.

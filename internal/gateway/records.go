@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -14,10 +16,11 @@ import (
 
 // The files of a Goal that is shared through the service.
 const (
-	hostsName  = "hosts.json"  // on the serving host
-	trailName  = "trail.jsonl" // on the serving host
-	linkName   = "link.json"   // on a joined host
-	agentsName = "agents.json" // on a joined host
+	hostsName   = "hosts.json"   // on the serving host
+	trailName   = "trail.jsonl"  // on the serving host
+	linkName    = "link.json"    // on a joined host
+	pendingName = "joining.json" // the link of a join that has not ended
+	agentsName  = "agents.json"  // on a joined host
 )
 
 func recordPath(place authority.Place, name string) string {
@@ -57,16 +60,30 @@ func writeRecord(place authority.Place, name string, record any) error {
 	return atomicfile.Replace(path, 0o600, append(text, '\n'))
 }
 
-// JoinedGoals lists the Goals of a runtime root that a service on another host holds.
-func JoinedGoals(root string) (places []authority.Place) {
-	for _, path := range glob(root, "authority-transition/loopx-migrate/*/service/"+linkName) {
+// secretDir creates a directory for its owner alone. In a runtime root that others may write to,
+// new directories and files otherwise inherit that access.
+func secretDir(dir string) error {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o700)
+}
+
+// goalsWith lists the Goals of a runtime root that have a record.
+func goalsWith(root, name string) (places []authority.Place) {
+	for _, path := range glob(root, "authority-transition/loopx-migrate/*/service/"+name) {
 		var found header
 		if text, err := system.ReadFile(path); err != nil || json.Unmarshal(text, &found) != nil {
 			continue // its agents and status are told why
 		}
-		if place, err := authority.NewPlace(root, found.GoalID); err == nil && Joined(place) {
+		if place, err := authority.NewPlace(root, found.GoalID); err == nil {
 			places = append(places, place)
 		}
 	}
 	return places
+}
+
+// JoinedGoals lists the Goals of a runtime root that a service on another host holds.
+func JoinedGoals(root string) []authority.Place {
+	return slices.DeleteFunc(goalsWith(root, linkName), func(place authority.Place) bool { return !Joined(place) })
 }

@@ -93,6 +93,9 @@ func (g *served) with(ctx context.Context, method string, do func(side.Ref, auth
 	if ref.Tenant == "" {
 		g.files.Lock()
 		defer g.files.Unlock()
+		if !bytes.Equal(fence.ReadSelector(g.place).Text, selector.Text) { // while this call waited
+			return errFrozen
+		}
 	}
 	err = g.open(ctx, ref, func(store authority.Store) error { return do(ref, store) })
 	if err != nil && ref.Tenant != "" {

@@ -3,6 +3,7 @@ package sharing
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -46,12 +47,16 @@ func (j Join) run(ctx context.Context) (f *cutover.Flow, d gateway.Description, 
 		if f, err = j.Open(goals.Choice{GoalID: goal, Registry: registry, RuntimeRoot: j.Root}); err != nil {
 			return nil, d, err
 		}
-		link, _ = gateway.LoadLink(f.Place) // one that is missing or damaged is replaced
+		link = gateway.PendingLink(f.Place)
 	}
-	redeemed := link.Invitation == authority.DigestOf([]byte(j.Invitation.Secret)) && !complete(f.Place)
-	if redeemed {
+	redeemed := false
+	if invitation := authority.DigestOf([]byte(j.Invitation.Secret)); link.Invitation == invitation {
 		d, err = link.Describe(ctx)
+		redeemed = !tokenRefused(err)
 	} else {
+		link = gateway.Link{Endpoint: j.Invitation.Endpoint, Invitation: invitation, Token: rand.Text()}
+	}
+	if !redeemed {
 		d, err = j.Invitation.Preview(ctx)
 	}
 	if err == nil {
@@ -68,14 +73,19 @@ func (j Join) run(ctx context.Context) (f *cutover.Flow, d gateway.Description, 
 		err = j.LoopX.register(ctx, f.Place, f.Registration.Path, d.Agents)
 	}
 	if err == nil && !redeemed {
-		link = gateway.Link{Endpoint: j.Invitation.Endpoint, Host: d.Host, Alias: d.Glance.Identity, Registry: f.Registration.Path,
-			Invitation: authority.DigestOf([]byte(j.Invitation.Secret))}
-		if link.Token, err = j.Invitation.Redeem(ctx); err == nil {
-			err = link.Save(f.Place)
+		link.Host, link.Alias, link.Registry = d.Host, d.Glance.Identity, f.Registration.Path
+		if err = link.SavePending(f.Place); err == nil {
+			err = j.Invitation.Redeem(ctx, link.Token)
 		}
 	}
 	if err == nil {
+		err = link.Save(f.Place)
+	}
+	if err == nil {
 		err = switchOver()
+	}
+	if err == nil {
+		err = gateway.EndJoin(f.Place)
 	}
 	if err != nil {
 		return nil, d, err
@@ -83,6 +93,11 @@ func (j Join) run(ctx context.Context) (f *cutover.Flow, d gateway.Description, 
 	f.Stores = gateway.Linked(f.Stores, f.Place)
 	_ = gateway.Follow(ctx, f.Place) // the next exec tries again, and status says what stands in the way
 	return f, d, nil
+}
+
+func tokenRefused(err error) bool {
+	_, reason := authority.ReasonOf(err)
+	return reason == "token_refused"
 }
 
 // complete reports whether an earlier join has ended.
@@ -148,9 +163,11 @@ func (j Join) planAgain(ctx context.Context, f *cutover.Flow, d gateway.Descript
 	if err := side.Authorize(f.Goal(), f.Principal); err != nil {
 		return nil, err
 	}
-	if old, err := gateway.LoadLink(f.Place); err == nil && old.Alias != d.Glance.Identity {
-		if _, err := old.Describe(ctx); err == nil {
-			return nil, hold.Refuse(hold.KindRefused, "goal_is_here", "this project works on another Goal %s, at %s; revoke this host there first", f.Place.GoalID(), old.Address)
+	// A service that is only unreachable may still have the Goal that this project works on.
+	if old, err := gateway.LoadLink(f.Place); err == nil && old.Alias != d.Glance.Identity && old.Pin != j.Invitation.Pin {
+		if _, err := old.Describe(ctx); !tokenRefused(err) {
+			return nil, hold.Refuse(hold.KindRefused, "goal_is_here", "this project works on another Goal %s, at %s; revoke this host there, "+
+				"or if that service is gone for good, remove %s in the runtime root", f.Place.GoalID(), old.Address, f.Place.Rel(gateway.LinkPath(f.Place)))
 		}
 	}
 	return func() error {
