@@ -52,11 +52,11 @@ func TestMountedStateFileIsNamedBeforeTheFreeze(t *testing.T) {
 	b := newBakery(t, fixture.BakeryState)
 	b.run(leaveFiles)
 	unmount := b.mount(b.StateFile, b.StateFile, "", syscall.MS_BIND, "")
-	b.refuses(project, "state_file_mounted")
+	_ = b.refuses(project, "state_file_mounted")
 	unmount()
 	b.run(project)
 	unmount = b.mount(b.StateFile, b.StateFile, "", syscall.MS_BIND, "")
-	b.refuses(backToFiles, "state_file_mounted")
+	_ = b.refuses(backToFiles, "state_file_mounted")
 	unmount()
 
 	folder := filepath.Dir(b.StateFile)

@@ -80,7 +80,7 @@ func TestLimitRefusesOnlyTheBeginning(t *testing.T) {
 	t.Parallel()
 	large := fixture.BakeryState + "```\n" + strings.Repeat("[x]", 50_001) + "\n```\n"
 	b := newBakery(t, large)
-	b.refuses(leaveFiles, "file_too_large")
+	_ = b.refuses(leaveFiles, "file_too_large")
 	display, err := b.goal.Flow.Display(t.Context())
 	b.check(err)
 	if !b.live() || display == nil || len(display.Remarks) != 1 || display.Remarks[0].Code != "file_too_large" {
@@ -131,7 +131,7 @@ func TestProjectRepairsTheStateFile(t *testing.T) {
 	}
 
 	b.SetState(t, strings.NewReplacer("## Agent Todo", "## Ours", "## User Todo", "## Theirs").Replace(fixture.BakeryState))
-	b.refuses(project, "section_missing")
+	_ = b.refuses(project, "section_missing")
 }
 
 func TestPreviewOfFilesAsPeopleKeepThem(t *testing.T) {

@@ -17,10 +17,10 @@ func TestAnOutageFailsTheCheckAfterAMinute(t *testing.T) {
 	a, p, _ := pretend(t, "status 7 away, status 7 away, status 7 away, status 0 live, manifest 0 done, status 7 away")
 	p.item.Closed, p.item.Progress.State = &noon, fleet.Settled
 	for _, step := range []struct {
-		second          time.Duration
+		second          int
 		pending, failed bool
 	}{{0, true, false}, {59, true, false}, {61, true, true}, {70, false, false}, {80, true, false}} {
-		a.now, p.item.Health = func() time.Time { return noon.Add(step.second * time.Second) }, fleet.Health{Pending: true}
+		a.now, p.item.Health = func() time.Time { return noon.Add(time.Duration(step.second) * time.Second) }, fleet.Health{Pending: true}
 		if a.look(t.Context(), "r1", 1); p.item.Health.Pending != step.pending || p.item.Health.Failed != step.failed {
 			t.Errorf("after %d s: %+v", step.second, p.item.Health)
 		}
