@@ -258,3 +258,15 @@ func TestARestoreIsNotResumedOverALaterCommit(t *testing.T) {
 		t.Error("the store was replaced or frozen")
 	}
 }
+
+func TestAStaleHandOverIsNotPublished(t *testing.T) {
+	w := newWorkstation(t)
+	w.perform("restore", w.path("loopx.tar.gz"))
+	w.perform("cutover", "--to", "file", "--max-stall", "5m") // a journal has no fence of its own
+	w.execOnce([]string{"LM_FAULT=kill-after:2", "LM_FAULT_OP=rename", "LM_FAULT_MATCH=transfer.json"}, w.planned("export", "--to", "backup:"+w.file(), "--hand-over"))
+	_, err := writer.Mark(t.Context(), store.Opener{}, (&side.Goal{Place: w.place}).Ref(authority.KindFile, side.AccessWrite), "behind-the-fence", "test_event_v0")
+	w.check(err)
+	if r := w.tool("resume", "--yes"); r.ReasonCode != "step_unfinished" || slices.Contains(w.onDrive(), "shop.tar.gz") {
+		t.Errorf("resume answered %s, and the drive has %q", r.ReasonCode, w.onDrive())
+	}
+}

@@ -247,8 +247,14 @@ func (s *selection) state() error {
 func (s *selection) fits() error {
 	const block = 4096
 	var need int64
-	for name := range s.to {
+	folders := map[string]bool{}
+	for name, to := range s.to {
 		need += s.f.members[name].size + block
+		for dir := filepath.Dir(to); len(dir) > len(s.stage.Dir) && !folders[dir]; dir = filepath.Dir(dir) {
+			if folders[dir], need = true, need+block; len(folders) > maxFolders {
+				return invalid("the Goal has more than %d folders", maxFolders)
+			}
+		}
 	}
 	free, err := system.FreeSpace(s.stage.Dir)
 	if err == nil && uint64(2*need) > free {

@@ -38,6 +38,9 @@ func (f *File) Goal(id string) (Goal, error) {
 	if len(g.Entry.JSON()) > system.MaxMarker {
 		return g, invalid("the Goal's registry entry exceeds %s", system.MiB(system.MaxMarker))
 	}
+	if tooLong(g.Entry.Text("repo")) || tooLong(g.Entry.Text("state_file")) {
+		return g, invalid("a path in the Goal's registry entry is too long")
+	}
 	if g.Project = g.Entry.Text("repo"); !absolute(g.Project) {
 		g.Project = f.manifest.Project
 	}
@@ -90,8 +93,9 @@ func (g Goal) inRoot(member string) string {
 
 // copiesOf lists the members that hold a file of the old machine.
 func (f *File) copiesOf(source string) (members []string) {
+	const most = 16 // LoopX writes up to three
 	for _, t := range f.manifest.Included {
-		if rest, inside := Below(t.Source, source); inside && source != "" {
+		if rest, inside := Below(t.Source, source); inside && source != "" && len(members) < most {
 			members = append(members, path.Join(t.Member, rest))
 		}
 	}

@@ -96,6 +96,9 @@ func (f *File) readManifest() error {
 	if m.SchemaVersion != manifestSchema {
 		return hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", clip(m.SchemaVersion))
 	}
+	if tooLong(m.Project) || tooLong(m.RuntimeRoot) || slices.ContainsFunc(m.Included, func(t target) bool { return tooLong(t.Source) || tooLong(t.Member) }) {
+		return invalid("a path in its manifest is too long")
+	}
 	if err := f.compareChecksums(); err != nil {
 		return err
 	}

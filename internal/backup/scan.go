@@ -26,6 +26,8 @@ import (
 const (
 	maxMembers  = 500_000
 	maxName     = 4096
+	maxDepth    = 64
+	maxFolders  = 100_000  // of one Goal
 	maxNames    = 64 << 20 // all names together
 	maxManifest = 128 << 20
 	maxRegistry = 32 << 20
@@ -112,7 +114,7 @@ func checkMember(h *tar.Header) error {
 		sparse = sparse || strings.HasPrefix(key, "GNU.sparse.")
 	}
 	switch {
-	case name == "" || len(name) > maxName || name[0] == '/' || strings.ContainsAny(name, "\\\x00") || slices.Contains(strings.Split(name, "/"), ".."):
+	case name == "" || tooLong(name) || name[0] == '/' || strings.ContainsAny(name, "\\\x00") || slices.Contains(strings.Split(name, "/"), ".."):
 		return invalid("the name of its member %q is absolute, too long, or has .. or a backslash", clip(name))
 	case sparse:
 		return invalid("its member %q is a sparse file", clip(name))
@@ -120,6 +122,10 @@ func checkMember(h *tar.Header) error {
 		return invalid("its member %q is a device or of an unknown type", clip(name))
 	}
 	return nil
+}
+
+func tooLong(name string) bool {
+	return len(name) > maxName || strings.Count(name, "/")+strings.Count(name, `\`) > maxDepth
 }
 
 // local reports whether a name with slashes stays below a folder on this system.

@@ -16,6 +16,8 @@ func init() {
 		failure("hand_over_undone", 3, "This hand-over failed or was aborted, and the Goal is back.", "Preview a new one.").retry(),
 		acceptable("handed_over", "The Goal was handed over, and may be live on another machine.",
 			"Hand it back from there and `restore` that file. Accept only if the file was never restored, or that copy is gone.").or(6).byRecord(),
+		acceptable("runtime_root_lost", "The runtime root that the project's registry names does not exist.",
+			"Mount its disk. Accept only if it is gone for good.").byRecord(),
 		acceptable("commands_in_backup", "The backup has commands that LoopX or an agent would run on this machine.",
 			"Read them in the preview. Accept them only if you trust whoever made the file."),
 	)

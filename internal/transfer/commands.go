@@ -28,6 +28,12 @@ func (x *restore) listCommands() error {
 	if err != nil {
 		return err
 	}
+	for _, file := range staged.Validations { // Python reads more than this program does, such as NaN
+		declared := legacy.Files{Validations: []legacy.LeaseEntry{file}}.Declarations()
+		if !file.Folder && (len(declared) == 0 || declared[0].Command+declared[0].Argv == "") {
+			return hold.Refuse(hold.KindRefused, "backup_invalid", "the command in the backup's validation declaration %.120q cannot be read", file.Name)
+		}
+	}
 	local, _ := legacy.Load(x.f.Place, x.stateFile, nil) // what cannot be read is not known
 	entry := x.here.entry.JSON()
 	if away := x.here.handedOver; away != nil {

@@ -228,10 +228,24 @@ func (x *restore) reconcile() error {
 		x.note("Warning", "adopt can save more commits from the damaged store than the backup has")
 	}
 	if away := d.handedOver; away != nil {
-		if x.history.Identity == away.Store.Identity {
-			x.hold("handed_over", away.Store.Cursor.String(), "this backup was written here, and the Goal may be live where it was handed over to")
-		} else if !x.file.HandOver {
-			x.note("Warning", "this backup is no hand-over: make sure that the machine that wrote it has stopped")
+		at := away.Store.Cursor.String()
+		switch {
+		case x.history.Identity == away.Store.Identity:
+			x.hold("handed_over", at, "this backup was written here, and the Goal may be live where it was handed over to")
+		case !x.file.HandOver:
+			x.hold("handed_over", at, "this backup is no hand-over, so the Goal may still be live on the machine that wrote it")
+		case x.restoredBefore() != nil:
+			x.hold("handed_over", at, "this file ended an earlier hand-over, and the Goal may be live where it went since")
+		}
+	}
+	return nil
+}
+
+// restoredBefore is the record of an earlier restore of the same file here, or nil.
+func (x *restore) restoredBefore() *record.Record {
+	for _, earlier := range record.History(x.f.Folder) {
+		if earlier.State == record.Restored && earlier.SHA256 == x.file.SHA256 {
+			return earlier
 		}
 	}
 	return nil

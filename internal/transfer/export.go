@@ -37,6 +37,9 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 			return done, faultio.RemoveAll(workFolder(r.Backup, idOf("backup", f.Principal, r.OperationID)))
 		}
 	}
+	if Pending(f) {
+		return exportAgain(ctx, f, r)
+	}
 	source, plan, err := planBackup(ctx, f, r)
 	if err != nil {
 		return cutover.Result{}, err
@@ -47,15 +50,48 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	if err := errors.Join(cutover.Held(plan), cutover.SamePlan(plan, r)); err != nil {
 		return cutover.Result{}, err
 	}
+	if done.Facts, err = writeAndPublish(ctx, f, r, source); err != nil {
+		return cutover.Result{}, err
+	}
+	return done, nil
+}
+
+func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, source record.Record) (map[string]string, error) {
 	source.ID, source.OperationID = idOf("backup", f.Principal, r.OperationID), r.OperationID
-	if err = writeBackup(ctx, f, &source); err == nil {
+	err := writeBackup(ctx, f, &source)
+	if err == nil {
 		err = publishBackup(&source)
 	}
 	if err != nil {
-		return cutover.Result{}, errors.Join(err, faultio.RemoveAll(workFolder(source.File, source.ID)))
+		return nil, errors.Join(err, faultio.RemoveAll(workFolder(source.File, source.ID)))
 	}
-	done.Facts = facts(&source)
-	return done, nil
+	return facts(&source), nil
+}
+
+// exportAgain replaces the lost file of a hand-over. It is recorded, so that an abort removes it too.
+func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	var source record.Record
+	result, err := f.Once(ctx, r, cutover.Deed{
+		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
+			source, p, err = planBackup(ctx, f, r)
+			return p, err
+		},
+		Do: func(ctx context.Context, _ cutover.Operation) (result cutover.Result, err error) {
+			away, err := record.Open(f.Folder)
+			if err == nil && away != nil { // else it was taken back meanwhile, and this is a plain backup
+				away.Again = append(away.Again, record.Export{ID: idOf("backup", f.Principal, r.OperationID), OperationID: r.OperationID, File: r.Backup})
+				err = away.Save(f.Folder, record.HandedOver)
+			}
+			if err == nil {
+				result.Facts, err = writeAndPublish(ctx, f, r, source)
+			}
+			return result, err
+		},
+	})
+	if r.Execute && err == nil {
+		result.Next = nil
+	}
+	return result, err
 }
 
 // planBackup verifies the authority, and describes it as a record would. Commits made after the

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -106,7 +107,13 @@ func handOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 			return cutover.Result{}, unfinished(open, err)
 		}
 	}
-	err := publishBackup(open)
+	err := stillFenced(ctx, f, open) // much can happen between a kill and resume
+	if err == nil {
+		err = f.Goal().EndsAsBound(ctx, f.Goal().Live(open.Store, side.AccessUntouched), open.Store)
+	}
+	if err == nil {
+		err = publishBackup(open)
+	}
 	// One frozen Goal makes LoopX's machine-wide commands fail.
 	for _, path := range []string{open.Registry, filepath.Join(f.Place.Root(), registry.Global)} {
 		if err == nil && pathname.Exists(path) {
@@ -166,7 +173,7 @@ func stillFenced(ctx context.Context, f *cutover.Flow, away *record.Record) erro
 		return err
 	case copied || now.Lead != root.ID:
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal in PostgreSQL is owned by %s, and this runtime root is another one or a copy", now.LeadName)
-	case now.Fence != away.FenceID() && away.State == record.HandedOver:
+	case now.Fence != away.FenceID() && away.State != record.Freezing:
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "the Goal in PostgreSQL is no longer fenced by the hand-over; abort returns to it")
 	}
 	return nil
@@ -236,7 +243,7 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	published := open.SHA256 != authority.Digest{}
 	steps := []func() error{
 		func() error { return open.Save(f.Folder, record.TakingBack) },
-		func() error { return removeBackup(open) },
+		func() error { return removeBackups(ctx, open) },
 		func() error { return register(ctx, f, open) },
 		func() error {
 			return locked(ctx, f, open.StateFile, cutover.CommandAbort, func() error { return unfreeze(ctx, f, open) })
@@ -257,16 +264,24 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	return result, unfinished(open, open.Close(f.Folder, record.TakenBack))
 }
 
-func removeBackup(r *record.Record) error {
-	if err := faultio.RemoveAll(workFolder(r.File, r.ID)); err != nil {
-		return err
-	}
-	digest, _, err := side.DigestFile(r.File)
-	if err == nil && digest == r.SHA256 {
-		return atomicfile.Remove(r.File)
-	}
-	if err := faultio.SyncDir(filepath.Dir(r.File)); !errors.Is(err, fs.ErrNotExist) { // a drive that was taken away has nothing to sync
-		return err
+// removeBackups removes each file of a hand-over that is still where it was written.
+func removeBackups(ctx context.Context, r *record.Record) error {
+	for _, written := range append([]record.Export{{ID: r.ID, OperationID: r.OperationID, File: r.File}}, r.Again...) {
+		if err := faultio.RemoveAll(workFolder(written.File, written.ID)); err != nil {
+			return err
+		}
+		file, err := backup.Open(ctx, written.File) // it may be gone, or be another file by now
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil && file.HandOver && file.OperationID == written.OperationID:
+			err = atomicfile.Remove(written.File)
+		default:
+			err = faultio.SyncDir(filepath.Dir(written.File))
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a drive may have been taken away
+			return err
+		}
 	}
 	return nil
 }

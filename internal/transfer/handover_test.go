@@ -59,13 +59,18 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 			write(t, filepath.Join(laptop.place.Root(), "goals", "shop", "rollout-event-log.jsonl"), "longer\n")
 			want, _ := laptop.live()
 
-			must(t, old.restore(laptop.export(true)))
+			old.held(laptop.export(false), "handed_over:5") // the laptop has not stopped
+			back := laptop.export(true)
+			must(t, old.restore(back))
 			if got, _ := old.live(); !slices.Equal(got, want) || len(got) != 6 {
 				t.Errorf("it came back with\n%q, want\n%q", got, want)
 			}
 			if !strings.Contains(read(t, old.stateFile()), "on the road") || read(t, old.place.Root(), "goals", "shop", "rollout-event-log.jsonl") != "longer\n" {
 				t.Error("the prose or the log of the other machine did not come back")
 			}
+			old.export(true)
+			old.held(back, "handed_over:6") // that file is spent
+			must(t, old.do(abort, "handed_over:6"))
 			must(t, old.commit("home-again"))
 		})
 	}
@@ -76,6 +81,7 @@ func TestTakingBackNeedsTheHoldAndRemovesTheFile(t *testing.T) {
 	m := withShop(t)
 	before := read(t, m.options.Registry)
 	file := m.export(true)
+	must(t, m.do(migrate.Request{Command: migrate.Export, Backup: file + ".again"}))
 	must(t, m.do(abort, "handed_over:4"))
 	must(t, m.commit("back"))
 	if left, err := os.ReadDir(filepath.Dir(file)); err != nil || len(left) > 0 || read(t, m.options.Registry) != before {

@@ -149,7 +149,7 @@ func (in installation) register(ctx context.Context) error { return register(ctx
 func register(ctx context.Context, f *cutover.Flow, r *record.Record) error {
 	return registry.Edit(ctx, r.Registry, f.LockWait, func(project *registry.Registry) {
 		named := pathname.Resolve(project.Root(), projectOf(r.Registry))
-		if !pathname.Same(named, f.Place.Root()) && (named != "" || r.Command == CommandRestore) {
+		if !pathname.Same(named, f.Place.Root()) && !hasOthers(*project, r.GoalID) && (named != "" || r.Command == CommandRestore) {
 			project.SetRoot(f.Place.Root())
 		}
 		project.Put([]byte(r.Entry))

@@ -86,13 +86,8 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 		return "", err
 	}
 	named := pathname.Resolve(r.Root(), at.Project)
-	if named != "" && !pathname.Exists(named) {
-		writtenHere := slices.ContainsFunc(r.IDs(), func(id string) bool {
-			return pathname.Same(pathname.Resolve(r.Entry(id).Text("repo"), at.Project), at.Project)
-		})
-		if given != "" || !writtenHere || !pathname.Exists(filepath.Dir(named)) {
-			named = ""
-		}
+	if named != "" && !pathname.Exists(named) && (given != "" || !writtenHere(r, at.Project) || !pathname.Exists(filepath.Dir(named))) {
+		named = ""
 	}
 	switch {
 	case named != "" && given != "" && !pathname.Same(named, given):
@@ -109,6 +104,32 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 		root = filepath.Join(around.Home, ".loopx")
 	}
 	return pathname.Resolve(root, ""), err
+}
+
+// writtenHere tells a registry of this project from one that was copied from another path.
+func writtenHere(r registry.Registry, project string) bool {
+	return slices.ContainsFunc(r.IDs(), func(id string) bool {
+		return pathname.Same(pathname.Resolve(r.Entry(id).Text("repo"), project), project)
+	})
+}
+
+func hasOthers(r registry.Registry, id string) bool {
+	return slices.ContainsFunc(r.IDs(), func(other string) bool { return other != id })
+}
+
+// checkRoot refuses to move the project's other Goals to another runtime root. It reports whether
+// the project's own root is missing: that may be a disk that is not mounted.
+func checkRoot(at fence.Registration, place authority.Place) (missing bool, err error) {
+	r, err := readRegistry(at.Path)
+	named := pathname.Resolve(r.Root(), at.Project)
+	if err != nil || named == "" {
+		return false, err
+	}
+	if !pathname.Same(named, place.Root()) && hasOthers(r, place.GoalID()) {
+		return false, hold.Refuse(hold.KindRefused, "two_runtime_roots", "the project's other Goals use the runtime root %s; "+
+			"make it available, or correct common_runtime_root in the registry", named)
+	}
+	return !pathname.Exists(named) && writtenHere(r, at.Project), nil
 }
 
 // readRegistry leaves it to package fence to say what is wrong with a registry.

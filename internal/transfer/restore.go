@@ -34,6 +34,8 @@ type restore struct {
 	goal backup.Goal
 	plan cutover.Plan
 
+	rootMissing bool
+
 	stage    backup.Stage
 	contents backup.Contents
 	history  history
@@ -56,6 +58,10 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 		return cutover.Result{}, hold.Refuse(hold.KindUsage, "registry_required", "restore needs the project's registry: run it in the project's folder")
 	}
 	x := &restore{f: f, r: r, file: file, id: idOf("restore", f.Principal, r.OperationID)}
+	var err error
+	if x.rootMissing, err = checkRoot(f.Registration, f.Place); err != nil { // before once makes the root
+		return cutover.Result{}, err
+	}
 	result, err := x.once(ctx, cutover.Deed{
 		Found: func(ctx context.Context, op cutover.Operation) (result *cutover.Result, err error) {
 			x.open, result, err = begun(ctx, f, op, x.id)
@@ -129,6 +135,9 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	x.plan = newPlan(x.f, x.r)
 	x.plan.Source = cutover.PlanSide{Kind: kindBackup, Place: x.file.SHA256.String()}
 	x.plan.Target = cutover.PlanSide{Kind: authority.KindSQLite, Place: cutover.Target{Path: x.f.Registration.Path}.Place()}
+	if x.rootMissing {
+		x.hold("runtime_root_lost", x.goal.ID, "the runtime root that the project's registry names does not exist; if it is only unmounted, the Goal may be healthy there")
+	}
 	if err := x.examine(ctx, open); err != nil {
 		return err
 	}
@@ -237,10 +246,8 @@ func (x *restore) describe() {
 	if x.contents.Links > 0 {
 		x.note("Warning", "the restore leaves out "+screen.Count(x.contents.Links, "link")+" among the Goal's files")
 	}
-	for _, earlier := range record.History(x.f.Folder) {
-		if earlier.State == record.Restored && earlier.SHA256 == x.file.SHA256 {
-			x.note("Warning", "this file was already restored here on "+earlier.At.Format("2006-01-02"))
-		}
+	if earlier := x.restoredBefore(); earlier != nil {
+		x.note("Warning", "this file was already restored here on "+earlier.At.Format("2006-01-02"))
 	}
 	x.note("Unknown", "whether the Goal had later commits or is live elsewhere; two copies cannot be merged")
 

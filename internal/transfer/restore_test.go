@@ -114,6 +114,7 @@ func TestDamagedHistoriesAreRefused(t *testing.T) {
 		"capture":      all.Replace(shopCapture, "Write the manual", "Write the manuel").Pack(t),
 		"raw store":    all.Without("authority-captures").Replace(".sqlite", "add-docs", "add-dogs").Pack(t),
 		"no database":  all.Without("authority-captures").Replace(".sqlite", "SQLite format", "SQLite formal").Pack(t),
+		"declaration":  all.Replace("todo-validation-declarations", `"goal_id"`, `"x": NaN, "goal_id"`).Pack(t),
 		"short":        archive[:len(archive)-200],
 		"another Goal": all.Without(shopCapture).With(backuptest.File("authority-captures/"+shopCapture, string(all.Content(t, "ff3f/authority.jsonl")))).Pack(t),
 	} {
@@ -285,7 +286,22 @@ func TestTheStateFileAloneRevealsLostCommits(t *testing.T) {
 	file := m.export(false)
 	write(t, m.stateFile(), strings.ReplaceAll(read(t, m.stateFile()), ":4 records", ":9 records"))
 	must(t, os.RemoveAll(m.place.Root()))
-	m.held(file, "commits_missing:4")
+	m.held(file, "commits_missing:4", "runtime_root_lost:shop")
+	must(t, m.restore(file, "commits_missing:4", "runtime_root_lost:shop"))
+}
+
+func TestATodoOnlyInAnOlderStateFileIsAHold(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, "shop")
+	write(t, m.stateFile(), fixture.BakeryState)
+	m.held(saved(t, backuptest.State), "commands_in_backup", "commits_missing:4")
+}
+
+func TestOtherGoalsKeepTheirRuntimeRoot(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, "shop")
+	write(t, m.options.Registry, `{"common_runtime_root": "../unmounted/loopx", "goals": [{"id": "other", "repo": "."}]}`)
+	refused(t, m.restore(saved(t, backuptest.State), "commands_in_backup"), "two_runtime_roots")
 }
 
 func TestARestoreClosesTheManifest(t *testing.T) {

@@ -33,16 +33,18 @@ func (x *restore) chooseState() error {
 		return err
 	}
 	here := x.here.state
+	lost := legacy.Unknown(here, x.history.head)
+	if len(lost) > 0 && !slices.ContainsFunc(x.plan.Holds, func(h hold.Hold) bool { return h.Code == hold.CommitsMissing || h.Code == hold.OtherCommits }) {
+		x.hold(hold.CommitsMissing, x.history.End.Cursor.String(), fmt.Sprintf("the state file has %d Todo(s) that the backup lacks, such as %s", len(lost), lost[0]))
+	}
 	switch {
 	case here != nil && (staged == nil || x.here.handedOver == nil && shownCursor(here) >= shownCursor(staged)):
 		x.state = here
 		x.note("Prose", "stays as it is in the project's state file")
-		lost := legacy.Unknown(here, x.history.head)
-		if len(lost) > 0 && !slices.ContainsFunc(x.plan.Holds, func(h hold.Hold) bool { return h.Code == hold.CommitsMissing || h.Code == hold.OtherCommits }) {
-			x.hold(hold.CommitsMissing, x.history.End.Cursor.String(), fmt.Sprintf("the state file has %d Todo(s) that the backup lacks, such as %s", len(lost), lost[0]))
-		}
 	case staged != nil:
-		x.state = staged
+		if x.state = staged; here != nil {
+			x.note("Prose", "comes from the backup, which is newer than the project's state file")
+		}
 	default:
 		x.state = []byte(blankState)
 	}

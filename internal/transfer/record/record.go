@@ -70,10 +70,19 @@ type Record struct {
 	StateFile string `json:"state_file"`
 	// Global says that the Goal belongs in the machine's registry too.
 	Global bool `json:"global"`
+	// Again are the later exports of a Goal that was handed over. Each is recorded before it is written.
+	Again []Export `json:"exported_again,omitempty"`
 	// Replaces is a digest of what a restore found here.
 	Replaces string `json:"replaces,omitempty"`
 	// Ends is the id of the hand-over that a restore ends.
 	Ends string `json:"ends,omitempty"`
+}
+
+// Export is a further file of a hand-over.
+type Export struct {
+	ID          string `json:"id"`
+	OperationID string `json:"operation_id"`
+	File        string `json:"file"`
 }
 
 // FenceID names the frozen selector and the fence in the store.
