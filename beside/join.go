@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
-	"github.com/loopx-project/loopx-migrate/internal/registryedit"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -160,8 +160,8 @@ func (a *adoption) joined(ctx context.Context, op cutover.Operation) error {
 	if err := a.led(ctx, ref, func(led side.Led) error { return led.Use(ctx, true) }); err != nil {
 		return err
 	}
-	if registry := a.f.Registration.Path; registry != "" {
-		if err := registryedit.DropStorageTarget(ctx, registry, a.f.Place.GoalID(), a.f.LockWait); err != nil {
+	if path := a.f.Registration.Path; path != "" {
+		if err := registry.DropStorageTarget(ctx, path, a.f.Place.GoalID(), a.f.LockWait); err != nil {
 			return err
 		}
 	}

@@ -34,7 +34,6 @@ var layers = []layer{
 	{"internal/storename", "authority", "the spellings of the kinds of stores"},
 	{"internal/loopx", nouns + base + "legacy fence", "what each LoopX release can use, and how to run one"},
 	{"internal/loopx/check", nouns + base + "manifest fence hold side internal/loopx internal/gateway", "compares LoopX's answers with a store, and knows no migration step"},
-	{"internal/registryedit", base, "changes one key of LoopX's registry, under LoopX's locks"},
 	{"internal/gateway", nouns + base + "internal/systemd internal/writable legacy manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
 	{"internal/sharing", nouns + "fence hold side cutover beside goals internal/gateway internal/loopx", "invite, revoke and join, by the flow's protocol"},
 	{"internal/sharedgoal", nouns + base + "manifest fence side internal/gateway internal/screen", "what a host lacks to work on a shared Goal"},
@@ -75,7 +74,7 @@ var layers = []layer{
 	{"position", "authority manifest fence hold parity", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
 	{"side", nouns + base + sources + "internal/damage manifest fence bootstrap parity export hold", "what a kind of store does on the line, without knowing who walks it"},
 	{"cutover", nouns + base + sources + "internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
-	{"beside", nouns + base + sources + "internal/reconcile internal/registryedit manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
+	{"beside", nouns + base + sources + "internal/reconcile internal/registry manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
 	{"follow", nouns + base + "manifest bootstrap hold side cutover", "keeps a copy close behind a live source: it goes by the record that the flow keeps, and moves no authority"},
 	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness", "runs the flow and changes nothing about it"},
 

@@ -1,14 +1,18 @@
-package registryedit
+package registry
 
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
 
 func TestOnlyTheStorageTargetOfThatGoalGoes(t *testing.T) {
 	const other = `{"id": "other", "coordination": {"storage_target": 1}}`
+	// The file is indented as LoopX does it; keys, their order and the spelling of values stay.
+	words := func(text string) []string { return strings.Split(strings.Join(strings.Fields(text), ""), ",") }
 	for before, after := range map[string]string{
 		`{"storage_target": {"a": [1]}}`:                     `{}`,
 		`{"storage_target": {} , "z": "\u00e9,"}`:            `{ "z": "\u00e9,"}`,
@@ -27,7 +31,7 @@ func TestOnlyTheStorageTargetOfThatGoalGoes(t *testing.T) {
 		if err := DropStorageTarget(t.Context(), path, "shop", time.Second); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := os.ReadFile(path); err != nil || string(got) != registry(after) {
+		if got, err := os.ReadFile(path); err != nil || !slices.Equal(words(string(got)), words(registry(after))) {
 			t.Errorf("%s became %s (%v)", before, got, err)
 		}
 	}
