@@ -176,6 +176,8 @@ func (x examination) blocked(f writable.Finding) {
 	}
 	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
 	x.advise(f.Remedy, Request{Command: "status"})
+	last := len(x.Next) - 1 // the obstacle would stop the other steps too
+	x.Next = append([]Way{x.Next[last]}, x.Next[:last]...)
 }
 
 // advise replaces the next steps of a Goal at rest. Those of an open migration or a damaged store come first.

@@ -72,7 +72,7 @@ func TestPlatformLocksExcludeBothWays(t *testing.T) {
 	must(t, os.WriteFile(marker, fmt.Appendf(nil, `{"pid":%d,"token":"loopx"}`, os.Getpid()), 0o600))
 	g.expect(g.exec(g.preview(g.cutover("--lock-timeout=50ms")...)...), 7, "lock_timeout", "marker")
 	must(t, os.Chtimes(marker, time.Time{}, time.Now().Add(-time.Minute)))
-	g.status(6, "BLOCKED", "a lock keeps agents", filepath.Base(marker))
+	g.status(6, "BLOCKED", "agents cannot work", filepath.Base(marker))
 	must(t, os.Remove(marker))
 
 	stall := g.gate(selector, 1)
