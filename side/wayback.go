@@ -61,7 +61,7 @@ func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, er
 			return err
 		}
 		limit, size := g.Stores.JournalLimit(), m.Source.Bytes+each*int64(head.Cursor-m.Source.Cursor)
-		room = Room{Commits: max(0, (limit-size)/each), Full: int(min(100, 100*size/limit))}
+		room = Room{Commits: max(0, (limit-size)/each), Full: int(min(100, 100*size/max(limit, 1)))}
 		return nil
 	})
 	return room, err
