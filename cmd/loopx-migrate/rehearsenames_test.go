@@ -84,8 +84,8 @@ func TestRehearseOnServersUnderOtherNames(t *testing.T) {
 			t.Errorf("production by %s, copies by the socket: %s", name, got)
 		}
 	}
-	hostaddr := names["the socket"] + "&hostaddr=127.0.0.1" // which the driver does not know and the server refuses
-	if got := serverRefused(t, program, flags, 7, hostaddr, names["the socket"]); got != "production_unreachable" {
+	hostaddr := names["the socket"] + "&hostaddr=127.0.0.1" // which the driver does not know
+	if got := serverRefused(t, program, flags, 2, hostaddr, names["the socket"]); got != "store_url_invalid" {
 		t.Errorf("production by hostaddr: %s", got)
 	}
 	t.Setenv("PGHOST", s.Socket())
