@@ -23,7 +23,11 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastLook, stop) })()
-	s, unseen := f.status(looking, result.LoopX)
+	checked := result.LoopX
+	if result.Plan != nil {
+		checked = nil // it is about the store after the move
+	}
+	s, unseen := f.status(looking, checked)
 	h := s.Health
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
 		// A step that leaves a migration open keeps its next step, and a finished move its rollback.

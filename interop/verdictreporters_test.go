@@ -51,6 +51,13 @@ var reporters = []struct {
 		return healthIn(a, firstGoal(a))
 	}},
 	{"a refusal", ownExit, func(s *scene) reading { return s.screen("--goal-id", goalID, "rebind") }},
+	{"a blocked preview", ownExit, func(s *scene) reading {
+		to := "--to=sqlite:"
+		if s.store == "sqlite" {
+			to = "--to=file:"
+		}
+		return s.screen("--goal-id", goalID, "cutover", to, "--require-rehearsal")
+	}},
 	{"the API", asStatus, apiStatus},
 	{"the evidence report", ownExit, evidenceReport},
 }

@@ -24,6 +24,7 @@ import (
 // scene is a Goal that LoopX made and this program moved, with the surroundings of its agents.
 type scene struct {
 	*desk
+	store  string
 	search string // PATH, behind LoopX's directory
 	env    []string
 	server *sharedServer
@@ -33,7 +34,7 @@ type scene struct {
 func newScene(t *testing.T, c condition) *scene {
 	root, err := filepath.EvalSymlinks(t.TempDir())
 	must(t, err)
-	s := &scene{desk: &desk{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}, search: os.Getenv("PATH")}
+	s := &scene{desk: &desk{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}, store: c.store, search: os.Getenv("PATH")}
 	if c.code == "no_space" {
 		s.mounted(root, unix.Mount("tmpfs", root, "tmpfs", 0, "size=32m,nr_inodes=500"))
 	}

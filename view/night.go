@@ -176,7 +176,7 @@ func (n Night) lines(commands []string) []string {
 		found = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", command(running), running.PID)
 	} else if n.health.Joined {
 		found = "Another host serves the Goal, and only that host can move it or back it up."
-	} else if n.p.Live() && n.word == wordBlocked && n.p.Walk == position.WalkStanding {
+	} else if n.p.Live() && !n.health.Live && n.word == wordBlocked && n.p.Walk == position.WalkStanding {
 		found = "The Goal is in " + n.p.Leading().Kind.Called() + "."
 	}
 	if n.p.Complete() {
