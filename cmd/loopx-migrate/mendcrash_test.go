@@ -15,7 +15,7 @@ import (
 var mends = []struct{ happened, command string }{
 	{"selection-gone", "resume"}, {"record-behind", "resume"}, {"back-record-older", "resume"},
 	{"record-before-freeze", "resume"}, {"fence-without-record", "abort"}, {"record-gone", "abort"},
-	{"found-wrong", "abort"}, {"found-wrong-with-commits", "abort"}, {"back-found-wrong", "abort"},
+	{"found-wrong", "abort"}, {"found-wrong-with-commits", "adopt"}, {"back-found-wrong", "abort"},
 	{"rows-gone", "rollback"},
 }
 
@@ -61,7 +61,11 @@ func (p mishap) mended(t *testing.T, from leftover, command string) (*operator, 
 	p.done(o)
 	for _, way := range o.paste(o.line("status")).Ways {
 		if commandIn(way.Argv) == command {
-			return o, o.paste(way.Argv).Next.Argv
+			line := o.paste(way.Argv).Next.Argv
+			if !slices.Contains(line, "--execute") { // it accepts a hold
+				line = o.paste(line).Next.Argv
+			}
+			return o, line
 		}
 	}
 	t.Fatalf("status prints no %s", command)
