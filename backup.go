@@ -28,10 +28,7 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, typed(err)
 	}
-	if o.Surroundings == nil {
-		o.Surroundings = goals.Environment
-	}
-	around, err := o.Surroundings()
+	around, err := o.look()
 	if err != nil {
 		return nil, typed(err)
 	}

@@ -75,9 +75,9 @@ func ExampleProgress() {
 	defer func() { check(os.RemoveAll(dir)) }()
 
 	var signs atomic.Int64 // the callback may run on several goroutines
-	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(dir, "runtime"), LoopX: "none",
-		Progress: func(migrate.Progress) { signs.Add(1) }})
+	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(dir, "runtime"), LoopX: "none"})
 	check(err)
+	goal.OnProgress = func(migrate.Progress) { signs.Add(1) }
 	plan, err := goal.Preview(context.Background(), migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, MaxStall: time.Minute})
 	check(err)
 	_, err = goal.Execute(context.Background(), plan)

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -57,10 +58,15 @@ type Options struct {
 	SkipLoopXCheck bool
 	// LockTimeout limits the wait for each lock. The default is 30 seconds.
 	LockTimeout time.Duration
-	// Progress, if set, is called while a command reads, copies or compares.
-	Progress func(Progress)
-	// Surroundings replaces this process's working directory, home and LOOPX_REGISTRY.
-	Surroundings goals.Looking
+	// Surroundings, if set, replaces this process's working directory, home and LOOPX_REGISTRY.
+	Surroundings *fence.Surroundings
+}
+
+func (o Options) look() (fence.Surroundings, error) {
+	if o.Surroundings == nil {
+		return goals.Environment()
+	}
+	return *o.Surroundings, nil
 }
 
 // Progress is a sign of life of a command: Act says what it does, and Done of Total rows how far it is.
@@ -74,6 +80,8 @@ type Goal struct {
 	Flow *cutover.Flow
 	// Found is where [Open] found the Goal, with LoopX's defaults filled in.
 	Found goals.Choice
+	// OnProgress, if set, is called while a command reads, copies or compares.
+	OnProgress func(Progress)
 	// OnWait, if set, is told which leases a request with Wait is waiting for.
 	OnWait func(message string)
 	// OnFollow, if set, receives the progress of an import with Follow.
@@ -105,10 +113,7 @@ func Open(o Options) (*Goal, error) {
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, typed(err)
 	}
-	if o.Surroundings == nil {
-		o.Surroundings = goals.Environment
-	}
-	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.Surroundings)
+	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.look)
 	if err != nil {
 		return nil, typed(err)
 	}
@@ -129,7 +134,7 @@ func Open(o Options) (*Goal, error) {
 func At(home goals.Home, o Options) *Goal {
 	return &Goal{Flow: &cutover.Flow{
 		Place: home.Place, Folder: manifest.Open(home.Place), Registration: home.Registration,
-		Stores: store.Remembering(), Clock: time.Now, Watch: o.Progress, Program: build.Environment().Build(),
+		Stores: store.Remembering(), Clock: time.Now, Program: build.Environment().Build(),
 		LockWait:  cmp.Or(o.LockTimeout, 30*time.Second),
 		Principal: manifest.Principal(), Actor: o.Actor, Server: pgurl.Conceal(o.Postgres), Tenant: o.Tenant,
 		LoopX: &loopx.Installation{Program: o.LoopX, SkipCheck: o.SkipLoopXCheck, AdmitsSQLite: sqlitestore.AdmittedByLoopX},

@@ -89,6 +89,9 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 // connect returns a copy of the flow for one command, with a pool of connections that release closes.
 func (g *Goal) connect() (_ *cutover.Flow, release func()) {
 	flow := *g.Flow
+	if g.OnProgress != nil {
+		flow.Watch = g.OnProgress
+	}
 	opener, is := flow.Stores.(store.Opener)
 	if !is {
 		return &flow, func() {}

@@ -19,7 +19,7 @@ type State struct {
 	// PositionID is the stable identifier of Position.
 	PositionID string `json:"position_id,omitempty"`
 	// Health says whether agents can work; Live only whether the store accepts writes.
-	Health cutover.Health `json:"health"`
+	Health *cutover.Health `json:"health"`
 }
 
 // Closed reports whether a Goal is there and takes no writes.
@@ -41,7 +41,7 @@ func Look(ctx context.Context, ids []string, flows Flows) (found []State, err er
 		} else if s, _ = flow.Status(ctx); ctx.Err() != nil { // its Health has any other error
 			return nil, ctx.Err()
 		}
-		one := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Health.Live, Health: s.Health}
+		one := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Health.Live, Health: &s.Health}
 		switch {
 		case s.State == "":
 			one.State, one.Position, one.PositionID = s.Health.Reason, "unknown", "unknown"

@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -12,7 +13,7 @@ import (
 func Goals(found []goals.State) screen.Table {
 	b := screen.Table{Title: "GOALS", Head: []string{"goal", "store", "agents can work", "reason"}}
 	for _, one := range found {
-		h := one.Health
+		h := cmp.Or(one.Health, &cutover.Health{})
 		reason := h.Reason
 		if err := h.Err(); err != nil {
 			reason = cmp.Or(reason, hold.AsRefusal(err).Reason)

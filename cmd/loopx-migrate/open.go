@@ -26,8 +26,7 @@ func (e *env) open(g globals) (goal *migrate.Goal, err error) {
 		e.goal = e.equip(g, migrate.At(home, g.options()))
 		return e.goal, nil
 	}
-	o := g.options()
-	o.GoalID, o.Registry, o.RuntimeRoot, o.StateFile, o.Surroundings = g.GoalID, g.Registry, g.RuntimeRoot, g.StateFile, e.surroundings
+	o := e.locating(g)
 	goal, err = migrate.Open(o)
 	if err == nil && g.LoopX && goal.Found.Registry == "" {
 		return nil, usage(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the goal through it")
@@ -99,6 +98,16 @@ func (e *env) flowAt(g globals, h goals.Home) *cutover.Flow {
 
 func (g globals) options() migrate.Options {
 	return migrate.Options{Postgres: g.postgres, Tenant: g.tenant, Actor: g.actor, LockTimeout: g.lockTimeout}
+}
+
+// locating are the options with what the flags and the environment say of the Goal's place.
+func (e *env) locating(g globals) migrate.Options {
+	o := g.options()
+	o.GoalID, o.Registry, o.RuntimeRoot, o.StateFile = g.GoalID, g.Registry, g.RuntimeRoot, g.StateFile
+	if around, err := e.surroundings(); err == nil { // else the API reports it, if a default is needed
+		o.Surroundings = &around
+	}
+	return o
 }
 
 // equip gives a Goal what the commands of this process share, and its progress display.

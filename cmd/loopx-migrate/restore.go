@@ -28,8 +28,7 @@ func (e *env) restoreCommand() *cli.Command {
 
 func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	r.Backup = pathname.Expand(strings.TrimPrefix(strings.TrimPrefix(c.Args().First(), backupScheme), archiveScheme))
-	o := g.options()
-	o.GoalID, o.Registry, o.RuntimeRoot, o.StateFile, o.Surroundings = g.GoalID, g.Registry, g.RuntimeRoot, g.StateFile, e.surroundings
+	o := e.locating(g)
 	goal, err := migrate.OpenBackup(ctx, r.Backup, o)
 	if err != nil {
 		return nil, err

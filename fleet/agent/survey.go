@@ -109,7 +109,7 @@ func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool)
 		return one, false
 	}
 	if found.Live && found.State != "unfinished" {
-		return judged(one, found.Health), false
+		return judged(one, *cmp.Or(found.Health, &child.Health{})), false
 	}
 	status := g.With(inTime).Run(ctx, "status")
 	return described(one, status), status.Frozen()

@@ -83,13 +83,13 @@ func (m *Migration) Moved(operation string) bool {
 
 // Goal is one of a registry or a runtime root.
 type Goal struct {
-	ID         string `json:"goal_id"`
-	Authority  string `json:"authority"`
-	State      string `json:"state"`
-	Live       bool   `json:"live"`
-	Position   string `json:"position"`
-	PositionID string `json:"position_id"`
-	Health     Health `json:"health"`
+	ID         string  `json:"goal_id"`
+	Authority  string  `json:"authority"`
+	State      string  `json:"state"`
+	Live       bool    `json:"live"`
+	Position   string  `json:"position"`
+	PositionID string  `json:"position_id"`
+	Health     *Health `json:"health"`
 }
 
 // Health is loopx-migrate's answer to "can agents work?". Earlier releases give none.
