@@ -4,7 +4,9 @@
 
 /** @typedef {{todo_id: string, owner: string, status: string, version: number}} Lease */
 /** @typedef {{leases?: Lease[]}} State */
-/** @typedef {{status: string, reason_code?: string, reason?: string, conflict_kind?: string, head?: State}} Answer */
+/** @typedef {{status: string, reason_code?: string, reason?: string, conflict_kind?: string, head?: State, prefetched?: Prefetched[]}} Answer */
+/** @typedef {{method: string, answer: Answer}} Prefetched */
+/** @typedef {{goal_id: string, operation_id?: string, [field: string]: unknown}} Fields */
 /** @typedef {{goal_id: string, tenant_id: string, store_identity: string}} Selection */
 /** @typedef {{sent: boolean, answer?: Answer, problem?: string}} Exchange */
 /** @typedef {(...args: any[]) => any} AnyFunction */
@@ -16,6 +18,7 @@
  * @property {Set<string>} foreign lease owners who are not registered on this host
  * @property {boolean} repeat it lost a collision or met a freeze
  * @property {boolean} written a commit was applied, or may have been
+ * @property {{asked: Fields, prefetched: Prefetched[]}} [last] the last call sent, and the answers that came with its own
  */
 
 const PACKAGE = "/loopx/control_plane/";
@@ -149,14 +152,33 @@ async function ask(method, fields) {
 }
 
 /**
+ * Takes the answer that the service sent ahead for exactly this call; see prefetch.go.
+ * @param {Attempt | undefined} attempt
+ * @param {string} method
+ * @param {Fields} fields
+ */
+function takePrefetched(attempt, method, fields) {
+  if (!attempt?.last) return undefined;
+  const {asked, prefetched} = attempt.last;
+  const same = prefetched[0]?.method === method && asked.goal_id === fields.goal_id &&
+    (method === "load" || asked.operation_id === fields.operation_id);
+  return same ? prefetched.shift()?.answer : undefined;
+}
+
+/**
  * Calls a store method, and waits while the Goal is frozen or the gateway busy. Neither wrote anything.
  * @param {string} method
- * @param {object} fields
+ * @param {Fields} fields
  * @returns {Promise<Answer>}
  */
 async function call(method, fields) {
+  const attempt = method === "identity" ? undefined : attempts?.getStore();
+  const known = takePrefetched(attempt, method, fields);
+  if (known) return known;
+  const prefetch = attempt && (method === "commit" || !attempt.last);
   for (const until = waitUntil(); ; await sleep(POLL_MS)) {
-    const answer = await ask(method, fields);
+    const {prefetched = [], ...answer} = await ask(method, {...fields, prefetch});
+    if (attempt) attempt.last = {asked: fields, prefetched};
     if (!["goal_frozen", "gateway_busy"].includes(answer.reason_code ?? "") || performance.now() >= until) return answer;
   }
 }
@@ -165,7 +187,7 @@ async function call(method, fields) {
 const activeLeases = (state) => Array.isArray(state?.leases) ? state.leases.filter((lease) => lease?.status === "active") : [];
 
 /**
- * @param {object} goal
+ * @param {Fields} goal
  * @param {{next_projection?: State}} request
  * @returns {Promise<Answer>}
  */

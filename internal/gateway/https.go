@@ -226,13 +226,20 @@ func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked reque
 	case "load":
 		answer, err = load(ctx, g)
 	case "receipt":
-		answer, err = receipt(ctx, g, asked.arguments)
+		if asked.wantsPrefetch() {
+			answer, err = receiptWithHead(ctx, g, asked.arguments)
+		} else {
+			answer, err = receipt(ctx, g, asked.arguments)
+		}
 	case "commit":
 		var applied authority.Applied
 		if err = checkClock(c.skew); err == nil {
 			applied, err = g.commit(ctx, c, commitOf(asked.arguments))
 		}
 		answer = reply("applied").at(applied.Cursor, applied.Revision)
+		if err == nil && asked.wantsPrefetch() {
+			answer = withReceipt(ctx, g, answer, asked.arguments)
+		}
 	case "describe":
 		return asked, g.answerDescribe(ctx, out, c)
 	case "check":

@@ -1,0 +1,51 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+)
+
+// A LoopX write calls receipt, load, receipt, commit and receipt, one after the other. On request
+// the service sends the answers to the calls that follow along with the first receipt and with the
+// commit, which saves three round trips. The hook uses each once, in order, within that write.
+
+func (r request) wantsPrefetch() bool { return string(r.arguments["prefetch"]) == "true" }
+
+// prefetched is the answer to a call that has not been made yet.
+func prefetched(method string, answer object) []byte {
+	return append(object("{").text("method", method).raw("answer", append(answer, '}')), '}')
+}
+
+func (o object) prefetch(answers ...[]byte) object {
+	o = o.raw("prefetched", []byte("["))
+	for i, answer := range answers {
+		if i > 0 {
+			o = append(o, ',')
+		}
+		o = append(o, answer...)
+	}
+	return append(o, ']')
+}
+
+// receiptWithHead reads the head before the receipt. LoopX's second receipt call exists to notice
+// an operation that the loaded head already contains, so it must not be older than the head.
+func receiptWithHead(ctx context.Context, store reader, arguments canonical.Map) (object, error) {
+	head, unloaded := load(ctx, store)
+	answer, err := receipt(ctx, store, arguments)
+	if unloaded != nil || !errors.Is(err, authority.ErrMissing) {
+		return answer, err
+	}
+	return reply("missing").prefetch(prefetched("load", head), prefetched("receipt", reply("missing"))), nil
+}
+
+// withReceipt reads back the receipt of an applied commit. If that fails, the host asks for it.
+func withReceipt(ctx context.Context, store reader, applied object, arguments canonical.Map) object {
+	found, err := receipt(ctx, store, arguments)
+	if err != nil {
+		return applied
+	}
+	return applied.prefetch(prefetched("receipt", found))
+}
