@@ -21,14 +21,15 @@ type line struct {
 // parseLine reads one line and proves its digest, which covers the values whatever
 // their spelling.
 func parseLine(source []byte) (*line, error) {
-	text, err := canonical.Append(nil, source)
+	text, err := canonical.Append(make([]byte, 0, len(source)), source)
 	if err != nil {
 		return nil, ofJSON("", err)
 	}
 	if canonical.Kind(text) != canonical.Object {
 		return nil, violation("", "the line is no object")
 	}
-	l := &line{source: source}
+	most := len(members["transaction"]) + 1
+	l := &line{source: source, keys: make([]string, 0, most), values: make([][]byte, 0, most)}
 	body := newSignature()
 	for key, value := range canonical.Members(text) {
 		l.keys, l.values = append(l.keys, key), append(l.values, value)

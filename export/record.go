@@ -78,22 +78,30 @@ func (r *record) end(digest authority.Digest) {
 type signature struct {
 	sum   hash.Hash
 	after bool
+	// buffer spares an allocation for each member.
+	buffer [128]byte
 }
 
 func newSignature() *signature { return &signature{sum: sha256.New()} }
 
-func (s *signature) json(key string, value []byte) {
+// member begins a member in the buffer.
+func (s *signature) member(key string) []byte {
 	opening := byte('{')
 	if s.after {
 		opening = ','
 	}
 	s.after = true
-	s.sum.Write(canonical.AppendString([]byte{opening}, key))
-	s.sum.Write([]byte{':'})
+	return append(canonical.AppendString(append(s.buffer[:0], opening), key), ':')
+}
+
+func (s *signature) json(key string, value []byte) {
+	s.sum.Write(s.member(key))
 	s.sum.Write(value)
 }
 
-func (s *signature) string(key, value string) { s.json(key, canonical.AppendString(nil, value)) }
+func (s *signature) string(key, value string) {
+	s.sum.Write(canonical.AppendString(s.member(key), value))
+}
 
 func (s *signature) digest() (d authority.Digest) {
 	if !s.after {
