@@ -53,7 +53,7 @@ func plannedMove(t *testing.T, move, source string) (dir string, g, line []strin
 		}
 		g = []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=cut-goal", "--loopx=none", "--state-file=" + filepath.Join(dir, "STATE.md")}
 		words = append(words, "--writers-stopped", "--handoff-mode=soft_claim")
-		back = append(back, "--accept=legacy_read_only_in_loopx_2_1", "--accept=receipts_not_replayable", "--accept=handoff_mode_differs", "--owner=ops", "--reason=a test")
+		back = append(back, "--accept=legacy_read_only_in_loopx_2_1", "--owner=ops", "--reason=a test")
 	}
 	if move == "rollback" {
 		execute(t, 0, with(g, words...)...)

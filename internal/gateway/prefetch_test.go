@@ -15,7 +15,7 @@ func TestPrefetchedAnswersEqualThoseOfSeparateCalls(t *testing.T) {
 		t.Helper()
 		var want []any
 		for _, method := range methods {
-			want = append(want, map[string]any{"method": method, "answer": map[string]any(r.ask(method))})
+			want = append(want, map[string]any{"method": method, "answer": r.ask(method)})
 		}
 		if got, _ := answer["prefetched"].([]any); answer["status"] != status || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %v, want %s with %v", answer, status, want)
