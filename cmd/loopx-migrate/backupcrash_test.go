@@ -250,7 +250,7 @@ func TestARestoreIsNotResumedOverALaterCommit(t *testing.T) {
 	if !killed.killed || !w.writes("meanwhile") {
 		t.Fatal("the restore was not killed before it froze the Goal")
 	}
-	if r := w.tool("resume", "--yes"); r.ReasonCode != "step_unfinished" {
+	if r := w.tool("resume", "--yes"); r.ReasonCode != "step_unfinished" || !strings.Contains(r.Sentence, "the Goal has changed since") {
 		t.Errorf("resume: %s: %s", r.ReasonCode, r.Sentence)
 	}
 	w.perform("abort")

@@ -43,7 +43,7 @@ func install(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover
 	if !in.selected() {
 		err = locked(ctx, f, open.StateFile, CommandRestore, func() error {
 			if !resumable(ctx, f, open) {
-				return errors.New("its staged store is gone, or the Goal has changed since; run restore again, or abort")
+				return hold.Refuse(hold.KindUnproved, "step_unfinished", "its staged store is gone, or the Goal has changed since; run restore again, or abort")
 			}
 			for _, step := range []func(context.Context) error{in.block, in.register, in.store, in.files, in.stateFile, in.leaveServer, in.closeManifest, in.publish} {
 				if err := step(ctx); err != nil {

@@ -289,7 +289,8 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 			}
 		}
 		err := open.Save(x.f.Folder, record.Restoring)
-		if err == nil || errors.Is(err, atomicfile.ErrUnsettled) {
+		// A write that reports an error may still have taken effect, and resume then needs the stage.
+		if saved, unread := record.Open(x.f.Folder); err == nil || unread != nil || saved != nil && saved.ID == open.ID {
 			x.open = &open
 		}
 		if err != nil {
