@@ -155,12 +155,12 @@ torture:
 restores:
 	LOOPX_MIGRATE_LONG=1 $(GO) test -vet=off -timeout $(TIMEOUT) -tags faultinject -v -run '^TestRestoreSchedules$$' ./cutover
 
-# go test fuzzes one target of one package at a time.
+# go test fuzzes one target of one package at a time. By default it minimizes each new input for up to a minute.
 fuzz:
 	@for folder in $(call with_text,func Fuzz); do \
 		for target in $$($(GO) test -list '^Fuzz' "$$folder" | grep '^Fuzz' || true); do \
 			echo "$$folder $$target"; \
-			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$folder"; \
+			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x "$$folder"; \
 		done; \
 	done
 
