@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -8,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -58,7 +60,7 @@ func TestManualTasks(t *testing.T) {
 		goal, answers, endsIn string
 		sections              []string
 	}{
-		{"goal-file-v1", "", "JSON journal", []string{"../README.md", "troubleshooting.md", "evidence.md", "administration.md", "rollback.md#Rollback"}},
+		{"goal-file-v1", "", "JSON journal", []string{"../README.md#loopx-migrate", "troubleshooting.md", "evidence.md", "administration.md", "rollback.md#Rollback"}},
 		{"goal-file-v1", "", "JSON journal", []string{"migrate.md#One Goal", "migrate.md#All Goals of a machine"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Following a live Goal"}},
@@ -81,8 +83,10 @@ func TestManualTasks(t *testing.T) {
 					"postgres://agents@db.example/loopx", "'"+db.Cluster.URL(db.Name, agents)+"'")
 			}
 			shell := func(command string) string {
-				cmd := exec.Command("sh", "-c", strings.NewReplacer(edits...).Replace(command))
-				cmd.Dir, cmd.Env = project, env
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a page may show a command that never ends
+				defer cancel()
+				cmd := exec.CommandContext(ctx, "sh", "-c", strings.NewReplacer(edits...).Replace(command))
+				cmd.Dir, cmd.Env, cmd.WaitDelay = project, env, 10*time.Second
 				out, err := cmd.CombinedOutput()
 				if err != nil {
 					t.Fatalf("%s: %v\n%s", command, err, out)
