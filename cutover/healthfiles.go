@@ -31,7 +31,7 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 			"): an older backup was restored, or another runtime root has the Goal. Find that out before you migrate")
 	case x.f.Registration.StateFile == "":
 	case inStore:
-		x.display(ctx, err)
+		x.display(ctx, head, err)
 	case err != nil:
 		h.unexamined("the state file", err)
 	}
@@ -48,7 +48,7 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 
 // display warns of a state file that LoopX no longer updates. Its commits succeed all the same.
 // unread is why the file could not be read.
-func (x examination) display(ctx context.Context, unread error) {
+func (x examination) display(ctx context.Context, head authority.Head, unread error) {
 	h := &x.Health
 	d, project := h.Display, Request{Command: CommandProject}
 	stale := func(code, why, need string) {
@@ -73,7 +73,7 @@ func (x examination) display(ctx context.Context, unread error) {
 	if d.Committed != 0 && !d.Pending() {
 		return
 	}
-	rendered, err := shown(ctx, x.f)
+	rendered, err := shownAt(ctx, x.f, x.now, func(context.Context, side.Ref) (authority.Head, error) { return head, nil })
 	syntax, malformed := errors.AsType[*legacy.SyntaxError](err)
 	switch r := hold.AsRefusal(err); {
 	case err == nil && rendered.rebuilt:

@@ -71,6 +71,11 @@ func shown(ctx context.Context, f *Flow) (d display, err error) {
 	if err != nil {
 		return d, err
 	}
+	return shownAt(ctx, f, now, f.load)
+}
+
+// shownAt is shown for a caller that has looked at the Goal, and may have its head.
+func shownAt(ctx context.Context, f *Flow, now Seen, load func(context.Context, side.Ref) (authority.Head, error)) (d display, err error) {
 	if !f.InStore(now) {
 		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "only a goal in a store has a display: %s", now.Verdict.Row)
 	}
@@ -85,7 +90,7 @@ func shown(ctx context.Context, f *Flow) (d display, err error) {
 	}
 	d.kept = beforeProject(f, now, d.before)
 	d.from = side.Beside(f.Goal(), now.Authority())
-	if d.head, err = f.load(ctx, d.from); err != nil {
+	if d.head, err = load(ctx, d.from); err != nil {
 		return d, err
 	}
 	if err := side.OtherProject(f.Goal(), now.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), now.Authority(), d.head)) > 0 {
