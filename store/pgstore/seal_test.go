@@ -14,6 +14,8 @@ func TestSealsOfManyRows(t *testing.T) {
 	t.Parallel()
 	const rows = 1100 // more than are inserted at once
 	b := installed(t)
+	// Autovacuum would replace the statistics that the import gathers, which are checked below.
+	b.Exec(t, "ALTER TABLE loopx_control_plane.authority_commits SET (autovacuum_enabled = false)")
 	o := b.candidate(b.operator, freshGoal())
 	o.BatchRows = 700
 	c := createCandidate(t, o)
