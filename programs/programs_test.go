@@ -14,8 +14,8 @@ import (
 func TestLocalPrograms(t *testing.T) {
 	dir := t.TempDir()
 	for path, text := range map[string]string{
-		"old/bin/node":  "[ $1 = --version ] && echo v20.1.0",
-		"new/bin/node":  "[ $1 = --version ] && echo v24.21.0 || echo 3.53.4",
+		"old/bin/node":  "echo v20.1.0 none $0",
+		"new/bin/node":  "echo v24.21.0 3.53.4 $0",
 		"new/bin/loopx": "touch " + filepath.Join(dir, "ran"),
 		"new/lib/python3.11/site-packages/loopx-2.1.1.dist-info/METADATA": "",
 	} {

@@ -46,8 +46,11 @@ func localNode(ctx context.Context, i *loopx.Installation) []programs.Program {
 }
 
 // showUnableNode adds a Node.js that cannot open SQLite to a preview. The plan has a hold for it
-// only where a LoopX was found.
+// only where a LoopX was found. --loopx none ignores both.
 func showUnableNode(ctx context.Context, a *answer.Answer, i *loopx.Installation) {
+	if i.Program == loopx.None {
+		return
+	}
 	if node := localNode(ctx, i); len(node) > 0 && node[0].Reason != "" {
 		a.Fact("local_programs", node)
 		a.Show(view.Programs(node))

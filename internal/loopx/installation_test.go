@@ -18,7 +18,7 @@ func lay(t *testing.T, dir, name, text string) string {
 // The shims are shell scripts that hide what they start. Package interop has real ones.
 func TestProgramsResolveInTheProject(t *testing.T) {
 	shims := lay(t, t.TempDir(), "loopx", "#!/bin/sh\nread release < .loopx-version || exit 127\necho loopx $release\n")
-	lay(t, shims, "node", "#!/bin/sh\nread release < .node-version; echo v$release\n")
+	lay(t, shims, "node", "#!/bin/sh\nread release < .node-version; echo v$release none /opt/node-$release\n")
 	project := func(loopx, node string) string {
 		return lay(t, lay(t, t.TempDir(), ".loopx-version", loopx+"\n"), ".node-version", node+"\n")
 	}
@@ -61,5 +61,21 @@ func TestReleasesThatWereOnlyRead(t *testing.T) {
 	scoped := Layout{Kind: "sqlite", Fields: []string{"material_change_scope", "material_change_scope_generations"}}
 	if p := Newest.Problem(scoped); p == nil || !strings.HasSuffix(p.Detail, "upgrade LoopX to 2.3.0 or later") || Release("2.4.1").Problem(scoped) != nil {
 		t.Errorf("%+v", p)
+	}
+}
+
+func TestNodeIsAskedOnceForAllProjects(t *testing.T) {
+	for _, answer := range []string{"20.1.0 none", "24.21.0 3.53.4"} {
+		dir := t.TempDir()
+		lay(t, dir, "node", "#!/bin/sh\necho >>\"$0.asked\"; echo preloaded; echo v"+answer+" \"$0\"\n")
+		all := &Installation{Search: dir}
+		for range 3 {
+			if node := all.In(t.TempDir()).Node(t.Context()); node.Version+" "+node.SQLite != answer {
+				t.Errorf("%+v, want %s", node, answer)
+			}
+		}
+		if asked, err := os.ReadFile(filepath.Join(dir, "node.asked")); len(asked) != 1 {
+			t.Errorf("%s was started %d times: %v", answer, len(asked), err)
+		}
 	}
 }

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"strconv"
-	"strings"
+	"regexp"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -82,29 +81,22 @@ func AskNode(ctx context.Context, path string) Node {
 	return node
 }
 
-// askNode also returns the executable that answered. Releases before 22 have no SQLite and cannot run
-// LoopX, so they are spared the script, which takes ten times as long as the version alone.
+// nodeQuestion runs on every release. Those before 22 have no SQLite.
+const nodeQuestion = "[process.version, process.versions.sqlite || 'none', process.execPath].join(' ')"
+
+// askNode starts one process. It also returns the executable that answered.
 func askNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node, executable string) {
-	ask := func(args ...string) string {
-		cmd := exec.CommandContext(ctx, path, args...)
-		cmd.WaitDelay = time.Second
-		prepare(cmd)
-		out, err := cmd.Output()
-		if err != nil {
-			return ""
-		}
-		return strings.TrimSpace(string(out))
-	}
-	node := Node{Path: path, Version: strings.TrimPrefix(ask("--version"), "v"), SQLite: "none"}
-	major, _, _ := strings.Cut(node.Version, ".")
-	n, err := strconv.Atoi(major)
-	if err == nil && n >= 22 {
-		node.SQLite, executable, _ = strings.Cut(ask("-p", "(process.versions.sqlite || 'none') + ' ' + process.execPath"), " ")
-	}
-	if err != nil || node.SQLite == "" {
+	cmd := exec.CommandContext(ctx, path, "-p", nodeQuestion)
+	cmd.WaitDelay = time.Second
+	prepare(cmd)
+	cmd.Env = append(cmd.Environ(), "NODE_EXTRA_CA_CERTS=") // loading them doubles the time of a start
+	out, err := cmd.Output()
+	// A shim or a preloaded script may print more.
+	found := regexp.MustCompile(`(?m)^v(\d\S*) (\S+) ([^\r\n]*)`).FindStringSubmatch(string(out))
+	if err != nil || found == nil {
 		return Node{}, ""
 	}
-	return node, executable
+	return Node{Path: path, Version: found[1], SQLite: found[2]}, found[3]
 }
 
 // NodeProblem says why LoopX could not open SQLite with its Node.js; nil if it could.
