@@ -31,14 +31,14 @@ const (
 
 // greet has LoopX read the source's copy, before anything is made of it. A program that cannot
 // is refused.
-func (r *run) greet(ctx context.Context) (err error) {
+func (r *run) greet(ctx context.Context, known *loopx.Installation) (err error) {
 	if r.LoopX == nil {
 		return nil
 	}
 	if r.loopxRegistry, err = system.ReadFile(r.LoopX.Registry); err != nil {
 		return &fence.RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read"}
 	}
-	r.installed = r.LoopX.installation(r.Registration.Project)
+	r.installed = r.LoopX.installation(r.Registration.Project).Knowing(known)
 	if r.program, err = r.installed.Find(ctx); err != nil {
 		return unanswered(err)
 	}

@@ -273,7 +273,7 @@ func (r *run) bind(ctx context.Context) error {
 	if r.report.Workload, err = r.load.facts(); err != nil {
 		return err
 	}
-	return r.greet(ctx)
+	return r.greet(ctx, flow.LoopX)
 }
 
 // lineage is what the inspection proved of the source; legacy files it only reads.

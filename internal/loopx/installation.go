@@ -81,6 +81,15 @@ func (i *Installation) ByTable() *Installation {
 	return unchecked
 }
 
+// Knowing is the same installation with the answers of another, if that names the same program.
+func (i *Installation) Knowing(other *Installation) *Installation {
+	knowing := i.clone()
+	if other != nil && cmp.Or(other.Program, "loopx") == cmp.Or(i.Program, "loopx") && other.Search == i.Search {
+		knowing.shared = other.lookups()
+	}
+	return knowing
+}
+
 func (i *Installation) clone() *Installation {
 	return &Installation{Program: i.Program, SkipCheck: i.SkipCheck, Timeout: i.Timeout, AdmitsSQLite: i.AdmitsSQLite, Search: i.Search,
 		project: i.project, shared: i.lookups()}
