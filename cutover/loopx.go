@@ -39,6 +39,7 @@ func (a asked) liveForLoopX(ctx context.Context) (Plan, error) {
 		return a.live(ctx)
 	}
 	plain, files := a, a.f.traits(a.now).Files
+	a.prepareCheck(ctx, c, a.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
 		plain.r.WritersStopped = false // live refuses it for a store; addProblem takes it
 	}
@@ -58,6 +59,16 @@ func (a asked) liveForLoopX(ctx context.Context) (Plan, error) {
 	problem, err := judgeLoopX(ctx, c, &p, l, projection, files)
 	a.addProblem(&p, c.Release, problem)
 	return p, err
+}
+
+// prepareCheck has LoopX's background process start while a history is verified and copied.
+// Markdown files have no history, and move in less time than that start would save.
+func (a asked) prepareCheck(ctx context.Context, c check.Checker, to authority.Kind) {
+	whole := a.r.Command == CommandCutover || a.r.Command == CommandRollback
+	target := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
+	if whole && a.r.Execute && a.f.InStore(a.now) && !target.Traits().Files {
+		c.Prepare(ctx, to)
+	}
 }
 
 // liveForCopy plans a copy beside a live source. No agent works on that yet, so LoopX adds no hold,
@@ -142,6 +153,7 @@ func (a asked) rollbackForLoopX(ctx context.Context, c check.Checker, p *Plan, o
 	if c.Release == "" {
 		return nil
 	}
+	a.prepareCheck(ctx, c, onto.Kind)
 	// This hold is raised for any LoopX as long as none is known.
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
 	problem, err := judgeLoopX(ctx, c, p, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: a.now.Snapshot.Manifest.Selector.Present,

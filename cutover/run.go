@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -86,6 +87,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 		}
 		return f.Once(ctx, r, *beside)
 	}
+	ctx, endLoopX := check.Share(ctx)
 	var result Result
 	var err error
 	if r.Execute {
@@ -96,7 +98,11 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 		result, err = f.preview(ctx, c, r)
 	}
 	result, err = f.addNext(ctx, r, result, err)
-	return f.withLoopX(ctx, r, result, err)
+	result, err = f.withLoopX(ctx, r, result, err)
+	if left := endLoopX(); left != nil {
+		result.Notes = append(result.Notes, Note{Label: "Warning", Text: "could not clean up after LoopX: " + hold.FirstLine(left)})
+	}
+	return result, err
 }
 
 func (f *Flow) preview(ctx context.Context, c command, r Request) (Result, error) {

@@ -66,6 +66,12 @@ func isEntryPoint(path string) bool {
 	return bytes.Contains(script[:n], []byte("\nfrom loopx")) && !bytes.Contains(interpreter, []byte("/env "))
 }
 
+// Wrapped reports whether the program is neither LoopX's own script nor a version manager's shim, and
+// so may do more than start LoopX.
+func (p Program) Wrapped() bool { return !p.shim() && !isEntryPoint(p.launcher) }
+
+func (p Program) shim() bool { return filepath.Base(filepath.Dir(p.launcher)) == "shims" }
+
 // askLauncher runs the launcher as an agent would, and watches what it starts.
 func (i *Installation) askLauncher(ctx context.Context, p *Program) (err error) {
 	s, err := i.Session(*p, p.as)
@@ -106,8 +112,8 @@ func (s *Session) Version(ctx context.Context) (Release, error) {
 
 // identify is Version, and also returns the Python process that answered, if one can be seen.
 func (s *Session) identify(ctx context.Context) (Release, *python, error) {
-	dir, err := s.put("identify", "sitecustomize.py", sitecustomize)
-	if err != nil {
+	dir := filepath.Join(s.Dir, "identify")
+	if err := s.put(dir, map[string][]byte{"sitecustomize.py": sitecustomize}); err != nil {
 		return "", nil, err
 	}
 	watched, path := *s, dir
@@ -175,7 +181,7 @@ func (s *Session) isolate(path string, seen *python, node Node) {
 	if home := getenv(s.Env, "HOME"); home != "" {
 		env = append(env, "PYTHONUSERBASE="+filepath.Join(home, ".local"))
 	}
-	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", "NODE_COMPILE_CACHE", "SYSTEMROOT", "APPDATA", "PATHEXT"} {
+	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", compileCache, "SYSTEMROOT", "APPDATA", "PATHEXT"} {
 		if value := getenv(s.Env, name); value != "" {
 			env = append(env, name+"="+value)
 		}
@@ -194,7 +200,7 @@ func (s *Session) chooseCommand(ctx context.Context, p Program) error {
 	if isEntryPoint(p.launcher) && p.python == nil {
 		return nil
 	}
-	if p.python == nil || filepath.Base(filepath.Dir(p.launcher)) != "shims" {
+	if p.python == nil || !p.shim() {
 		release, seen, err := s.identify(ctx)
 		if err == nil && release == p.Release && (p.python == nil || seen != nil && slices.Equal(seen.Command, p.python.Command)) {
 			return nil

@@ -2,6 +2,7 @@ package loopx
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,12 +12,73 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-const shutdownGrace = 3 * time.Second
+const (
+	shutdownGrace = 3 * time.Second
+	compileCache  = "NODE_COMPILE_CACHE"
+)
+
+// RuntimeKey is equal for the projects whose commands one background process can serve. LoopX itself
+// ignores which Node.js a running one has, but a check has to try the project's.
+func (i *Installation) RuntimeKey(ctx context.Context, p Program, as *system.Account) string {
+	node := i.Node(ctx)
+	key := []string{p.launcher, p.Path, string(p.Release), node.Path, node.behindShim, node.Version, fmt.Sprint(cmp.Or(as, p.as))}
+	if p.python != nil {
+		key = append(key, p.python.Command...)
+	} else if !isEntryPoint(p.launcher) { // it hides what it starts
+		key = append(key, i.project)
+	}
+	return strings.Join(key, "\x00")
+}
+
+// BorrowCompileCache gives Node.js the cache that LoopX keeps for the agents' background process.
+// Compiling LoopX's TypeScript is two thirds of a start. Node.js validates each entry against its source.
+func (s *Session) BorrowCompileCache() {
+	uid := os.Geteuid()
+	if s.as != nil {
+		uid = s.as.UID
+	}
+	dir := filepath.Join(os.TempDir(), "loopx-effect-runtime-"+authority.DigestOf([]byte(strconv.Itoa(uid))).String()[:12])
+	cache := filepath.Join(dir, "compile-cache")
+	if getenv(s.Env, compileCache) == "" && filepath.IsAbs(dir) && privateTo(uid, dir) && privateTo(uid, cache) { // it holds code
+		s.Env = append(s.Env, compileCache+"="+cache)
+	}
+}
+
+func privateTo(uid int, dir string) bool {
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return false
+	}
+	file, known := system.Of(info)
+	return known && file.UID == uid && info.IsDir() && info.Mode().Perm()&0o077 == 0
+}
+
+// StartRuntime has LoopX start its background process and load the code that reads stores. LoopX has no
+// command for that, so it lists a disposable Goal that has a writer fence and no store, which it refuses.
+// A failure only leaves the start to the next command.
+func (s *Session) StartRuntime(ctx context.Context) {
+	const goal = "loopx-migrate-start"
+	dir := filepath.Join(s.Dir, "start")
+	place, err := authority.NewPlace(dir, goal)
+	if err != nil {
+		return
+	}
+	registry, _ := json.Marshal(map[string]any{"goals": []any{map[string]string{"id": goal, "status": "active", "repo": dir, "state_file": stateFile}}})
+	if s.put(dir, map[string][]byte{"registry.json": registry, stateFile: nil, place.Rel(place.WriterFence()): nil}) != nil {
+		return
+	}
+	apart := *s
+	apart.orderly = &atomic.Bool{} // nothing that it leaves undone matters
+	_, _ = apart.Run(ctx, Goal{filepath.Join(dir, "registry.json"), place}, "todo", "list")
+}
 
 // locator is the file in which LoopX's background process says where it listens.
 type locator struct {
@@ -25,22 +87,29 @@ type locator struct {
 	Token string `json:"token"`
 }
 
-// stopRuntimes ends the background processes that LoopX started for a
-// temporary folder. They run in sessions of their own, out of reach of a
-// signal to the command's process group.
-func stopRuntimes(tmp string) error {
-	for _, path := range glob(tmp, "loopx-effect-runtime-*/runtime-*.json") {
+// stopRuntimes ends the background processes that LoopX started for the session. They are out of reach
+// of a signal to a command's process group. One that is idle holds nothing and is killed, because its
+// orderly end takes 0.2 s to write a compile cache.
+func (s *Session) stopRuntimes() error {
+	locators := glob(s.home, "loopx-effect-runtime-*/runtime-*.json")
+	pids := processesOf(s.Dir)
+	if len(locators) == 0 || len(pids) > 0 && !s.orderly.Load() {
+		return kill(pids)
+	}
+	for _, path := range locators {
 		var l locator
 		if text, err := system.ReadFile(path); err != nil || json.Unmarshal(text, &l) != nil || l.PID <= 0 {
 			continue // it has ended meanwhile
 		}
-		if l.shutdown() == nil { // an orderly end closes databases and gives locks back
+		if l.shutdown() == nil { // it finishes its requests first, and so gives locks back
 			awaitExit(l.PID)
 		}
 	}
-	// One that hangs, or that a deadline caught before it wrote its locator.
-	var failed error
-	for _, pid := range processesOf(tmp) {
+	return kill(processesOf(s.Dir)) // one that hangs
+}
+
+func kill(pids []int) (failed error) {
+	for _, pid := range pids {
 		process, err := os.FindProcess(pid)
 		if err != nil {
 			continue
@@ -71,12 +140,13 @@ func (l locator) shutdown() (err error) {
 	return err
 }
 
-// processesOf are the processes whose arguments name a locator in that folder.
-// Without /proc it finds none, and LoopX's idle limit ends them.
-func processesOf(tmp string) (pids []int) {
+// processesOf are the processes whose arguments name a locator in that folder, or a registry: one that
+// is forked and not yet Node.js has its parent's. Without /proc it finds none, and LoopX's idle limit ends them.
+func processesOf(folder string) (pids []int) {
+	below := "\x00" + folder + string(filepath.Separator)
 	for _, dir := range glob("/proc", "[0-9]*") {
 		args, err := system.ReadFile(filepath.Join(dir, "cmdline"))
-		if err != nil || !bytes.Contains(args, []byte("--info\x00"+filepath.Join(tmp, "loopx-effect-runtime-"))) {
+		if err != nil || !bytes.Contains(args, []byte("--info"+below)) && !bytes.Contains(args, []byte("--registry"+below)) {
 			continue
 		}
 		if pid, err := strconv.Atoi(filepath.Base(dir)); err == nil {

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -43,6 +44,9 @@ type Session struct {
 	workDir string
 	timeout time.Duration
 	as      *system.Account
+	// orderly is set if the background process may have something left to do: a command of the session
+	// did not succeed, or the user has Node.js keep a compile cache, which it writes at its end.
+	orderly *atomic.Bool
 }
 
 // RunError says that LoopX gave no answer.
@@ -88,10 +92,7 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{command: []string{p.launcher}, workDir: i.Dir(), timeout: cmp.Or(i.Timeout, DefaultTimeout), as: cmp.Or(as, p.as)}
-	if s.as != nil {
-		s.workDir = i.dir()
-	}
+	s := (&Session{command: []string{p.launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: cmp.Or(as, p.as), orderly: &atomic.Bool{}}).For(i)
 	if s.Dir, err = filepath.Abs(dir); err == nil {
 		s.home = filepath.Join(s.Dir, "home")
 		err = s.makeHome()
@@ -100,7 +101,17 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 		return nil, errors.Join(err, system.RemoveAll(dir))
 	}
 	s.Env = slices.Concat([]string{"HOME=" + s.home}, environment(s.as), []string{"PATH=" + i.search()}, s.settings())
+	s.orderly.Store(getenv(s.Env, compileCache) != "")
 	return s, nil
+}
+
+// For is the same session, with its commands run in the installation's project.
+func (s *Session) For(i *Installation) *Session {
+	in := *s
+	if in.workDir = i.Dir(); s.as != nil {
+		in.workDir = i.dir()
+	}
+	return &in
 }
 
 // makeHome leaves Dir itself to this process, so that another account cannot redirect what root writes there.
@@ -143,16 +154,18 @@ func (s *Session) Give(dir string) error {
 	return errors.Join(err, os.Chmod(filepath.Dir(dir), 0o711))
 }
 
-// put writes a file into a new folder of the session, and returns that folder.
-func (s *Session) put(folder, name string, text []byte) (string, error) {
-	dir := filepath.Join(s.Dir, folder)
+// put makes a new folder of the session, with files that are named relative to it.
+func (s *Session) put(dir string, files map[string][]byte) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return "", err
+		return err
 	}
-	if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
-		return "", err
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)); err != nil {
+			return err
+		}
 	}
-	return dir, s.Give(dir)
+	return s.Give(dir)
 }
 
 func (s *Session) settings() []string {
@@ -162,7 +175,7 @@ func (s *Session) settings() []string {
 
 // Close ends LoopX's background process and removes the session's folder.
 func (s *Session) Close() error {
-	return errors.Join(stopRuntimes(s.home), system.RemoveAll(s.Dir))
+	return errors.Join(s.stopRuntimes(), system.RemoveAll(s.Dir))
 }
 
 type output struct {
@@ -191,6 +204,9 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 		system.As(cmd, *s.as)
 	}
 	err := cmd.Run()
+	if err != nil {
+		s.orderly.Store(true)
+	}
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -30,32 +28,39 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	return c.Report(loopx.Failed, loopx.CheckFailed, "the check with "+c.Name()+" failed: "+loopx.Explain(err))
 }
 
+// list uses the background process that the command's Goals share. A failure there may be the work of
+// another Goal, such as a time-out behind a long read, so a process of the Goal's own has the last word.
 func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
-	s, err := c.Installation.Session(c.Program, loopx.Owner(c.Goal.Place.Root()))
+	ctx, end := Share(ctx)
+	defer func() { err = errors.Join(err, end()) }()
+	p := poolOf(ctx)
+	r, passed, err := p.take(ctx, c, live.Kind)
 	if err != nil {
 		return nil, err
 	}
-	defer side.Closing(s, &err)
-	owner := s.Account()
-	if owner != nil {
-		if _, err := s.Version(ctx); err != nil { // then it is not the agents' LoopX
-			return c.NotChecked(fmt.Sprintf("the Goal's owner (uid %d) cannot run this LoopX", owner.UID)), ctx.Err()
-		}
+	if routine, is := ctx.Value(routineKey{}).(func()); is && passed {
+		routine()
 	}
-	if live.Kind == authority.KindPostgreSQL {
-		if gateway.Supported() != nil {
-			return c.NotChecked("LoopX opens PostgreSQL through the gateway, which does not run on this system"), nil //nolint:nilerr // that is the report
-		}
-		config := gateway.Config{Stores: c.Goal.Stores, Server: c.Goal.Server, Root: c.Goal.Place.Root()}
-		if owner != nil {
-			config.Users = []int{owner.UID}
-		}
-		var stop func() error
-		if s.Env, stop, err = gateway.Start(config, s.Env); err != nil {
-			return nil, err
-		}
-		defer func() { err = errors.Join(err, stop()) }()
+	report, err = c.listIn(ctx, r.lister, live)
+	if alone := p.give(r, live.Kind, report); err == nil || alone || ctx.Err() != nil {
+		return report, err
 	}
+	return c.list(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
+}
+
+type routineKey struct{}
+
+// WhenRoutine has a function called before a listing whose installation has already passed one in that
+// kind of store, within the same Share.
+func WhenRoutine(ctx context.Context, call func()) context.Context {
+	return context.WithValue(ctx, routineKey{}, call)
+}
+
+func (c Checker) listIn(ctx context.Context, r *lister, live manifest.Binding) (report *loopx.Report, err error) {
+	if r.unable != "" {
+		return c.NotChecked(r.unable), ctx.Err()
+	}
+	s := r.session.For(c.Installation)
 	for range listings {
 		reply, at, err := c.listing(ctx, s, live)
 		if errors.Is(err, errChanged) {

@@ -1,0 +1,97 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// lister is a session in which LoopX lists Goals, with its background process and, for PostgreSQL, its gateway.
+type lister struct {
+	session *loopx.Session
+	unable  string   // why it can check nothing
+	stores  sync.Map // side.Stores by Goal id
+
+	stopGateway func() error
+	stopStart   func()
+}
+
+func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, error) {
+	s, err := c.Installation.Session(c.Program, loopx.Owner(c.Goal.Place.Root()))
+	if err != nil {
+		return nil, err
+	}
+	s.BorrowCompileCache()
+	l, config := &lister{session: s}, gateway.Config{Server: c.Goal.Server, Root: c.Goal.Place.Root()}
+	if owner := s.Account(); owner != nil {
+		if _, err := s.Version(ctx); err != nil { // then it is not the agents' LoopX
+			l.unable = fmt.Sprintf("the Goal's owner (uid %d) cannot run this LoopX", owner.UID)
+			return l, nil
+		}
+		config.Users = []int{owner.UID}
+	}
+	switch {
+	case kind != authority.KindPostgreSQL:
+	case gateway.Supported() != nil:
+		l.unable = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
+	default:
+		config.Stores = storesByGoal{c.Goal.Stores, &l.stores}
+		if s.Env, l.stopGateway, err = gateway.Start(config, s.Env); err != nil {
+			return nil, errors.Join(err, s.Close())
+		}
+	}
+	return l, nil
+}
+
+// start starts the background process once, and does not wait for it.
+func (l *lister) start(ctx context.Context) {
+	if l.stopStart != nil || l.unable != "" {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it can outlive the step that asked for it
+	var starting sync.WaitGroup
+	starting.Go(func() { l.session.StartRuntime(ctx) })
+	l.stopStart = func() {
+		cancel()
+		starting.Wait()
+	}
+}
+
+func (l *lister) close() (err error) {
+	if l.stopStart != nil {
+		l.stopStart()
+	}
+	if l.stopGateway != nil {
+		err = l.stopGateway()
+	}
+	return errors.Join(err, l.session.Close())
+}
+
+// storesByGoal lets a gateway read each Goal through that Goal's own connections.
+type storesByGoal struct {
+	side.Stores
+	own *sync.Map
+}
+
+func (s storesByGoal) of(ref side.Ref) side.Stores {
+	if own, is := s.own.Load(ref.Goal); is {
+		return own.(side.Stores)
+	}
+	return s.Stores
+}
+
+// Open implements side.Stores.
+func (s storesByGoal) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	return s.of(ref).Open(ctx, ref)
+}
+
+// Glance implements side.Stores.
+func (s storesByGoal) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	return s.of(ref).Glance(ctx, ref)
+}
