@@ -13,7 +13,6 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -22,7 +21,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // The statuses of a Goal in cutover --all and rollback --all.
@@ -250,37 +248,6 @@ func (r *goalRow) holds(code string) hold.Group {
 
 func (b *batch) having(status string) []*goalRow {
 	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.Status != status })
-}
-
-// execute moves the Goals in order and stops at the first failure. An interrupted move comes
-// first, because its Goal may be frozen.
-func (b *batch) execute(ctx context.Context, ready []*goalRow) {
-	rank := map[string]int{cutover.CommandResume: -1}
-	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.answer.Command] - rank[y.answer.Command] })
-	for i, row := range ready {
-		if i > 0 && b.request.To.Kind == authority.KindFile {
-			row.takeSharedIdentity(ctx)
-		}
-		a := row.command.execute(ctx, row.answer)
-		stopped := a.Refusal != nil && (a.Refusal.Reason == "interrupted" || a.Refusal.Reason == "timeout")
-		switch {
-		case a.Refusal == nil, stopped && a.Facts["result"] != nil: // only its check was stopped
-			row.record(goalMoved, a)
-		case stopped && a.Effect == "":
-			row.record(goalReady, a)
-		default:
-			row.record(goalFailed, a)
-		}
-		if a.Refusal != nil {
-			b.last = row
-			return
-		}
-		text := a.Sentence
-		if report, ok := a.Facts["loopx"].(*loopx.Report); ok && report.Status == loopx.Checked {
-			text += " " + view.Sentence(report.Summary)
-		}
-		b.write(fmt.Sprintf("[%d/%d] %s\n", i+1, len(ready), screen.Clean(text+" "+view.Sentence(healthOf(a).Summary))))
-	}
 }
 
 // takeSharedIdentity renews a plan if it differs only in the target's identity. All journals of a

@@ -113,7 +113,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
 
 const (

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// begunMove is a Goal's command, which runs in a goroutine of its own.
+type begunMove struct {
+	row      *goalRow
+	label    string
+	checking chan struct{} // the move is over, and only a routine check with LoopX remains
+	done     chan struct{}
+	answer   *answer.Answer // once done is closed
+}
+
+// execute moves the Goals in order, one at a time, and begins none after a failure. An interrupted
+// move comes first, because its Goal may be frozen.
+//
+// A check with LoopX takes longer than a small move. Once an installation has passed one, the next
+// moves therefore begin beside its checks. The window bounds how many can follow a Goal whose check will fail.
+func (b *batch) execute(ctx context.Context, ready []*goalRow) {
+	rank := map[string]int{cutover.CommandResume: -1}
+	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.answer.Command] - rank[y.answer.Command] })
+	ctx, endLoopX := check.Share(ctx)
+	window := min(max(runtime.GOMAXPROCS(0), 2), 4)
+	var open []*begunMove
+	for i, row := range ready {
+		if len(open) == window {
+			open = b.finishFirst(open)
+		}
+		if i > 0 && b.request.To.Kind == authority.KindFile && b.last == nil {
+			row.takeSharedIdentity(ctx)
+		}
+		if b.last != nil || slices.ContainsFunc(open, (*begunMove).failed) {
+			break
+		}
+		next := beginMove(ctx, row, fmt.Sprintf("[%d/%d]", i+1, len(ready)))
+		open = append(open, next)
+		for moving := true; moving && len(open) > 0; {
+			select {
+			case <-open[0].done:
+				open = b.finishFirst(open)
+			case <-next.checking:
+				moving = false
+			}
+		}
+	}
+	for len(open) > 0 {
+		open = b.finishFirst(open)
+	}
+	if err := endLoopX(); err != nil {
+		b.say("Warning: could not clean up after LoopX: " + screen.Clean(hold.FirstLine(err)))
+	}
+}
+
+func beginMove(ctx context.Context, row *goalRow, label string) *begunMove {
+	m := &begunMove{row: row, label: label, checking: make(chan struct{}), done: make(chan struct{})}
+	ctx = check.WhenRoutine(ctx, sync.OnceFunc(func() { close(m.checking) }))
+	go func() {
+		defer close(m.done)
+		m.answer = row.command.execute(ctx, row.answer)
+	}()
+	return m
+}
+
+func (m *begunMove) failed() bool {
+	select {
+	case <-m.done:
+		return m.answer.Refusal != nil
+	default:
+		return false
+	}
+}
+
+// finishFirst waits for the oldest command, reports it, and returns the others.
+func (b *batch) finishFirst(open []*begunMove) []*begunMove {
+	m := open[0]
+	<-m.done
+	a, row := m.answer, m.row
+	stopped := a.Refusal != nil && (a.Refusal.Reason == "interrupted" || a.Refusal.Reason == "timeout")
+	switch {
+	case a.Refusal == nil, stopped && a.Facts["result"] != nil: // only its check was stopped
+		row.record(goalMoved, a)
+	case stopped && a.Effect == "":
+		row.record(goalReady, a)
+	default:
+		row.record(goalFailed, a)
+	}
+	row.command.parent.progress.Done() // a later command may be drawing
+	if a.Refusal == nil {
+		text := a.Sentence
+		if report, ok := a.Facts["loopx"].(*loopx.Report); ok && report.Status == loopx.Checked {
+			text += " " + view.Sentence(report.Summary)
+		}
+		b.write(m.label + " " + screen.Clean(text+" "+view.Sentence(healthOf(a).Summary)) + "\n")
+		return open[1:]
+	}
+	// The command ends with one error. Any other gets a line.
+	if b.last == nil || row.urgency() > b.last.urgency() {
+		row, b.last = b.last, row
+	}
+	if row != nil && row.Status != goalReady {
+		b.say(screen.Clean(row.Goal + ": " + view.Sentence(row.Sentence+" ("+row.Reason+")")))
+	}
+	return open[1:]
+}
+
+// urgency ranks Goals that ended with an error: first one that may be frozen, last one that was not touched.
+func (r *goalRow) urgency() int {
+	switch {
+	case r.Status == goalReady:
+		return 0
+	case r.Status == goalMoved:
+		return 1
+	case healthOf(r.answer).Live:
+		return 2
+	}
+	return 3
+}

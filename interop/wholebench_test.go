@@ -1,0 +1,93 @@
+//go:build interop
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// onBothMachines runs a benchmark where LoopX has its compile cache, which its background process writes
+// when it first ends, and where it has none yet. The variables give the machine its temporary directory,
+// in which LoopX's background process is running.
+func onBothMachines(b *testing.B, run func(b *testing.B, env []string)) {
+	for _, name := range []string{"used", "fresh"} {
+		b.Run(name, func(b *testing.B) {
+			g, tmp := newGoal(b, goalV1), b.TempDir()
+			env := []string{"TMPDIR=" + tmp, "NODE_COMPILE_CACHE="}
+			list := g.loopxLine("todo", "list", "--goal-id", goalID)
+			if name == "used" {
+				command(b, append(env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=3000"), list...).done(b)
+				awaitThat(b, "LoopX's background process ends", func() bool {
+					locators, err := filepath.Glob(filepath.Join(tmp, "loopx-effect-runtime-*", "runtime-*.json"))
+					return err == nil && len(locators) == 0
+				})
+			}
+			command(b, env, list...).done(b)
+			run(b, env)
+		})
+	}
+}
+
+// BenchmarkInteropCutoverAll moves 15 small Goals with their checks. The yardstick lists them in turn
+// with a running LoopX, and "x" is how many times as long the move takes.
+func BenchmarkInteropCutoverAll(b *testing.B) {
+	const count = 15
+	m := newManyGoals(b, count)
+	for i := range count {
+		for n := range 3 {
+			command(b, []string{"HOME=" + m.home}, earlier("1.2.0"), "--registry", m.registry(), "--format", "json", "todo", "add", "--goal-id", fmt.Sprint("g", i),
+				"--role", "agent", "--task-class", "advancement_task", "--text", fmt.Sprint("[P2] Work ", n)).done(b)
+		}
+	}
+	before, argv := filepath.Join(b.TempDir(), "home"), m.cutover("sqlite")
+	copied(b, m.home, before)
+	onBothMachines(b, func(b *testing.B, env []string) {
+		env = append(env, "HOME="+m.home)
+		var ours, listing spent
+		for b.Loop() {
+			must(b, os.RemoveAll(m.home))
+			copied(b, before, m.home)
+			ours.on(b, func() {
+				if a := command(b, env, argv...).done(b); strings.Count(statusesOf(a), "done:checked") != count {
+					b.Fatal(a.text)
+				}
+			})
+			listing.on(b, func() {
+				for i := range count {
+					command(b, env, installed.loopx, "--registry", m.registry(), "--format", "json", "todo", "list", "--goal-id", fmt.Sprint("g", i)).done(b)
+				}
+			})
+		}
+		ours.report(b, "ours")
+		listing.report(b, "listing")
+		b.ReportMetric(ours.clock.Seconds()/listing.clock.Seconds(), "x")
+	})
+}
+
+// BenchmarkInteropCutover moves a journal of 231 commits to SQLite: this program with preview and check,
+// and a running LoopX by its own plan and migration. "x" is how many times as fast this program is.
+func BenchmarkInteropCutover(b *testing.B) {
+	tool := program(b, built)
+	onBothMachines(b, func(b *testing.B, env []string) {
+		var ours, loopx spent
+		for b.Loop() {
+			mine, theirs, plan := newGoal(b, goalV1), newGoal(b, goalV1), filepath.Join(b.TempDir(), "plan.json")
+			ours.on(b, func() {
+				command(b, env, append([]string{tool, "--registry", mine.registry(), "--runtime-root", mine.runtime(), "--goal-id", goalID, "--output=json"},
+					cutoverTo("sqlite", "--yes")...)...).done(b).saysOfLoopX(b, "checked", newest)
+			})
+			loopx.on(b, func() {
+				planned := command(b, env, theirs.loopxLine("authority-archive", "plan-migration", "--goal-id", goalID, "--plan", plan, "--provider", "sqlite")...).done(b)
+				command(b, env, theirs.loopxLine("authority-archive", "migrate", "--goal-id", goalID, "--plan", plan,
+					"--plan-sha256", planned.is("plan_sha256"), "--execute")...).done(b)
+			})
+		}
+		ours.report(b, "ours")
+		loopx.report(b, "loopx")
+		b.ReportMetric(loopx.clock.Seconds()/ours.clock.Seconds(), "x")
+	})
+}
