@@ -4,16 +4,19 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -54,6 +57,30 @@ type reply struct {
 	Generation int64  `json:"generation"`
 }
 
+// decode reads a line. The document in it is decoded apart, because encoding/json would scan its megabytes three times.
+func (r *reply) decode(line []byte) error {
+	var start, end int
+	canonical.EachMember(line, func(key string, rest []byte) (int, bool) {
+		length := canonical.ValueLength(rest)
+		if key == "bytes_base64" {
+			start = len(line) - len(rest)
+			end = start + length
+		}
+		return length, length > 0
+	})
+	if end-start < 2 || line[start] != '"' {
+		return json.Unmarshal(line, r)
+	}
+	encoded := line[start+1 : end-1]
+	document, err := base64.StdEncoding.AppendDecode([]byte{}, encoded)
+	if err != nil || base64.StdEncoding.EncodedLen(len(document)) != len(encoded) { // it has escapes, or is wrong
+		return json.Unmarshal(line, r)
+	}
+	err = json.Unmarshal(slices.Concat(line[:start], []byte("null"), line[end:]), r)
+	r.Bytes = document
+	return err
+}
+
 // client asks a child process, one question at a time, and starts another when it is gone.
 type client struct {
 	config  Config
@@ -71,6 +98,7 @@ type child struct {
 	in      io.WriteCloser
 	out     *bufio.Reader
 	said    lastWords
+	last    []byte // the line before, whose memory is used again
 }
 
 func newClient(config Config) *client {
@@ -153,7 +181,7 @@ func (c *client) exchange(ctx context.Context, r request) (answer reply, err err
 		line, err = at.line()
 	}
 	if err == nil {
-		err = json.Unmarshal(line, &answer)
+		err = answer.decode(line)
 	}
 	if err == nil && answer.ID != r.ID {
 		err = errors.New("it answered another question")
@@ -175,13 +203,14 @@ func (c *client) exchange(ctx context.Context, r request) (answer reply, err err
 	return reply{}, errors.New(text)
 }
 
-// line reads one line of the child, at most maxAnswer long.
+// line reads one line of the child, at most maxAnswer long. It is valid until the next call.
 func (a *child) line() ([]byte, error) {
-	var line []byte
+	line := a.last[:0]
 	for {
 		piece, err := a.out.ReadSlice('\n')
 		line = append(line, piece...)
 		if !errors.Is(err, bufio.ErrBufferFull) {
+			a.last = line
 			return line, err
 		}
 		if len(line) > maxAnswer {
