@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // harbour is LoopX's own Goal of the fixtures, in its runtime root, and the flow over it.
@@ -28,10 +29,12 @@ const (
 
 func newHarbour(t *testing.T) *harbour {
 	t.Helper()
-	opened, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime"),
+	opened, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime"),
 		GoalID: harbourGoal, LoopX: "none"})
 	must(t, err)
-	opened.Flow.Server = another(t)
+	stores := store.Remembering().Pooled() // as in a command
+	opened.Flow.Server, opened.Flow.Stores = another(t), stores
+	t.Cleanup(stores.Close)
 	return &harbour{T: t, flow: opened.Flow}
 }
 

@@ -31,6 +31,8 @@ type rig struct {
 	// underFire: another process writes, so that a preview cannot be seen to change nothing.
 	underFire bool
 	changed   bool // a test changed the head in the middle of something
+
+	disconnect func() // closes the idle connections, without which a database can be copied
 }
 
 // newRig makes a short Goal: most tests ask what happens, and not how long a history is.
@@ -62,7 +64,10 @@ func (r *rig) moveTo(root string) {
 		r.Fatal(err)
 	}
 	principal := manifest.Principal()
-	r.flow = &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: store.Opener{Wait: 2 * time.Second},
+	stores := store.Opener{Wait: 2 * time.Second}.Pooled() // as in a command
+	r.disconnect = stores.Close
+	r.Cleanup(stores.Close)
+	r.flow = &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: stores,
 		Clock: time.Now, Principal: principal, LockWait: 2 * time.Second,
 		Probes: func(arm authority.Kind) fence.Prober { return seesFrozen{place, arm} }}
 }

@@ -203,6 +203,7 @@ func TestMissingCommitsAfterARotatedIdentity(t *testing.T) {
 	r, db := tinyRig(t), pgtest.New(t)
 	r.install(db)
 	r.cutoverToServer()
+	r.disconnect()
 	dump, drop := db.Copy(t)
 	t.Cleanup(drop)
 	r.commits(authority.KindPostgreSQL, "lost", 2)

@@ -82,6 +82,7 @@ func TestOlderBackupPutBackOnAServer(t *testing.T) {
 // is put over what is in root. Nothing in it can tell that it is a copy.
 func (r *rig) putBack(t *testing.T, db *pgtest.Database, backup, root string) *rig {
 	t.Helper()
+	r.disconnect()
 	server, drop := db.Copy(t)
 	t.Cleanup(drop)
 	runtime := filepath.Join(t.TempDir(), "runtime")
