@@ -30,7 +30,7 @@ var brokenImports = map[string]parity.CheckName{
 // An import that errs and believes itself ends well each time, and compare finds it each
 // time. The same program without a defect is found in order.
 func TestCompareFindsABrokenImport(t *testing.T) {
-	program := buildProgram(t, "brokenimport")
+	program := fixture.Program(t, "loopx-migrate", "brokenimport")
 	root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
 	for defect, check := range brokenImports {
 		t.Run(defect, func(t *testing.T) {
@@ -76,14 +76,4 @@ func brokenImport(t *testing.T, program, root, defect string, exit int) (differi
 		}
 	}
 	return differing
-}
-
-// buildProgram builds the program under a build tag.
-func buildProgram(t *testing.T, tag string) string {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "loopx-migrate")
-	if out, err := exec.Command("go", "build", "-ldflags=-s", "-tags", tag, "-o", program, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
 }

@@ -30,11 +30,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, root string, acknowledged []string) *site {
-	program, err := faulty()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &site{t: t, world: world{t: t, root: root}, acknowledged: acknowledged, program: program}
+	return &site{t: t, world: world{t: t, root: root}, acknowledged: acknowledged, program: faulty(t)}
 }
 
 // reply is what a command printed and how it ended.

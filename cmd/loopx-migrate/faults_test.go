@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -14,38 +13,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// faultyPath is where faulty has put the program, empty before it was needed.
-var faultyPath string
-
-// faulty builds the program with its fault seam, once.
-var faulty = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "loopx-migrate-faulty-")
-	if err != nil {
-		return "", err
-	}
-	faultyPath = filepath.Join(dir, "loopx-migrate")
-	out, err := exec.Command("go", "build", "-ldflags=-s", "-tags", "faultinject", "-o", faultyPath, ".").CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, out)
-	}
-	return faultyPath, err
-})
-
-// removeFaulty takes that program away.
-func removeFaulty() {
-	if faultyPath != "" {
-		_ = os.RemoveAll(filepath.Dir(faultyPath)) // a leftover in the temporary folder is no failure
-	}
+// faulty is the program with its fault seam.
+func faulty(t *testing.T) string {
+	t.Helper()
+	return fixture.Program(t, "loopx-migrate", "faultinject")
 }
 
 // fault runs the program with an environment for its fault seam.
 func fault(t *testing.T, environment []string, args ...string) answered {
 	t.Helper()
-	path, err := faulty()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(path, args...)
+	cmd := exec.Command(faulty(t), args...)
 	cmd.Env = append(os.Environ(), environment...)
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -218,11 +195,7 @@ func TestInterrupted(t *testing.T) {
 func interrupted(t *testing.T, goal ready, before int, want string) {
 	t.Helper()
 	gate := filepath.Join(t.TempDir(), "gate")
-	path, err := faulty()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(path, goal.line...)
+	cmd := exec.Command(faulty(t), goal.line...)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("LM_PAUSE=%d:%s", before, gate))
 	said, err := os.Create(gate + ".stderr")
 	if err != nil {

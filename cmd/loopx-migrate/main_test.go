@@ -42,11 +42,11 @@ func TestMain(m *testing.M) {
 	case "normal":
 		os.Exit(normal())
 	}
-	os.Exit(named(tidied{m}, "loopx-migrate", "normal"))
+	os.Exit(named(m, "loopx-migrate", "normal"))
 }
 
 // named runs the tests with this binary in PATH under other names.
-func named(tests tidied, names ...string) int {
+func named(m *testing.M, names ...string) int {
 	self, err := os.Executable()
 	if err != nil {
 		panic(err)
@@ -68,7 +68,10 @@ func named(tests tidied, names ...string) int {
 	if err := os.Setenv("PATH", pathWithoutLoopX(dir)); err != nil {
 		panic(err)
 	}
-	return tests.Run()
+	if err := os.Setenv(config.Variable("config"), config.Off); err != nil { // those of whoever runs the tests
+		panic(err)
+	}
+	return pgtest.Main(m)
 }
 
 // pathWithoutLoopX is dir followed by PATH, without a developer's own LoopX, which would change the
@@ -88,19 +91,6 @@ func pathWithoutLoopX(dir string) string {
 		}
 	}
 	return strings.Join(path, string(filepath.ListSeparator))
-}
-
-// tidied removes what the tests share when all have run.
-type tidied struct{ m *testing.M }
-
-// Run runs the tests.
-func (t tidied) Run() int {
-	if err := os.Setenv(config.Variable("config"), config.Off); err != nil { // those of whoever runs the tests
-		panic(err)
-	}
-	status := pgtest.Main(t.m)
-	removeFaulty()
-	return status
 }
 
 // TestScripts runs testdata/script. $ME is the principal that runs them, $MYUID its user

@@ -20,7 +20,7 @@ import (
 // on three arms. What it took is in the result, which LOOPX_MIGRATE_SCALE_OUT may name. Operations
 // are few: for each of them the control reads and writes its whole journal, as LoopX does.
 func TestRehearseAtScale(t *testing.T) {
-	program := buildProgram(t, "scale")
+	program := fixture.Program(t, "loopx-migrate", "scale")
 	const transactions, todos, text = 3000, 2000, 60
 	runtime := filepath.Join(fixture.Copy(t, "goal-file-v0"), "runtime")
 	dir := filepath.Join(runtime, "authority", "file-v0")

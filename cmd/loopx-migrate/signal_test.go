@@ -66,8 +66,7 @@ func interruptMove(t *testing.T, move, source string, n int) {
 	dir, g, line := plannedMove(t, move, source)
 	before := storeFiles(t, dir)
 	gate := filepath.Join(t.TempDir(), "gate")
-	path, _ := faulty() // effects has built it
-	cmd := exec.Command(path, line...)
+	cmd := exec.Command(faulty(t), line...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Env = &out, append(os.Environ(), fmt.Sprintf("LM_PAUSE=%d:%s", n, gate))
 	if err := cmd.Start(); err != nil {

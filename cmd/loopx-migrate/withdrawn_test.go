@@ -34,10 +34,7 @@ func opened(t *testing.T, path string) (wait func()) {
 // holds the lock withdraws that grant: it is denied, and not one byte of the Goal changes.
 func TestGrantWithdrawnWhileACommandWaits(t *testing.T) {
 	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
-	faults, err := faulty()
-	if err != nil {
-		t.Fatal(err)
-	}
+	faults := faulty(t)
 	root := person{}
 	h.does(ada, "grant", bob.principal())
 	h.does(ada, "grant", "os:root")
