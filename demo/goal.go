@@ -3,15 +3,9 @@ package demo
 import (
 	"context"
 	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/demogoal"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
@@ -26,40 +20,10 @@ const (
 // Unpack copies a Goal that LoopX 1.2.0 made and promoted to a new temporary
 // folder: its runtime root is runtime, its project is project. The caller removes the
 // folder, also when there is an error.
-func Unpack() (dir string, err error) {
-	if dir, err = os.MkdirTemp("", "loopx-migrate-demo-"); err != nil {
-		return "", err
-	}
-	if dir, err = filepath.EvalSymlinks(dir); err != nil {
-		return "", err
-	}
-	return dir, unpack(fixtures.Promoted, dir)
-}
+func Unpack() (dir string, err error) { return demogoal.Temporary(fixtures.Promoted) }
 
 // UnpackTo copies a Goal with the same id and a history of 231 commits into a folder that exists.
-func UnpackTo(dir string) error { return unpack(fixtures.GoalFileV0, dir) }
-
-func unpack(open func() (fs.FS, error), dir string) error {
-	places := strings.NewReplacer("@GOAL@", filepath.ToSlash(dir), "@RUNTIME_SHA256@", authority.DigestOf([]byte(filepath.Join(dir, "runtime"))).String())
-	goal, err := open()
-	if err != nil {
-		return err
-	}
-	return fs.WalkDir(goal, ".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		to := filepath.Join(dir, filepath.FromSlash(path))
-		if entry.IsDir() {
-			return faultio.MkdirAll(to, 0o700)
-		}
-		text, err := fs.ReadFile(goal, path)
-		if err != nil {
-			return err
-		}
-		return atomicfile.Create(to, 0o600, []byte(places.Replace(string(text))))
-	})
-}
+func UnpackTo(dir string) error { return demogoal.Unpack(fixtures.GoalFileV0, dir) }
 
 // Server starts a private PostgreSQL server with LoopX's schema in it, for who removes it.
 func Server(ctx context.Context) (*pgserver.Cluster, error) {

@@ -18,7 +18,7 @@ const (
 const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl"
 
 var layers = []layer{
-	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},
+	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},
 	{"internal/system", "", "what operating systems do differently, for whoever needs it"},
 	{"internal/faultio", "internal/system", "every change passes it, so it can stand on nothing else"},
 	{"internal/atomicfile", "internal/system internal/faultio", "files, without a notion of what is in them"},
@@ -38,11 +38,12 @@ var layers = []layer{
 	{"internal/sharing", nouns + "fence hold side cutover beside goals internal/gateway internal/loopx", "invite, revoke and join, by the flow's protocol"},
 	{"internal/sharedgoal", nouns + base + "manifest fence side internal/gateway internal/screen", "what a host lacks to work on a shared Goal"},
 	{"internal/reconcile", nouns + base + "internal/damage manifest fence bootstrap export hold side", "decides which copy may take writes, for whichever command asks"},
+	{"internal/demogoal", nouns + base + sources + "side", "copies a built-in Goal, and works on it as an agent would"},
 	{"internal/registry", base, "adds a Goal to a registry of LoopX and removes it, under LoopX's locks"},
 	{"internal/backup", nouns + base + "export fence hold internal/registry internal/screen", "reads and writes backups, and opens no store"},
 	{"internal/transfer/record", nouns + base + "manifest hold", "the intent of a restore or hand-over, for the engine to see"},
 	{"internal/transfer", nouns + base + "legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record", "restores and hand-overs go by the flow's protocol"},
-	{"internal/wording", nouns + "hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
+	{"internal/wording", nouns + "fence manifest hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
 	{"internal/request", "authority hold position internal/screen", "the fields of a request, for the API and the command line alike"},
 	{"internal/build", "evidence", "names this build as evidence does"},
 	{"internal/ending", "manifest position", "reads from the manifest what an operation did"},
@@ -79,7 +80,7 @@ var layers = []layer{
 	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness", "runs the flow and changes nothing about it"},
 
 	{"writer", nouns + base + sources + "manifest fence bootstrap parity export hold side", "writes to a Goal as LoopX does, and knows no migration that could let it through"},
-	{"demo", nouns + base + sources + ". internal/pgserver internal/screen manifest fence bootstrap parity export hold side cutover writer store/pgstore testdata/fixtures", "tells the flow's story on a Goal of its own; of the stores it knows one, to prepare the server that it starts"},
+	{"demo", nouns + base + sources + ". internal/demogoal internal/pgserver internal/screen manifest fence bootstrap parity export hold side cutover writer store/pgstore testdata/fixtures", "tells the flow's story on a Goal of its own; of the stores it knows one, to prepare the server that it starts"},
 	{"qualify", nouns + base + "manifest coordination workload hold side evidence evidence/page", "measures stores that it is handed, on Goals that it makes up; it knows no migration"},
 	{"report", nouns + base + sources + "manifest fence hold side cutover evidence rehearsal", "reads what a migration left and hands it to the evidence; it changes no Goal"},
 	{"ladder", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver manifest hold side evidence demo testdata/fixtures", "tries the program from outside: what it knows of a Goal is where LoopX's files are"},
@@ -113,7 +114,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
 
 const (
@@ -183,7 +184,7 @@ var exceptions = []exception{
 	{"ladder", "", "os.MkdirTemp os.CopyFS", "disposable copies, which no crash can hurt"},
 	{"ladder", "process.go", "os.Chmod os.Lchown", "gives a disposable copy to a second user"},
 	{"fleet/demo", "", "os.MkdirTemp", "disposable hosts, which no crash can hurt"},
-	{"demo", "", "os.MkdirTemp", "a disposable copy, which no crash can hurt"},
+	{"internal/demogoal", "", "os.MkdirTemp", "a disposable copy, which no crash can hurt"},
 	{"internal/perf", "", "os.Open os.ReadFile", "reads /proc"},
 	{"witness", "", "os.ReadFile", "shares no code with the program, which has opened the same files before it"},
 	{"rehearsal", "", "os.MkdirTemp os.RemoveAll", "disposable copies, which no crash can hurt"},
