@@ -35,6 +35,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -105,7 +106,8 @@ type Error = hold.Refusal
 //	Idle             nothing has to be done
 type Status = cutover.Status
 
-// Open finds a Goal by LoopX's rules. It changes nothing.
+// Open finds a Goal by LoopX's rules. Where those name no single Goal, it takes the project that
+// encloses the working directory. It changes nothing.
 func Open(o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
@@ -113,11 +115,13 @@ func Open(o Options) (*Goal, error) {
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, typed(err)
 	}
-	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.look)
-	if err != nil {
-		return nil, typed(err)
+	set, home, err := o.locate()
+	if project := o.enclosing(); err != nil && project != "" {
+		o.Registry = project
+		if inSet, inHome, inErr := o.locate(); inErr == nil || o.GoalID == "" {
+			set, home, err = inSet, inHome, inErr
+		}
 	}
-	home, err := set.Home(o.GoalID)
 	if several, is := errors.AsType[*goals.Several](err); is {
 		return nil, &Error{Kind: hold.KindUsage, Reason: goals.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
 	}
@@ -128,6 +132,27 @@ func Open(o Options) (*Goal, error) {
 	goal.Found = set.Choice
 	goal.Found.GoalID = home.Place.GoalID()
 	return goal, nil
+}
+
+func (o Options) locate() (*goals.Set, goals.Home, error) {
+	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.look)
+	if err != nil {
+		return nil, goals.Home{}, err
+	}
+	home, err := set.Home(o.GoalID)
+	return set, home, err
+}
+
+// enclosing is the registry of the project around the working directory, unless a place was named.
+func (o Options) enclosing() string {
+	if o.Registry != "" || o.RuntimeRoot != "" {
+		return ""
+	}
+	around, err := o.look()
+	if err != nil || around.Registry != "" {
+		return ""
+	}
+	return registry.Enclosing(around.Folder)
 }
 
 // At is [Open] for a Goal that has been located already. It ignores the options that name a Goal.

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -23,6 +24,14 @@ func (e *env) surroundings() (fence.Surroundings, error) {
 		home = cmp.Or(e.getenv("USERPROFILE"), home)
 	}
 	return fence.Surroundings{Registry: e.getenv("LOOPX_REGISTRY"), Folder: folder, Home: home}, err
+}
+
+// inProject completes a choice that names no place with the project around the working directory.
+func (e *env) inProject(c goals.Choice) goals.Choice {
+	if around, err := e.surroundings(); err == nil && c.Registry == "" && c.RuntimeRoot == "" && around.Registry == "" {
+		c.Registry = registry.Enclosing(around.Folder)
+	}
+	return c
 }
 
 // shownGoals is how many Goals a refusal looks at: goals shows all of them.

@@ -43,6 +43,9 @@ func (e *env) open(g globals) (goal *migrate.Goal, err error) {
 // openSet is open for a command on all Goals of a registry.
 func (e *env) openSet(g globals) (*goals.Set, error) {
 	set, err := goals.Open(g.Choice, e.surroundings)
+	if project := e.inProject(g.Choice); err != nil && project != g.Choice {
+		set, err = goals.Open(project, e.surroundings)
+	}
 	if err != nil {
 		if g.Registry == "" && hold.AsRefusal(err).Reason == goals.RootOpen {
 			_, err = g.Registered()
