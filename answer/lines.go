@@ -53,7 +53,7 @@ func (l Lines) next(a *Answer, arguments []string) []string {
 // before its line.
 func (l Lines) all(a *Answer) []string {
 	if len(a.Ways) == 0 {
-		return []string{screen.Shell(l.next(a, a.Next))}
+		return []string{screen.Shell(l.next(a, l.advice(a.Next)))}
 	}
 	var lines []string
 	for _, w := range a.Ways {
@@ -63,7 +63,7 @@ func (l Lines) all(a *Answer) []string {
 		if w.Need != "" {
 			lines = append(lines, "first "+screen.Clean(w.Need)+", then:")
 		}
-		lines = append(lines, screen.Shell(l.next(a, w.Argv)))
+		lines = append(lines, screen.Shell(l.next(a, l.advice(w.Argv))))
 	}
 	return lines
 }

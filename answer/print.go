@@ -54,7 +54,7 @@ func IsBrokenPipe(err error) bool { return system.BrokenPipe(err) }
 func (p Printer) Night(a *Answer, now time.Time) []string {
 	var commands []string
 	for _, w := range a.Night.Ways() {
-		commands = append(commands, screen.Shell(p.Lines.Line(p.Lines.Spell(w.Do))))
+		commands = append(commands, screen.Shell(p.Lines.Line(p.Lines.advice(p.Lines.Spell(w.Do)))))
 	}
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))
 }
@@ -83,7 +83,14 @@ func (p Printer) tables(out *bytes.Buffer, a *Answer) error {
 		return err
 	}
 	if a.Sentence != "" && !a.headline {
-		fmt.Fprintf(out, "\n%s\n", screen.CleanLines(a.Sentence, "  "))
+		text := screen.CleanLines(a.Sentence, "  ")
+		if fancy && !strings.Contains(text, "\n") {
+			text = screen.Wrap(text, screen.Width)
+		}
+		if out.Len() > 0 {
+			out.WriteByte('\n')
+		}
+		fmt.Fprintln(out, text)
 	}
 	if verdict := a.verdict(); verdict != "" {
 		fmt.Fprintln(out, screen.Wrap(verdict, screen.Width))

@@ -58,6 +58,9 @@ func Tonight(goal string, s cutover.Status) Night {
 	if n.idle = s.Idle; n.idle {
 		n.ways = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() })
 	}
+	if len(n.ways) == 2 && n.ways[0].Do.Command == cutover.CommandCutover && n.ways[1].Do.Command == cutover.CommandFreeze {
+		n.ways = n.ways[:1] // the same migration, step by step
+	}
 	if h.Running.PID != 0 { // another command would only wait for it
 		n.ways = nil
 	}

@@ -1,0 +1,64 @@
+package answer
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/position"
+)
+
+// confirmable are the commands that one command may advise after another, and that take --confirm.
+var confirmable = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandPromote,
+	cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
+
+// advice is the form of a next command that a person is shown. A program gets every flag that the
+// command needs, and must see to Way.Need. A person gets --confirm, which asks: only they can
+// attest that their writers are stopped.
+func (l Lines) advice(argv []string) []string {
+	at := slices.IndexFunc(argv, func(word string) bool { return !strings.HasPrefix(word, "-") })
+	mistyped := len(l.Words) == 0 // such a command is only corrected
+	if at < 0 || mistyped || slices.Contains(argv, "--execute") || slices.Contains(argv, "--help") {
+		return argv
+	}
+	command := argv[at]
+	attests := slices.Contains(argv, "--writers-stopped") && !l.typed("--writers-stopped")
+	begins := command == cutover.CommandCutover && !l.typed(command)
+	confirming := l.typed("--confirm") && (l.typed(command) || slices.Contains(confirmable, command))
+	if !attests && !begins && !confirming {
+		return argv
+	}
+	var kept, ownership []string
+	accepts := false
+	for i := 0; i < len(argv); i++ {
+		words := argv[i : i+1]
+		flag, value, _ := strings.Cut(argv[i], "=")
+		if slices.Contains([]string{"--to", "--handoff-mode", "--accept", "--owner", "--reason"}, argv[i]) && i+1 < len(argv) {
+			words, value = argv[i:i+2], argv[i+1]
+			i++
+		}
+		code, _, _ := strings.Cut(value, ":")
+		switch {
+		case flag == "--yes", flag == "--confirm":
+		case flag == "--to" && value == code+":":
+			kept = append(kept, flag, code)
+		case flag == "--owner", flag == "--reason":
+			ownership = append(ownership, words...)
+		case flag == "--accept" && (hold.ByRecord(code) || l.typed("--accept="+code) || l.typed("--accept="+value)):
+			kept, accepts = append(kept, words...), true
+		case flag == "--accept", (flag == "--writers-stopped" || flag == "--handoff-mode") && !l.typed(flag):
+		default:
+			kept = append(kept, words...)
+		}
+	}
+	if accepts {
+		kept = append(kept, ownership...)
+	}
+	return slices.Insert(kept, slices.Index(append(slices.Clone(kept), "--"), "--"), "--confirm")
+}
+
+// typed reports whether the command had a word, or a flag of that name.
+func (l Lines) typed(word string) bool {
+	return slices.ContainsFunc(l.Words, func(w string) bool { return w == word || strings.HasPrefix(w, word+"=") })
+}
