@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
 // lookAgain is the shortest time between two looks at the leases. Each reads the whole Goal.
@@ -45,12 +46,14 @@ func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, say 
 // holdersAlone says who has which Todo, a line each, and nothing where something else has to be
 // cleared as well: to wait would not lead on.
 func holdersAlone(holds []hold.Hold) string {
-	if slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code != hold.LeaseActive }) {
+	if slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
 		return ""
 	}
 	var lines []string
 	for _, h := range holds {
-		lines = append(lines, "  "+h.Record+": "+strings.Join(strings.Fields(h.Detail), " ")) // a line feed in a name makes no line
+		if h.Code == hold.LeaseActive {
+			lines = append(lines, "  "+h.Record+": "+strings.Join(strings.Fields(h.Detail), " ")) // a line feed in a name makes no line
+		}
 	}
 	return strings.Join(lines, "\n")
 }

@@ -160,8 +160,8 @@ func judgeLease(l Lease, now time.Time) *Finding {
 	f := &Finding{Code: CodeLeaseActive, Weight: Blocking, File: l.File, TodoID: l.TodoID, Value: key}
 	who := "owner " + l.Owner() + ", key sha256:" + authority.DigestOf([]byte(key)).String()[:12] + ", expires " + l.text("expires_at")
 	clock := ", clock " + now.UTC().Format(time.RFC3339) // never in an acceptable finding: it would change the plan's digest
-	f.Detail = "still running, release or complete it first: " + who + clock
 	at, ok := l.Expires()
+	f.Detail = "runs for another " + at.Sub(now).Round(time.Second).String() + ": " + who + clock
 	switch {
 	case !ok:
 		f.Code, f.Detail = CodeLeaseExpiry, "active, and its end cannot be read: "+who+clock

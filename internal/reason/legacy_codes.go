@@ -13,7 +13,7 @@ func init() {
 			"Run the LoopX command that the hold names."),
 		hold("lease_in_soft_claim",
 			"`soft_claim` has no leases.",
-			"Release the lease, or choose `hard_lease`."),
+			"Release the lease, or choose `hard_lease`.").endsWithLease(),
 		acceptable("loopx_0_5_1_seen",
 			"LoopX 1.1.0 or earlier last locked the files; the oldest releases ignore fences.",
 			"Stop or upgrade those installations."),
@@ -77,7 +77,7 @@ func init() {
 			"Correct it. A rollback keeps unknown and invalid parts."),
 		hold("lease_active",
 			"An agent holds a lease.",
-			"Let it finish, or add `--wait 10m`.").recheck().summary("an agent holds a lease"),
+			"Release it, or wait for it: `--confirm` offers that, and `--wait 10m` does it once no other hold is left.").endsWithLease().recheck().summary("an agent holds a lease"),
 		acceptable("lease_expired_still_active",
 			"An expired lease is still marked active.",
 			"Make sure that its agent stopped.").

@@ -18,6 +18,8 @@ type Policy struct {
 	Transient bool
 	// Recheck holds can clear without a change of the plan. The fleet previews the Goal again.
 	Recheck bool
+	// EndsWithLease holds go away when a running lease ends, so a command can wait for that.
+	EndsWithLease bool
 	// PlanFlags are the flags of "loopx-fleet plan" that clear the hold.
 	PlanFlags []string
 }
@@ -35,5 +37,7 @@ func (e Entry) ofLoopX() Entry { e.OfLoopX = true; return e }
 func (e Entry) transient() Entry { e.Transient = true; return e }
 
 func (e Entry) recheck() Entry { e.Recheck = true; return e }
+
+func (e Entry) endsWithLease() Entry { e.EndsWithLease = true; return e }
 
 func (e Entry) planFlags(flags ...string) Entry { e.PlanFlags = flags; return e }
