@@ -64,11 +64,11 @@ func planOverview(p cutover.Plan) screen.Table {
 	}
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {
-		if group.Holds[0].Accepted && group.Code != hold.WritersRunning {
+		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // both are the attestation
 			accepted = append(accepted, group.Code+" ("+group.Examples()+")")
 		}
 	}
-	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Changes", wording.Changes(p),
+	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Handoff", wording.Handoff(p), "Changes", wording.Changes(p),
 		"Rollback", wording.Rollback(p), "Accepted", strings.Join(accepted, "; ")).Rows...)
 	return t
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -16,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // takesAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
@@ -77,20 +79,25 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 	if err != nil {
 		return nil, err
 	}
+	if wording.Moves(c.Command.Name) {
+		return e.moveAll(ctx, c, g, e.rowsOf(set))
+	}
+	return e.surveyAll(ctx, e.rowsOf(set))
+}
+
+// rowsOf gives each Goal of a set the typed command, without the flags that are decided for each.
+func (e *env) rowsOf(set *goals.Set) []*goalRow {
 	rows := make([]*goalRow, len(set.IDs))
 	for i, id := range set.IDs {
 		s := e.subcommand(set.Choice, "all", "since", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
 		s.choice.GoalID, s.set = id, set
 		rows[i] = &goalRow{Goal: id, command: s}
 	}
-	if wording.Moves(c.Command.Name) {
-		return e.moveAll(ctx, c, g, rows)
-	}
-	return surveyAll(ctx, rows)
+	return rows
 }
 
 // surveyAll runs status or inspect for each Goal, and ends with the highest exit status.
-func surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
+func (e *env) surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
 	table := screen.Table{Head: []string{"goal", "store", "state"}}
 	var failing, stopped []*goalRow
 	for _, row := range rows {
@@ -111,21 +118,42 @@ func surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
 			state = strings.TrimSuffix(health.Answer+": "+cmp.Or(health.Reason, row.Reason, remark(a.Status, health)), ": ")
 		}
 		found, _ := a.Facts["authority"].(map[string]any)
-		kind, _ := found["kind"].(authority.Kind)
-		table.Mark(a.Refusal != nil || health.Answer == "no", row.Goal, wording.Store(kind), state)
+		row.store, _ = found["kind"].(authority.Kind)
+		table.Mark(a.Refusal != nil || health.Answer == "no", row.Goal, wording.Store(row.store), state)
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(rows), "Goal") + "."}
 	a.Fact("goals", rows)
 	a.Show(table)
-	if len(failing) == 0 {
-		if len(stopped) > 0 {
-			a.Next = stopped[0].alone(stopped[0].answer.Next...)
-		}
-		return a, nil
+	if len(failing) > 0 {
+		worst := slices.MaxFunc(failing, func(a, b *goalRow) int { return a.answer.Exit() - b.answer.Exit() })
+		a.Next = worst.alone(worst.command.words...)
+		return a, hold.Refuse(worst.answer.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
 	}
-	worst := slices.MaxFunc(failing, func(a, b *goalRow) int { return a.answer.Exit() - b.answer.Exit() })
-	a.Next = worst.alone(worst.command.words...)
-	return a, hold.Refuse(worst.answer.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
+	if len(stopped) > 0 {
+		a.Sentence += " " + view.Sentence(healthOf(stopped[0].answer).Summary)
+		a.Next = e.remedy(stopped, rows)
+	}
+	return a, nil
+}
+
+// remedy is the command for the first of the Goals that agents cannot work on. It is one
+// cutover for all of them if that would move no other Goal.
+func (e *env) remedy(stopped, all []*goalRow) []string {
+	first := stopped[0]
+	migrates := func(r *goalRow) bool {
+		return slices.Contains(stopped, r) && len(r.answer.Next) > 0 && r.answer.Next[0] == cutover.CommandCutover
+	}
+	if len(stopped) == 1 || !migrates(first) || slices.ContainsFunc(all, func(r *goalRow) bool { return !migrates(r) && r.store != authority.KindSQLite }) {
+		if goal, err := migrate.Open(e.locating(e.globals)); err == nil && goal.Found == first.command.choice {
+			return first.answer.Next // it means that Goal as it is
+		}
+		return first.alone(first.answer.Next...)
+	}
+	next := []string{cutover.CommandCutover, "--all", "--to", "sqlite"}
+	if set, err := goals.OpenAll(e.globals.Choice, e.surroundings); err != nil || set.Choice.Registry != first.command.choice.Registry {
+		return append([]string{"--registry=" + first.command.choice.Registry}, next...)
+	}
+	return next
 }
 
 // healthOf is the health that an answer reports, or the zero value.

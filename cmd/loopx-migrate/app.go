@@ -26,16 +26,14 @@ func (e *env) app() *cli.App {
 	return &cli.App{
 		Name:  "loopx-migrate",
 		Usage: "Move a LoopX Goal from one store to another, and back.",
-		Description: "Commands only preview their changes until you add --confirm or --yes.\n" +
-			"loopx-migrate demo shows a migration on a disposable Goal.",
+		Description: "Without a command, it lists your Goals and says what to run next.\n" +
+			"Commands only preview their changes until you add --confirm or --yes.",
 		Flags:       globalFlags(),
 		Commands:    e.commands(),
 		HideVersion: true, HideHelp: true,
 		Writer:    e.stdout,
 		ErrWriter: io.Discard, // errors are printed once, by deliver
-		Action: func(*cli.Context) error {
-			return usage("command_required", "no command was given; see loopx-migrate --help")
-		},
+		Action:    e.action(e.overview),
 		// The library would call os.Exit here, before deferred unlocks have run.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   func(_ *cli.Context, err error, _ bool) error { return usage("usage", "%s", err) },

@@ -82,7 +82,7 @@ func (e *env) rollbackCommand() *cli.Command {
 func (e *env) cutoverCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "cutover",
-		Usage: "migrate a Goal: copy, freeze, compare and promote",
+		Usage: "migrate a Goal, or with --all every Goal, to another store",
 		Description: "Everything that can be done while the source is live is done first. A move whose\n" +
 			"downtime cannot fit --max-stall is refused before the fence; one that exceeds it is undone.",
 		Flags: append([]cli.Flag{

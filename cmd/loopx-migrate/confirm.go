@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -27,6 +27,7 @@ type dialog struct {
 	prompt *prompt.Prompt // nil where nothing is asked
 	// ownership is --owner and --reason for the holds that are accepted.
 	ownership []string
+	wait      time.Duration   // --wait
 	effect    string          // what an offered command has changed
 	shown     map[string]bool // rows that a repeated preview leaves out
 }
@@ -46,7 +47,7 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	case c.Bool("confirm") && e.terminal == nil:
 		return nil, usage("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
 	}
-	d := &dialog{out: e.stdout, color: g.color, shown: map[string]bool{}, ownership: []string{
+	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shown: map[string]bool{}, ownership: []string{
 		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
 	if c.Bool("confirm") {
 		d.out, d.prompt = e.stderr, prompt.New(e.terminal, e.stderr)
@@ -66,6 +67,7 @@ func (e *env) confirmed(ctx context.Context, c *cli.Context, g globals) (*answer
 	if c.IsSet("accept") {
 		s.add(d.ownership...)
 	}
+	d.postponeWait(s)
 	preview := s.run(ctx)
 	if d.prompt != nil && wording.Moves(c.Command.Name) {
 		preview, err = d.offerInstall(ctx, s, preview, c.String("to"))
@@ -84,103 +86,78 @@ func (e *env) confirmed(ctx context.Context, c *cli.Context, g globals) (*answer
 
 // complete takes a command from its first preview to its result.
 func (d *dialog) complete(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
-	for d.prompt != nil && askable(holdsOf(preview)) {
-		d.show(preview.Tables[:min(1, len(preview.Tables))]...)
-		before := len(s.words)
-		if failed, err := d.clear(ctx, s, preview); failed != nil || err != nil {
-			return failed, err
-		}
-		if len(s.words) == before {
-			break
-		}
-		preview = s.run(ctx)
-	}
-	if !canExecute(preview) {
-		return preview, nil
-	}
-	d.show(preview.Tables...)
-	if hosts, ok := preview.Facts["hosts"].([]string); ok {
-		d.say("These hosts must run adopt --all afterwards: " + strings.Join(hosts, ", "))
-	}
-	if err := d.agree(ctx, wording.Question(preview.Command)); err != nil {
-		return nil, err
-	}
-	return s.execute(ctx, preview), nil
-}
-
-// askable reports whether answers can clear all these holds. Those about lost commits or ownership
-// need a typed --accept, so that a habitual "y" cannot give up data.
-func askable(holds []hold.Hold) bool {
-	return len(holds) > 0 && !slices.ContainsFunc(holds, func(h hold.Hold) bool {
-		return h.Code != hold.ModeUnsaid && h.Code != hold.WritersRunning && (!h.Acceptable || hold.ByRecord(h.Code))
-	})
-}
-
-// clear asks about each kind of hold and adds the answers to the command. It returns the answer
-// of an offered rehearsal that failed.
-func (d *dialog) clear(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
-	for _, group := range hold.ByKind(holdsOf(preview)) {
-		if group.Code == hold.RehearsalMissing {
-			switch rehearsed, err := d.offerRehearsal(ctx, s, planOf(preview)); {
-			case err != nil || rehearsed != nil && rehearsed.Refusal != nil:
-				return rehearsed, err
-			case rehearsed != nil:
-				continue
-			}
-		}
-		reply, err := d.ask(ctx, group, preview.Next)
-		if err != nil {
+	for agreed := false; ; agreed = true {
+		var err error
+		if preview, err = d.clear(ctx, s, d.assume(ctx, s, preview)); err != nil {
 			return nil, err
 		}
-		if reply == "" {
-			return nil, notConfirmed()
+		leases := d.awaitable(preview)
+		if !canExecute(preview) && (leases == nil || agreed) {
+			return preview, nil
 		}
-		s.add(d.flagsFor(group, reply)...)
-	}
-	return nil, nil
-}
-
-// ask asks about one kind of hold. The reply is a handoff mode or "yes", and empty for no.
-func (d *dialog) ask(ctx context.Context, group hold.Group, advised []string) (string, error) {
-	defer d.say("")
-	question := "Accept this hold?"
-	switch group.Code {
-	case hold.ModeUnsaid:
-		d.say("Stores do not support the handoff mode \"legacy\". Claims are kept in both others:")
-		modes := []string{"soft_claim", "hard_lease"}
-		for i, mode := range modes {
-			meaning := wording.Mode(mode)
-			if slices.Contains(advised, mode) {
-				meaning += " (suggested)"
+		if leases != nil {
+			preview.Tables = preview.Tables[:1] // the question names them
+		}
+		d.show(preview.Tables...)
+		if hosts, ok := preview.Facts["hosts"].([]string); ok {
+			d.say("These hosts must run adopt --all afterwards: " + strings.Join(hosts, ", "))
+		}
+		if !agreed || s.unattested != nil {
+			if err := d.agreeToMove(ctx, wording.Question(preview.Command), leases, s); err != nil {
+				return nil, err
 			}
-			d.write(fmt.Sprintf("  %d  %s  %s\n", i+1, mode, meaning))
 		}
-		return d.prompt.Choose(ctx, "Handoff mode?", modes...)
-	case hold.WritersRunning:
-		d.say("Old LoopX releases, editors and scripts ignore the fence.")
-		question = "Have you stopped all of them?"
-	default:
-		d.say(group.Code + " (" + group.Examples() + "): " + wording.Hold(group))
+		if leases == nil {
+			return s.execute(ctx, preview), nil
+		}
+		preview = d.await(ctx, s)
 	}
-	if yes, err := d.prompt.Confirm(ctx, question); !yes {
-		return "", err
-	}
-	return "yes", nil
 }
 
-// flagsFor turns a reply into flags. Holds are accepted by record, so that one which appeared
-// while the question was open is not accepted unseen.
-func (d *dialog) flagsFor(group hold.Group, reply string) (flags []string) {
-	switch group.Code {
-	case hold.ModeUnsaid:
-		return []string{"--handoff-mode=" + reply}
-	case hold.WritersRunning:
-		return []string{"--writers-stopped"}
+// clear asks about the handoff mode and each kind of hold, and returns the preview with those
+// answers, or the answer of an offered rehearsal that failed.
+func (d *dialog) clear(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
+	for d.prompt != nil && (canExecute(preview) || askable(holdsOf(preview))) {
+		groups, before := questions(holdsOf(preview)), slices.Clone(s.words)
+		if s.suggestedMode == "" && len(groups) == 0 {
+			break
+		}
+		d.show(preview.Tables[:min(1, len(preview.Tables))]...)
+		if s.suggestedMode != "" {
+			if err := d.chooseMode(ctx, s); err != nil {
+				return nil, err
+			}
+			if !slices.Equal(before, s.words) {
+				groups = nil // the other mode may have other holds
+			}
+		}
+		for _, group := range groups {
+			if failed, err := d.clearKind(ctx, s, preview, group); failed != nil || err != nil {
+				return failed, err
+			}
+		}
+		if slices.Equal(before, s.words) {
+			break
+		}
+		preview = d.assume(ctx, s, s.run(ctx))
 	}
-	for _, h := range group.Holds {
-		flags = append(flags, "--accept="+hold.Spelled(manifest.Accepted{Hold: h.Code, Record: h.Record}))
+	return preview, nil
+}
+
+func (d *dialog) clearKind(ctx context.Context, s *subcommand, preview *answer.Answer, group hold.Group) (failed *answer.Answer, err error) {
+	if group.Code == hold.RehearsalMissing {
+		switch rehearsed, err := d.offerRehearsal(ctx, s, planOf(preview)); {
+		case err != nil || rehearsed != nil && rehearsed.Refusal != nil:
+			return rehearsed, err
+		case rehearsed != nil:
+			return nil, nil
+		}
 	}
-	return append(flags, d.ownership...)
+	if yes, err := d.accept(ctx, group); !yes {
+		return nil, cmp.Or(err, notConfirmed())
+	}
+	s.add(d.flagsFor(group)...)
+	return nil, nil
 }
 
 // agree asks the last question. --yes has answered it.

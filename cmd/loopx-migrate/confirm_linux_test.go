@@ -40,6 +40,10 @@ func (l laptop) atTerminal(command string) *conversation {
 	c.check(errors.Join(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0), c.tty.SetDeadline(time.Now().Add(3*time.Minute))))
 	other, err := os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	c.check(err)
+	settings, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	c.check(err)
+	settings.Lflag |= unix.NOFLSH // or Ctrl-C may discard the answer to it
+	c.check(unix.IoctlSetTermios(fd, unix.TCSETS, settings))
 	c.cmd.Stdin, c.cmd.Stdout, c.cmd.Stderr = other, other, other
 	c.cmd.Env = append(os.Environ(), l.environment("NO_COLOR=1", "LOOPX_MIGRATE_PROGRESS=none")...)
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
@@ -88,11 +92,54 @@ func TestConfirmThereAndBack(t *testing.T) {
 	l := newLaptop(t, 1)
 	l.write(0, "legacy", "One", "Two", overlong)
 	l.atTerminal(confirmOne).on("Migrate g00: Markdown files -> SQLite", "").on("3 Todos", "").
-		on("Handoff mode?", "7\n").on("type a number", "2\n").on("stopped all of them?", "Yes\n").
-		on("text_over_500", "y\n").on("legacy -> hard_lease", "").on("Migrate now?", "y\n").ends(0, "Migrated g00 to SQLite.")
+		on("Handoff mode?", "7\n").on("type a number", "2\n").on("legacy -> hard_lease", "").
+		on("text_over_500", "y\n").on("Confirm that they are stopped, and migrate?", "Yes\n").ends(0, "Migrated g00 to SQLite.")
 	l.says(0, "manifest export", `"hold": ?"text_over_500"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
 	l.atTerminal("rollback --confirm").on("legacy_read_only_in_loopx_2_1", "y\n").on("text_over_500", "y\n").
 		on("Roll back now?", "y\n").ends(0, "Rolled g00 back")
+}
+
+// inProject is a laptop whose one Goal is a fixture.
+func inProject(t *testing.T, name string) (l laptop, dir, registry string) {
+	dir = fixture.Copy(t, name)
+	return laptop{t, t.TempDir()}, dir, " --registry " + filepath.Join(dir, "project", ".loopx", "registry.json")
+}
+
+func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
+	t.Parallel()
+	l, dir, registry := inProject(t, "legacy/small") // an old LoopX wrote it last
+	place := filepath.Join(dir, "runtime", "authority", "sqlite-v0")
+	l.says(3, "cutover --to sqlite"+registry, "edits there are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
+
+	l = newLaptop(t, 1)
+	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
+	writeFile(t, l.stateFile(0)+".lock", []byte(lock))
+	c := l.atTerminal(confirmOne).on("edits there are erased", "").on("Enter: soft_claim", "\n").on("last wrote to g00", "").on("migrate? [y/N]", "y\n")
+	c.on("Migrated g00 to SQLite.", "").on("edits there are erased", "").on("~/.loopx/authority/sqlite-v0, outside the project", "").ends(0, "Agents can work")
+	if n := strings.Count(c.read, "? ["); n != 2 {
+		t.Errorf("%d questions:\n%s", n, c.read)
+	}
+	kept := strings.Replace(regexp.MustCompile(`Original +(\S+)`).FindStringSubmatch(c.read)[1], "~", l.home, 1)
+	if originals, _ := filepath.Glob(filepath.Join(kept, "*", "files.json")); len(originals) != 1 {
+		t.Errorf("no original in %s", kept)
+	}
+	l.says(0, "manifest export", "loopx_0_5_1_seen", "writers_not_stopped")
+}
+
+func TestConfirmAsksAndThenWaitsForLeases(t *testing.T) {
+	t.Parallel()
+	for flags, question := range map[string]string{"": "wait for ", " --wait 10m": "wait up to 10 min", " --all": "wait for "} {
+		t.Run(flags, func(t *testing.T) {
+			t.Parallel()
+			l, dir, registry := inProject(t, "legacy/complex")
+			fixture.Leased(t, dir)
+			const accepted = " --accept lease_expired_still_active --accept text_over_500 --reason seen"
+			c := l.atTerminal(confirmOne+registry+accepted+flags+" --progress plain").on("runs for another", "").on(question, "").on("[y/N]", "y\n")
+			c.on("waiting for leases to end", "")
+			released(t, dir)
+			c.ends(0, "Migrated demo-complex to SQLite")
+		})
+	}
 }
 
 func TestConfirmChangesNothingWithoutAYes(t *testing.T) {
@@ -102,6 +149,8 @@ func TestConfirmChangesNothingWithoutAYes(t *testing.T) {
 	for _, keys := range []string{"\n", "n\n", "\x04"} {
 		l.atTerminal(confirmOne+noQuestions).on("Migrate now?", keys).ends(3, "not_confirmed")
 	}
+	l.atTerminal(confirmOne).on("Handoff mode?", "\n").on("they are stopped", "\n").ends(3, "not_confirmed")
+	l.atTerminal(confirmOne).on("Handoff mode?", "\x04").ends(3, "not_confirmed")
 	l.atTerminal(confirmOne).on("Handoff mode?", "\x03").ends(130, "Stopped")
 	fixture.Unchanged(t, l.home, before)
 }
@@ -129,8 +178,8 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
 	l.write(1, "legacy", overlong)
-	l.atTerminal(confirmOne+" --all").on("Handoff mode?", "1\n").on("stopped all of them?", "y\n").
-		on("For g01:", "n\n").on("Migrate 2 Goals now?", "y\n").ends(3, "2 done, 1 blocked")
+	l.atTerminal(confirmOne+" --all").on("migrate, as soft_claim", "").on("edits there are erased", "").on("Handoff mode?", "2\n").
+		on("For g01:", "n\n").on("migrate, as hard_lease", "").on("they are stopped, and migrate 2 Goals?", "y\n").ends(3, "2 done, 1 blocked")
 }
 
 func TestConfirmOffersInstallAndRehearsal(t *testing.T) {

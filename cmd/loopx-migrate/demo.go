@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,16 +15,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/demogoal"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
 )
 
 func (e *env) demoCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "demo",
-		Usage: "migrate and roll back a disposable copy of a real Goal",
+		Usage: "show a migration and its rollback on a disposable Goal",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folder and say where it is"},
 			&cli.StringFlag{Name: "to", Value: "sqlite", Usage: "sqlite, or postgres: on a private server that is gone afterwards"},
@@ -32,8 +36,6 @@ func (e *env) demoCommand() *cli.Command {
 	}
 }
 
-// demo tells the story step by step as it happens; each step previews and executes
-// what its command would.
 func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	for _, flag := range e.given {
 		for _, name := range []string{"--runtime-root", "--goal-id", "--registry", "--state-file", "--loopx"} {
@@ -42,33 +44,49 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 			}
 		}
 	}
-	dir, err := demo.Unpack()
-	if err != nil {
-		return nil, err
+	kind, _ := storename.Parse(c.String("to"))
+	if kind != authority.KindSQLite && kind != authority.KindPostgreSQL {
+		return nil, usage("flag_value", "--to is %q and must be sqlite or postgres", c.String("to"))
 	}
-	own := copyOf(dir, "demo", g)
-	s, err := e.story(own)
-	if err != nil {
-		return nil, err
+	open, run := demogoal.Markdown, e.showCutover
+	if g.output == outputJSON {
+		open, run = fixtures.Promoted, e.reportSteps
 	}
-	stop, err := chooseTarget(ctx, s, c.String("to"))
-	if err != nil {
-		return nil, errors.Join(err, faultio.RemoveAll(dir))
+	var server *pgserver.Cluster
+	var err error
+	if kind == authority.KindPostgreSQL {
+		if server, err = demo.Server(ctx); err != nil {
+			return nil, err
+		}
 	}
-	t := demo.Teller{To: e.stdout, Quiet: g.output == outputJSON}
-	s.Hear = t.Hear
+	a, t := &answer.Answer{Status: answer.Done}, &demo.Teller{To: e.stdout, Quiet: g.output == outputJSON}
 	began := e.now()
-	err = errors.Join(t.Say("A disposable copy of a real LoopX Goal moves from its file journal to "+s.TargetName+
-		",\nworks on there, and goes back with everything it got.\n\n"), s.Tell(ctx), stop())
-	a := &answer.Answer{Status: answer.Done}
-	a.Fact("steps", t.Steps, "seconds", e.now().Sub(began).Round(10*time.Millisecond).Seconds())
-	stopped := errors.Is(ctx.Err(), context.Canceled)
-	if c.Bool("keep") || err != nil && !stopped {
-		// The folder is named on the terminal only: facts carry no path.
-		return a, errors.Join(err, t.Say("The folder stays: "+dir+"\n  "+screen.Shell(append(append([]string(nil), e.program...),
-			"--runtime-root", own.RuntimeRoot, "--goal-id", demo.Goal, "status"))+"\n"))
+	dir, err := demogoal.Temporary(open)
+	if err == nil {
+		err = run(ctx, t, dir, server)
 	}
-	return a, errors.Join(err, t.Say("The folder was removed; run the demo with --keep to look around in it.\n"), faultio.RemoveAll(dir))
+	if server != nil {
+		err = errors.Join(err, server.Remove())
+	}
+	a.Fact("steps", t.Steps, "seconds", e.now().Sub(began).Round(10*time.Millisecond).Seconds())
+	if c.Bool("keep") || err != nil && !errors.Is(ctx.Err(), context.Canceled) {
+		// The folder is named on the terminal only: facts carry no path.
+		return a, errors.Join(err, t.Say("The folder stays: "+dir+"\n  "+screen.Shell(slices.Concat(e.program, []string{"--registry", registryIn(dir), "status"}))+"\n"))
+	}
+	return a, errors.Join(err, faultio.RemoveAll(dir))
+}
+
+// reportSteps is the demo for programs: the step commands on a journal, with their released facts.
+func (e *env) reportSteps(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) error {
+	s, err := e.story(copyOf(dir, "demo", e.globals))
+	if err != nil {
+		return err
+	}
+	s.Hear, s.Target, s.TargetName = t.Hear, cutover.Target{Kind: authority.KindSQLite}, "SQLite"
+	if server != nil {
+		s.ToServer(server)
+	}
+	return s.Tell(ctx)
 }
 
 // copyOf are the globals for a disposable Goal. Who made it owns it.
@@ -99,22 +117,4 @@ func (e *env) story(g globals) (*demo.Story, error) {
 			}
 			return status, status.Health.Err()
 		}}, nil
-}
-
-// chooseTarget gives the story its target: SQLite, or a private PostgreSQL server that
-// is started for it and that stop removes.
-func chooseTarget(ctx context.Context, s *demo.Story, to string) (stop func() error, err error) {
-	switch kind, _ := storename.Parse(to); kind {
-	case authority.KindSQLite:
-		s.Target, s.TargetName = cutover.Target{Kind: authority.KindSQLite}, "SQLite"
-		return func() error { return nil }, nil
-	case authority.KindPostgreSQL:
-		cluster, err := demo.Server(ctx)
-		if err != nil {
-			return nil, err
-		}
-		s.ToServer(cluster)
-		return cluster.Remove, nil
-	}
-	return nil, usage("flag_value", "--to is %q and must be sqlite or postgres", to)
 }

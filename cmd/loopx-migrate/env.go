@@ -47,6 +47,8 @@ type env struct {
 	registryFrom string
 	// goal is the Goal of the flags, once it was opened.
 	goal *migrate.Goal
+	// base is the folder that paths are shown relative to, in a demo.
+	base string
 	// within is set for a command that another one runs.
 	within *subcommand
 
@@ -89,7 +91,7 @@ var goRun = []string{"go", "run", "./cmd/loopx-migrate"}
 
 // invoked is the beginning of a line that can be pasted.
 func invoked(arg0 string) []string {
-	if path := filepath.ToSlash(arg0); strings.Contains(path, "/go-build") && strings.Contains(path, "/exe/") {
+	if path := filepath.ToSlash(arg0); strings.Contains(path, "/go-build") && (strings.Contains(path, "/exe/") || strings.Contains(path, "-d/")) { // linked anew, or cached
 		return goRun
 	}
 	return []string{arg0}
@@ -183,7 +185,7 @@ func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
 	}
 	switch {
 	case err != nil:
-	case line.Help || slices.Equal(line.Path, []string{flagsTopic}):
+	case line.Help || slices.Equal(line.Path, []string{flagsTopic}) || slices.Equal(line.Path, []string{commandsTopic}):
 		e.answer, e.mode = &answer.Answer{Raw: []byte(help(program, line.Path))}, outputTable
 	case unusable != nil:
 		err = unusable

@@ -14,7 +14,11 @@ import (
 // Every command is under one task, its help fits, and its example is a line that can be run.
 func TestHelp(t *testing.T) {
 	program := described(newEnv("loopx-migrate", nil, nil).app())
-	fits(t, "--help", help(program, nil))
+	fitsOneScreen(t, "--help", help(program, nil))
+	fits(t, "commands", help(program, []string{commandsTopic}))
+	if text := help(program, nil); strings.Count(text, "\n  ") > 14 || !strings.Contains(text, "loopx-migrate help commands") {
+		t.Errorf("--help must list about a dozen commands, and say how to list the rest:\n%s", text)
+	}
 	fits(t, "flags", help(program, []string{flagsTopic}))
 	var listed []string
 	for _, task := range tasks {
@@ -28,8 +32,8 @@ func TestHelp(t *testing.T) {
 		if n := len(slices.DeleteFunc(slices.Clone(listed), func(name string) bool { return name != command.Name })); n != 1 {
 			t.Errorf("%s is listed under %d tasks", command.Name, n)
 		}
-		if overview := strings.Join(strings.Fields(help(program, nil)), " "); !strings.Contains(overview, command.Name+" "+command.Summary) {
-			t.Errorf("--help has no summary of %s", command.Name)
+		if overview := strings.Join(strings.Fields(help(program, []string{commandsTopic})), " "); !strings.Contains(overview, command.Name+" "+command.Summary) {
+			t.Errorf("help commands has no summary of %s", command.Name)
 		}
 		for _, sub := range append(command.Commands, cmdline.Command{}) {
 			path := strings.Fields(command.Name + " " + sub.Name)
@@ -56,5 +60,12 @@ func fits(t *testing.T, name, text string) {
 		if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > screen.Width {
 			t.Errorf("%s: %d columns: %s", name, w, line)
 		}
+	}
+}
+
+func fitsOneScreen(t *testing.T, name, text string) {
+	t.Helper()
+	if fits(t, name, text); strings.Count(text, "\n") > 40 {
+		t.Errorf("%s has %d lines:\n%s", name, strings.Count(text, "\n"), text)
 	}
 }

@@ -216,6 +216,7 @@ func nextRuns(ts *testscript.TestScript, said string) {
 		ts.Fatalf("there is no line to run next")
 	}
 	next = filledIn(needed.ReplaceAllString(next, ""))
+	next = strings.ReplaceAll(next, " --confirm", "") // there is no terminal, so only its preview can run
 	shell := exec.Command("sh", "-c", strings.TrimSpace(next))
 	shell.Dir = ts.MkAbs(".")
 	for _, name := range []string{"PATH", "HOME", "TMPDIR", "LOOPX_MIGRATE_RUNTIME_ROOT", "LOOPX_MIGRATE_GOAL_ID"} {

@@ -60,7 +60,7 @@ func TestManualTasks(t *testing.T) {
 		goal, answers, endsIn string
 		sections              []string
 	}{
-		{"goal-file-v1", "", "JSON journal", []string{"../README.md#loopx-migrate", "troubleshooting.md", "evidence.md", "administration.md", "rollback.md#Rollback"}},
+		{"goal-file-v1", "", "JSON journal", []string{"../README.md#Migrate", "troubleshooting.md", "evidence.md", "administration.md", "rollback.md#Rollback"}},
 		{"goal-file-v1", "", "JSON journal", []string{"migrate.md#One Goal", "migrate.md#All Goals of a machine"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Following a live Goal"}},

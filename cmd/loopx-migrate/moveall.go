@@ -16,10 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -41,6 +39,8 @@ type batch struct {
 	since   time.Time
 	rows    []*goalRow
 	last    *goalRow // the Goal whose error ended the batch
+
+	shortened func(path string) string
 }
 
 func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
@@ -48,36 +48,48 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	if err != nil {
 		return nil, err
 	}
-	b.rows = rows
+	b.rows, b.shortened = rows, e.shortened
 	for _, row := range rows {
 		if b.include(ctx, e, g, row) {
+			b.postponeWait(row.command)
 			b.preview(ctx, row)
 		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
-	if err := b.askAll(ctx); err != nil {
-		return nil, err
-	}
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goals", rows)
-	ready := b.having(goalReady)
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
-		a.Show(b.table(), b.notes())
-		if len(ready) > 0 || slices.ContainsFunc(b.having(goalBlocked), func(r *goalRow) bool { return askable(holdsOf(r.answer)) }) {
+		a.Show(b.table(), b.notes(b.movable()))
+		if len(b.having(goalReady)) > 0 || slices.ContainsFunc(b.having(goalBlocked), func(r *goalRow) bool { return askable(holdsOf(r.answer)) }) {
 			a.Next = append(withoutFlags(e.words, "confirm", "yes"), "--confirm")
 		}
 		return a, b.summarize(a)
 	}
-	b.show(b.table(), b.notes())
-	if len(ready) > 0 {
-		if err := b.agree(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
-			return a, err
-		}
+	if err := b.askAll(ctx); err != nil {
+		return nil, err
+	}
+	ready, waiting := b.having(goalReady), b.waiting()
+	if err := b.agreeToAll(ctx, b.movable()); err != nil {
+		return a, err
 	}
 	b.execute(ctx, ready)
+	for _, row := range waiting {
+		if b.last != nil {
+			break
+		}
+		switch row.record(goalBlocked, b.await(ctx, row.command)); {
+		case canExecute(row.answer):
+			b.execute(ctx, []*goalRow{row})
+		case ctx.Err() != nil:
+			b.last = row
+		}
+	}
+	if moved := b.having(goalMoved); len(moved) > 0 {
+		a.Show(b.notes(moved))
+	}
 	return a, b.summarize(a)
 }
 
@@ -174,76 +186,27 @@ func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bo
 // preview plans a Goal's move. A typed flag is passed on only to a Goal whose holds call for it:
 // --handoff-mode must not change a Goal that has chosen its mode.
 func (b *batch) preview(ctx context.Context, row *goalRow) {
-	for again := true; again; {
-		again = false
-		row.record(goalBlocked, row.command.run(ctx))
-		for _, h := range holdsOf(row.answer) {
-			if reply := b.typedReply(h); reply != "" {
-				again = row.command.add(b.flagsFor(hold.Group{Code: h.Code, Holds: []hold.Hold{h}}, reply)...) || again
-			}
-		}
+	preview := row.command.run(ctx)
+	for row.command.add(b.typedFor(holdsOf(preview))...) {
+		preview = row.command.run(ctx)
 	}
-	if canExecute(row.answer) {
+	if row.record(goalBlocked, b.assume(ctx, row.command, preview)); canExecute(row.answer) {
 		row.Status = goalReady
 	}
 }
 
-// typedReply is the reply that the flags give to the question about a hold.
-func (b *batch) typedReply(h hold.Hold) string {
-	accepts := func(a manifest.Accepted) bool { return a.Hold == h.Code && (a.Record == "" || a.Record == h.Record) }
-	switch {
-	case h.Code == hold.ModeUnsaid:
-		return b.request.HandoffMode
-	case h.Code == hold.WritersRunning && b.request.WritersStopped, h.Acceptable && slices.ContainsFunc(b.request.Accept, accepts):
-		return "yes"
-	}
-	return ""
-}
-
-// askAll asks once for each kind of hold. A no leaves the Goals that have it blocked.
-func (b *batch) askAll(ctx context.Context) error {
-	asked := map[string]bool{}
-	for b.prompt != nil {
-		group, rows := b.nextQuestion(asked)
-		if len(rows) == 0 {
-			break
-		}
-		asked[group.Code] = true
-		var ids []string
-		for _, row := range rows {
-			ids = append(ids, row.Goal)
-		}
-		b.say("For " + strings.Join(ids, ", ") + ":")
-		reply, err := b.ask(ctx, group, nil)
-		if err != nil {
-			return err
-		}
-		for _, row := range rows {
-			if reply != "" && row.command.add(b.flagsFor(row.holds(group.Code), reply)...) {
-				b.preview(ctx, row)
-			}
+// typedFor are the typed flags that clear some of these holds.
+func (b *batch) typedFor(holds []hold.Hold) (flags []string) {
+	for _, h := range holds {
+		accepts := func(a manifest.Accepted) bool { return a.Hold == h.Code && (a.Record == "" || a.Record == h.Record) }
+		switch {
+		case h.Code == hold.ModeUnsaid && b.request.HandoffMode != "":
+			flags = append(flags, "--handoff-mode="+b.request.HandoffMode)
+		case h.Code == hold.WritersRunning && b.request.WritersStopped, h.Acceptable && slices.ContainsFunc(b.request.Accept, accepts):
+			flags = append(flags, b.flagsFor(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})...)
 		}
 	}
-	return ctx.Err()
-}
-
-// nextQuestion returns a kind of hold that was not asked about, and the Goals that an answer helps.
-func (b *batch) nextQuestion(asked map[string]bool) (group hold.Group, rows []*goalRow) {
-	for _, row := range b.having(goalBlocked) {
-		holds := holdsOf(row.answer)
-		if !askable(holds) || slices.ContainsFunc(holds, func(h hold.Hold) bool { return asked[h.Code] }) {
-			continue
-		}
-		group.Code = cmp.Or(group.Code, holds[0].Code)
-		if own := row.holds(group.Code).Holds; len(own) > 0 {
-			group.Holds, rows = append(group.Holds, own...), append(rows, row)
-		}
-	}
-	return group, rows
-}
-
-func (r *goalRow) holds(code string) hold.Group {
-	return hold.Group{Code: code, Holds: slices.DeleteFunc(holdsOf(r.answer), func(h hold.Hold) bool { return h.Code != code })}
+	return flags
 }
 
 func (b *batch) having(status string) []*goalRow {
@@ -261,68 +224,6 @@ func (r *goalRow) takeSharedIdentity(ctx context.Context) {
 	if digest, err := confirmed.Digest(); err == nil && canExecute(renewed) && digest == renewed.Facts["plan_digest"] {
 		r.answer = renewed
 	}
-}
-
-// table is the preview of the batch.
-func (b *batch) table() screen.Table {
-	t := screen.Table{Title: "Migrate to " + b.request.To.Kind.Called(), Head: []string{"goal", "store", "data", "plan"}}
-	back := b.request.Command == cutover.CommandRollback
-	if back {
-		t.Title, t.Head[2] = "Roll back", "migrated"
-	}
-	for _, row := range b.rows {
-		about, plan := "", "skip: "+row.Sentence
-		if row.Status != goalSkipped {
-			about, plan = wording.Data(planOf(row.answer)), row.plan()
-		}
-		if !row.MigratedAt.IsZero() {
-			about = row.MigratedAt.Format(dateLayout)
-		}
-		t.Mark(row.Status == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
-	}
-	return t
-}
-
-// notes are the warnings of the single previews, each once. One that not all Goals share names its Goals.
-func (b *batch) notes() (t screen.Table) {
-	var order []cutover.Note
-	ready, concerned := b.having(goalReady), map[cutover.Note][]string{}
-	for _, row := range ready {
-		notes, _ := row.Facts["notes"].([]cutover.Note)
-		if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
-			notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
-		}
-		for _, note := range notes {
-			if concerned[note] == nil {
-				order = append(order, note)
-			}
-			concerned[note] = append(concerned[note], row.Goal)
-		}
-	}
-	for _, note := range order {
-		if ids := concerned[note]; len(ids) < len(ready) {
-			note.Text += " (" + strings.Join(ids, ", ") + ")"
-		}
-		t.Add(note.Label, note.Text)
-	}
-	return t
-}
-
-func (r *goalRow) plan() string {
-	p := planOf(r.answer)
-	switch {
-	case r.Status == goalBlocked:
-		return "blocked: " + r.reasons()
-	case p.Command == cutover.CommandResume:
-		return "finish the interrupted move"
-	case p.Command == cutover.CommandRollback:
-		return "to " + wording.Store(p.Source.Kind)
-	case p.Mode != nil:
-		return "migrate, as " + p.Mode.To
-	case p.Summary.Supersedes != "":
-		return "migrate; the earlier migration becomes final"
-	}
-	return "migrate"
 }
 
 // summarize counts the Goals, and returns the error that the command ends with.

@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -101,11 +100,7 @@ func (b *batch) finishFirst(open []*begunMove) []*begunMove {
 	}
 	row.command.parent.progress.Done() // a later command may be drawing
 	if a.Refusal == nil {
-		text := a.Sentence
-		if report, ok := a.Facts["loopx"].(*loopx.Report); ok && report.Status == loopx.Checked {
-			text += " " + view.Sentence(report.Summary)
-		}
-		b.write(m.label + " " + screen.Clean(text+" "+view.Sentence(healthOf(a).Summary)) + "\n")
+		b.say(m.label + " " + a.Sentence + " " + view.Sentence(healthOf(a).Summary))
 		return open[1:]
 	}
 	// The command ends with one error. Any other gets a line.

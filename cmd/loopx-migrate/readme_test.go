@@ -43,26 +43,14 @@ func TestREADMECommands(t *testing.T) {
 	cmd := exec.Command("sh", "-c", demo)
 	cmd.Dir = root
 	out, err := cmd.Output()
-	if err != nil || !strings.Contains(string(out), "is the authority") {
+	story := regexp.MustCompile(`(?s)Markdown files -> SQLite.*Migrated shop to SQLite.*Rolled shop back.*\n- \[ \] Print shipping labels\n.*cutover --all`)
+	if err != nil || !story.Match(out) {
 		t.Errorf("%s: %v\n%s", demo, err, out)
 	}
+	fitsOneScreen(t, "the demo", string(out))
 	ci, err := os.ReadFile(filepath.Join(root, ".ci", "run"))
 	if err != nil || !strings.Contains(string(ci), "\n"+test+"\n") {
 		t.Errorf(".ci/run does not run the README's test command: %v", err)
-	}
-}
-
-// README's preview is what the program prints, apart from what depends on the machine.
-func TestREADMEPreviewIsReal(t *testing.T) {
-	shown := blocks(t, filepath.Join(fixture.Root(t), "README.md"), "console")[0]
-	_, shown, _ = strings.Cut(shown, "\n")   // the command
-	shown, _, _ = strings.Cut(shown, "\n\n") // the question
-	root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
-	got := run(t, "--runtime-root="+root, "--goal-id=harbour-crane", "cutover", "--to", "sqlite").stdout
-	for line := range strings.SplitSeq(shown, "\n") {
-		if !strings.HasPrefix(line, "  LoopX") && !strings.Contains(got, line) {
-			t.Errorf("README shows %q; the program prints\n%s", line, got)
-		}
 	}
 }
 

@@ -116,7 +116,9 @@ func (e *env) perform(ctx context.Context, g globals, r cutover.Request) (*answe
 		return nil, err
 	}
 	result, err := goal.Run(ctx, r)
-	return e.resultAnswer(r, result), err
+	a := e.resultAnswer(r, result)
+	e.showConsequences(a, goal.Flow, result)
+	return a, err
 }
 
 func (e *env) resultAnswer(r cutover.Request, result cutover.Result) *answer.Answer {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -20,6 +21,12 @@ type subcommand struct {
 	words  []string
 	choice goals.Choice // the Goal; the first run completes it
 	set    *goals.Set   // the registry, if it need not be read again
+
+	// What a dialog has assumed and must still ask: a handoff mode, and the holds about running writers.
+	suggestedMode string
+	unattested    []string
+	// wait is a --wait that previews leave out.
+	wait time.Duration
 }
 
 // subcommand is the typed command without the named flags.
@@ -57,7 +64,7 @@ func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	p := s.parent
 	e := newEnv(p.self, p.stdout, p.stderr)
 	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
-	e.progress, e.installed, e.within = p.progress, p.installed, s
+	e.progress, e.installed, e.within, e.base = p.progress, p.installed, s, p.base
 	e.stores, e.opener = p.opener, p.opener
 	a := e.evaluate(ctx, slices.Concat(s.given, s.words))
 	e.progress.Done()
@@ -70,6 +77,9 @@ func (s *subcommand) execute(ctx context.Context, preview *answer.Answer) *answe
 	next := s.with(slices.Clone(preview.Next)...)
 	if slices.Contains(s.words, "--details") {
 		next.add("--details")
+	}
+	if s.wait > 0 && len(withoutFlags(next.words, "wait")) == len(next.words) && preview.Command != cutover.CommandResume {
+		next.add("--wait=" + s.wait.String())
 	}
 	return next.run(ctx)
 }

@@ -7,13 +7,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/config"
 )
 
-// flagsTopic is what help lists the global flags under, as a command of its own too.
-const flagsTopic = "flags"
+// The topics of help that are no commands. Each can also be typed alone.
+const (
+	flagsTopic    = "flags"
+	commandsTopic = "commands"
+)
 
 // help is the help of a command, or of the program.
 func help(program cmdline.Command, path []string) string {
 	switch {
 	case len(path) == 0:
+		return cmdline.Overview(program, everyday) + program.Name + " help " + commandsTopic + " lists all commands.\n"
+	case path[0] == commandsTopic:
 		return cmdline.Overview(program, tasks)
 	case path[0] == flagsTopic:
 		return cmdline.Flags(program, "These flags apply to every command. Each can be given a default, for example\n"+
@@ -22,7 +27,15 @@ func help(program cmdline.Command, path []string) string {
 	return cmdline.Help(program, path)
 }
 
-// tasks are the commands by what somebody wants to do.
+// everyday are the commands that most users need.
+var everyday = []cmdline.Task{
+	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback", "prune", "demo"}},
+	{Title: "Check and recover", Commands: []string{"status", "resume"}},
+	{Title: "Back up", Commands: []string{"export", "restore"}},
+	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "exec"}},
+}
+
+// tasks are all commands, by what somebody wants to do.
 var tasks = []cmdline.Task{
 	{Title: "Move a Goal", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback"}},
 	{Title: "Move step by step", Commands: []string{"freeze", "import", "compare", "promote"}},

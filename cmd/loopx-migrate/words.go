@@ -28,7 +28,8 @@ func globalNames() (names []string) {
 // described is the command line as package cmdline reads it.
 func described(app *cli.App) cmdline.Command {
 	program := words.Describe(app, examples)
-	program.Commands = append(program.Commands, cmdline.Command{Name: flagsTopic, Summary: "what goes with every command", Hidden: true})
+	program.Commands = append(program.Commands, cmdline.Command{Name: flagsTopic, Summary: "what goes with every command", Hidden: true},
+		cmdline.Command{Name: commandsTopic, Summary: "all commands", Hidden: true})
 	return program
 }
 

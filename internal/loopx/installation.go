@@ -160,7 +160,7 @@ func (i *Installation) lookPath(name, search string) (string, error) {
 // named and does not exist is an error: a wrapper need not answer --version.
 func (i *Installation) Find(ctx context.Context) (Program, error) {
 	if i == nil || i.Program == None {
-		return Program{Missing: "the installed LoopX is ignored"}, nil
+		return Program{Missing: "LoopX is ignored"}, nil
 	}
 	l := i.lock()
 	defer l.Unlock()

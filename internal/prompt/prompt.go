@@ -24,7 +24,7 @@ func New(in io.Reader, out io.Writer) *Prompt { return &Prompt{bufio.NewReader(i
 // Confirm asks a question whose default answer is no.
 func (p *Prompt) Confirm(ctx context.Context, question string) (bool, error) {
 	for {
-		reply, err := p.ask(ctx, question+" [y/N] ")
+		reply, _, err := p.ask(ctx, question+" [y/N] ")
 		switch reply {
 		case "y", "yes":
 			return true, nil
@@ -35,23 +35,27 @@ func (p *Prompt) Confirm(ctx context.Context, question string) (bool, error) {
 	}
 }
 
-// Choose asks for one of the choices, by name or by its number from 1. An empty answer chooses none.
-func (p *Prompt) Choose(ctx context.Context, question string, choices ...string) (string, error) {
+// Choose asks for one of the choices, by name or by its number from 1. Enter chooses suggested,
+// and the end of the input nothing.
+func (p *Prompt) Choose(ctx context.Context, question, suggested string, choices ...string) (string, error) {
 	for {
-		reply, err := p.ask(ctx, fmt.Sprintf("%s [1-%d] ", question, len(choices)))
+		reply, typed, err := p.ask(ctx, fmt.Sprintf("%s [1-%d, Enter: %s] ", question, len(choices), suggested))
+		if !typed {
+			return "", err
+		}
 		if reply == "" || slices.Contains(choices, reply) {
-			return reply, err
+			return cmp.Or(reply, suggested), nil
 		}
 		if n, err := strconv.Atoi(reply); err == nil && n >= 1 && n <= len(choices) {
 			return choices[n-1], nil
 		}
-		question = "Please type a number, or Enter to cancel."
+		question = "Please type a number, or Ctrl-C to cancel."
 	}
 }
 
-func (p *Prompt) ask(ctx context.Context, question string) (string, error) {
+func (p *Prompt) ask(ctx context.Context, question string) (reply string, answered bool, err error) {
 	if _, err := io.WriteString(p.out, question); err != nil {
-		return "", err
+		return "", false, err
 	}
 	typed := make(chan string, 1)
 	go func() { // a read from a terminal cannot be cancelled
@@ -63,10 +67,10 @@ func (p *Prompt) ask(ctx context.Context, question string) (string, error) {
 	select {
 	case line, ok := <-typed:
 		if ok {
-			return strings.ToLower(strings.TrimSpace(line)), nil
+			return strings.ToLower(strings.TrimSpace(line)), true, nil
 		}
 	case <-ctx.Done():
 	}
-	_, err := io.WriteString(p.out, "\n")
-	return "", cmp.Or(ctx.Err(), err)
+	_, err = io.WriteString(p.out, "\n")
+	return "", false, cmp.Or(ctx.Err(), err)
 }

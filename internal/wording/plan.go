@@ -89,11 +89,16 @@ func Downtime(p cutover.Plan) string {
 	return text
 }
 
+// Handoff says how a plan changes the handoff mode.
+func Handoff(p cutover.Plan) string {
+	if p.Mode == nil {
+		return ""
+	}
+	return p.Mode.From + " -> " + p.Mode.To + ": " + Mode(p.Mode.To)
+}
+
 // Changes says what agents will notice afterwards.
 func Changes(p cutover.Plan) string {
-	if m := p.Mode; m != nil {
-		return "handoff mode: " + m.From + " -> " + m.To + " (" + Mode(m.To) + ")"
-	}
 	if p.Command == cutover.CommandRollback && p.Source.Kind == authority.KindLegacy && Stepwise(p) {
 		return "the history goes to an archive; the files keep their handoff mode"
 	}
@@ -110,7 +115,7 @@ func Rollback(p cutover.Plan) string {
 	case p.Summary.Supersedes != "":
 		return "to " + p.Source.Kind.Called() + " only: migration " + p.Summary.Supersedes + " can never be rolled back again"
 	case p.Source.Kind == authority.KindLegacy:
-		return "keeps later work, but LoopX 2 cannot write Markdown Goals, and 2.2 cannot read them"
+		return "keeps later work; LoopX 2 cannot write Markdown, nor 2.2 read it"
 	}
 	return "available, and keeps later commits"
 }

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// showConsequences adds to the preview or result of a move what it changes for the user.
+func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cutover.Result) {
+	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Shorten: e.shortened}
+	at := len(a.Tables) - 1
+	switch p := result.Plan; {
+	case len(a.Tables) == 0:
+		return
+	case p != nil && wording.Moves(p.Command) && wording.Stepwise(*p):
+		at, move.Rollback = 0, p.Command == cutover.CommandRollback
+		move.From, move.To = wording.Direction(*p)
+	case p == nil && result.Status == answer.Done && result.Facts["outage_ms"] != "":
+		snap, err := flow.Folder.Load()
+		if err != nil || snap.Manifest == nil {
+			return // the verdict reports it
+		}
+		move.From, move.To = snap.Manifest.Source.Kind, result.Authority()
+		if move.Rollback = result.Phase == manifest.PhaseRolledBack; move.Rollback {
+			move.From = snap.Manifest.Target.Kind
+		}
+	default:
+		return
+	}
+	t := &a.Tables[at]
+	for i, row := range t.Rows {
+		if row.Cells[0] == "Data" && result.Plan == nil && move.From == authority.KindLegacy { // files have no commits to count
+			t.Rows[i].Cells[1] = "every Todo and lease verified against the Markdown files"
+		}
+	}
+	var added screen.Table
+	for _, note := range move.Consequences() {
+		added.Add(note.Label, note.Text)
+	}
+	t.Rows = slices.Insert(t.Rows, min(1, len(t.Rows)), added.Rows...)
+}
+
+// shortened writes a path below the home directory as a shell reads it.
+func (e *env) shortened(path string) string {
+	const separator = string(filepath.Separator)
+	if rest, below := strings.CutPrefix(path, e.base+separator); below && e.base != "" {
+		return rest
+	}
+	home := filepath.Clean(e.getenv("HOME"))
+	if rest, below := strings.CutPrefix(path, home+separator); below && runtime.GOOS != "windows" {
+		return filepath.Join("~", rest)
+	}
+	return path
+}

@@ -1,0 +1,192 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+)
+
+// askAll shows the table, and asks once for the handoff mode and for each kind of hold. A no
+// leaves the Goals that have the hold blocked. Rows that the answers change are shown again.
+func (b *batch) askAll(ctx context.Context) error {
+	b.show(b.table(), b.notes(b.movable()))
+	if b.prompt == nil {
+		return nil
+	}
+	if err := b.askMode(ctx); err != nil {
+		return err
+	}
+	for asked := map[string]bool{}; ; {
+		group, rows := b.nextQuestion(asked)
+		if len(rows) == 0 {
+			b.show(b.table(), b.notes(b.movable()))
+			return ctx.Err()
+		}
+		asked[group.Code] = true
+		b.say("For " + idsOf(rows) + ":")
+		yes, err := b.accept(ctx, group)
+		if err != nil {
+			return err
+		}
+		for _, row := range rows {
+			if yes && row.command.add(b.flagsFor(row.holds(group.Code))...) {
+				b.preview(ctx, row)
+			}
+		}
+	}
+}
+
+func (b *batch) askMode(ctx context.Context) error {
+	rows := slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.command.suggestedMode == "" })
+	if len(rows) == 0 {
+		return nil
+	}
+	if err := b.chooseMode(ctx, commandsOf(rows)...); err != nil {
+		return err
+	}
+	for _, row := range rows {
+		if mode := planOf(row.answer).Mode; mode == nil || !slices.Contains(row.command.words, "--handoff-mode="+mode.To) {
+			b.preview(ctx, row)
+		}
+	}
+	return nil
+}
+
+// nextQuestion returns a kind of hold that was not asked about, and the Goals that an answer helps.
+func (b *batch) nextQuestion(asked map[string]bool) (group hold.Group, rows []*goalRow) {
+	for _, row := range b.having(goalBlocked) {
+		holds := holdsOf(row.answer)
+		open := questions(holds)
+		if !askable(holds) || len(open) == 0 || slices.ContainsFunc(holds, func(h hold.Hold) bool { return asked[h.Code] }) {
+			continue
+		}
+		group.Code = cmp.Or(group.Code, open[0].Code)
+		if own := row.holds(group.Code).Holds; len(own) > 0 {
+			group.Holds, rows = append(group.Holds, own...), append(rows, row)
+		}
+	}
+	return group, rows
+}
+
+func (r *goalRow) holds(code string) hold.Group {
+	return hold.Group{Code: code, Holds: slices.DeleteFunc(holdsOf(r.answer), func(h hold.Hold) bool { return h.Code != code })}
+}
+
+// waiting are the Goals that only running leases block. They move after the others.
+func (b *batch) waiting() []*goalRow {
+	return slices.DeleteFunc(b.having(goalBlocked), func(r *goalRow) bool { return b.awaitable(r.answer) == nil })
+}
+
+func (b *batch) movable() []*goalRow { return slices.Concat(b.having(goalReady), b.waiting()) }
+
+// agreeToAll asks the last question for the Goals that will move.
+func (b *batch) agreeToAll(ctx context.Context, rows []*goalRow) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	var leases []hold.Hold
+	for _, row := range rows {
+		for _, h := range b.awaitable(row.answer) {
+			h.Record += " of " + row.Goal
+			leases = append(leases, h)
+		}
+	}
+	return b.agreeToMove(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(rows), "Goal")+" now?", leases, commandsOf(rows)...)
+}
+
+func commandsOf(rows []*goalRow) (commands []*subcommand) {
+	for _, row := range rows {
+		commands = append(commands, row.command)
+	}
+	return commands
+}
+
+func idsOf(rows []*goalRow) string {
+	var ids []string
+	for _, row := range rows {
+		ids = append(ids, row.Goal)
+	}
+	return strings.Join(ids, ", ")
+}
+
+// table is the preview of the batch.
+func (b *batch) table() screen.Table {
+	t := screen.Table{Title: "Migrate to " + b.request.To.Kind.Called(), Head: []string{"goal", "store", "data", "plan"}}
+	back := b.request.Command == cutover.CommandRollback
+	if back {
+		t.Title, t.Head[2] = "Roll back", "migrated"
+	}
+	for _, row := range b.rows {
+		about, plan := "", "skip: "+row.Sentence
+		if row.Status != goalSkipped {
+			about, plan = wording.Data(planOf(row.answer)), b.plan(row)
+		}
+		if !row.MigratedAt.IsZero() {
+			about = row.MigratedAt.Format(dateLayout)
+		}
+		t.Mark(row.Status == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
+	}
+	return t
+}
+
+func (b *batch) plan(r *goalRow) string {
+	p := planOf(r.answer)
+	text := "migrate"
+	switch {
+	case r.Status == goalBlocked && b.awaitable(r.answer) == nil:
+		return "blocked: " + r.reasons()
+	case p.Command == cutover.CommandResume:
+		return "finish the interrupted move"
+	case p.Command == cutover.CommandRollback:
+		text = "to " + wording.Store(p.Source.Kind)
+	case p.Mode != nil:
+		text = "migrate, as " + p.Mode.To
+	case p.Summary.Supersedes != "":
+		text = "migrate; the earlier migration becomes final"
+	}
+	if r.Status == goalBlocked {
+		text += ", when its leases have ended"
+	}
+	return text
+}
+
+// notes are the notes of single previews or results, each once. One that not all Goals share names its Goals.
+func (b *batch) notes(rows []*goalRow) (t screen.Table) {
+	var order []cutover.Note
+	concerned := map[cutover.Note][]*goalRow{}
+	for _, row := range rows {
+		for _, note := range b.notesOf(row) {
+			if concerned[note] == nil {
+				order = append(order, note)
+			}
+			concerned[note] = append(concerned[note], row)
+		}
+	}
+	for _, note := range order {
+		if some := concerned[note]; len(some) < len(rows) {
+			note.Text += " (" + idsOf(some) + ")"
+		}
+		t.Add(note.Label, note.Text)
+	}
+	return t
+}
+
+func (b *batch) notesOf(row *goalRow) []cutover.Note {
+	notes, _ := row.Facts["notes"].([]cutover.Note)
+	if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
+		notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
+	}
+	home, err := row.command.set.Home(row.Goal)
+	if err != nil || b.request.Command != cutover.CommandCutover {
+		return notes
+	}
+	return slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
+		Several: true, Shorten: b.shortened}.Consequences())
+}

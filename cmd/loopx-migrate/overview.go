@@ -1,0 +1,35 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+// overview is the program without a command: status --all for the enclosing project, or else the machine.
+func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+	if g.output == outputJSON { // in a program, a missing command is a mistake
+		return nil, usage("command_required", "no command was given; see loopx-migrate --help")
+	}
+	g.GoalID, g.StateFile = "", ""
+	set, err := goals.Open(e.inProject(g.Choice), e.surroundings)
+	if err != nil && hold.AsRefusal(err).Reason != goals.RootOpen {
+		return nil, err
+	}
+	if err != nil || len(set.IDs) == 0 {
+		return &answer.Answer{Status: answer.Done, Next: []string{"demo"}, Alone: true,
+			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}, nil
+	}
+	e.words = []string{"status"}
+	a, err := e.surveyAll(ctx, e.rowsOf(set))
+	if a != nil {
+		a.Tables[0].Title = fmt.Sprint("Goals of ", e.shortened(cmp.Or(set.Choice.Registry, set.Root)))
+	}
+	return a, err
+}

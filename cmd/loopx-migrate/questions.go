@@ -1,0 +1,168 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// longestLease is LoopX's limit for one lease, and how long a dialog waits without --wait.
+const longestLease = 24 * time.Hour
+
+var handoffModes = []string{"soft_claim", "hard_lease"}
+
+// askable reports whether answers can clear all these holds. Those about lost commits or ownership
+// need a typed --accept, so that a habitual "y" cannot give up data.
+func askable(holds []hold.Hold) bool {
+	running := slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == hold.LeaseActive })
+	return len(holds) > 0 && !slices.ContainsFunc(holds, func(h hold.Hold) bool {
+		if reason.Of(h.Code).EndsWithLease {
+			return !running
+		}
+		return h.Code != hold.ModeUnsaid && h.Code != hold.WritersRunning && (!h.Acceptable || hold.ByRecord(h.Code))
+	})
+}
+
+// questions are the kinds of hold that are each accepted by a question of their own.
+func questions(holds []hold.Hold) []hold.Group {
+	return slices.DeleteFunc(hold.ByKind(holds), func(g hold.Group) bool { return !g.Holds[0].Acceptable })
+}
+
+// assume repeats a preview as if the suggested handoff mode had been chosen and writers were
+// stopped, so that the operator sees the whole plan before any question. The subcommand keeps
+// what is still to be asked: nothing is executed before agreeToMove.
+func (d *dialog) assume(ctx context.Context, s *subcommand, preview *answer.Answer) *answer.Answer {
+	if d.prompt == nil || !askable(holdsOf(preview)) {
+		return preview
+	}
+	assumed := false
+	for _, group := range hold.ByKind(holdsOf(preview)) {
+		switch group.Code {
+		case hold.ModeUnsaid:
+			s.suggestedMode = handoffModes[0]
+			if slices.Contains(preview.Next, handoffModes[1]) {
+				s.suggestedMode = handoffModes[1]
+			}
+			assumed = s.add("--handoff-mode="+s.suggestedMode) || assumed
+		case hold.WritersRunning, hold.OldRelease:
+			s.unattested = append(s.unattested, group.Code)
+			assumed = s.add(d.flagsFor(group)...) || assumed
+		}
+	}
+	if !assumed {
+		return preview
+	}
+	return s.run(ctx)
+}
+
+// chooseMode asks one question for all commands that have a suggested handoff mode.
+func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error {
+	suggested := commands[0].suggestedMode
+	if slices.ContainsFunc(commands, func(s *subcommand) bool { return s.suggestedMode != suggested }) {
+		suggested = "as listed"
+	}
+	for i, mode := range handoffModes {
+		d.write(fmt.Sprintf("  %d  %s  %s\n", i+1, mode, wording.Mode(mode)))
+	}
+	mode, err := d.prompt.Choose(ctx, "Handoff mode?", suggested, handoffModes...)
+	if mode == "" {
+		return cmp.Or(err, notConfirmed())
+	}
+	for _, s := range commands {
+		if s.suggestedMode = ""; mode != suggested {
+			s.words = withoutFlags(s.words, "handoff-mode")
+			s.add("--handoff-mode=" + mode)
+		}
+	}
+	return nil
+}
+
+// accept asks whether to accept one kind of hold.
+func (d *dialog) accept(ctx context.Context, group hold.Group) (bool, error) {
+	defer d.say("")
+	d.say(group.Code + " (" + group.Examples() + "): " + wording.Hold(group))
+	return d.prompt.Confirm(ctx, "Accept this hold?")
+}
+
+// flagsFor are the flags that accept holds. They name each record, so that one which appeared
+// while the question was open is not accepted unseen.
+func (d *dialog) flagsFor(group hold.Group) (flags []string) {
+	if group.Code == hold.WritersRunning {
+		return []string{"--writers-stopped"}
+	}
+	for _, h := range group.Holds {
+		flags = append(flags, "--accept="+hold.Spelled(manifest.Accepted{Hold: h.Code, Record: h.Record}))
+	}
+	return append(flags, d.ownership...)
+}
+
+// agreeToMove asks the last question, together with the attestation that was assumed and the offer
+// to wait for leases.
+func (d *dialog) agreeToMove(ctx context.Context, question string, leases []hold.Hold, commands ...*subcommand) error {
+	var first, old []string
+	attest := false
+	for _, s := range commands {
+		if slices.Contains(s.unattested, hold.OldRelease) {
+			old = append(old, s.choice.GoalID)
+		}
+		attest, s.unattested = attest || s.unattested != nil, nil
+	}
+	if old != nil {
+		d.say("LoopX 1.1.0 or earlier last wrote to " + strings.Join(old, ", ") + ".")
+	}
+	if attest {
+		d.say("Old LoopX releases, editors and scripts are not locked out during the move.")
+		first = append(first, "confirm that they are stopped")
+	}
+	if leases != nil {
+		for _, h := range leases {
+			d.say("Lease on " + h.Record + ": " + h.Detail + ".")
+		}
+		if slices.Contains(commands[0].words, cutover.CommandCutover) {
+			d.say("LoopX 2 can release such a lease (loopx task-lease release), but not complete its Todo.")
+		}
+		wait := "wait for " + screen.Count(len(leases), "lease")
+		if d.wait > 0 {
+			wait = "wait up to " + screen.Span(d.wait)
+		}
+		first = append(first, wait)
+	}
+	if first != nil {
+		question = strings.Join(first, ", ") + ", and " + strings.ToLower(question[:1]) + strings.TrimSuffix(question[1:], " now?") + "?"
+		question = strings.ToUpper(question[:1]) + question[1:]
+	}
+	return d.agree(ctx, question)
+}
+
+// postponeWait keeps a command from waiting for leases before the questions have been answered.
+func (d *dialog) postponeWait(s *subcommand) {
+	if d.prompt != nil && d.wait > 0 {
+		s.words, s.wait = withoutFlags(s.words, "wait"), d.wait
+	}
+}
+
+// awaitable returns the running leases of a preview that nothing else blocks, if its command can wait.
+func (d *dialog) awaitable(preview *answer.Answer) []hold.Hold {
+	holds := holdsOf(preview)
+	if d.prompt == nil || preview.Command != cutover.CommandCutover && preview.Command != cutover.CommandRollback ||
+		!askable(holds) || slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
+		return nil
+	}
+	return slices.DeleteFunc(holds, func(h hold.Hold) bool { return h.Code != hold.LeaseActive })
+}
+
+// await previews a command once its leases have ended, or the time to wait has.
+func (d *dialog) await(ctx context.Context, s *subcommand) *answer.Answer {
+	return s.with(append(slices.Clone(s.words), "--wait="+cmp.Or(d.wait, longestLease).String())...).run(ctx)
+}

@@ -1,0 +1,53 @@
+package wording
+
+import (
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Move is a cutover or rollback, planned or done.
+type Move struct {
+	Place        authority.Place
+	Registration fence.Registration
+	From, To     authority.Kind
+	Rollback     bool
+	// Several names only folders that all Goals of the runtime root share.
+	Several bool
+	// Shorten writes a path for the screen.
+	Shorten func(path string) string
+}
+
+// Consequences says what a move changes for the user, where the data is afterwards, and where the
+// original is kept. The notes have paths, and are for the terminal only.
+func (m Move) Consequences() (notes []cutover.Note) {
+	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
+	folder := manifest.Open(m.Place)
+	original, outside := folder.Retired(""), ""
+	if m.From == authority.KindLegacy {
+		original = folder.Frozen("")
+		add("Markdown", "the file's Todo sections become a display; edits there are erased")
+		if !pathname.Within(m.Place.SQLiteDir(), m.Registration.Project) {
+			outside = ", outside the project"
+		}
+	}
+	switch {
+	case m.To == authority.KindSQLite:
+		add("Location", m.Shorten(m.Place.SQLiteDir())+outside)
+	case m.To == authority.KindFile:
+		add("Location", m.Shorten(m.Place.FileDir())+outside)
+	case m.To == authority.KindLegacy && m.Registration.StateFile != "":
+		add("Location", m.Shorten(m.Registration.StateFile))
+	}
+	if m.Several {
+		original = filepath.Dir(folder.Dir())
+	}
+	if !m.Rollback && m.From != authority.KindPostgreSQL {
+		add("Original", m.Shorten(original))
+	}
+	return notes
+}
