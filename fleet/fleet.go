@@ -196,6 +196,8 @@ type Item struct {
 	// State is the one in lists and counts. Unlike that of Progress it can be Skipped, TakenBack or Unhealthy.
 	State  State  `json:"state,omitempty"`
 	Health Health `json:"health,omitzero"`
+	// SkipLoopX tells an agent that the pending health check may rely on LoopX's last recorded check.
+	SkipLoopX bool `json:"skip_loopx,omitempty"`
 }
 
 // EvidenceFile is the bundle of a request in the state folder of its agent, where that had to stay there.

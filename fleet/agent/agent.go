@@ -57,6 +57,8 @@ type agent struct {
 	seen    *inventory
 	// downSince is when the checks of a request first found its store unusable.
 	downSince sync.Map
+	// listed are the requests whose Goal LoopX listed at the end of their move, until their first checks.
+	listed sync.Map
 }
 
 // Run works until the context ends, and then lets what runs come to an end. Open connects to the fleet's

@@ -331,7 +331,7 @@ func TestAnUpgradeInTheMiddle(t *testing.T) {
 	var said lines
 	s.settings.Log = slog.New(slog.NewTextHandler(&said, nil))
 	stop := func() error { return nil }
-	for version, word := range []string{"loopx-fleet install", "", "", "ready"} {
+	for version, word := range []string{"loopx-fleet install", "", "", "", "ready"} {
 		if _, err := s.owner.Pool.Exec(t.Context(), "UPDATE loopx_fleet.version SET version = $1", version); err != nil {
 			t.Fatal(err)
 		}

@@ -45,6 +45,9 @@ var facts = map[string]string{
 	"unrehearsed":       `{"holds": [{"code": "rehearsal_missing", "record": "postgresql", "acceptable": true}]}`,
 	"outdated":          `{"holds": [{"code": "rehearsal_outdated", "record": "too_old"}]}`,
 	"checked":           `{"state": "promoted", "live": true, "loopx": {"status": "checked", "version": "2.1.1"}}`,
+	"fits":              `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.1.1"}}`,
+	"upgraded":          `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.2.0"}}`,
+	"writers":           `{"holds": [{"code": "writers_not_stopped", "record": "operator"}]}`,
 	"loopx_too_old":     `{"state": "promoted", "live": true, "health": {"agents_can_work": "no", "reason_code": "loopx_too_old"}}`,
 	"loopx_unreachable": `{"state": "none", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "loopx_unreachable"}}`,
 	"io_error":          `{"state": "promoted", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "io_error"}}`,
@@ -67,9 +70,12 @@ func fake(script string, args []string) int {
 	if slices.Contains(words, "--execute") {
 		command += "!"
 	}
+	if slices.Contains(words, "--check-loopx") {
+		command += "+loopx"
+	}
 	var expected, word string
 	var exit int
-	if _, err := fmt.Sscan(line, &expected, &exit, &word); err != nil || expected != command {
+	if _, err := fmt.Sscan(line, &expected, &exit, &word); err != nil || !matches(expected, command) {
 		_ = os.WriteFile(script, fmt.Appendf(nil, "UNEXPECTED %s instead of %q", strings.Join(words, " "), line), 0o600)
 		return 99
 	}
@@ -101,6 +107,11 @@ func fake(script string, args []string) int {
 		return 99
 	}
 	return exit
+}
+
+// matches lets "status" stand for both kinds of it. "status-loopx" must not start LoopX, and "status+loopx" must.
+func matches(expected, command string) bool {
+	return command == strings.TrimSuffix(expected, "-loopx") || command == expected+"+loopx"
 }
 
 // noise is what no packing makes smaller.
@@ -367,12 +378,12 @@ func TestSettling(t *testing.T) {
 		{"status 0 live, report 7 away", "away", all},
 		{"status 0 file", "moved_elsewhere", all},
 		{"status 0 live, report 0 done, manifest 3 damaged", "damaged", all},
-		{"status 0 live, manifest 0 done, status 0 behind, project 0 preview, project! 3 refused", "refused", all[1:]},
-		{"status 0 live, status 0 behind, project 0 preview, project! 0 done, rollback 3 lost", "lost", all[2:]},
+		{"status 0 behind, manifest 0 done, project 0 preview, project! 3 refused", "refused", all[1:]},
+		{"status 0 behind, project 0 preview, project! 0 done, rollback 3 lost", "lost", all[2:]},
 		{"status 0 live, rollback 3 hold", "hold", all[2:]},
-		{"status 0 live, rollback 3 lease, status 0 unused", "not_used_yet", all[3:]},
-		{"status 0 live, status 0 unused", "not_used_yet", all[3:]},
-		{"status 0 live, status 0 used", "done", nil},
+		{"status 0 unused, rollback 3 lease", "not_used_yet", all[3:]},
+		{"status 0 unused", "not_used_yet", all[3:]},
+		{"status 0 used", "done", nil},
 	} {
 		if err := os.WriteFile(script, []byte(strings.ReplaceAll(c.script, ", ", "\n")), 0o600); err != nil {
 			t.Fatal(err)

@@ -17,23 +17,20 @@ const checkLoopX = "--check-loopx"
 // observe answers a request for a health check from what the Goal is like now.
 func (a *agent) observe(ctx context.Context, item fleet.Item, plan fleet.Plan) time.Duration {
 	began := time.Now()
-	status := noRegistry
+	status, h := noRegistry, fleet.Health{Round: item.Health.Round}
 	g, known := a.goal(item.Registry, item.Goal)
 	if known {
 		if !g.busy.TryLock() { // another request may move it, and then this check is withdrawn
 			return soon
 		}
 		defer g.busy.Unlock()
-		status = a.live(ctx, g, item, plan, checkLoopX)
+		status, h.LoopX = a.verdict(ctx, g, item, plan)
 	}
 	answer := status
 	if answer.Exit == 0 {
 		answer = g.Run(ctx, "manifest", "verify")
 	}
-	h := fleet.Health{Round: item.Health.Round, Took: time.Since(began).Milliseconds()}
-	if status.Facts.LoopX.Status == "checked" {
-		h.LoopX = status.Facts.LoopX.Version
-	}
+	h.Took = time.Since(began).Milliseconds()
 	if answer.Exit != 0 {
 		h.Pending, h.Failed, h.Code, h.Sentence = inconclusive(answer), !inconclusive(answer), answer.Code, answer.Sentence
 	}
@@ -44,6 +41,27 @@ func (a *agent) observe(ctx context.Context, item fleet.Item, plan fleet.Plan) t
 		return retry
 	}
 	return never // the server makes a new job if the request has more to do
+}
+
+// verdict is the status for a health check, and the release of LoopX that has listed the Goal. An earlier listing
+// serves only while the same release is installed and nothing is in doubt.
+func (a *agent) verdict(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Answer, string) {
+	if item.SkipLoopX {
+		status := a.live(ctx, g, item, plan)
+		if f := status.Facts; status.Exit == 0 && f.Health.Answer == "yes" && f.LoopX.Version == item.Health.LoopX {
+			return status, item.Health.LoopX
+		}
+	}
+	status := a.live(ctx, g, item, plan, checkLoopX)
+	return status, listedBy(status)
+}
+
+// listedBy is the release of LoopX that listed the Goal during a command, "" if none did.
+func listedBy(answer child.Answer) string {
+	if answer.Facts.LoopX.Status != "checked" {
+		return ""
+	}
+	return answer.Facts.LoopX.Version
 }
 
 // outage is how long a moved Goal's store may be unusable before its check counts as failed. It is still repeated.

@@ -44,9 +44,12 @@ func TestAGoalKeepsItsHandoffMode(t *testing.T) {
 		a, _ := surveyor(t)
 		a.Registries["harbour"] = filepath.Join(fixture.Copy(t, "legacy/"+name), "project", ".loopx", "registry.json")
 		g, _ := a.goal("harbour", "demo-"+name)
-		_, words, err := a.asked(t.Context(), g, a.ledger.(*paper).item, fleet.Plan{Target: "sqlite", Limits: fleet.Limits{Handoff: "hard_lease", Stopped: true}})
-		if err != nil || !slices.Contains(words, "--writers-stopped") || slices.Contains(words, "hard_lease") != want {
-			t.Errorf("%s: %v, %v", name, words, err)
+		item := a.ledger.(*paper).item
+		item.Accepted = []fleet.Finding{{Code: "loopx_0_5_1_seen", Record: "demo-" + name, Owner: "ops", Reason: "switched off"},
+			{Code: "lease_expired_still_active", Record: "todo_fce99541009e", Owner: "ops", Reason: "switched off"}}
+		answer, words := a.preview(t.Context(), g, item, fleet.Plan{Target: "sqlite", Limits: fleet.Limits{Handoff: "hard_lease", Stopped: true}})
+		if !slices.Contains(words, "--writers-stopped") || slices.Contains(words, "hard_lease") != want {
+			t.Errorf("%s: %v, %+v", name, words, answer.Standing())
 		}
 	}
 }

@@ -182,6 +182,13 @@ func (i *inventory) outdated() bool {
 	return !i.surveyed.IsZero() && time.Since(i.surveyed) > outdatedAfter
 }
 
+// authority is the kind of a Goal's store at the last survey, "" if it was not listed.
+func (i *inventory) authority(key fleet.Key) string {
+	i.Lock()
+	defer i.Unlock()
+	return i.goals[key].Authority
+}
+
 // size is that of a Goal's store, 0 before it was read.
 func (i *inventory) size(key fleet.Key) int64 {
 	i.Lock()

@@ -50,7 +50,7 @@ const operations = "fleet-"
 const tries = 3
 
 // asked is the command that a request asks for, and the program with the global flags that it takes.
-func (a *agent) asked(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Program, []string, error) {
+func (a *agent) asked(g goal, item fleet.Item, plan fleet.Plan) (child.Program, []string, error) {
 	var limit []string
 	if plan.Limits.Stall > 0 && !immediate(item, plan) {
 		limit = []string{"--max-stall", plan.Limits.Stall.String()}
@@ -59,25 +59,41 @@ func (a *agent) asked(ctx context.Context, g goal, item fleet.Item, plan fleet.P
 		return g.Program, append([]string{string(fleet.Rollback)}, limit...), nil
 	}
 	to, err := a.target(plan.Target)
-	if err != nil {
-		return g.Program, nil, err
-	}
-	program, words := g.Program, append([]string{string(fleet.Cutover), "--to", to}, limit...)
+	program := g.Program
 	if to == a.Postgres {
 		program = g.With("--tenant=" + a.Tenant)
 	}
-	if !plan.Limits.Stopped && plan.Limits.Handoff == "" {
-		return program, words, nil
+	return program, append([]string{string(fleet.Cutover), "--to", to}, limit...), err
+}
+
+const writersStopped = "--writers-stopped"
+
+// previewDeclared previews a cutover with those of the plan's declarations that the Goal needs: a Goal in a store
+// refuses them, and one that chose a handoff mode keeps it. The inventory saves a Markdown Goal one preview.
+func (a *agent) previewDeclared(ctx context.Context, program child.Program, words []string, item fleet.Item, limits fleet.Limits) (child.Answer, []string) {
+	if item.Verb == fleet.Rollback {
+		return previewAccepted(ctx, program, words, item)
 	}
-	// A Goal in a store refuses these flags, unless its LoopX is so old that it ignores a freeze.
-	legacy := g.Run(ctx, "status").Facts.Authority.Kind == "legacy"
-	if plan.Limits.Stopped && (legacy || stands(program.Run(ctx, words...), hold.WritersRunning)) {
-		words = append(words, "--writers-stopped")
+	var flags []string
+	if limits.Stopped && a.seen.authority(fleet.Key{Registry: item.Registry, Goal: item.Goal}) == "legacy" {
+		flags = []string{writersStopped}
 	}
-	if plan.Limits.Handoff != "" && legacy && stands(program.Run(ctx, words...), hold.ModeUnsaid) { // a Goal keeps the mode that it chose
-		words = append(words, "--handoff-mode", plan.Limits.Handoff)
+	answer, line := previewAccepted(ctx, program, slices.Concat(words, flags), item)
+	if flags != nil && answer.Code == "flag_without_effect" { // it has moved since the survey
+		flags = nil
+		answer, line = previewAccepted(ctx, program, words, item)
 	}
-	return program, words, nil
+	given := len(flags)
+	if limits.Stopped && stands(answer, hold.WritersRunning) {
+		flags = append(flags, writersStopped)
+	}
+	if limits.Handoff != "" && stands(answer, hold.ModeUnsaid) {
+		flags = append(flags, "--handoff-mode", limits.Handoff)
+	}
+	if len(flags) == given {
+		return answer, line
+	}
+	return previewAccepted(ctx, program, slices.Concat(words, flags), item)
 }
 
 // stands reports whether a preview has a hold that nobody accepted.
@@ -131,7 +147,7 @@ func accepting(accepted []fleet.Finding) (words []string) {
 
 // preview previews what a request asks for.
 func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, more ...string) (child.Answer, []string) {
-	program, words, err := a.asked(ctx, g, item, plan)
+	program, words, err := a.asked(g, item, plan)
 	if err != nil {
 		refusal := hold.AsRefusal(err)
 		return child.Answer{Exit: int(refusal.Kind), Code: refusal.Reason, Sentence: refusal.Sentence}, nil
@@ -140,7 +156,7 @@ func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet
 	withoutLoopX := item.Verb == fleet.Rollback || accepted(item, noLoopX)
 	item.Accepted = slices.DeleteFunc(slices.Clone(item.Accepted), func(f fleet.Finding) bool { return f.Code == noLoopX })
 	preview := func(flags ...string) (child.Answer, []string) {
-		answer, line := previewAccepted(ctx, program, slices.Concat(words, more, flags), item)
+		answer, line := a.previewDeclared(ctx, program, slices.Concat(words, more, flags), item, plan.Limits)
 		if answer.Exit == int(hold.KindUnreachable) && a.destination(item, plan) != "" {
 			answer.Sentence += "; check the target with loopx-migrate pg doctor: a new database needs loopx-migrate pg install"
 		}
@@ -263,6 +279,9 @@ func (a *agent) conclude(ctx context.Context, g goal, s *saved) (*fleet.Progress
 	for range tries {
 		answer = a.guarded(g, s.Request, cmp.Or(s.Limit, recovery)).Execute(ctx, s.Line)
 		a.Log.Info("a command ended", "goal", g.name(), "command", s.Verb, "operation", s.Operation, "exit", answer.Exit, "reason", answer.Code)
+		if answer.Exit == 0 && listedBy(answer) != "" {
+			a.listed.Store(s.Request, true)
+		}
 		if answer.Exit == 0 || answer.Code == "loopx_check_failed" { // it has moved, and its first check asks LoopX again
 			return a.end(s, fleet.Moved, answer), soon
 		}

@@ -36,11 +36,12 @@ func (a *agent) settle(ctx context.Context, g goal, item fleet.Item, plan fleet.
 	}
 	before := len(p.Missing)
 	var flags []string
-	if slices.Contains(p.Missing, fleet.CheckRecord) {
+	if _, listed := a.listed.LoadAndDelete(item.ID); !listed && slices.Contains(p.Missing, fleet.CheckRecord) {
 		flags = []string{checkLoopX}
 	}
-	if answer := a.live(ctx, g, item, plan, flags...); answer.Exit != 0 {
-		return a.missed(ctx, item.Health.Round, &p, answer)
+	status := a.live(ctx, g, item, plan, flags...)
+	if status.Exit != 0 {
+		return a.missed(ctx, item.Health.Round, &p, status)
 	}
 	if kept, err := a.ledger.Kept(ctx, p.Request); err != nil {
 		return a.tell(ctx, &p, soon)
@@ -51,7 +52,7 @@ func (a *agent) settle(ctx context.Context, g goal, item fleet.Item, plan fleet.
 	}
 	var answer child.Answer
 	for len(p.Missing) > 0 {
-		if answer = a.check(ctx, g, &p, plan); answer.Exit != 0 {
+		if answer = a.check(ctx, g, &p, plan, status.Facts); answer.Exit != 0 {
 			if len(p.Missing) == before && p.Code == answer.Code && inconclusive(answer) {
 				return pauseAfter(p, a.now()) // nothing new to say
 			}
@@ -87,24 +88,23 @@ func pauseAfter(p fleet.Progress, now time.Time) time.Duration {
 }
 
 // check makes the first check that is missing. It passes with exit status 0.
-func (a *agent) check(ctx context.Context, g goal, p *fleet.Progress, plan fleet.Plan) child.Answer {
+func (a *agent) check(ctx context.Context, g goal, p *fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
 	switch p.Missing[0] {
 	case fleet.CheckRecord:
 		return g.Run(ctx, "manifest", "verify")
 	case fleet.CheckDisplay:
-		return g.display(ctx)
+		return g.display(ctx, status)
 	case fleet.CheckWayBack:
 		return g.wayBack(ctx, p)
 	default:
-		return a.use(ctx, g, *p, plan)
+		return a.use(ctx, g, *p, plan, status)
 	}
 }
 
 // display brings the state file up to date where LoopX could not write it.
-func (g goal) display(ctx context.Context) child.Answer {
-	status := g.Run(ctx, "status")
-	if status.Exit != 0 || status.Facts.Display == nil || !status.Facts.Display.Pending {
-		return status
+func (g goal) display(ctx context.Context, status child.Facts) child.Answer {
+	if status.Display == nil || !status.Display.Pending {
+		return child.Answer{}
 	}
 	answer, line := g.Preview(ctx, "project")
 	if line == nil {
@@ -138,13 +138,13 @@ func passable(h hold.Hold) bool {
 
 // use passes when there are commits after the move, or when the Goal was watched for long enough. In PostgreSQL it
 // then still says that nothing was written: so it would be if agents ran plain LoopX, which cannot open it.
-func (a *agent) use(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan) child.Answer {
+func (a *agent) use(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
 	over := watched(p, plan, a.now())
 	if over && (p.Destination == "" || plan.Limits.Soak == 0) {
 		return child.Answer{}
 	}
 	moved, err := strconv.ParseUint(p.Cursor, 10, 64)
-	if err == nil && a.newest(ctx, g) > moved {
+	if err == nil && a.newest(ctx, g, status) > moved {
 		return child.Answer{}
 	}
 	answer := child.Answer{Code: unused, Sentence: "its agents have not written since the move"}
@@ -164,8 +164,7 @@ func watched(p fleet.Progress, plan fleet.Plan, now time.Time) bool {
 
 // newest is the last commit of the Goal, 0 where that is not known. Only a database says it without being
 // read whole, for a journal it takes a plan.
-func (a *agent) newest(ctx context.Context, g goal) uint64 {
-	status := g.Run(ctx, "status").Facts
+func (a *agent) newest(ctx context.Context, g goal, status child.Facts) uint64 {
 	if cursor, err := strconv.ParseUint(status.Cursor, 10, 64); err == nil {
 		return cursor
 	}

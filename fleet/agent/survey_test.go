@@ -156,7 +156,7 @@ func TestAnIdleJournal(t *testing.T) {
 	script := filepath.Join(a.Folder, "script")
 	a.program.Env = []string{fakeScript + "=" + script}
 	a.program.Path = self
-	const reading = "status 0 file\nstatus 0 file\ncutover 0 plan"
+	const reading = "status 0 file\ncutover 0 plan"
 	for i, commands := range []string{reading, "", reading} {
 		if err := os.WriteFile(script, []byte(commands), 0o600); err != nil {
 			t.Fatal(err)

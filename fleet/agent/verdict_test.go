@@ -97,7 +97,7 @@ func TestAHostWithoutLoopXIsAHold(t *testing.T) {
 func TestASoakInPostgreSQLSaysWhetherAgentsWrote(t *testing.T) {
 	t.Parallel()
 	for status, want := range map[string]string{"unused": "not_used_yet", "used": "done"} {
-		a, p, _ := pretend(t, strings.ReplaceAll("status 0 X, status 0 X", "X", status))
+		a, p, _ := pretend(t, "status 0 "+status)
 		p.kept, p.plan.Target, p.plan.Limits.Soak = true, "postgresql", time.Minute
 		p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Cursor: "231", Ended: &noon, Destination: "db", Missing: []fleet.Check{fleet.CheckUse}}
 		if a.look(t.Context(), "r1", 1); p.item.Progress.State != fleet.Settled || p.item.Progress.Code != want {

@@ -79,7 +79,8 @@ const item = `SELECT to_jsonb(r) || jsonb_build_object(
 
 // Item returns a request and its plan. An agent finds those of its own host only.
 func (l *Ledger) Item(ctx context.Context, id string) (fleet.Item, fleet.Plan, error) {
-	items, err := read[fleet.Item](ctx, l.Pool, item+"WHERE r.id = $1", id)
+	items, err := read[fleet.Item](ctx, l.Pool, `SELECT one || jsonb_build_object('skip_loopx', one #> '{health,skip_loopx_round}' = one #> '{health,round}')
+		FROM (`+item+"WHERE r.id = $1) AS items(one)", id)
 	if err != nil {
 		return fleet.Item{}, fleet.Plan{}, refused(err)
 	}

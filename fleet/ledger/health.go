@@ -63,12 +63,22 @@ func (c *Change) IdleWave(ctx context.Context) (int, error) {
 	return waves[0], err
 }
 
-// CheckAll asks the agents to check every Goal that the plan has moved.
+// skipLoopX limits the checks of a plan that start LoopX to its last wave and to one earlier Goal of each host, chosen
+// at random. Asking about all would cost Goals times waves.
+const skipLoopX = `UPDATE loopx_fleet.health SET skip_loopx_round = round WHERE request IN (SELECT id FROM (
+	SELECT r.id, row_number() OVER (PARTITION BY r.host ORDER BY random()) AS n ` + gated + `AND r.plan = $1
+		AND r.wave < (SELECT max(wave) FROM loopx_fleet.request WHERE plan = $1 AND released_at IS NOT NULL)) earlier WHERE n > 1)`
+
+// CheckAll asks the agents to check every Goal that the plan has moved, and some of them with LoopX.
 func (c *Change) CheckAll(ctx context.Context) error {
 	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET gate_at = now() WHERE name = $1", c.Name); err != nil {
 		return err
 	}
-	return c.ask(ctx, recheck("AND r.plan = $1"), c.Name)
+	if err := c.ask(ctx, recheck("AND r.plan = $1"), c.Name); err != nil {
+		return err
+	}
+	_, err := c.tx.Exec(ctx, skipLoopX, c.Name)
+	return err
 }
 
 // Check asks an agent to check the Goal of one request again.

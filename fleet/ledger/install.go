@@ -26,9 +26,12 @@ var schema2 string
 //go:embed schema3.sql
 var schema3 string
 
+//go:embed schema4.sql
+var schema4 string
+
 // scripts make the tables, and bring them from each version to the next. Programs of the releases before go on
 // meanwhile and afterwards. A script that takes something away from them sets loopx_fleet.version.oldest.
-var scripts = []string{schema, schema2, schema3}
+var scripts = []string{schema, schema2, schema3, schema4}
 
 // Install makes the tables, or brings them to the version of this release, as the owner of the database, who may
 // make roles. It returns both versions, and 0 where there were no tables. One that was interrupted can run again:

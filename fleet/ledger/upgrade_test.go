@@ -26,8 +26,8 @@ func TestUpgrade(t *testing.T) {
 	if reason := opens(); reason != "fleet_older" {
 		t.Error("the next release opens the old tables:", reason)
 	}
-	for _, want := range []int{3, 4} {
-		if from, to, err := ledger.Install(ctx, site.URL(ledgertest.Owner)); err != nil || from != want || to != 4 {
+	for _, want := range []int{4, 5} {
+		if from, to, err := ledger.Install(ctx, site.URL(ledgertest.Owner)); err != nil || from != want || to != 5 {
 			t.Fatalf("from %d to %d, %v", from, to, err)
 		}
 	}
@@ -40,7 +40,7 @@ func TestUpgrade(t *testing.T) {
 			t.Error("an agent of the release before:", err)
 		}
 	}
-	if _, err := site.As(t, ledgertest.Owner).Pool.Exec(ctx, "UPDATE loopx_fleet.version SET oldest = 4"); err != nil {
+	if _, err := site.As(t, ledgertest.Owner).Pool.Exec(ctx, "UPDATE loopx_fleet.version SET oldest = 5"); err != nil {
 		t.Fatal(err)
 	}
 	if reason := opens(); reason != "fleet_newer" {
