@@ -10,6 +10,7 @@
 #   make torture       random schedules for TIME (default 1m); SEED=N replays one
 #   make restores      2,000 schedules of backups and restores
 #   make fleet         many Goals on five hosts move while agents are killed and the database fails over
+#   make fleet-cost    count the processes of a fleet migration with real LoopX; needs strace
 #   make platforms     build and vet for PLATFORMS
 #   make test-windows  the Windows build under Wine (CI: test-windows-short)
 #   make test-arm64    the linux/arm64 demo under qemu-user
@@ -71,7 +72,7 @@ dist:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && (cd dist && sha256sum -c --quiet SHA256SUMS) && \
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
-.PHONY: check dist build platforms vet lint test test-long compat compat-short crash crash-short race fleet torture restores fuzz bench \
+.PHONY: check dist build platforms vet lint test test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
 	golden pictures interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
 check: test vet lint race crash-short
@@ -143,6 +144,11 @@ GOALS ?= 200
 fleet:
 	LOOPX_FLEET_GOALS=$(GOALS) $(GO) test -vet=off -tags scale -p 1 -timeout 60m -v \
 		-run '^(TestAFleetThroughTrouble|TestALegacyGoalRehearsedAndRolledBack|TestBehindPgBouncer)$$' ./cmd/loopx-fleet ./fleet/ledger
+
+fleet-cost: GOALS = 100
+fleet-cost:
+	scripts/interop-install.sh >/dev/null
+	LOOPX_FLEET_GOALS=$(GOALS) LOOPX_FLEET_WAVES=$(WAVES) $(GO) test -vet=off -tags scale -count=1 -timeout 60m -v -run '^TestFleetCost$$' ./cmd/loopx-fleet
 
 # Go prints what a test says when it has ended. Built first, it says each seed with a finding at once. The Goals are
 # in memory where there is /dev/shm.

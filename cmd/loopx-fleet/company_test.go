@@ -35,8 +35,8 @@ var built = sync.OnceValues(func() (out []byte, err error) {
 	return exec.Command("go", "build", "-ldflags=-s -w", "-o", builds, "../loopx-fleet", "../loopx-migrate").CombinedOutput()
 })
 
-// build makes both programs once and returns their folder.
-func build(t *testing.T) string {
+// binaries makes both programs once and returns their folder.
+func binaries(t *testing.T) string {
 	t.Helper()
 	if out, err := built(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -55,7 +55,7 @@ func must(t *testing.T, err error) {
 func oneHost(t *testing.T, goals int) *operator {
 	t.Helper()
 	pgtest.Server(t) // skips when there are no programs
-	site, err := demo.New(t.Context(), filepath.Join(build(t), "loopx-fleet"), "north")
+	site, err := demo.New(t.Context(), filepath.Join(binaries(t), "loopx-fleet"), "north")
 	t.Cleanup(func() { must(t, site.Close()) })
 	must(t, err)
 	for range goals {

@@ -13,7 +13,7 @@ import (
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	pgtest.Server(t) // skips when there are no programs
-	bin := build(t)
+	bin := binaries(t)
 	out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "loopx-fleet"), "demo", "--goals", "3").CombinedOutput()
 	for _, said := range []string{"3 of 3 Goals moved, 3 of them checked", "it is back in its file journal", "Moves with evidence: 4", "All of it is removed"} {
 		if !strings.Contains(string(out), said) {

@@ -52,7 +52,7 @@ func TestAFleetThroughTrouble(t *testing.T) {
 		goals = max(n, 15) // each host has one of each kind
 	}
 	ctx := t.Context()
-	bin := build(t)
+	bin := binaries(t)
 	site, err := demo.New(ctx, filepath.Join(bin, "loopx-fleet"), "east", "north", "south", "west", "zenith")
 	defer func() {
 		if err := site.Close(); err != nil {
@@ -75,7 +75,7 @@ func TestAFleetThroughTrouble(t *testing.T) {
 	defer func() { _ = target.Remove() }()
 	cut := newSwitch(t, site.Server.Port)
 	site.Hosts[4].Port = cut.port
-	ports := layOut(t, site, filepath.Join(bin, "loopx-migrate"), goals)
+	ports := layOut(t, site, filepath.Join(bin, "loopx-migrate"), goals, "legacy", "file", "sqlite")
 	for _, h := range site.Hosts {
 		h.Registries = []string{filepath.Join(h.Dir(), "registry.json")}
 		h.Flags = []string{"--postgres=" + target.URL("postgres", "loopx_admin"), "--tenant=harbour"}
@@ -289,7 +289,7 @@ func (n *network) set(on bool) {
 }
 
 // layOut gives each host a runtime root and a registry with its share of the Goals.
-func layOut(t *testing.T, site *demo.Site, program string, goals int) (ports []*voyage) {
+func layOut(t *testing.T, site *demo.Site, program string, goals int, kinds ...string) (ports []*voyage) {
 	registry := map[string]any{}
 	if err := json.Unmarshal(fixture.Read(t, "legacy", "small", "project", ".loopx", "registry.json"), &registry); err != nil {
 		t.Fatal(err)
@@ -297,7 +297,7 @@ func layOut(t *testing.T, site *demo.Site, program string, goals int) (ports []*
 	entry := registry["goals"].([]any)[0].(map[string]any)
 	entries := map[*demo.Host][]any{}
 	for n := range goals {
-		p := &voyage{port: port{host: site.Hosts[n%len(site.Hosts)]}, from: []string{"legacy", "file", "sqlite"}[n/len(site.Hosts)%3]}
+		p := &voyage{port: port{host: site.Hosts[n%len(site.Hosts)]}, from: kinds[n/len(site.Hosts)%len(kinds)]}
 		id := fmt.Sprintf("goal-%03d", n)
 		var err error
 		if p.place, err = authority.NewPlace(filepath.Join(p.host.Dir(), "runtime"), id); err != nil {

@@ -28,7 +28,7 @@ exec -a "$0" "${0%/*}/loopx-migrate" "$@"
 func TestADifferenceStopsTheRest(t *testing.T) {
 	t.Parallel()
 	pgtest.Server(t) // skips when there are no programs
-	bin := build(t)
+	bin := binaries(t)
 	program := filepath.Join(bin, "liar")
 	put(t, program, liar)
 	if err := os.Chmod(program, 0o700); err != nil {

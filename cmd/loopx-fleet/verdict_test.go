@@ -78,7 +78,7 @@ func TestReportersFollowTheVerdict(t *testing.T) {
 	for _, c := range rows {
 		names = append(names, c.name)
 	}
-	site, err := demo.New(t.Context(), filepath.Join(build(t), "loopx-fleet"), names...)
+	site, err := demo.New(t.Context(), filepath.Join(binaries(t), "loopx-fleet"), names...)
 	t.Cleanup(func() { must(t, site.Close()) })
 	must(t, err)
 	o := &operator{t: t, site: site, began: time.Now()}
@@ -149,7 +149,7 @@ func (o *operator) lay(h *demo.Host, c condition) victim {
 	home, err := set.Home(set.IDs[0])
 	must(t, errors.Join(err, h.Start()))
 	v.place, v.stateFile = home.Place, home.Registration.StateFile
-	v.program = child.Program{Path: filepath.Join(build(t), "loopx-migrate"), Globals: []string{"--registry=" + h.Registries[0]},
+	v.program = child.Program{Path: filepath.Join(binaries(t), "loopx-migrate"), Globals: []string{"--registry=" + h.Registries[0]},
 		Env: append(os.Environ(), "LOOPX_MIGRATE_LOOPX=none")}
 	return v
 }

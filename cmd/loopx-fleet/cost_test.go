@@ -1,0 +1,114 @@
+//go:build scale
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// TestFleetCost moves LOOPX_FLEET_GOALS Markdown Goals on three hosts to SQLite in LOOPX_FLEET_WAVES, with real LoopX,
+// and has strace count the programs that the agents and their descendants start.
+func TestFleetCost(t *testing.T) {
+	goals, err := strconv.Atoi(cmp.Or(os.Getenv("LOOPX_FLEET_GOALS"), "100"))
+	must(t, err)
+	waves := cmp.Or(os.Getenv("LOOPX_FLEET_WAVES"), strings.Repeat(fmt.Sprint(max(goals/10, 1), ","), 9)+"rest")
+	bin, interop := binaries(t), filepath.Join(fixture.Root(t), ".interop")
+	t.Setenv("PATH", strings.Join([]string{filepath.Join(interop, "loopx", "bin"), filepath.Join(interop, "node", "node_modules", ".bin"), os.Getenv("PATH")}, ":"))
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("LOOPX_USAGE_PING", "0")
+	t.Setenv("LOOPX_MIGRATE_LOOPX", "")
+	t.Setenv("LOOPX_MIGRATE_LOOPX_TIMEOUT", "10m") // the counts do not depend on the load
+	site, err := demo.New(t.Context(), filepath.Join(bin, "loopx-fleet"), "east", "north", "south")
+	t.Cleanup(func() { must(t, site.Close()) })
+	must(t, err)
+	layOut(t, site, filepath.Join(bin, "loopx-migrate"), goals, "legacy")
+	traces := startTraced(t, site)
+	_, err = site.Serve()
+	must(t, err)
+
+	o := &operator{t: t, site: site, began: time.Now()}
+	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == goals })
+	o.does("plan", "spring", "--to", "sqlite", "--soak", "0s", "--max-stall", "1m", "--writers-stopped", "--handoff-mode", "soft_claim", "--waves", waves)
+	o.reaches(fleet.Ready, goals)
+	start := o.does("start", "spring").Facts.Start
+	o.does("start", "spring", "--digest", start.Digest, "--execute")
+	o.until(50*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase != fleet.Moving })
+	if s, err := o.snapshot(); err != nil || s.Plans[0].Phase != fleet.Done {
+		t.Fatalf("%+v, %v", s.Plans, err)
+	}
+	for _, r := range o.record("spring").Requests {
+		if r.Health.LoopX == "" {
+			t.Errorf("LoopX never listed %s", r.Key)
+		}
+	}
+
+	started, all := programsIn(t, traces), 0
+	for _, name := range slices.Sorted(maps.Keys(started)) {
+		all += started[name]
+		t.Logf("%6d  %5.2f for each Goal  %s", started[name], float64(started[name])/float64(goals), name)
+	}
+	checks := started["loopx-migrate status --check-loopx"]
+	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d checks by LoopX at the gates", goals, len(start.Waves), float64(all)/float64(goals), checks)
+	if most := goals + len(site.Hosts)*(len(start.Waves)-1); checks < goals || checks > most {
+		t.Errorf("%d checks by LoopX after the cutovers' own, want %d to %d", checks, goals, most)
+	}
+}
+
+// startTraced starts the agents under strace, and returns the folder of its files. Each process has its own, in which
+// no other one splits a line.
+func startTraced(t *testing.T, site *demo.Site) string {
+	strace, err := exec.LookPath("strace")
+	must(t, err)
+	traces, program := t.TempDir(), site.Program
+	site.Program = filepath.Join(t.TempDir(), "traced")
+	put(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -qq -s 4096 --seccomp-bpf -e trace=execve -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
+	must(t, os.Chmod(site.Program, 0o700))
+	for _, h := range site.Hosts {
+		h.Registries = []string{filepath.Join(h.Dir(), "registry.json")}
+		must(t, os.MkdirAll(filepath.Join(h.Dir(), "runtime"), 0o700))
+		must(t, h.Start())
+	}
+	site.Program = program
+	return traces
+}
+
+// programsIn counts successful execs by program, and those of loopx-migrate by command.
+func programsIn(t *testing.T, traces string) map[string]int {
+	execve := regexp.MustCompile(`(?m)^execve\("([^"]*)", \[(.*)\], .* = 0$`)
+	command := regexp.MustCompile(`, "([a-z]+)"`)
+	files, err := os.ReadDir(traces)
+	must(t, err)
+	started := map[string]int{}
+	for _, file := range files {
+		text, err := os.ReadFile(filepath.Join(traces, file.Name()))
+		must(t, err)
+		for _, call := range execve.FindAllStringSubmatch(string(text), -1) {
+			name, args := filepath.Base(call[1]), call[2]
+			if word := command.FindStringSubmatch(args); name == "loopx-migrate" && word != nil {
+				name += " " + word[1]
+			}
+			for _, flag := range []string{"--execute", "--check-loopx", "--version", "-p"} {
+				if strings.Contains(args, `"`+flag+`"`) {
+					name += " " + flag
+				}
+			}
+			started[name]++
+		}
+	}
+	return started
+}
