@@ -186,7 +186,7 @@ func (b *Board) fleet(w http.ResponseWriter, r *http.Request, p ledger.Person) {
 	}
 	b.render(w, http.StatusOK, "fleet", fleetPage{
 		sheet: sheet{"Fleet", &p}, Snapshot: s, Notices: Notices(s), Plan: f.Plan, Plans: planViews(s.Plans, s.At), StallRows: stallRows(s.Stalls), Hosts: hostViews(s),
-		FrozenGoals: frozenGoals(s),
+		FrozenGoals: goalsThatAre(s, fleet.GoalFrozen),
 		Filter:      f, Choices: choicesOf(s, f, order), listView: listed(list, total, offset, query),
 	})
 }

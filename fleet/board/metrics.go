@@ -80,8 +80,8 @@ func writeMetrics(out *bytes.Buffer, s fleet.Snapshot) {
 	for _, c := range s.Goals {
 		g.add(float64(c.Goals), "host", c.Host, "authority", c.Authority, "state", string(c.Standing))
 	}
-	gauge(out, "frozen_goals", "Goals to which nobody can write because of a migration.").add(float64(frozenGoals(s)))
-	gauge(out, "unknown_goals", "Goals of which it is unknown whether agents can work. They may be frozen.").add(float64(unknownGoals(s)))
+	gauge(out, "frozen_goals", "Goals to which nobody can write because of a migration.").add(float64(goalsThatAre(s, fleet.GoalFrozen)))
+	gauge(out, "unknown_goals", "Goals of which it is unknown whether agents can work. They may be frozen.").add(float64(goalsThatAre(s, fleet.GoalUnknown)))
 	alarm := 0.0
 	if Alarm(s) != nil {
 		alarm = 1

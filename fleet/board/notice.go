@@ -44,7 +44,7 @@ func Notices(s fleet.Snapshot) []Notice {
 		all = append(all, n)
 	}
 	for _, standing := range []fleet.Standing{fleet.GoalUnreadable, fleet.GoalBlocked} {
-		if n := s.Count(func(c fleet.GoalCount) bool { return c.Standing == standing }); n > 0 {
+		if n := goalsThatAre(s, standing); n > 0 {
 			all = append(all, Notice{Title: goals(n, "is ", "are ") + string(standing), Wrong: true, See: &fleet.Filter{State: string(standing)},
 				Text: "The list gives the reason of loopx-migrate status, which says more on the host."})
 		}
@@ -132,7 +132,7 @@ func frozenNotices(s fleet.Snapshot) (all []Notice) {
 		all = append(all, frozenNotice(s))
 	}
 	n := Notice{Wrong: true, See: &fleet.Filter{State: string(fleet.GoalUnknown)}, Text: "Their agents have stopped reporting, or cannot tell whether LoopX can work on them."}
-	if unknown := max(unknownGoals(s), len(s.Unknown)); unknown > 0 {
+	if unknown := max(goalsThatAre(s, fleet.GoalUnknown), len(s.Unknown)); unknown > 0 {
 		n.Title = "The state of " + fleet.Goals(unknown) + " is unknown"
 		if len(s.Unknown) > 0 {
 			var names []string
@@ -150,12 +150,8 @@ func frozenNotices(s fleet.Snapshot) (all []Notice) {
 	return all
 }
 
-func unknownGoals(s fleet.Snapshot) int {
-	return s.Count(func(c fleet.GoalCount) bool { return c.Standing == fleet.GoalUnknown })
-}
-
 func frozenNotice(s fleet.Snapshot) Notice {
-	n := frozenGoals(s)
+	n := goalsThatAre(s, fleet.GoalFrozen)
 	first := s.Frozen[0]
 	long := since(s.At, *first.Frozen)
 	if long < patience {
@@ -226,8 +222,9 @@ func goals(n int, one, several string) string {
 	return fmt.Sprintf("%s Goals %s", screen.Thousands(uint64(n)), several) // #nosec G115 -- a count
 }
 
-func frozenGoals(s fleet.Snapshot) int {
-	return s.Count(func(c fleet.GoalCount) bool { return c.Standing == fleet.GoalFrozen })
+// goalsThatAre counts the Goals of one standing.
+func goalsThatAre(s fleet.Snapshot, standing fleet.Standing) int {
+	return s.Count(func(c fleet.GoalCount) bool { return c.Standing == standing })
 }
 
 // since is how long ago a moment was, which another clock may have told: never less than nothing.

@@ -94,10 +94,7 @@ type segment struct {
 var told = []fleet.State{fleet.Settled, fleet.Moved, fleet.Running, fleet.Later, fleet.Held, fleet.Returned, fleet.Differs, fleet.Incident, fleet.Unhealthy, fleet.Ready, fleet.Waiting, fleet.TakenBack, fleet.Skipped}
 
 func tallied(states map[fleet.State]int) tally {
-	t := tally{Done: states[fleet.Settled] + states[fleet.Moved], Summary: Summary(states)}
-	for _, n := range states {
-		t.Goals += n
-	}
+	t := tally{Goals: fleet.Wave{States: states}.Goals(), Done: states[fleet.Settled] + states[fleet.Moved], Summary: Summary(states)}
 	const width = 1000
 	before := 0
 	for _, s := range told {
