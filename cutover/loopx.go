@@ -39,6 +39,7 @@ func (a asked) liveForLoopX(ctx context.Context) (Plan, error) {
 		return a.live(ctx)
 	}
 	plain, files := a, a.f.traits(a.now).Files
+	defer c.AskAhead(ctx, a.r.To.Kind)()
 	a.prepareCheck(ctx, c, a.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
 		plain.r.WritersStopped = false // live refuses it for a store; addProblem takes it

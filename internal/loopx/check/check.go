@@ -4,6 +4,7 @@ package check
 
 import (
 	"context"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -40,6 +41,15 @@ func Through(kind authority.Kind) string {
 		return " (through loopx-migrate exec)"
 	}
 	return ""
+}
+
+// AskAhead has Node.js asked meanwhile, if Planned will need its answer for that kind of store.
+func (c Checker) AskAhead(ctx context.Context, kind authority.Kind) (wait func()) {
+	var asking sync.WaitGroup
+	if kind == authority.KindSQLite {
+		asking.Go(func() { c.Installation.NodeProblem(ctx) })
+	}
+	return asking.Wait
 }
 
 // Planned says why LoopX could not work on the Goal once its head is stored in that layout, or nil
