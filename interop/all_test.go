@@ -168,6 +168,7 @@ func TestLongAllSharesOneProcessInEachStore(t *testing.T) {
 	}{
 		{checked, m.cutover("file")},
 		{checked, m.cutover("postgres", withAccepted(server, "needs_service_runtime", "rehearsal_missing")...)},
+		{"promoted:checked promoted:checked promoted:checked", m.line(append(server, "status", "--all", "--check-loopx")...)},
 		{checked, m.line(append(server, "rollback", "--all", "--yes")...)},
 	} {
 		logging, starts := nodeStarts(t)

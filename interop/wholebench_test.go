@@ -12,7 +12,8 @@ import (
 
 // onBothMachines runs a benchmark where LoopX has its compile cache, which its background process writes
 // when it first ends, and where it has none yet. The variables give the machine its temporary directory,
-// in which LoopX's background process is running.
+// in which LoopX's background process is running. The processor time of this program leaves out the
+// background process that it starts and ends itself.
 func onBothMachines(b *testing.B, run func(b *testing.B, env []string)) {
 	for _, name := range []string{"used", "fresh"} {
 		b.Run(name, func(b *testing.B) {

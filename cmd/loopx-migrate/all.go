@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -79,6 +80,12 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 	if err != nil {
 		return nil, err
 	}
+	ctx, endLoopX := check.Share(ctx)
+	defer func() {
+		if err := endLoopX(); err != nil {
+			e.progress.Warn("Warning: could not clean up after LoopX: " + hold.FirstLine(err))
+		}
+	}()
 	if wording.Moves(c.Command.Name) {
 		return e.moveAll(ctx, c, g, e.rowsOf(set))
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -33,7 +32,6 @@ type begunMove struct {
 func (b *batch) execute(ctx context.Context, ready []*goalRow) {
 	rank := map[string]int{cutover.CommandResume: -1}
 	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.answer.Command] - rank[y.answer.Command] })
-	ctx, endLoopX := check.Share(ctx)
 	window := min(max(runtime.GOMAXPROCS(0), 2), 4)
 	var open []*begunMove
 	for i, row := range ready {
@@ -59,9 +57,6 @@ func (b *batch) execute(ctx context.Context, ready []*goalRow) {
 	}
 	for len(open) > 0 {
 		open = b.finishFirst(open)
-	}
-	if err := endLoopX(); err != nil {
-		b.say("Warning: could not clean up after LoopX: " + screen.Clean(hold.FirstLine(err)))
 	}
 }
 
