@@ -19,7 +19,8 @@ import (
 
 // write puts down what is begun. The write stall counts from here, also over a crash.
 func (l leg) write(ctx context.Context) error {
-	l.w.writer = fence.Ready(ctx, l.w.f.Probes(l.kind))
+	writer, agentsWait := l.testWriter()
+	l.w.writer, l.w.agentsWait = fence.Ready(ctx, writer), agentsWait
 	if err := l.w.lock(ctx); err != nil {
 		return err
 	}
@@ -47,21 +48,21 @@ func (l leg) write(ctx context.Context) error {
 }
 
 // freeze publishes the frozen selector.
-func (l leg) freeze(context.Context) error {
-	frozen := fence.Frozen{MigrationID: l.w.m.MigrationID, FenceID: l.fenceID, Original: l.w.m.Selector, From: l.kind}
-	if l.back {
-		text, err := fence.SelectionText(selection(l.w.m))
-		if err != nil {
-			return err
-		}
-		frozen.Original = manifest.Selector{Present: true, Text: string(text)}
+func (l leg) freeze(ctx context.Context) error {
+	if l.w.agentsWait {
+		return l.suspend(ctx)
+	}
+	frozen, err := fence.FrozenBy(l.w.m)
+	if err != nil {
+		return err
 	}
 	return fence.Freeze(l.w.f.Place, frozen)
 }
 
-// close fences the old store inside itself.
+// close fences the old store inside itself. Writers that are to wait stay locked out: one that got
+// the lock would hold it while it waits for the selector.
 func (l leg) close(ctx context.Context) error {
-	if err := l.from.Close(ctx, l.fenceID, l.w.save); err != nil {
+	if err := l.from.Close(ctx, l.fenceID, l.w.save); err != nil || l.w.agentsWait {
 		return err
 	}
 	return l.w.unlock()
@@ -343,10 +344,16 @@ func (l leg) publish(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	var err error
 	if l.back {
-		return fence.Restore(l.w.f.Place, l.w.m.Selector)
+		err = fence.Restore(l.w.f.Place, l.w.m.Selector)
+	} else {
+		err = fence.Select(l.w.f.Place, selection(l.w.m))
 	}
-	return fence.Select(l.w.f.Place, selection(l.w.m))
+	if err == nil {
+		l.w.forwardReaders(l.to)
+	}
+	return err
 }
 
 // open lets everybody write to the new store, after a fresh look at who the authority is.

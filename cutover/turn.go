@@ -125,7 +125,9 @@ func (l leg) reopen(ctx context.Context) error {
 		return err
 	}
 	err := l.from.Open(ctx, l.fenceID)
-	l.w.thawed = err == nil
+	if l.w.thawed = err == nil; l.w.thawed {
+		l.w.forwardReaders(l.from)
+	}
 	return err
 }
 

@@ -42,6 +42,10 @@ type walk struct {
 	writer fence.Prober
 	// held are LoopX's locks, nil when they are not held.
 	held *fence.Held
+	// agentsWait says that the locks stay held, and the selector suspended, until a store takes writes.
+	agentsWait bool
+	// resumeReaders ends that suspension, nil without one.
+	resumeReaders func(selector []byte)
 	// roundTrip is the time of one to the leg's server, zero without a server.
 	roundTrip time.Duration
 	// timer is nil unless this run found the Goal live and walks the whole line.
@@ -107,7 +111,12 @@ func (w *walk) lock(ctx context.Context) error {
 	return err
 }
 
+// unlock ends all waiting. Readers that were not forwarded to a store are refused.
 func (w *walk) unlock() error {
+	if w.resumeReaders != nil {
+		w.resumeReaders(nil)
+	}
+	w.agentsWait, w.resumeReaders = false, nil
 	if w.held == nil {
 		return nil
 	}

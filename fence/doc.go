@@ -8,4 +8,5 @@
 // A frozen selector is the fence of a file journal: a document of this tool's own
 // schema at the selector's place. LoopX cannot take it for a selection and refuses
 // reads and writes alike (local_authority_selector_invalid), and never falls back.
+// [Suspend] makes LoopX wait for the next selector instead.
 package fence

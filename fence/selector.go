@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -73,7 +72,7 @@ func (v SelectorView) Original() manifest.Selector {
 // ReadSelector reads what stands at the selector's place. Only absence is absence:
 // whatever cannot be read or understood is SelectorUnreadable.
 func ReadSelector(place authority.Place) SelectorView {
-	text, err := system.ReadAtMost(place.Selector(), system.MaxMarker)
+	text, err := selectorText(place)
 	if errors.Is(err, fs.ErrNotExist) {
 		return SelectorView{State: SelectorAbsent}
 	}
@@ -173,6 +172,10 @@ func publish(place authority.Place, text []byte) error {
 	if err := atomicfile.Replace(place.Selector(), 0o600, text); err != nil {
 		return fmt.Errorf("publish selector: %w", err)
 	}
+	return readsBack(place, text)
+}
+
+func readsBack(place authority.Place, text []byte) error {
 	if !bytes.Equal(ReadSelector(place).Text, text) {
 		return errors.New("publish selector: it does not read back as it was written")
 	}

@@ -3,20 +3,14 @@
 package interop
 
 import (
-	"bytes"
 	"context"
-	"os"
-	"slices"
 	"strconv"
 	"testing"
-
-	"github.com/loopx-project/loopx-migrate/fence"
 )
 
 // TestInteropAgentsAtWork: two agents have a Todo each and renew their leases all the time, while the
-// Goal goes to the database, back, and there again. Nobody asks them to stop. A move costs each at most
-// one refused command, which works when it is tried again, and in the end each completes its Todo
-// with the lease that it took in the beginning.
+// Goal goes to the database, back, and there again. Nobody asks them to stop. No command is refused,
+// and in the end each completes its Todo with the lease that it took in the beginning.
 func TestInteropAgentsAtWork(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
@@ -34,7 +28,7 @@ func TestInteropAgentsAtWork(t *testing.T) {
 	}
 	for _, a := range agents {
 		a.renewsTwice()
-		a.stop(len(moves))
+		a.stop()
 		g.loopx("todo", "complete", "--todo-id", a.todo, "--agent-id", "agent-north", "--evidence", "it was done", "--no-follow-up",
 			"--task-lease-idempotency-key", "key-of-"+a.todo, "--task-lease-expected-version", strconv.Itoa(a.version)).done(t)
 		if lease := g.loopx("task-lease", "inspect", "--todo-id", a.todo).done(t); lease.at("active") != false || lease.at("lease", "lease_epoch") != 1.0 {
@@ -44,15 +38,13 @@ func TestInteropAgentsAtWork(t *testing.T) {
 	g.sound("sqlite:")
 }
 
-// agent renews its lease, one command after the other. What LoopX refuses it tries again once the
-// Goal is no longer frozen.
+// agent renews its lease, one command after the other.
 type agent struct {
 	goal
 	todo    string
 	version int         // of its lease, by the answers that it got
 	answers chan answer // closed when it stops
 	quit    func()
-	seen    []answer
 }
 
 func startAgent(g goal, todo string) *agent {
@@ -64,11 +56,6 @@ func startAgent(g goal, todo string) *agent {
 			got := a.lease("renew", todo, strconv.Itoa(a.version))
 			if got.exit == 0 {
 				a.version++
-			} else {
-				until(g.t, "the Goal is open again", func() bool {
-					selector, _ := os.ReadFile(g.selector()) // absent is open, too
-					return !bytes.Contains(selector, []byte(fence.FrozenSchema))
-				})
 			}
 			a.answers <- got
 		}
@@ -84,28 +71,16 @@ func startAgent(g goal, todo string) *agent {
 // renewsTwice waits for two renewals: the second one began after this was called.
 func (a *agent) renewsTwice() {
 	a.t.Helper()
-	for renewed := 0; renewed < 2; {
-		got := <-a.answers
-		a.seen = append(a.seen, got)
-		if got.exit == 0 {
-			renewed++
-		}
+	for range 2 {
+		(<-a.answers).done(a.t)
 	}
 }
 
 // stop ends the work and judges what the agent met.
-func (a *agent) stop(moves int) {
+func (a *agent) stop() {
 	a.t.Helper()
 	a.quit()
 	for got := range a.answers {
-		a.seen = append(a.seen, got)
+		got.done(a.t)
 	}
-	refused := slices.DeleteFunc(slices.Clone(a.seen), func(got answer) bool { return got.exit == 0 })
-	for _, got := range refused {
-		got.refused(a.t, "local_authority_selector_invalid")
-	}
-	if len(refused) > moves {
-		a.t.Errorf("%d moves cost the agent of %s %d refused commands", moves, a.todo, len(refused))
-	}
-	a.t.Logf("%s: renewed %d times, refused %d times", a.todo, len(a.seen)-len(refused), len(refused))
 }

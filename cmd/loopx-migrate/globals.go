@@ -118,10 +118,21 @@ func (e *env) probes(g globals, h goals.Home) cutover.Probes {
 		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: gateway.WithoutHook(childEnvironment()), Run: e.probe, Command: []string{
 			e.self, "--output=json", "--runtime-root=" + h.Place.Root(), "--goal-id=" + g.GoalID, "--postgres=" + g.postgres, "probe-writer"}, Wait: "--on-input"}
 		if g.loopx != "" && g.loopx != loopx.None {
-			probe.By, probe.Wait = "loopx", ""
+			named := loopxProbe{probe, probe}
+			named.By, named.Wait = "loopx", ""
 			installed := g.installation.In(h.Registration.Project)
-			probe.Command, probe.Dir = installed.TestWrite(loopx.Goal{Registry: h.Registration.Path, Place: h.Place}), installed.Dir()
+			named.Command, named.Dir = installed.TestWrite(loopx.Goal{Registry: h.Registration.Path, Place: h.Place}), installed.Dir()
+			return named
 		}
 		return probe
 	}
 }
+
+// loopxProbe is a test write by LoopX.
+type loopxProbe struct {
+	fence.CommandProbe
+	model fence.CommandProbe
+}
+
+// Model is its substitute in a move that makes LoopX wait.
+func (p loopxProbe) Model() fence.Prober { return p.model }

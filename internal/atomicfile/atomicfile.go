@@ -20,6 +20,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // ErrUnsettled marks an error that came after the change was visible: it may or
@@ -38,6 +39,17 @@ func Replace(path string, perm fs.FileMode, data []byte) error {
 		_, err := file.Write(data)
 		return err
 	})
+}
+
+// ReplaceLeased is Replace of a file that has a lease before it has its name. The lease is nil where
+// there are none. The caller releases it, also after an error.
+func ReplaceLeased(path string, perm fs.FileMode, data []byte) (lease *system.Lease, err error) {
+	err = replace(path, perm, func(file *faultio.File) error {
+		lease = file.Lease()
+		_, err := file.Write(data)
+		return err
+	})
+	return lease, err
 }
 
 // ReplaceFrom is Replace of what write writes. An error of write is returned
@@ -88,7 +100,7 @@ func Create(path string, perm fs.FileMode, data []byte) error {
 // after an error.
 func writeTemp(path string, perm fs.FileMode, fill func(*faultio.File) error) (string, error) {
 	temp := fmt.Sprintf("%s.tmp-%d-%s", path, os.Getpid(), uuid.NewString())
-	file, err := faultio.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	file, err := faultio.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		return "", err
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // File is an open file whose changes pass the seam. It wraps an os.File and does
@@ -46,6 +48,15 @@ func (f *File) Name() string { return f.file.Name() }
 
 // Fd returns the descriptor, for flock and the like. It is valid until Close.
 func (f *File) Fd() uintptr { return f.file.Fd() }
+
+// Lease is system.TakeLease, which changes nothing durable. A test that interposes gets none: it reads
+// files between effects, and its simulated kills would not end a lease.
+func (f *File) Lease() *system.Lease {
+	if interposing() {
+		return nil
+	}
+	return system.TakeLease(f.Fd())
+}
 
 // Close is os.File.Close. It is not counted: it makes nothing durable.
 func (f *File) Close() error { return f.file.Close() }

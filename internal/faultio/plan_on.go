@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 type act string
@@ -37,6 +38,7 @@ type plan struct {
 	root      string
 	pauseAt   int
 	pauseFile string
+	flush     time.Duration // added to each one
 }
 
 func (p *plan) counts(kind op, label string) bool {
@@ -72,6 +74,11 @@ func parsePlan(env func(string) string) (*plan, error) {
 		p.pauseAt, p.pauseFile = n, file
 	}
 	var err error
+	if text := env("LM_SLOW_FLUSH"); text != "" {
+		if p.flush, err = time.ParseDuration(text); err != nil {
+			return nil, fmt.Errorf("LM_SLOW_FLUSH: %w", err)
+		}
+	}
 	p.fault, err = parseFault(env("LM_FAULT"))
 	return p, err
 }

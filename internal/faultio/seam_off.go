@@ -11,4 +11,6 @@ func performWrite(_ string, data []byte, write func([]byte) (int, error)) (int, 
 	return write(data)
 }
 
+func interposing() bool { return false }
+
 func fakeFSType() (uint64, bool) { return 0, false }

@@ -35,6 +35,9 @@ func begin(kind op, label string) fault {
 		return fault{}
 	}
 	counter.n++
+	if kind == opSync || kind == opSyncDir || kind == opCommit {
+		time.Sleep(p.flush)
+	}
 	if p.trace != "" {
 		appendTrace(p.trace, fmt.Sprintf("%d %s %s\n", counter.n, kind, p.label(label)))
 	}
@@ -132,6 +135,8 @@ func waitFor(path string) {
 		time.Sleep(2 * time.Millisecond)
 	}
 }
+
+func interposing() bool { return interposed.Load() != nil }
 
 func fakeFSType() (uint64, bool) {
 	text := os.Getenv("LM_TEST_FSTYPE")

@@ -240,14 +240,15 @@ function openStore(root, {goal_id, tenant_id, store_identity}, reopen) {
 }
 
 /**
+ * A migration can make this read wait, so it must not block the event loop.
  * @param {string} root
  * @param {string} goal
- * @returns {string} the text of the Goal's selector, empty if there is none
+ * @returns {Promise<string>} the text of the Goal's selector, empty if there is none
  */
-function readSelector(root, goal) {
+async function readSelector(root, goal) {
   try {
     const hash = require("node:crypto").createHash("sha256").update(goal).digest("hex");
-    return require("node:fs").readFileSync(`${root}/authority/provider-${hash}.json`, "utf8");
+    return await require("node:fs/promises").readFile(`${root}/authority/provider-${hash}.json`, "utf8");
   } catch {
     return "";
   }
@@ -264,11 +265,11 @@ function withGateway(open) {
     const reopen = async () => (await open(root, goal, {}, ...rest)).store;
     const openPostgresqlStore = (/** @type {Selection} */ selection) => openStore(root, selection, reopen);
     for (const until = waitUntil(); ; await sleep(POLL_MS)) {
-      const before = readSelector(root, goal);
+      const before = await readSelector(root, goal);
       try {
         return await open(root, goal, {openPostgresqlStore, ...dependencies}, ...rest);
       } catch (error) {
-        const moving = before.includes("loopx_migrate_frozen_selector_v1") || before !== readSelector(root, goal);
+        const moving = before.includes("loopx_migrate_frozen_selector_v1") || before !== await readSelector(root, goal);
         if (!moving || performance.now() >= until) throw error;
         const attempt = attempts?.getStore();
         if (!attempt) continue;

@@ -1,0 +1,88 @@
+package fence
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// longestWait ends before LoopX's shortest request timeout of 10 s, after which it could not tell an agent
+// whether the request had an effect.
+var longestWait = 8 * time.Second
+
+// FrozenBy is the frozen selector of a migration: that of its rollback once the promotion is settled.
+func FrozenBy(m *manifest.Manifest) (Frozen, error) {
+	f := Frozen{SchemaVersion: FrozenSchema, GoalID: m.GoalID, MigrationID: m.MigrationID, FenceID: "loopx-migrate:" + m.MigrationID,
+		Original: m.Selector, From: m.Source.Kind}
+	if m.Promotion == nil || !m.Promotion.FullReread {
+		return f, nil
+	}
+	text, err := SelectionText(Selection{Provider: m.Target.Kind, GoalID: m.GoalID, StoreIdentity: m.Target.Identity, TenantID: m.Target.Tenant})
+	f.FenceID, f.Original, f.From = f.FenceID+":rollback", manifest.Selector{Present: true, Text: string(text)}, m.Target.Kind
+	return f, err
+}
+
+func frozenText(m *manifest.Manifest) ([]byte, error) {
+	f, err := FrozenBy(m)
+	if err != nil {
+		return nil, err
+	}
+	return indented(f, " ")
+}
+
+// Suspend publishes the frozen selector of a saved manifest, and makes programs that open it wait, where the
+// system can. [ReadSelector] never waits.
+//
+// The caller must call resume, also after an error. Once the frozen selector is durably replaced or removed, it
+// passes the selector that the waiting programs are to read. With nil they read the frozen one and are refused, as
+// they are after 8 seconds or when this process dies. Only the first call counts.
+func Suspend(place authority.Place, m *manifest.Manifest) (resume func(selector []byte), err error) {
+	text, err := frozenText(m)
+	if err != nil {
+		return func([]byte) {}, err
+	}
+	lease, err := atomicfile.ReplaceLeased(place.Selector(), 0o600, text)
+	held := lease.Holds(place.Selector(), text)
+	var once sync.Once
+	release := func(selector []byte) { once.Do(func() { lease.Release(selector) }) }
+	timer := time.AfterFunc(longestWait, func() { release(nil) })
+	resume = func(selector []byte) {
+		timer.Stop()
+		release(selector)
+	}
+	if err != nil {
+		return resume, fmt.Errorf("publish selector: %w", err)
+	}
+	if held && bytes.Equal(ReadSelector(place).Text, text) {
+		return resume, nil
+	}
+	resume(nil)
+	return resume, readsBack(place, text)
+}
+
+// selectorText reads the selector. One that is suspended cannot be opened, so its text is derived from the
+// manifest, as Suspend derived it.
+func selectorText(place authority.Place) (text []byte, err error) {
+	for range 3 { // the migration may end between the steps of an attempt
+		if text, err = system.ReadAtMost(place.Selector(), system.MaxMarker); !system.Leased(err) {
+			return text, err
+		}
+		snap, unreadable := manifest.Open(place).Load()
+		if m := snap.Manifest; unreadable == nil && m != nil && m.Intent != nil && (m.Fence != nil || m.Rollback != nil) {
+			text, malformed := frozenText(m)
+			if file, missing := os.Stat(place.Selector()); errors.Join(malformed, missing) == nil && file.Size() == int64(len(text)) {
+				return text, nil
+			}
+		}
+	}
+	return nil, &fs.PathError{Op: "open", Path: place.Selector(), Err: errors.New("another process holds a lease on it")}
+}

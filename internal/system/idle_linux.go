@@ -1,0 +1,46 @@
+package system
+
+import (
+	"bytes"
+	"os"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// Processes lists the visible processes whose arguments match. Each argument ends in a NUL.
+func Processes(match func(args []byte) bool) (pids []int) {
+	entries, _ := os.ReadDir("/proc") // without it none is visible
+	for _, entry := range entries {
+		if pid, err := strconv.Atoi(entry.Name()); err == nil {
+			if args, err := os.ReadFile("/proc/" + entry.Name() + "/cmdline"); err == nil && match(args) {
+				pids = append(pids, pid)
+			}
+		}
+	}
+	return pids
+}
+
+// Idle reports whether, at some instant of this call, no thread of a process was running, waiting for a
+// processor or waiting for a disk. A process that is gone is idle.
+func Idle(pid int) bool {
+	before := processorTime(pid)
+	tasks := "/proc/" + strconv.Itoa(pid) + "/task/"
+	threads, _ := os.ReadDir(tasks)
+	for _, thread := range threads {
+		stat, _ := os.ReadFile(tasks + thread.Name() + "/stat")
+		// The state follows the name, which is in parentheses and may contain any.
+		if state := stat[bytes.LastIndexByte(stat, ')')+1:]; bytes.HasPrefix(state, []byte(" R")) || bytes.HasPrefix(state, []byte(" D")) {
+			return false
+		}
+	}
+	// Otherwise one thread may have woken another that had been looked at already.
+	return processorTime(pid) == before
+}
+
+// processorTime reads the clock that clock_getcpuclockid(3) returns, or is zero.
+func processorTime(pid int) (used unix.Timespec) {
+	const scheduler = 2 // CPUCLOCK_SCHED
+	_ = unix.ClockGettime(int32(^pid<<3|scheduler), &used)
+	return used
+}
