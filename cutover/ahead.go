@@ -127,11 +127,11 @@ func (w *walk) predict(ctx context.Context, times int, sample time.Duration, sam
 	return w.save()
 }
 
-// aheadBack brings the returning store to where the live target is. Only the run that did it
-// knows of it; one that finishes for a dead run compares all of it behind the fence.
+// aheadBack brings the returning store to where the live target is, and compares both. Only the run that
+// did it knows of it; one that finishes for a dead run compares all of it behind the fence.
 func (w *walk) aheadBack(ctx context.Context, l leg) error {
-	if !l.to.Traits().Ahead {
-		return nil
+	if l.to.Traits().Files || l.intoServer() && (l.from.Traits().Fixed || w.request.Parity.Gated()) {
+		return nil // compared in full behind the fence
 	}
 	live, err := l.from.Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {
@@ -145,20 +145,24 @@ func (w *walk) aheadBack(ctx context.Context, l leg) error {
 		}
 		w.old = &proof
 	}
-	w.copied = w.old.End
-	if err := l.loadBack(ctx, w.copied.Cursor, side.AccessLive); err != nil {
-		return err
+	// Rows cannot be taken out of a server again, so it is compared as it was retired and loaded behind the fence.
+	through, logical := w.m.Source.Cursor, w.m.Source.LogicalDigest
+	if l.to.Traits().Ahead {
+		w.copied, through, logical = w.old.End, w.old.End.Cursor, w.old.Logical
+		if err := l.loadBack(ctx, through, side.AccessLive); err != nil {
+			return err
+		}
 	}
 	staged, err := l.to.Ref(side.Staged, side.AccessUntouched)
 	if err != nil {
 		return err
 	}
-	built, err := w.g.Carries(ctx, staged, w.m.Source, w.copied.Cursor, w.old.Logical)
+	built, err := w.g.Carries(ctx, staged, w.m.Source, through, logical)
 	if err != nil {
 		return err
 	}
 	options := w.request.Parity
-	options.Through = w.copied.Cursor
+	options.Through = through
 	report, err := w.f.compareArms(ctx, options, staged, live)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -194,6 +195,9 @@ func (l leg) cameBack(ctx context.Context) error {
 			return l.foundWrong(ctx, err)
 		}
 	}
+	if err := l.compareExported(ctx, inPlace); err != nil {
+		return l.foundWrong(ctx, err)
+	}
 	if err := errors.Join(side.List(ctx, l.w.g, l.w.m, l.from, l.rest), l.to.Settle(ctx)); err != nil {
 		return err
 	}
@@ -211,6 +215,29 @@ func (l leg) cameBack(ctx context.Context) error {
 		l.w.facts["archive"], l.w.facts["archive_sha256"] = a.Where, a.SHA256.String()
 	}
 	return nil
+}
+
+// compareExported compares what a server took in the stall, where only its digests were, field by field.
+func (l leg) compareExported(ctx context.Context, live side.Ref) error {
+	if !l.w.joins || !l.intoServer() || l.w.m.Rollback.Exported == 0 {
+		return nil
+	}
+	aside, err := l.from.Ref(l.rest, side.AccessUntouched)
+	if err != nil {
+		return err
+	}
+	options := l.w.request.Parity
+	options.Through, live.Moving = l.w.m.Rollback.RolledBackFrom.Cursor, true
+	report, err := l.w.f.compareArms(ctx, options, live, aside)
+	switch {
+	case err != nil && !passing(err): // the server has just passed its audit, so this is no reason to freeze it
+		l.w.m.Incidents = append(l.w.m.Incidents, manifest.Incident{Code: "set_aside_unreadable",
+			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason, At: l.w.f.Now()})
+		return nil
+	case err == nil && report.Verdict != parity.Qualified:
+		return exportDiffers()
+	}
+	return err
 }
 
 // remember notes the head of a file that came back, before the manifest is closed. The manifest does not have

@@ -124,10 +124,7 @@ func TestRoundTripsInTheStall(t *testing.T) {
 			var trips atomic.Int64
 			network := r.countingStall(&trips)
 			must(t, r.run(network, request, func() {}))
-			most := int64(10)
-			if move.name == "rollback in" {
-				most = 45 // it compares both stores behind the fence
-			}
+			const most = 10
 			t.Logf("%d round trips in the stall", trips.Load())
 			if trips.Load() == 0 || trips.Load() > most || network.Connections.Load() != 1 {
 				t.Errorf("%d round trips in the stall, want at most %d; %d connections, want 1", trips.Load(), most, network.Connections.Load())
@@ -151,7 +148,7 @@ func TestRoundTripsInTheStallFromMarkdown(t *testing.T) {
 	request.MaxStall, request.WritersStopped = time.Minute, true
 	r.do(request)
 	t.Logf("%d round trips in the stall", trips.Load())
-	if trips.Load() == 0 || trips.Load() > 16 || network.Connections.Load() != 1 {
+	if trips.Load() == 0 || trips.Load() > 10 || network.Connections.Load() != 1 {
 		t.Errorf("%d round trips in the stall on %d connections", trips.Load(), network.Connections.Load())
 	}
 }

@@ -21,7 +21,7 @@ const (
 	// stallTrips is the round trips in the stall of a cutover into a server while agents write.
 	stallTrips = 7
 	// filesTrips is the same from legacy files, which are loaded and compared in the stall.
-	filesTrips = 16
+	filesTrips = 10
 )
 
 var errStall = errors.New("the stall limit was reached")

@@ -96,14 +96,21 @@ func (l leg) bind(ctx context.Context) error {
 		l.w.m.Fence.Consumers = side.Consumers(l.w.g, l.w.m, behind.Newest())
 	}
 	l.w.old = &behind
-	if l.w.unsaved = l.w.joins; l.w.unsaved {
+	if l.w.unsaved = l.w.joins && !l.intoServer(); l.w.unsaved {
 		return nil // prove saves it before a store moves; a run that dies earlier binds again
 	}
 	return l.w.save()
 }
 
+// intoServer reports a rollback into a server. Its load changes the retired store itself, which an abort
+// can tell only from the saved phase.
+func (l leg) intoServer() bool { return l.back && l.to.Traits().Fixed }
+
 // level reports whether nothing came since both were compared, so that nothing is left to do.
 func (l leg) level() bool {
+	if l.intoServer() {
+		return false // loading makes it a candidate again
+	}
 	bound := l.w.m.Source
 	if l.back && l.w.m.Rollback != nil {
 		bound = l.w.m.Rollback.RolledBackFrom
@@ -139,11 +146,7 @@ func (l leg) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	staged, err := l.to.Ref(side.Staged, side.AccessUntouched)
-	if err != nil {
-		return err
-	}
-	candidate, err := l.w.g.ProveCandidate(ctx, staged, l.w.new)
+	candidate, err := l.proveCandidate(ctx)
 	if err != nil {
 		return err
 	}
@@ -163,6 +166,22 @@ func (l leg) load(ctx context.Context) error {
 	}
 	l.w.m.Phase = manifest.PhaseImported
 	return nil
+}
+
+// proveCandidate audits the new store. Where the comparison follows in the same stall, its audit serves both.
+func (l leg) proveCandidate(ctx context.Context) (side.Proof, error) {
+	if l.w.timer != nil && l.from.Traits().Files && l.to.Traits().Fixed {
+		candidate, report, err := side.ProveByParity(ctx, l.w.g, l.w.m, l.w.request.Parity)
+		if err == nil {
+			l.w.report = &report
+		}
+		return candidate, err
+	}
+	staged, err := l.to.Ref(side.Staged, side.AccessUntouched)
+	if err != nil {
+		return side.Proof{}, err
+	}
+	return l.w.g.ProveCandidate(ctx, staged, l.w.new)
 }
 
 // loadBack brings the returning store to a row of the target. It is not loaded onto one that

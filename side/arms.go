@@ -1,6 +1,7 @@
 package side
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -18,7 +20,12 @@ import (
 
 // Compare views stores side by side, hashes meanwhile what they keep, and asks them the same
 // questions.
-func (g *Goal) Compare(ctx context.Context, options parity.Options, names []string, refs ...Ref) (_ parity.Report, err error) {
+func (g *Goal) Compare(ctx context.Context, options parity.Options, names []string, refs ...Ref) (parity.Report, error) {
+	return g.compare(ctx, options, names, refs, nil)
+}
+
+// compare also stores in last, unless that is nil, what the view of the last store has proved.
+func (g *Goal) compare(ctx context.Context, options parity.Options, names []string, refs []Ref, last *Proof) (_ parity.Report, err error) {
 	arms, errs := make([]Arm, len(refs)), make([]error, 2*len(refs))
 	var views sync.WaitGroup
 	for i, ref := range refs {
@@ -41,6 +48,13 @@ func (g *Goal) Compare(ctx context.Context, options parity.Options, names []stri
 	throughFiles(compared)
 	if err := errors.Join(errs...); err != nil {
 		return parity.Report{}, err
+	}
+	if view := arms[len(arms)-1].Proved; last != nil {
+		newest, err := view.Load(ctx)
+		if err != nil {
+			return parity.Report{}, err
+		}
+		*last = Proof{Lineage: view.Lineage(), Head: bytes.Clone(newest.Projection), Fields: head.FieldManifest(newest.Projection)}
 	}
 	return parity.Compare(ctx, compared, options)
 }

@@ -137,6 +137,16 @@ func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, on
 // Parity compares source and candidate of a migration, check by check. A live source is compared as far as it was
 // copied, and a coverage gate counts only what was committed since the candidate follows it.
 func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (parity.Report, error) {
+	return compareEnds(ctx, g, m, options, nil)
+}
+
+// ProveByParity is Parity and ProveCandidate with one audit of the candidate.
+func ProveByParity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (candidate Proof, report parity.Report, err error) {
+	report, err = compareEnds(ctx, g, m, options, &candidate)
+	return candidate, report, err
+}
+
+func compareEnds(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options, candidate *Proof) (parity.Report, error) {
 	target, err := g.Store(m, Target).Ref(Staged, AccessUntouched)
 	if err != nil {
 		return parity.Report{}, err
@@ -158,7 +168,7 @@ func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.O
 	names := []string{string(source.Kind), string(target.Kind)}
 	report, err := Patiently(ctx, source, func(source Ref) (parity.Report, error) {
 		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // a candidate that follows is written, too
-			return g.Compare(ctx, options, names, source, target)
+			return g.compare(ctx, options, names, []Ref{source, target}, candidate)
 		})
 	})
 	return report, damaged(target.Kind, err)

@@ -17,6 +17,7 @@ type view struct {
 	store   *Store
 	lineage authority.Lineage
 	head    headRow
+	last    string // operation id
 
 	mu    sync.Mutex
 	leave func()
@@ -34,7 +35,11 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 }
 
 func (s *Store) view(ctx context.Context) (*view, error) {
-	a, err := newAudit(nil, nil)
+	var last string
+	a, err := newAudit(nil, func(row authority.Row) error {
+		last = row.OperationID
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -43,11 +48,14 @@ func (s *Store) view(ctx context.Context) (*view, error) {
 		return nil, err
 	}
 	in.how.patience = 0 // from here on it reads pages
-	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, leave: leave, in: in}, nil
+	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, last: last, leave: leave, in: in}, nil
 }
 
 // Lineage is what the audit proved.
 func (v *view) Lineage() authority.Lineage { return v.lineage }
+
+// LastOperation is the operation id of the last row that was audited.
+func (v *view) LastOperation() string { return v.last }
 
 // Close ends the snapshot.
 func (v *view) Close() error {
