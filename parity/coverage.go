@@ -37,7 +37,9 @@ func (c *comparison) count(kind string) {
 	if kind == "" {
 		return
 	}
-	kind = segment(kind)
+	if _, met := c.coverage.EventKinds[kind]; !met || kind[0] == '#' { // a kind that is counted by its name is plain
+		kind = segment(kind)
+	}
 	if _, known := c.coverage.EventKinds[kind]; known || len(c.coverage.EventKinds) < eventKindLimit {
 		c.coverage.EventKinds[kind]++
 	}

@@ -152,6 +152,9 @@ func ParseString(literal []byte) (string, error) {
 	if len(literal) == 0 || literal[0] != '"' {
 		return "", b.refuse(0, "expected a string")
 	}
+	if n := plainRun(literal[1:]); n+2 == len(literal) && literal[n+1] == '"' {
+		return string(literal[1 : n+1]), nil
+	}
 	if err := b.stringLiteral(); err != nil {
 		return "", err
 	}

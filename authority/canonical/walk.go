@@ -1,6 +1,7 @@
 package canonical
 
 import (
+	"bytes"
 	"encoding/binary"
 	"iter"
 	"math/bits"
@@ -178,8 +179,12 @@ func skipString(src []byte) int { return stringEnd(src, 1) }
 
 // stringEnd returns the offset behind the string literal whose inside starts at i.
 func stringEnd(src []byte, i int) int {
-	for {
+	const short = 48 // up to here a call of bytes.IndexByte costs more than it saves
+	for start := i; ; {
 		for i+8 <= len(src) {
+			if i-start >= short {
+				return longStringEnd(src, i)
+			}
 			w := binary.LittleEndian.Uint64(src[i:])
 			quote, slash := w^everyByte*'"', w^everyByte*'\\'
 			mask := ((quote-everyByte)&^quote | (slash-everyByte)&^slash) & highBits
@@ -199,5 +204,22 @@ func stringEnd(src []byte, i int) int {
 			i++
 		}
 		i++
+	}
+}
+
+// longStringEnd is stringEnd from a place that no backslash escapes. It leaps from quote to quote.
+func longStringEnd(src []byte, i int) int {
+	for {
+		n := bytes.IndexByte(src[i:], '"')
+		if n < 0 {
+			return len(src)
+		}
+		slashes := 0
+		for slashes < n && src[i+n-1-slashes] == '\\' {
+			slashes++
+		}
+		if i += n + 1; slashes%2 == 0 {
+			return i
+		}
 	}
 }

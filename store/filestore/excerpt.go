@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -84,17 +85,19 @@ func (s *splitter) identifier() string {
 }
 
 // prefixSize is how much of a row is read at first to find what stands at its beginning.
-const prefixSize = 1536
+func (v *view) prefixSize() int64 { return max(256, v.ahead.prefix.Load()) }
 
 // beginning reads as much of a row as take needs.
 func (v *view) beginning(i int, take func(*splitter)) error {
 	length := v.end(i) - v.at[i]
-	for size := int64(prefixSize); ; size *= 8 {
-		s, err := v.part(v.at[i], min(size, length))
+	for size := v.prefixSize(); ; size *= 8 {
+		s, err := v.part(v.at[i], min(size, length), 0)
 		if err != nil {
 			return err
 		}
 		if take(s); !s.stuck() {
+			// Enough for the longest of the recent rows, so that few are read twice.
+			v.ahead.prefix.Store(max(int64(s.pos+s.pos/4), v.prefixSize()*7/8))
 			return nil
 		}
 		if size >= length {
@@ -103,9 +106,9 @@ func (v *view) beginning(i int, take func(*splitter)) error {
 	}
 }
 
-// ending reads what follows the projection of a v0 row.
+// ending reads what follows the projection of a v0 row, and in the same system call the beginning of the next.
 func (v *view) ending(i int, take func(*splitter)) error {
-	s, err := v.part(v.end(i)-int64(v.tails[i]), int64(v.tails[i]))
+	s, err := v.part(v.end(i)-int64(v.tails[i]), int64(v.tails[i]), 1+v.prefixSize()*9/8)
 	if err != nil {
 		return err
 	}
@@ -115,17 +118,18 @@ func (v *view) ending(i int, take func(*splitter)) error {
 	return nil
 }
 
-func (v *view) part(at, length int64) (*splitter, error) {
+// part returns length bytes. If it has to read them, it reads some more for the next call.
+func (v *view) part(at, length, more int64) (*splitter, error) {
 	if at < v.document.rows.start {
 		return nil, moved()
 	}
 	v.ahead.Lock()
 	defer v.ahead.Unlock()
 	if at < v.ahead.at || at+length > v.ahead.at+int64(len(v.ahead.text)) {
-		size := length
 		if v.document.size < readAheadSize/8*int64(len(v.at)) {
-			size = max(length, min(readAheadSize, v.document.size-at))
+			more = readAheadSize - length
 		}
+		size := max(length, min(length+more, v.document.size-at))
 		text := make([]byte, size) // not reused: another goroutine may be reading the old one
 		if _, err := v.document.file.ReadAt(text, at); err != nil {
 			return nil, moved().Because(err)
@@ -140,6 +144,8 @@ type readAhead struct {
 	sync.Mutex
 	at   int64
 	text []byte
+
+	prefix atomic.Int64 // see prefixSize
 }
 
 const readAheadSize = 32 << 10
@@ -155,7 +161,7 @@ func (v *view) end(i int) int64 {
 
 // respelledExcerpt reads a row in any spelling. Of a repeated key the last one counts.
 func (v *view) respelledExcerpt(i int, found *excerpt) error {
-	s, err := v.part(v.at[i], v.end(i)-v.at[i])
+	s, err := v.part(v.at[i], v.end(i)-v.at[i], 0)
 	if err != nil {
 		return err
 	}

@@ -90,7 +90,7 @@ func (d *document) has(offset int64, text []byte) bool {
 // lastIndex finds the last mark that ends at or before an offset.
 func (d *document) lastIndex(mark []byte, before int64) (int64, bool) {
 	const block = 256 << 10
-	buf := make([]byte, block)
+	buf := make([]byte, min(block, max(0, before)))
 	for end := before; end >= int64(len(mark)); end -= block - int64(len(mark)) {
 		start := max(0, end-block)
 		n, _ := d.file.ReadAt(buf[:end-start], start) // an error shows in what is missing

@@ -19,7 +19,7 @@ type prefixSum struct {
 }
 
 // sumStride weighs what is hashed twice around a change against the states kept.
-const sumStride = 4 << 10
+const sumStride = 1 << 10
 
 func (p *prefixSum) digest(text []byte) (d authority.Digest) {
 	if p.sum == nil {

@@ -69,11 +69,12 @@ func (m *modelCheck) holds(end []byte) bool {
 // indexNear is bytes.Index of a mark that is expected near a place, which is
 // looked at first. Where the mark is there several times, it may find another.
 func indexNear(text, mark []byte, place int) int {
-	const around = 4 << 10
-	from := max(0, place-around)
-	if to := min(len(text), place+around); from < to {
-		if i := bytes.Index(text[from:to], mark); i >= 0 {
-			return from + i
+	for _, around := range [...]int{128, 4 << 10} {
+		from := max(0, place-around)
+		if to := min(len(text), place+around); from < to {
+			if i := bytes.Index(text[from:to], mark); i >= 0 {
+				return from + i
+			}
 		}
 	}
 	return bytes.Index(text, mark)
