@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -68,7 +69,7 @@ func (r *rig) forwardToServer() {
 }
 
 func TestFileToPostgreSQLAndBack(t *testing.T) {
-	r := wholeRig(t, "goal-file-v1")
+	r := fixture.Scale(newRig, wholeRig)(t, "goal-file-v1")
 	r.onServer()
 	for round := range 2 {
 		r.forwardToServer()

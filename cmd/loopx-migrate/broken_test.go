@@ -31,7 +31,7 @@ var brokenImports = map[string]parity.CheckName{
 // time. The same program without a defect is found in order.
 func TestCompareFindsABrokenImport(t *testing.T) {
 	program := fixture.Program(t, "loopx-migrate", "brokenimport")
-	root := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")
+	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	for defect, check := range brokenImports {
 		t.Run(defect, func(t *testing.T) {
 			checks := brokenImport(t, program, root, defect, 4)

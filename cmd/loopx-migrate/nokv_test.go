@@ -211,7 +211,7 @@ func TestNoKVAdviceFitsTheCase(t *testing.T) {
 // TestInspectSaysWhatFitsIntoNoKV: what fits is exported, and the document has the length that was named.
 func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 	server := nokvtest.New(t)
-	root := fixture.Copy(t, "goal-file-v1")
+	root := fixture.ShortCopy(t, "goal-file-v1")
 	flags := []string{"--output=json", "--goal-id=harbour-crane", "--runtime-root=" + filepath.Join(root, "runtime"), "--tenant=harbour", "--nokv-config=" + server.Config(t)}
 	var seen struct {
 		Facts struct {
@@ -309,7 +309,7 @@ func tooLongForNoKV(t *testing.T, runtime string) authority.Cursor {
 // TestNoKVIsNoAuthority: whoever could move a Goal there is refused before anything is done.
 func TestNoKVIsNoAuthority(t *testing.T) {
 	u := newNokvUser(t, nokvtest.New(t))
-	root := fixture.Copy(t, "goal-file-v1")
+	root := fixture.ShortCopy(t, "goal-file-v1")
 	before := fixture.TreeHash(t, root)
 	for _, command := range []string{"freeze", "cutover", "import"} {
 		a, exit := u.runs("--runtime-root="+filepath.Join(root, "runtime"), command, "--to", "nokv:loopx")

@@ -14,10 +14,7 @@ import (
 // TestSameCommandHundredTimes runs one executed line 100 times in each of two
 // processes at once: one outcome, and after the first not one byte more.
 func TestSameCommandHundredTimes(t *testing.T) {
-	times := 100
-	if testing.Short() {
-		times = 10
-	}
+	times := fixture.Scale(10, 100)
 	dir := fixture.Copy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	line := ask(t, 0, with(g, "freeze", "--to", "sqlite:", "--operation-id", "op-one")...).Next.Argv[2:]
@@ -54,7 +51,7 @@ func TestSameCommandHundredTimes(t *testing.T) {
 // TestTwoOperators: two freezes under two operation ids at once. One wins, the other
 // gets a typed refusal and changes nothing.
 func TestTwoOperators(t *testing.T) {
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--output=json", "--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	lines := [][]string{}
 	for _, id := range []string{"op-a", "op-b"} {
@@ -87,7 +84,7 @@ func TestForeignRuntimeRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a folder away")
 	}
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	root := filepath.Join(dir, "runtime")
 	g := []string{"--runtime-root=" + root, "--goal-id=harbour-crane"}
 	line := ask(t, 0, with(g, "freeze", "--to", "sqlite:")...).Next.Argv[2:]
@@ -108,7 +105,7 @@ func TestForeignRuntimeRoot(t *testing.T) {
 // TestWatchStatus: it prints a status, and again what changes, until Ctrl-C. It ends as
 // the last status did.
 func TestWatchStatus(t *testing.T) {
-	dir := fixture.Copy(t, "goal-file-v1")
+	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	if err != nil {

@@ -11,15 +11,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// The Goal of production's size: a state of some 800 kB, past three checkpoints of the delta
-// formats, and the last rows by ordinary commits.
+// The Goal of production's size: a state of some 800 kB, past the second checkpoint of the delta
+// formats (the fourth in the long run), and the last rows by ordinary commits.
+var (
+	productionRows      = fixture.Scale(70, 200)
+	productionWholeRows = fixture.Scale(10, 40) // where each row holds the whole state
+)
+
 const (
-	productionRows      = 200
-	productionWholeRows = 40 // where each row holds the whole state
-	productionTodos     = 2000
-	productionLeases    = 300
-	productionCommits   = 3
-	productionBytes     = 1 << 20 // a state has less
+	productionTodos   = 2000
+	productionLeases  = 300
+	productionCommits = 3
+	productionBytes   = 1 << 20 // a state has less
 )
 
 // trace is what is kept of a large row to know it again.
