@@ -65,6 +65,12 @@ func named(m *testing.M, names ...string) int {
 			panic(err)
 		}
 	}
+	// Each preview of a move to SQLite would start the machine's Node.js, which takes 40 ms.
+	if fails, err := exec.LookPath("false"); err == nil {
+		if err := os.Symlink(fails, filepath.Join(dir, "node")); err != nil {
+			panic(err)
+		}
+	}
 	if err := os.Setenv("PATH", pathWithoutLoopX(dir)); err != nil {
 		panic(err)
 	}
