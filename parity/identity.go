@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -25,7 +26,7 @@ func (c *comparison) offerKnownIDs(ctx context.Context) {
 			continue
 		}
 		asked++
-		for _, after := range []authority.Cursor{0, s.end / 2, s.end - 1} {
+		for _, after := range slices.Compact([]authority.Cursor{0, s.end / 2, s.end - 1}) {
 			c.offerKnownID(ctx, s, after)
 		}
 	}
@@ -35,12 +36,11 @@ func (c *comparison) offerKnownIDs(ctx context.Context) {
 }
 
 func (c *comparison) offerKnownID(ctx context.Context, s *side, after authority.Cursor) {
-	page, err := s.View.Scan(ctx, after, 1)
-	if c.unread(CheckIdentity, s, err) || len(page.Transactions) == 0 {
+	id, err := s.operationAfter(ctx, after)
+	if c.unread(CheckIdentity, s, err) || id == "" {
 		return
 	}
 	c.checks[CheckIdentity].Compared++
-	id := page.Transactions[0].OperationID
 	err = s.CheckCommit(ctx, authority.CommitRequest{Expected: s.tip.Revision, OperationID: id,
 		Events: []byte("[]"), Receipts: []byte("[]"), Projection: []byte(`{"loopx_migrate_parity_probe":true}`)})
 	if s.refusesKnown(err) {
@@ -53,6 +53,19 @@ func (c *comparison) offerKnownID(ctx context.Context, s *side, after authority.
 	}
 	c.differs(CheckIdentity, Difference{Code: "known_id_not_refused", Arm: s.Name, Cursor: after + 1, OperationID: id,
 		Values: map[string]string{s.Name: answerOf(err)}})
+}
+
+// operationAfter is the id of the row after a cursor, empty for none. A view that remembers the last one saves a
+// round trip.
+func (s *side) operationAfter(ctx context.Context, after authority.Cursor) (string, error) {
+	if view, ok := s.View.(interface{ LastOperation() string }); ok && after+1 == s.end {
+		return view.LastOperation(), nil
+	}
+	page, err := s.View.Scan(ctx, after, 1)
+	if err != nil || len(page.Transactions) == 0 {
+		return "", err
+	}
+	return page.Transactions[0].OperationID, nil
 }
 
 // refusesKnown: the conflict is of the operation id, or of the revision on a
