@@ -27,7 +27,12 @@ func (p *voyage) selector() (provider string, frozen bool) {
 		Schema   string `json:"schema_version"`
 		Provider string `json:"provider"`
 	}
-	if text, err := os.ReadFile(p.place.Selector()); err != nil || json.Unmarshal(text, &s) != nil {
+	file, err := os.OpenFile(p.place.Selector(), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return "", errors.Is(err, syscall.EWOULDBLOCK) // a move makes readers wait
+	}
+	defer file.Close()
+	if json.NewDecoder(file).Decode(&s) != nil {
 		return "", false
 	}
 	return s.Provider, strings.Contains(s.Schema, "frozen")
