@@ -1,9 +1,9 @@
-# Run by `make dist`, which first writes the man page, the completions and sbom to bin/release.
+# Run by `make dist`, which first writes the man page, the completions, the licence notices and sbom to bin/release.
 version: 2
 project_name: loopx-migrate
 
 snapshot:
-  version_template: "{{ .Env.VERSION }}" # the module version, as the programs print it
+  version_template: "{{ .Env.VERSION }}" # as the programs print it
 
 builds:
   - &build
@@ -32,12 +32,14 @@ archives:
     files:
       - &top { src: "{README.md,CHANGELOG.md,LICENSE*}", info: &info { owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}" } }
       - &docs { src: docs, info: *info }
+      - { src: bin/release/loopx-fleet.notices, dst: THIRD_PARTY_NOTICES.txt, info: *info }
   - <<: *archive
     id: loopx-migrate
     ids: [loopx-migrate]
     files:
       - *top
       - *docs
+      - { src: bin/release/loopx-migrate.notices, dst: THIRD_PARTY_NOTICES.txt, info: *info }
       - { src: bin/release/man/*, dst: man/man1, info: *info }
       - { src: bin/release/completions/*, dst: completions, info: *info }
 

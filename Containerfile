@@ -1,4 +1,4 @@
-# The program alone, from the archive that `make dist` made:
+# The program and its licence notices, from the archive that `make dist` made:
 #
 #   podman build --build-arg ARCHIVE=dist/loopx-migrate_VERSION_linux_amd64.tar.gz -t loopx-migrate .
 #   podman run --rm --pid=host --user "$(id -u)" -v /srv/loopx:/srv/loopx loopx-migrate --runtime-root /srv/loopx status
@@ -11,6 +11,6 @@ ADD ${ARCHIVE} /
 
 # The folder in the archive is named like its version.
 FROM scratch
-COPY --from=archive /loopx-migrate_*/loopx-migrate /
+COPY --from=archive /loopx-migrate_*/loopx-migrate /loopx-migrate_*/THIRD_PARTY_NOTICES.txt /
 WORKDIR /tmp
 ENTRYPOINT ["/loopx-migrate"]

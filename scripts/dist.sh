@@ -8,12 +8,16 @@ goreleaser=$(scripts/tool.sh goreleaser)
 out=bin/release
 mkdir -p $out/man $out/completions
 
-CGO_ENABLED=0 go build -trimpath -buildvcs=true -o $out/ ./cmd/loopx-migrate ./scripts/sbom
-version=$(go version -m $out/loopx-migrate | awk '$1 == "mod" { print $3 }')
-if [ "$version" = '(devel)' ]; then
-    echo 'dist: the program has no version; build in a clone of the repository' >&2
+CGO_ENABLED=0 go build -trimpath -buildvcs=true -o $out/ ./cmd/loopx-migrate ./scripts/sbom ./scripts/notices
+if ! git rev-parse --quiet --verify HEAD >/dev/null 2>&1; then
+    echo 'dist: the archives name their commit; build in a clone of the repository' >&2
     exit 1
 fi
+version=$($out/loopx-migrate version | awk 'NR == 1 { print $2 }')
+read -ra systems <<<"${*:-$(sed -n 's/^ *targets: \[\(.*\)\]/\1/p' .goreleaser.yaml | tr '_,' '/ ')}"
+for program in loopx-migrate loopx-fleet; do
+    $out/notices "./cmd/$program" "${systems[@]}" >"$out/$program.notices"
+done
 $out/loopx-migrate man >$out/man/loopx-migrate.1
 $out/loopx-migrate completion bash >$out/completions/loopx-migrate.bash
 $out/loopx-migrate completion zsh >$out/completions/_loopx-migrate
@@ -22,4 +26,4 @@ $out/loopx-migrate completion fish >$out/completions/loopx-migrate.fish
 # GoReleaser has no flag that selects the targets of a release.
 targets=$(tr '/ ' '_,' <<<"$*")
 sed "${targets:+s/targets: .*/targets: [$targets]/}" .goreleaser.yaml >$out/goreleaser.yaml
-VERSION=${version#v} "$goreleaser" release --snapshot --clean --parallelism 1 --timeout 2h --config $out/goreleaser.yaml
+VERSION=$version "$goreleaser" release --snapshot --clean --parallelism 1 --timeout 2h --config $out/goreleaser.yaml

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the committed programs outside the checkout, from their archives and with `go install`
 # through a local git URL, and runs both demos. The fleet demo needs PostgreSQL's programs.
+# It also checks the archives' licence notices, and the version of each kind of build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$(dirname "$(scripts/tool.sh goreleaser)"):$PATH
@@ -13,7 +14,26 @@ mkdir archive installed home
 
 clone/scripts/dist.sh "$(go env GOHOSTOS)/$(go env GOHOSTARCH)"
 (cd clone/dist && sha256sum -c SHA256SUMS)
-for archive in clone/dist/*.tar.gz; do tar -xzf "$archive" -C archive --strip-components=1; done
+number=$(sed -n 's/^const number = "\(.*\)"/\1/p' clone/internal/build/version.go)
+
+# prints VERSION COMMAND... checks the first line of the command's `version`.
+prints() {
+    local out
+    out=$("${@:2}" version)
+    [[ ${out%%$'\n'*} =~ ^loopx-(migrate|fleet)\ "$1"$ ]] || { echo "${*:2} version: want $1, got $out"; exit 1; }
+    echo "ok: ${*:2} version"
+}
+
+for name in loopx-migrate loopx-fleet; do
+    tar -xzf clone/dist/"${name}_$number+${commit:0:12}"_*.tar.gz -C archive --strip-components=1
+    # What the linker recorded is the judge.
+    go version -m "archive/$name" | awk 'NR == 1 { print "Go", substr($2, 3) } $1 == "dep" { print $2, $3 }' >linked
+    while read -r library; do
+        grep -qF "======== $library: " archive/THIRD_PARTY_NOTICES.txt || { echo "$name: no notice of $library"; exit 1; }
+    done <linked
+    echo "ok: $name has the notices of $(wc -l <linked) libraries"
+    prints "$number" go run -C clone -trimpath -buildvcs=false "./cmd/$name"
+done
 
 GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$dir/clone.insteadOf" GIT_CONFIG_VALUE_0="https://$module" \
     GIT_ALLOW_PROTOCOL=file GOPRIVATE=$module GOBIN=$dir/installed \
@@ -21,6 +41,7 @@ GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$dir/clone.insteadOf" GIT_CONFIG
 rm -rf clone
 
 for program in {archive,installed}/{loopx-migrate,loopx-fleet}; do
+    prints "$number+${commit:0:12}" "$program"
     env -i HOME="$dir/home" PATH=/usr/bin:/bin "$dir/$program" demo </dev/null >log 2>&1 || { cat log; exit 1; }
     echo "ok: $program demo"
 done

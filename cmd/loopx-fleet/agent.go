@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/agent"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
@@ -153,8 +153,6 @@ func (e *env) versionCommand() *cli.Command {
 
 // version is that of this build.
 func version() string {
-	if info, known := debug.ReadBuildInfo(); known {
-		return info.Main.Version
-	}
-	return "unknown"
+	number, _ := build.Version()
+	return number
 }

@@ -1,0 +1,53 @@
+package build
+
+import (
+	"cmp"
+	"regexp"
+	"runtime/debug"
+	"strings"
+)
+
+const module = "github.com/loopx-project/loopx-migrate"
+
+// number is the release that this source is, or with "-dev" the one that it leads to. It is kept in the source because
+// Go knows a version only from a tag, and none at all in `go run` or outside a clone.
+const number = "0.4.0-dev"
+
+// Version is the version of this build, such as 0.4.0-dev+1a2b3c4d5e6f, and its revision if that is known.
+func Version() (version, revision string) {
+	info, known := debug.ReadBuildInfo()
+	if !known {
+		return number, ""
+	}
+	return versionOf(info)
+}
+
+var (
+	pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)
+	tag           = regexp.MustCompile(`^v\d+\.\d+\.\d+`)
+)
+
+func versionOf(info *debug.BuildInfo) (version, revision string) {
+	for _, dependency := range info.Deps {
+		if dependency.Path == module { // the revision is that of the other program
+			return numbered(cmp.Or(dependency.Replace, dependency).Version), ""
+		}
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			revision = s.Value
+		}
+	}
+	return numbered(info.Main.Version), revision
+}
+
+// numbered keeps the commit of a pseudo-version, since a rehearsal is valid for one build only.
+func numbered(moduleVersion string) string {
+	if found := pseudoVersion.FindStringSubmatch(moduleVersion); found != nil {
+		return number + "+" + found[1] + strings.Replace(found[2], "+", ".", 1)
+	}
+	if tag.MatchString(moduleVersion) {
+		return moduleVersion[1:]
+	}
+	return number
+}
