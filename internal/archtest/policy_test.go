@@ -112,7 +112,7 @@ var layers = []layer{
 	{"fleet/report", "fleet fleet/board hold evidence evidence/page " + base, "writes a plan's story into a folder, and needs no database to check it"},
 	{"fleet/demo", "fleet fleet/... hold demo internal/pgserver " + base, "a fleet on one machine, of disposable Goals"},
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
-	{"cmd/loopx-fleet", "internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
+	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
 	{"cmd/...", "internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
@@ -189,6 +189,7 @@ var exceptions = []exception{
 	{"witness", "", "os.ReadFile", "shares no code with the program, which has opened the same files before it"},
 	{"rehearsal", "", "os.MkdirTemp os.RemoveAll", "disposable copies, which no crash can hurt"},
 	{"store/sqlitestore", "snapshot.go", "os.MkdirTemp os.RemoveAll", "a private copy to read from: a crash leaves litter in the temporary folder, never state"},
+	{"scripts/notices", "", "os.ReadFile log.Fatal", "prints a file of a release"},
 	{"scripts/sbom", "", "os.* log.Fatal", "writes a file of a release"},
 	{"internal/atomicfile", "like.go", "os.Lchown", "sets the owner of a temporary file before the seam renames it"},
 	{"internal/loopx", "session.go", "os.*", "a disposable home for LoopX"},
