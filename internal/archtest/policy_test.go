@@ -141,6 +141,7 @@ var libraries = []library{
 	{"github.com/moby/sys/user", "manifest", "who a user id is says /etc/passwd; os/user without cgo believes $USER"},
 	{"golang.org/x/sys", "internal/system internal/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
 	{"pgregory.net/rapid", "store/storetest internal/fixture", "the suite that stores are tested with draws histories"},
+	{"github.com/go-json-experiment/json", "internal/nokvtest", "the NoKV of the tests reads requests of megabytes"},
 	{"golang.org/x/text", "internal/backup", "names that some file systems take for the same"},
 	{"golang.org/x/term", "internal/screen", "whether somebody looks at the terminal"},
 	{"github.com/mattn/go-isatty", "cmd/...", "whether somebody looks at the terminal"},
