@@ -6,6 +6,9 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
+
+	"github.com/olekukonko/tablewriter/pkg/twwidth"
 )
 
 // How signs of life are shown.
@@ -217,4 +220,17 @@ func Thousands(n uint64) string {
 		text = text[:i] + "," + text[i:]
 	}
 	return text
+}
+
+// fitting is the beginning of a text that is at most limit wide, and at least one rune.
+func fitting(text string, limit int) string {
+	end := 0
+	for end < len(text) {
+		_, size := utf8.DecodeRuneInString(text[end:])
+		if end > 0 && twwidth.Width(text[:end+size]) > limit {
+			break
+		}
+		end += size
+	}
+	return text[:end]
 }

@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestTablesFit: whatever stands in a table, on a terminal no line is wider than 80
-// columns and nothing is lost; in a pipe each row is one line.
+// TestTablesFit: whatever stands in a table, on a terminal no word is broken or lost, and only
+// a long word makes a line wider than 80 columns; in a pipe each row is one line.
 func TestTablesFit(t *testing.T) {
 	cell := rapid.StringMatching(`[a-z_日é😀]{0,50}( [a-z/.-]{1,90}){0,4}`)
 	rapid.Check(t, func(t *rapid.T) {
@@ -24,6 +24,8 @@ func TestTablesFit(t *testing.T) {
 			for range columns {
 				b.Head = append(b.Head, rapid.StringMatching(`[a-z_]{1,12}`).Draw(t, "name"))
 			}
+		} else {
+			columns = min(columns, 2) // names and values
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "rows") {
 			r := Row{Failing: rapid.Bool().Draw(t, "failing")}
@@ -40,8 +42,17 @@ func TestTablesFit(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(fancy.String()) {
-			if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > Width {
+			long := slices.ContainsFunc(strings.Fields(plain.String()), func(word string) bool { return twwidth.Width(word) > Width/3 })
+			if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > Width && (!long || strings.Contains(line, "│")) {
 				t.Fatalf("%d columns:\n%s", w, fancy.String())
+			}
+		}
+		shown := strings.Fields(fancy.String())
+		for _, row := range b.Rows {
+			for word := range strings.FieldsSeq(strings.Join(row.Cells, " ")) {
+				if !slices.Contains(shown, word) {
+					t.Fatalf("%q is broken or lost:\n%s", word, fancy.String())
+				}
 			}
 		}
 		if lines := strings.Count(plain.String(), "\n"); lines > len(b.Rows)+1 {
@@ -76,12 +87,12 @@ func TestShell(t *testing.T) {
 	})
 }
 
-// TestWrap: words that fit stay whole.
+// TestWrap: words stay whole.
 func TestWrap(t *testing.T) {
 	if got := Wrap("one two three", 7); got != "one two\nthree" {
 		t.Errorf("%q", got)
 	}
-	if got := Wrap("abcdefghij kl", 4); got != "abcd\nefgh\nij\nkl" {
+	if got := Wrap("abcdefghij kl", 4); got != "abcdefghij\nkl" {
 		t.Errorf("%q", got)
 	}
 }

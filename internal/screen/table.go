@@ -4,9 +4,7 @@ package screen
 
 import (
 	"bytes"
-	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/olekukonko/tablewriter"
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
@@ -55,8 +53,22 @@ const Width = 80
 // Render prints a table: ruled and wrapped on a terminal, one plain line a row in a
 // pipe, so that a pipe can be searched line by line.
 func (b Table) Render(out *bytes.Buffer, fancy bool) error {
+	const indent, gap, rule = 2, 2, 3
+	head, rows, ruled, fits := b.Head, b.ordered(), false, true
+	switch {
+	case !fancy:
+	case b.Head == nil:
+		head, rows, _ = fit(nil, rows, indent, gap)
+	default: // rules give way before words do
+		if head, rows, ruled = fit(b.Head, rows, 1, rule); !ruled {
+			head, rows, fits = fit(b.Head, b.ordered(), -gap, gap)
+		}
+	}
+	if !fits {
+		return b.expanded(out)
+	}
 	rendition := tw.Rendition{Borders: tw.BorderNone, Settings: tw.Settings{Separators: tw.SeparatorsNone, Lines: tw.LinesNone}}
-	if fancy && b.Head != nil {
+	if ruled {
 		rendition = tw.Rendition{Symbols: tw.NewSymbols(tw.StyleLight)}
 	}
 	options := []tablewriter.Option{
@@ -65,13 +77,8 @@ func (b Table) Render(out *bytes.Buffer, fancy bool) error {
 		tablewriter.WithHeaderAlignment(tw.AlignLeft), tablewriter.WithRowAlignment(tw.AlignLeft),
 		tablewriter.WithHeaderAutoWrap(tw.WrapNone), tablewriter.WithRowAutoWrap(tw.WrapNone),
 	}
-	if !fancy || b.Head == nil {
+	if !ruled {
 		options = append(options, tablewriter.WithPadding(tw.Padding{Left: "", Right: "  ", Overwrite: true}))
-	}
-	head, rows := b.Head, b.ordered()
-	if fancy {
-		whole, each := b.framing()
-		head, rows = fit(head, rows, whole, each)
 	}
 	var text bytes.Buffer
 	table := tablewriter.NewTable(&text, options...)
@@ -112,85 +119,79 @@ func (b Table) ordered() [][]string {
 	return append(failing, fine...)
 }
 
-// framing is what a table adds to its columns: for the whole, and for each.
-func (b Table) framing() (whole, each int) {
-	if b.Head == nil {
-		return 2, 2
-	}
-	return 1, 3
-}
-
-// fit wraps cells so that the whole table is at most Width wide: the widest column
-// gives way first.
-func fit(head []string, rows [][]string, whole, each int) ([]string, [][]string) {
-	var widths []int
+// fit wraps cells at spaces so that the table is at most Width wide; the widest column gives way first.
+// The table adds whole columns once, and each for every cell. fit reports false if the longest words alone are too wide.
+func fit(head []string, rows [][]string, whole, each int) ([]string, [][]string, bool) {
+	var widths, least []int
 	for _, cells := range append([][]string{head}, rows...) {
 		for column, cell := range cells {
 			if column == len(widths) {
-				widths = append(widths, 2) // a wide rune needs as much
+				widths, least = append(widths, 0), append(least, 0)
 			}
 			widths[column] = max(widths[column], twwidth.Width(cell))
+			for word := range strings.FieldsSeq(cell) {
+				least[column] = max(least[column], twwidth.Width(word))
+			}
 		}
 	}
 	total := whole
 	for _, w := range widths {
 		total += w + each
 	}
+	if last := len(least) - 1; head == nil && last >= 0 { // no border follows, so a long path may run over alone
+		least[last] = min(least[last], Width/3)
+	}
 	for ; total > Width; total-- {
-		widest := 0
-		for column := range widths {
-			if widths[column] > widths[widest] {
+		widest := -1
+		for column, w := range widths {
+			if w > least[column] && (widest < 0 || w > widths[widest]) {
 				widest = column
 			}
 		}
+		if widest < 0 {
+			break
+		}
 		widths[widest]--
 	}
-	wrapped := func(cells []string) []string {
-		narrow := make([]string, len(cells))
+	wrapped := func(cells []string) (narrow []string) {
 		for column, cell := range cells {
-			narrow[column] = Wrap(cell, widths[column])
+			narrow = append(narrow, Wrap(cell, widths[column]))
 		}
 		return narrow
 	}
 	for i := range rows {
 		rows[i] = wrapped(rows[i])
 	}
-	if head != nil {
-		head = wrapped(head)
-	}
-	return head, rows
+	return wrapped(head), rows, total <= Width
 }
 
-// Wrap breaks text at spaces, and inside a word only when the word alone is too long.
+// expanded prints each row as pairs of heading and cell, as psql does with \x.
+func (b Table) expanded(out *bytes.Buffer) error {
+	for i, cells := range b.ordered() {
+		if i > 0 {
+			out.WriteByte('\n')
+		}
+		var pairs []string
+		for column, cell := range cells {
+			pairs = append(pairs, b.Head[column], cell)
+		}
+		if err := Pairs("", pairs...).Render(out, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Wrap breaks text at spaces. A word that is too long gets a line of its own, so that it can be copied.
 func Wrap(text string, limit int) string {
 	var lines []string
-	line := ""
-	for _, word := range strings.Fields(text) {
-		word = Clean(word)
-		for twwidth.Width(word) > limit {
-			piece := fitting(word, limit)
-			lines = append(lines, line, piece)
-			line, word = "", word[len(piece):]
+	for word := range strings.FieldsSeq(text) {
+		word, last := Clean(word), len(lines)-1
+		if last >= 0 && twwidth.Width(lines[last])+1+twwidth.Width(word) <= limit {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
 		}
-		if line != "" && twwidth.Width(line)+1+twwidth.Width(word) > limit {
-			lines, line = append(lines, line), word
-			continue
-		}
-		line = strings.TrimSpace(line + " " + word)
 	}
-	lines = slices.DeleteFunc(append(lines, line), func(l string) bool { return l == "" })
 	return strings.Join(lines, "\n")
-}
-
-// fitting is the beginning of a word that is at most limit wide, and at least one rune.
-func fitting(word string, limit int) string {
-	end := 0
-	for end < len(word) {
-		_, size := utf8.DecodeRuneInString(word[end:])
-		if end > 0 && twwidth.Width(word[:end+size]) > limit {
-			break
-		}
-		end += size
-	}
-	return word[:end]
 }
