@@ -27,6 +27,8 @@ type Answer struct {
 	Command  string
 	Status   string
 	Sentence string
+	// Headline is the verdict for people. It is printed before the tables, also with a refusal, and Sentence is not.
+	Headline string
 	Facts    map[string]any // for machines: no path, no record's text, no credential
 	Tables   []screen.Table // for people
 	Raw      []byte         // instead of tables: text that is to be printed as it is

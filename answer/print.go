@@ -76,13 +76,15 @@ func (p Printer) tables(out *bytes.Buffer, a *Answer) error {
 		}
 	}
 	speaks := a.Refusal == nil && a.Night == nil
-	if speaks && a.headline {
+	if a.Headline != "" {
+		fmt.Fprintln(out, screen.Wrap(a.Headline, screen.Width))
+	} else if speaks && a.headline {
 		fmt.Fprintln(out, screen.CleanLines(a.Sentence, "  "))
 	}
 	if err := screen.Tables(out, a.Tables, fancy, screen.WantColor(a.Color, fancy)); err != nil || !speaks {
 		return err
 	}
-	if a.Sentence != "" && !a.headline {
+	if a.Sentence != "" && !a.headline && a.Headline == "" {
 		text := screen.CleanLines(a.Sentence, "  ")
 		if fancy && !strings.Contains(text, "\n") {
 			text = screen.Wrap(text, screen.Width)

@@ -21,7 +21,7 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	a.Fact("operation_id", r.OperationID, "migration_id", result.MigrationID, "phase", string(result.Phase))
 	if result.Report != nil {
 		a.Fact("report", *result.Report)
-		a.Show(view.Parity(*result.Report)...)
+		a.Show(comparison(*result.Report, details)...)
 	}
 	if result.LoopX != nil {
 		a.Fact("loopx", result.LoopX)
@@ -77,7 +77,7 @@ func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, deta
 		delete(rest, "leads")
 		rest["this_runtime_root"] = name
 	}
-	a.Sentence = r.Command + " is done."
+	a.Sentence = l.stepDone(r.Command, result.Phase, rest)
 	var done screen.Table
 	if rest["outage_ms"] != "" {
 		goal, to := cmp.Or(l.Goal, "the Goal"), result.Authority().Called()
@@ -86,7 +86,7 @@ func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, deta
 		}
 		a.moved, done = true, moved(rest, result.Downtime())
 	}
-	if through := rest["copied_through"]; r.Follow && through != "" {
+	if through := result.Facts["copied_through"]; r.Follow && through != "" {
 		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. The same command continues from there.", through, rest["behind"])
 	}
 	if result.Status == "replayed" {
@@ -101,10 +101,10 @@ func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, deta
 	} else if result.MigrationID != "" {
 		maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(routine, name) })
 	}
-	if result.Phase != "" && (details || !a.moved) {
+	if result.Phase != "" && details {
 		done.Add("phase", string(result.Phase))
 	}
-	a.headline = result.Report == nil || a.moved && !details
+	a.headline = result.Report == nil || !details
 	if a.headline {
 		a.Tables = nil // a move that is done has passed every comparison
 	}

@@ -21,9 +21,9 @@ func lineTable() string {
 		ends[stop.after] = append(ends[stop.after], "`"+stop.command+"`")
 	}
 	var b strings.Builder
-	b.WriteString("| | step | what it does | how it is undone | ends here |\n|---|---|---|---|---|\n")
+	b.WriteString("| step | what it does | how it is undone | ends here |\n|---|---|---|---|\n")
 	for i, step := range cutover.Line() {
-		fmt.Fprintf(&b, "| %d | %s | %s | %s | %s |\n", i+1, step.Name, step.Does, step.Undo, strings.Join(ends[step.Name], ", "))
+		fmt.Fprintf(&b, "| %d | %s | %s | %s |\n", i+1, step.Does, step.Undo, strings.Join(ends[step.Name], ", "))
 	}
 	return b.String()
 }
@@ -31,13 +31,13 @@ func lineTable() string {
 // statesTable is every state, in the order in which they are tried.
 func statesTable() string {
 	var b strings.Builder
-	b.WriteString("| Id and name | Meaning | Next step |\n|---|---|---|\n")
+	b.WriteString("| Id | Meaning | Next step |\n|---|---|---|\n")
 	for _, row := range position.PositionsTable() {
 		next := row.Ways
 		if row.Idle {
 			next = "none needed; " + next
 		}
-		fmt.Fprintf(&b, "| `%s`<br>%s | %s | %s |\n", row.ID, row.Name, row.Means, next)
+		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", row.ID, row.Means, next)
 	}
 	return b.String()
 }

@@ -206,7 +206,7 @@ func (r *run) take(report parity.Report, names []string, prefix string) (equal b
 func (r *run) describe(report parity.Report, throughFiles bool) {
 	for _, facts := range report.Arms {
 		i := slices.IndexFunc(r.arms, func(a *arm) bool { return a.name == facts.Name })
-		if i < 0 || throughFiles && facts.Kind != authority.KindLegacy {
+		if i < 0 || throughFiles && !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy { // the stores' own comparison says more
 			continue
 		}
 		f := &r.arms[i].facts

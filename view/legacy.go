@@ -53,7 +53,7 @@ func findingFacts(f legacy.Finding) map[string]any {
 // Legacy counts what is in the legacy files.
 func Legacy(g *legacy.Goal) screen.Table {
 	counts := g.Counts()
-	return screen.Pairs("LEGACY FILES (the authority)", "user todos", countsText(counts.Active[legacy.RoleUser]), "agent todos", countsText(counts.Active[legacy.RoleAgent]),
+	return screen.Pairs("Markdown files (the authority)", "user Todos", countsText(counts.Active[legacy.RoleUser]), "agent Todos", countsText(counts.Active[legacy.RoleAgent]),
 		"archived", countsText(counts.Archived), "not migrated", strconv.Itoa(counts.Outside), "leases", countsText(counts.Leases),
 		"clock", g.Clock.UTC().Format(time.RFC3339), "digest", g.Files.Digest().String())
 }

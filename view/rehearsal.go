@@ -30,7 +30,11 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 		if !a.LogicalDigest.IsZero() {
 			logical = a.LogicalDigest.String()[:12]
 		}
-		arms.Add(a.Name, strings.TrimSpace(a.Driver+" "+a.DriverVersion), strconv.FormatUint(a.Transactions, 10), a.HeadDigest.String()[:12], logical)
+		transactions := strconv.FormatUint(a.Transactions, 10)
+		if a.Cursor == 0 && a.Projection != "" {
+			transactions = "no history"
+		}
+		arms.Add(a.Name, strings.TrimSpace(a.Driver+" "+a.DriverVersion), transactions, a.HeadDigest.String()[:12], logical)
 	}
 	return append([]screen.Table{top, arms, timesBlock(r)}, append(checksBlocks(r), notCheckedBlock(r))...)
 }

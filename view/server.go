@@ -22,7 +22,7 @@ func SQL(plan pgstore.Plan) screen.Table {
 
 // Checkup shows what was looked at in a server.
 func Checkup(found pgstore.Checkup) screen.Table {
-	b := screen.Table{Title: "DOCTOR", Head: []string{"check", "passed", "found", "what to do"}}
+	b := screen.Table{Head: []string{"check", "passed", "found", "what to do"}}
 	for _, check := range found {
 		holds := "yes"
 		if !check.OK {

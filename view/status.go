@@ -88,7 +88,7 @@ func (s Seen) recorded() bool {
 
 // Details are stores, fences, and what each step has proved.
 func (s Seen) Details() []screen.Table {
-	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("STATE", "id", s.Position.Row().ID, "name", s.Position.Row().Name, "means", s.Position.Means())}
+	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("STATE", "id", s.Position.Row().ID, "means", s.Position.Means())}
 	switch {
 	case s.Position.Record == position.RecordMissing:
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "record missing: the fence of "+s.Verdict.Migration+" is there without it", "belongs in", s.Folder))

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
 // AuthorityFacts is Authority for machines.
@@ -70,7 +71,7 @@ func LineageFacts(facts map[string]any, l authority.Lineage) {
 
 // Store shows an audited store.
 func Store(s cutover.StoreInspection) screen.Table {
-	title := "STORE " + string(s.Kind)
+	title := wording.Store(s.Kind)
 	if s.Authority {
 		title += " (the authority)"
 	}
@@ -79,7 +80,7 @@ func Store(s cutover.StoreInspection) screen.Table {
 	}
 	todos, leases := HeadCounts(s.Head.Projection)
 	b := Lineage(title, s.Where, s.Lineage)
-	b.Add("head", fmt.Sprintf("%d todos, %d leases", todos, leases))
+	b.Add("head", screen.Count(todos, "Todo")+", "+screen.Count(leases, "lease"))
 	for _, limit := range planningLimit(s) {
 		b.Add(limit.Code, limit.Detail)
 	}

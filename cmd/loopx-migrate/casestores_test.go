@@ -178,7 +178,7 @@ func TestCase75FlagsAfterTheArgument(t *testing.T) {
 func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
 	dir := fixture.Case(t, "77-table-for-people-json-for-machines")
 	g := flags(dir, "tab-goal")
-	if got := run(t, with(g, "inspect")...); got.exit != 3 || !strings.Contains(got.stdout, "legacy") {
+	if got := run(t, with(g, "inspect")...); got.exit != 3 || !strings.Contains(got.stdout, "Markdown files") {
 		t.Errorf("exit %d\n%s%s", got.exit, got.stdout, got.stderr)
 	}
 	if got := ask(t, 3, with(g, "inspect")...); got.ReasonCode != "runtime_root_missing" || !strings.Contains(got.Next.Need, "create the runtime root") {

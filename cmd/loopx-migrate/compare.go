@@ -8,7 +8,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) compareCommand() *cli.Command {
@@ -24,6 +23,7 @@ func (e *env) compareCommand() *cli.Command {
 			&cli.IntFlag{Name: "page", Usage: "also read both in pages of this `SIZE`, instead of 1, 2, 7 and 64"},
 			&cli.Uint64Flag{Name: "minimum-operations", Usage: "qualify only if at least `N` operations were committed since the copy follows"},
 			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (repeatable)"},
+			detailsFlag(),
 		}, executeFlags()...),
 		Action: e.changing(e.compare),
 	}
@@ -68,8 +68,7 @@ func (e *env) compareAlone(ctx context.Context, options cutover.ParityOptions, l
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Both stores say the same thing. Nothing was changed or recorded."}
-	a.Fact("report", report)
-	a.Show(view.Parity(report)...)
+	a := e.resultAnswer(cutover.Request{}, cutover.Result{Status: answer.Done, Report: &report})
+	a.Sentence = "Nothing was changed or recorded."
 	return a, side.Unqualified(&report)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -36,6 +37,8 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	if len(found) == 0 {
 		return a, nil
 	}
+	working := slices.DeleteFunc(slices.Clone(found), func(s goals.State) bool { return s.Health.Answer != "yes" })
+	a.Headline = fmt.Sprintf("Agents can work on %d of %s.", len(working), screen.Count(len(found), "Goal"))
 	first := found[0]
 	a.Next = []string{"--goal-id=" + first.Goal, "status"}
 	switch {

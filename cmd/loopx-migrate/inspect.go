@@ -50,26 +50,51 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 		stores[i] = view.StoreFacts(s)
 	}
 	a.Fact("stores", stores, "holds", append([]hold.Hold{}, seen.Holds...))
-	a.Show(view.Authority(flow.Place.Root(), seen.Verdict, seen.Observation))
-	for _, s := range seen.Stores {
-		a.Show(view.Store(s))
-	}
 	if seen.Legacy != nil {
 		a.Fact("legacy", view.LegacyFacts(seen.Legacy))
-		a.Show(view.Legacy(seen.Legacy), view.Findings(seen.Legacy, e.globals.GoalID, e.details))
 	}
-	if len(seen.Holds) > 0 {
-		a.Show(view.Holds(seen.Holds, e.details))
-	}
-	if found := local(); len(found) > 0 {
+	found := local()
+	if len(found) > 0 {
 		a.Fact("local_programs", found)
-		a.Show(view.Programs(found))
-		if i := slices.IndexFunc(found, func(p programs.Program) bool { return p.Name == programs.Node }); i >= 0 {
-			a.Fact("local_node", map[string]any{"version": found[i].Version, "sqlite": found[i].SQLite, "admitted_by_loopx": found[i].Reason == ""})
+	}
+	if i := slices.IndexFunc(found, func(p programs.Program) bool { return p.Name == programs.Node }); i >= 0 {
+		a.Fact("local_node", map[string]any{"version": found[i].Version, "sqlite": found[i].SQLite, "admitted_by_loopx": found[i].Reason == ""})
+	}
+	if e.details || len(seen.Verdict.Findings) > 0 {
+		a.Show(view.Authority(flow.Place.Root(), seen.Verdict, seen.Observation))
+	}
+	if !e.details {
+		found = slices.DeleteFunc(slices.Clone(found), func(p programs.Program) bool { return p.Reason == "" })
+	}
+	a.Show(e.inspectedStores(seen)...)
+	a.Show(view.Holds(seen.Holds, e.details), view.Programs(found))
+	if a.Headline = a.Sentence; refused != nil {
+		a.Headline = ""
+		if len(a.Tables) > 0 {
+			a.Headline = flow.Place.GoalID() + " cannot be moved now."
 		}
 	}
 	e.lines().Lead(a, seen.Next, refused == nil && seen.Position.Row().Idle)
 	return a, refused
+}
+
+// inspectedStores shows each store. Without --details, that is its contents and whatever is wrong with it.
+func (e *env) inspectedStores(seen cutover.Inspection) (tables []screen.Table) {
+	shown := func(t screen.Table, details ...string) screen.Table {
+		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return !e.details && slices.Contains(details, row.Cells[0]) })
+		return t
+	}
+	for _, s := range seen.Stores {
+		t := view.Store(s)
+		if s.Defect == nil {
+			t = shown(t, "where", "identity", "cursor", "revision", "logical digest", "in NoKV")
+		}
+		tables = append(tables, t)
+	}
+	if seen.Legacy != nil {
+		tables = append(tables, shown(view.Legacy(seen.Legacy), "clock", "digest"), view.Findings(seen.Legacy, e.globals.GoalID, e.details))
+	}
+	return tables
 }
 
 // standsAgainst is the refusal that an inspection ends with, nil when nothing stands against the next

@@ -79,8 +79,8 @@ func TestManualTasks(t *testing.T) {
 				operator, agents := db.Role(t, "operator"), db.Role(t, "loopx")
 				env = append(env, "LOOPX_MIGRATE_POSTGRES="+db.URL(operator, db.Port()), "LOOPX_MIGRATE_TENANT=harbour")
 				edits = append(edits, "role operator", "role "+operator, "role loopx", "role "+agents,
-					"postgres://owner@db.example/loopx", "'"+db.Cluster.URL(db.Name, pgtest.Admin)+"'",
-					"postgres://agents@db.example/loopx", "'"+db.Cluster.URL(db.Name, agents)+"'")
+					"'postgres://owner@db.example/loopx?sslmode=verify-full'", "'"+db.Cluster.URL(db.Name, pgtest.Admin)+"'",
+					"'postgres://agents@db.example/loopx?sslmode=verify-full'", "'"+db.Cluster.URL(db.Name, agents)+"'")
 			}
 			shell := func(command string) string {
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a page may show a command that never ends

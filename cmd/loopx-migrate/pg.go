@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -13,13 +14,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) pgCommand() *cli.Command {
 	return &cli.Command{
-		Name: "pg", Usage: "PostgreSQL administration, previewed as SQL", ArgsUsage: "install|doctor|goals|trail|rotate-identity|uninstall",
+		Name: "pg", Usage: "prepare, check and inspect a PostgreSQL database", ArgsUsage: "install|doctor|goals|trail|rotate-identity|uninstall",
 		Description: "Name the server with LOOPX_MIGRATE_POSTGRES or --postgres. A password may be part of\nthe URL in the environment or the configuration file, but not on the command line.",
 		Subcommands: []*cli.Command{
 			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.changing(e.pgInstall),
@@ -30,18 +32,22 @@ func (e *env) pgCommand() *cli.Command {
 					&cli.GenericFlag{Name: "unbind", Value: &bindings{}, Usage: "`ROLE=TENANT`: remove a binding; a role without any binding may name every tenant (repeatable)"},
 					&cli.StringFlag{Name: "identity", Usage: "with --execute: the store `IDENTITY` of the preview"},
 					&cli.BoolFlag{Name: "same-database", Usage: "this is the database that it was, on another server: after pg_upgrade, and not for a copy"},
+					sqlFlag(),
 				}, executeFlags()...)},
 			{Name: "doctor", Usage: "what is missing or wrong on that server", Action: e.action(e.pgDoctor),
 				Flags: []cli.Flag{&cli.StringFlag{Name: "runtime-role", Usage: "the `ROLE` LoopX connects as"},
-					&cli.StringFlag{Name: "operator-role", Usage: "the `ROLE` this tool connects as"}}},
+					&cli.StringFlag{Name: "operator-role", Usage: "the `ROLE` this tool connects as"},
+					&cli.BoolFlag{Name: "details", Usage: "show the checks that passed too"}}},
 			e.pgGoalsCommand(),
 			e.pgTrailCommand(),
 			{Name: "rotate-identity", Usage: "give a restored database an identity of its own", Action: e.changing(e.pgRotate),
-				Flags: append([]cli.Flag{&cli.StringFlag{Name: "identity", Usage: "with --execute: the new store `IDENTITY` of the preview"}}, executeFlags()...)},
+				Flags: append([]cli.Flag{&cli.StringFlag{Name: "identity", Usage: "with --execute: the new store `IDENTITY` of the preview"}, sqlFlag()}, executeFlags()...)},
 			e.pgUninstallCommand(),
 		},
 	}
 }
+
+func sqlFlag() cli.Flag { return &cli.BoolFlag{Name: "details", Usage: "show the SQL"} }
 
 // bindings are the values of a flag that stands once for each.
 type bindings []pgstore.Binding
@@ -95,17 +101,43 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	return e.administer(r, plan, answer.Installing(options), func() error {
 		_, err := pgstore.Install(ctx, server, options)
 		return err
-	})
+	}, installing(options)...)
 }
 
-// administer previews SQL, or runs it when it is the SQL that was previewed.
-func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, run func() error) (*answer.Answer, error) {
+// installing describes an installation, as labels and texts.
+func installing(o pgstore.InstallOptions) []string {
+	list := func(all []pgstore.Binding) string {
+		var texts []string
+		for _, b := range all {
+			texts = append(texts, b.String())
+		}
+		return strings.Join(texts, ", ")
+	}
+	about := []string{"Changes", "creates or updates LoopX's tables and the migration fence in the schema loopx_control_plane; Goals are kept",
+		"Runtime roles", strings.Join(o.Runtime, ", "), "Operator roles", strings.Join(o.Operators, ", "), "Bind", list(o.Bind), "Unbind", list(o.Unbind)}
+	if len(o.Runtime)+len(o.Operators) > 0 {
+		about = append(about, "Privileges", "these roles are created if missing, and their privileges on the schema are replaced")
+	}
+	if o.SameDatabase {
+		about = append(about, "Identity", "kept: this is the same database on another server, and no copy")
+	}
+	return about
+}
+
+// administer previews SQL, described by labels and texts, or runs it when it is the SQL that was previewed.
+func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, run func() error, about ...string) (*answer.Answer, error) {
 	digest := "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+"\n"+database(e.globals.postgres))).String()
 	a := &answer.Answer{Status: "preview", Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest)
 	if !r.Execute {
 		a.Fact("sql", plan.Text())
-		a.Show(view.SQL(plan))
+		summary := screen.Pairs(strings.TrimSuffix(view.Sentence(plan.Title), ".")+": "+database(e.globals.postgres), about...)
+		if e.details {
+			a.Show(summary, view.SQL(plan))
+		} else {
+			summary.Add("SQL", screen.Count(strings.Count(plan.Text(), "\n"), "line")+"; --details shows them")
+			a.Show(summary)
+		}
 		a.Next = append(again, "--operation-id", r.OperationID, "--plan-digest", digest, "--execute")
 		return a, nil
 	}
@@ -116,7 +148,8 @@ func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, r
 	if err := run(); err != nil {
 		return nil, err
 	}
-	a.Status, a.Sentence = answer.Done, plan.Title+" is done."
+	a.Status, a.Sentence = answer.Done, "pg "+strings.ReplaceAll(plan.Title, " ", "-")+" is done."
+	a.Headline = a.Sentence
 	return a, nil
 }
 
@@ -146,7 +179,12 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if slices.ContainsFunc(found, func(one pgstore.Check) bool { return !one.OK && strings.Contains(one.Fix, "pg install") }) {
 		a.Next = answer.Installing(pgstore.InstallOptions{Runtime: []string{c.String("runtime-role")}, Operators: []string{c.String("operator-role")}})
 	}
-	a.Show(view.Checkup(found))
+	failed := slices.DeleteFunc(slices.Clone(found), func(one pgstore.Check) bool { return one.OK })
+	a.Headline = fmt.Sprintf("The server passes %d of %s.", len(found)-len(failed), screen.Count(len(found), "check"))
+	if e.details {
+		failed = found
+	}
+	a.Show(view.Checkup(failed))
 	if !found.OK() {
 		return a, hold.Refuse(hold.KindRefused, "server_unsuitable",
 			"the server fails a check; see the first rows")
@@ -182,9 +220,11 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 		return nil, err
 	}
 	a, err := e.administer(r, plan, []string{"pg", "rotate-identity", "--identity", string(next)},
-		func() error { return pgstore.RotateIdentity(ctx, server, now, next) })
+		func() error { return pgstore.RotateIdentity(ctx, server, now, next) },
+		"Changes", "the database gets a new store identity, so revisions from before a restore are refused; no Goal is changed")
 	if a != nil && len(hosts) > 0 {
 		a.Fact("hosts", hosts)
+		a.Headline = ""
 		a.Sentence += " These hosts are refused until adopt --all was run there: " + strings.Join(hosts, ", ") + "."
 	}
 	return a, err

@@ -26,7 +26,7 @@ func (e *env) pgUninstallCommand() *cli.Command {
 		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.changing(e.pgUninstall),
 		Description: "Refused while a place is fenced or holds a candidate, also where the fenced Goal was quarantined,\n" +
 			"and while a Goal is in the quarantine. pg goals lists them. Checksums and ownership are removed too.",
-		Flags: executeFlags(),
+		Flags: append(executeFlags(), sqlFlag()),
 	}
 }
 
@@ -57,5 +57,6 @@ func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r cuto
 	if err := pgstore.CheckUninstall(ctx, server); err != nil {
 		return nil, err
 	}
-	return e.administer(r, pgstore.UninstallPlan(), []string{"pg", "uninstall"}, func() error { return pgstore.Uninstall(ctx, server) })
+	return e.administer(r, pgstore.UninstallPlan(), []string{"pg", "uninstall"}, func() error { return pgstore.Uninstall(ctx, server) },
+		"Changes", "removes the migration fence, checksums and ownership; LoopX's tables and Goals stay")
 }

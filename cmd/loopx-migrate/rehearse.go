@@ -44,6 +44,7 @@ func (e *env) rehearseCommand() *cli.Command {
 			&cli.StringFlag{Name: "work-dir", Usage: "make the copies in this `DIR` instead of the system's folder for temporary files"},
 			&cli.StringFlag{Name: "out", Usage: "write the result to `FILE`, which must not be there yet"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the copies and say where they are"},
+			&cli.BoolFlag{Name: "details", Usage: "show every check and time"},
 			&cli.BoolFlag{Name: "release-leases", Usage: "deprecated: active leases no longer block a rehearsal"},
 		},
 		Action: e.action(e.rehearse),
@@ -70,16 +71,18 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 func (e *env) rehearsed(report *evidence.Rehearsal, out, kept string) (*answer.Answer, error) {
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
-	a.Show(view.Rehearsal(report)...)
+	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
+		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal did not finish."}[report.Result]
+	if a.Tables = []screen.Table{rehearsalSummary(report)}; e.details {
+		a.Show(view.Rehearsal(report)...)
+	}
 	if out != "" {
 		if err := rehearsal.Save(report, out); err != nil {
 			return a, err
 		}
-		a.Show(screen.Pairs("result", "written to", out))
 	}
-	if kept != "" {
-		a.Show(screen.Pairs("copies", "kept in", kept)) // on the terminal only: facts carry no path
-	}
+	paths := screen.Pairs("", "Result", out, "Copies", kept) // on the terminal only: facts carry no path
+	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
 	switch report.Result {
 	case evidence.Passed:
 		return a, nil

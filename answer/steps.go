@@ -1,0 +1,71 @@
+package answer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/parity"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// stepDone says what a command has reached, and removes the facts that it has used. It goes by the phase,
+// so that resume says the same as the command that it finishes.
+func (l Lines) stepDone(command string, phase manifest.Phase, facts map[string]string) string {
+	take := func(name string) string {
+		defer delete(facts, name)
+		return facts[name]
+	}
+	goal := cmp.Or(l.Goal, "the Goal")
+	steps := []string{cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandAbort, cutover.CommandResume}
+	switch {
+	case !slices.Contains(steps, command) || facts["outage_ms"] != "":
+	case phase == manifest.PhaseAborted && authority.Kind(facts["authority"]).Called() != "":
+		return "Aborted the migration; " + goal + " stays in " + authority.Kind(take("authority")).Called() + "."
+	case command == cutover.CommandAbort && phase == manifest.PhasePromoted:
+		return "Aborted the rollback of " + goal + "."
+	case facts["copied_through"] != "":
+		return "Copied " + goal + " through cursor " + take("copied_through") + "."
+	case facts["cursor"] == "":
+	case phase == manifest.PhaseFrozen:
+		return "Froze " + goal + " at cursor " + take("cursor") + "."
+	case phase == manifest.PhaseVerified || command == cutover.CommandCompare:
+		return "The copy of " + goal + " matches its source through cursor " + take("cursor") + "."
+	}
+	return command + " is done."
+}
+
+// comparison shows a report: its verdict and where the stores differ. Details adds every check.
+func comparison(r parity.Report, details bool) []screen.Table {
+	tables := view.Parity(r)
+	if details {
+		return tables
+	}
+	var passed int
+	var failed []string
+	for _, c := range r.Checks {
+		switch c.Outcome {
+		case parity.Equal:
+			passed++
+		case parity.Differs, parity.Failed:
+			failed = append(failed, string(c.Name))
+		default:
+		}
+	}
+	titles := map[parity.Verdict]string{parity.Qualified: "The stores match.", parity.Drifted: "The stores differ.",
+		parity.InsufficientEvidence: "No difference was found, but too little was compared."}
+	operations := ""
+	if c := r.Coverage; c.Since != 0 {
+		operations = fmt.Sprintf("%d, committed after cursor %s", c.Operations, c.Since)
+	} else if c.Operations != 0 {
+		operations = fmt.Sprint(c.Operations)
+	}
+	summary := screen.Pairs(titles[r.Verdict], "Operations", operations, "Passed", screen.Count(passed, "check"),
+		"Failed", strings.Join(failed, ", "), "Missing events", strings.Join(r.Coverage.MissingEventKinds, ", "))
+	return append([]screen.Table{summary}, tables[2:]...) // after the arms and the checks come the differences
+}
