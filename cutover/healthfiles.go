@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -23,7 +25,11 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 	if d != nil {
 		h.Display = *d
 	}
+	project := x.f.Registration.Project
+	_, unseen := os.Stat(project)
 	switch d := h.Display; {
+	case project != "" && errors.Is(unseen, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
+		x.projectGone(inStore)
 	case d.Missing:
 		x.blocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
 	case d.Elsewhere != "":
@@ -44,6 +50,19 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
 		}
 	}
+}
+
+// projectGone advises on a Goal that the registry still lists although its project is not there.
+func (x examination) projectGone(inStore bool) {
+	const cause = "its project folder is gone"
+	remedy := "if the project was moved, correct its repo in the registry; if it was deleted, run `" +
+		screen.Shell([]string{"loopx", "retire-global-goal", "--goal-id", x.f.Place.GoalID(), "--execute"}) + "`"
+	if !inStore {
+		x.blocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
+		return
+	}
+	x.Health.warn(legacy.CodeStateMissing, cause+", and the store stays in the runtime root: "+remedy)
+	x.Idle = false
 }
 
 // display warns of a state file that LoopX no longer updates. Its commits succeed all the same.

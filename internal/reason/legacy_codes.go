@@ -28,7 +28,7 @@ func init() {
 			"Finish that import, or move the named file."),
 		hold("state_file_missing state_file_empty",
 			"The state file is missing or empty.",
-			"Correct `repo` in the registry, or restore the file. After a migration, `project` writes its Todo sections again."),
+			"Correct `repo` in the registry, or restore the file. After a migration, `project` writes its Todo sections again. If the project was deleted, run `loopx retire-global-goal`."),
 		hold("state_file_unreadable not_utf8 front_matter_unterminated region_orphan region_mismatched region_unterminated region_foreign_content",
 			"The state file's encoding, front matter or region markers are broken.",
 			"Repair the named line."),
