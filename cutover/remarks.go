@@ -47,7 +47,7 @@ func unshown(g *side.Goal, now Seen, err error) (*Displayed, error) {
 }
 
 func rollbackBlocked(g *side.Goal, m *manifest.Manifest) []hold.Hold {
-	if m == nil || m.Phase != manifest.PhasePromoted {
+	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() {
 		return nil
 	}
 	holds := side.OtherMount(g, m)

@@ -113,7 +113,7 @@ func liveRows() []Row {
 		{ID: "source_location_taken", Name: "B live, A also at LoopX's place",
 			Means: "a store appeared at the retired source's location; LoopX ignores it, but it blocks a rollback",
 			Ways:  "move it away or accept the hold, then `rollback`",
-			when:  func(p Position) bool { return liveOnB(p) && p.A.Where == WhereTwo },
+			when:  func(p Position) bool { return liveOnB(p) && !p.final && p.A.Where == WhereTwo },
 			ways: func(p Position) []Way {
 				return []Way{p.free(back(p), p.A), back(p).accepting(hold.RetiredWritten, p.A.name)}
 			}},
@@ -121,11 +121,11 @@ func liveRows() []Row {
 			Means: "the retired source was changed or removed, so a rollback must rebuild {source}",
 			Ways:  "`rollback`, accepting the hold",
 			Idle:  true,
-			when:  func(p Position) bool { return liveOnB(p) && (!p.A.unharmed() || p.A.Where == WhereNowhere) },
+			when:  func(p Position) bool { return liveOnB(p) && !p.final && (!p.A.unharmed() || p.A.Where == WhereNowhere) },
 			ways:  func(p Position) []Way { return []Way{back(p).accepting(hold.RetiredWritten, p.A.name)} }},
 		{ID: "migrated", Name: "live and settled on B",
 			Means: "the migration is complete, and {target} accepts writes",
-			Ways:  "`rollback` reverses it",
+			Ways:  "`rollback` reverses it, until `prune` gives that up",
 			Idle:  true,
 			when:  liveOnB,
 			ways:  func(p Position) []Way { return []Way{back(p)} }},

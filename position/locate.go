@@ -87,7 +87,7 @@ func Locate(record Record, seen Sight) Position {
 	}
 	p.away = errors.Is(seen.SelectedErr, authority.ErrUnavailable) && !p.selected().Damaged || p.leading().How == HowAway
 	if m != nil {
-		p.Phase, p.kept, p.found = m.Phase, m.Fence != nil, !m.Selector.Present
+		p.Phase, p.kept, p.found, p.final = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
 		p.walked(m)
 		if p.Selector == SelectorFrozen && backUnknown(m, seen.Selector) {
 			p.Leg, p.Reached = LegBack, ReachedLive

@@ -37,6 +37,7 @@ type Position struct {
 	away  bool             // the authority did not answer
 	given bool             // the step that died may lose commits
 	kept  bool             // the record knows what stood at the selector's place
+	final bool             // prune has given up the rollback
 	found bool             // A was the authority without a selector
 	lacks authority.Cursor // how many commits at least the authority lacks that were seen there
 	root  manifest.Place   // who leads, where this root does not

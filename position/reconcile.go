@@ -122,6 +122,8 @@ func (p Position) gap() string {
 func (p Position) Refusal(r Request) error {
 	s := p.leading()
 	switch {
+	case p.final && r.Command == CommandRollback:
+		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has given up the rollback of this migration; only cutover can move the Goal")
 	case p.conflict == outOfStep, p.conflict == adopting:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
 	case p.conflict == unclaimed && r.To.Tenant == "": // a plan for that server has a hold that says so

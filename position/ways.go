@@ -86,6 +86,9 @@ func (p Position) Means() string {
 		}
 		means += fmt.Sprintf("; at least %s %s missing, %s", p.lacks, verb, p.gap())
 	}
+	if p.final && p.Row().Idle {
+		means += "; its rollback was given up"
+	}
 	if p.leading().strange {
 		means += "; the commit that this host saw at cursor " + p.saw.String() + " is missing"
 	}
@@ -107,6 +110,11 @@ func (p Position) Ways() []Way {
 	}
 	if ways == nil {
 		ways = p.Row().ways(p)
+	}
+	if p.final {
+		if ways = slices.DeleteFunc(ways, func(w Way) bool { return w.Do.Command == CommandRollback }); len(ways) == 0 {
+			return []Way{way(commandStatus, p.leading().Kind)}
+		}
 	}
 	return ways[:min(len(ways), 3)]
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // gone is the problem of a file that is nowhere.
-const gone = "it is gone; it was removed, with prune or by hand"
+const gone = "it is gone, and no prune is on record"
 
 // RecordProof is what proving a manifest against both stores has shown.
 type RecordProof struct {
@@ -36,6 +36,8 @@ type SideProof struct {
 	Later uint64
 	// Problem is empty for a side that agrees.
 	Problem string
+	// Pruned is set for a store whose removal is on record.
+	Pruned bool
 }
 
 // ProveRecord proves the manifest: the chain of its steps, and both stores against
@@ -68,6 +70,10 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 		if bound.Cursor == 0 {
 			continue
 		}
+		if ref.Path != "" && prunedEnd(m, end) {
+			proof.Sides = append(proof.Sides, SideProof{Side: name, Kind: bound.Kind, Pruned: true})
+			continue
+		}
 		if served, is := store.(server); is {
 			if ref, err = served.found(ctx, ref); err != nil {
 				return proof, err
@@ -89,6 +95,15 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	return proof, nil
 }
 
+// prunedEnd reports whether prune has removed the store that a migration left behind.
+func prunedEnd(m *manifest.Manifest, end End) bool {
+	if end == Source {
+		return m.Final()
+	}
+	step := m.Pruned("quarantine")
+	return step != nil && step.Phase.Closed() && !m.Target.Elsewhere
+}
+
 // proveQuarantined reads what was set aside again: a file to the last byte, the rows in a
 // database to the seal that was recorded.
 func proveQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
@@ -99,7 +114,9 @@ func proveQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q mani
 	digest, size, err := DigestFile(filepath.Join(g.Place.Root(), filepath.FromSlash(q.Where)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		found.Problem = gone
+		if found.Pruned = m.Pruned("quarantine") != nil; !found.Pruned {
+			found.Problem = gone
+		}
 		return found, nil
 	case err != nil:
 		return found, err

@@ -41,7 +41,10 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 	if err != nil {
 		return nil, err
 	}
-	trips, err := g.TripAt(ctx, m, ref, whole)
+	var trips []Trip
+	if !m.Final() || ref.Path == "" { // prune removes no rows of a server
+		trips, err = g.TripAt(ctx, m, ref, whole)
+	}
 	if err != nil || m.Phase != manifest.PhasePromoted || ref.Path == "" {
 		return trips, err
 	}
@@ -63,7 +66,7 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 // tripped: until the promotion the legacy files must say what was kept of them; prose may
 // change. Afterwards they are display, and only what was kept is watched.
 func (s files) tripped() ([]Trip, error) {
-	if s.m.Kept == nil || s.m.Phase.Closed() || s.m.Phase == manifest.PhasePlanned {
+	if s.m.Kept == nil || s.m.Phase.Closed() || s.m.Phase == manifest.PhasePlanned || s.m.Final() {
 		return nil, nil
 	}
 	kept, err := readKept(s.kept(), s.m.Kept.SHA256)

@@ -48,7 +48,7 @@ type Room struct {
 // BackRoom says how long a way back to a journal stays open. It goes by the newest commits of the
 // target and proves nothing. The zero value is a way back that has no such end, or none at all.
 func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, err error) {
-	if m == nil || m.Phase != manifest.PhasePromoted || m.Source.Kind != authority.KindFile {
+	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() || m.Source.Kind != authority.KindFile {
 		return room, nil
 	}
 	err = g.With(ctx, Beside(g, m.Target), func(target History) error {

@@ -99,7 +99,7 @@ func since(s cutover.Status) time.Time {
 	case p.Leads == position.EndA && m.Rollback != nil:
 		return m.Rollback.RestoredAt
 	case p.Leads == position.EndA && m.Phase == manifest.PhaseAborted && m.Fence != nil:
-		return m.Steps[len(m.Steps)-1].FinishedAt
+		return m.LastMove().FinishedAt
 	}
 	return time.Time{}
 }

@@ -25,6 +25,12 @@ func RecordSides(proof side.RecordProof) (sides []map[string]any, b screen.Table
 	for _, s := range proof.Sides {
 		facts := map[string]any{"side": s.Side, "kind": s.Kind, "where": s.Where, "retained_prefix": s.RetainedPrefix.String(), "later_rows": s.Later}
 		holds := "yes"
+		if s.Pruned {
+			facts["pruned"] = true
+			sides = append(sides, facts)
+			b.Add(s.Side, "", "", "pruned", s.Where)
+			continue
+		}
 		if s.Problem != "" {
 			facts["problem"] = s.Problem
 			problem = s.Side + ": " + s.Problem

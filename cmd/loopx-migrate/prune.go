@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"slices"
+	"strconv"
 
 	"github.com/urfave/cli/v2"
 
@@ -14,12 +16,13 @@ import (
 
 func (e *env) pruneCommand() *cli.Command {
 	return &cli.Command{
-		Name: "prune", Usage: "list what old migrations have left, and free what is named",
-		Description: "Never removed are the only copy of a receipt, what a possible rollback needs, and the archives that a later migration\n" +
-			"begins with. Rows in a database's quarantine are not touched.",
-		Flags: append([]cli.Flag{
-			&cli.StringSliceFlag{Name: "free", Usage: "remove this `NAME` of the list (repeatable)"},
-		}, executeFlags()...),
+		Name: "prune", Usage: "free the disk space of old stores, and finish a migration",
+		Description: "A store is removed only if the authority has all its commits. Removing the\n" +
+			"original store gives up the rollback, and needs an accepted hold. Rows in\n" +
+			"PostgreSQL and a Goal that was handed over are never touched.",
+		Flags: slices.Concat([]cli.Flag{
+			&cli.StringSliceFlag{Name: "free", Usage: "remove only this `NAME` of the list (repeatable)"}, allFlag(),
+		}, executeFlags(), ownedFlags()),
 		Action: e.changing(e.prune),
 	}
 }
@@ -30,40 +33,45 @@ func (e *env) prune(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		return nil, err
 	}
 	if names := c.StringSlice("free"); len(names) > 0 {
-		result, err := beside.Prune(ctx, flow, r, names)
-		result, err = flow.Conclude(ctx, r, result, err)
-		a := e.resultAnswer(r, result)
-		if a.Status == answer.Preview && len(a.Ways) > 0 {
-			a.Name(freeing(names))
-		}
-		return a, err
+		return e.free(ctx, flow, r, names)
 	}
-	if r.Execute {
-		return nil, usage("argument_missing", "prune --execute needs --free: run prune, which lists what there is")
+	if r.Execute || len(r.Accept) > 0 {
+		return nil, usage("argument_missing", "prune --execute and --accept need --free; prune alone lists the names")
 	}
 	all, err := beside.Leftovers(ctx, flow)
 	if err != nil {
 		return nil, err
 	}
-	a, total, superfluous := &answer.Answer{Status: answer.Done}, int64(0), []string{}
-	b := screen.Table{Title: "LEFT BY MIGRATIONS", Head: []string{"name", "size", "since", "what", "may it go?"}}
-	for _, l := range all {
-		may := "yes"
-		if l.Needed != "" {
-			may = "no: " + l.Needed
-		} else {
-			superfluous, total = append(superfluous, l.Name), total+l.Bytes
-		}
-		b.Add(l.Name, screen.Size(l.Bytes), l.Since.Format(screen.TimeLayout), l.What, may)
-	}
+	found := sortLeftovers(all)
+	a := &answer.Answer{Status: answer.Done, Headline: found.verdict()}
+	a.Sentence = a.Headline + " Nothing was changed."
 	a.Fact("leftovers", append([]beside.Leftover{}, all...))
-	a.Show(b)
-	a.Sentence = "Nothing can be freed. Nothing was changed."
-	if len(superfluous) > 0 {
-		a.Sentence = fmt.Sprintf("%s can be freed. Nothing was changed.", screen.Size(total))
-		a.Next = append([]string{"prune"}, freeing(superfluous)...)
+	a.Show(leftoverTables(all)...)
+	if e.mode != outputJSON && len(found.free)+len(found.rollback) > 0 {
+		a.Next = []string{beside.CommandPrune, "--confirm"}
+	} else if len(found.free) > 0 { // a script that follows "next" is never led to give up a rollback
+		a.Next = append([]string{beside.CommandPrune}, found.free.flags()...)
 	}
 	return a, nil
+}
+
+func (e *env) free(ctx context.Context, flow *cutover.Flow, r cutover.Request, names []string) (*answer.Answer, error) {
+	result, err := beside.Prune(ctx, flow, r, names)
+	result, err = flow.Conclude(ctx, r, result, err)
+	a := e.resultAnswer(r, result)
+	if len(a.Ways) > 0 && a.Next[0] == beside.CommandPrune {
+		a.Name(freeing(names))
+	}
+	if a.Status == answer.Done && err == nil {
+		freed, _ := strconv.ParseInt(result.Facts["freed_bytes"], 10, 64)
+		if a.Headline = "Freed " + screen.Size(freed) + "."; result.Facts["rollback"] != "" {
+			a.Headline += " The migration is final and cannot be rolled back."
+		}
+		if !e.details {
+			a.Tables = nil
+		}
+	}
+	return a, err
 }
 
 // freeing are names as the flags that name them.
@@ -72,4 +80,71 @@ func freeing(names []string) (flags []string) {
 		flags = append(flags, "--free", name)
 	}
 	return flags
+}
+
+type leftoverList []beside.Leftover
+
+func (ls leftoverList) bytes() (total int64) {
+	for _, l := range ls {
+		total += l.Bytes
+	}
+	return total
+}
+
+func (ls leftoverList) flags() (flags []string) {
+	for _, l := range ls {
+		flags = append(flags, freeing([]string{l.Name})...)
+	}
+	return flags
+}
+
+// size is empty for no leftover.
+func (ls leftoverList) size() string {
+	if len(ls) == 0 {
+		return ""
+	}
+	return screen.Size(ls.bytes())
+}
+
+// prunable are leftovers that can go, those that only a rollback needs, and those that have to stay.
+type prunable struct{ free, rollback, kept leftoverList }
+
+func sortLeftovers(all []beside.Leftover) (s prunable) {
+	for _, l := range all {
+		switch {
+		case l.Needed == "":
+			s.free = append(s.free, l)
+		case l.Hold != "":
+			s.rollback = append(s.rollback, l)
+		default:
+			s.kept = append(s.kept, l)
+		}
+	}
+	return s
+}
+
+func (s prunable) verdict() string {
+	text := cmp.Or(s.free.size(), "Nothing") + " can be freed"
+	switch {
+	case len(s.rollback) == 0:
+		return text + "."
+	case len(s.free) == 0:
+		return s.rollback.size() + " can be freed by giving up the rollback."
+	}
+	return text + ", and " + s.rollback.size() + " more by giving up the rollback."
+}
+
+func leftoverTables(all []beside.Leftover) []screen.Table {
+	var t screen.Table
+	for _, l := range all {
+		about := screen.Size(l.Bytes) + ", " + l.What
+		if !l.Since.IsZero() {
+			about += ", " + l.Since.Format("2006-01-02")
+		}
+		if l.Needed != "" {
+			about += "; kept: " + l.Needed
+		}
+		t.Add(l.Name, about)
+	}
+	return []screen.Table{t}
 }

@@ -129,12 +129,7 @@ func viewOf(c evidence.Contents) (view, error) {
 }
 
 // lastOf is when a migration was worked on last, as far as its steps say.
-func lastOf(m *manifest.Manifest) time.Time {
-	if len(m.Steps) == 0 {
-		return time.Time{}
-	}
-	return m.Steps[len(m.Steps)-1].FinishedAt
-}
+func lastOf(m *manifest.Manifest) time.Time { return m.LastMove().FinishedAt }
 
 // decisions are the four figures that each part begins with.
 func (p *part) decisions(stall fact) {

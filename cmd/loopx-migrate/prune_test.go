@@ -1,0 +1,204 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+const (
+	moveToSQLite  = "cutover --to sqlite --max-stall 5m --writers-stopped --handoff-mode soft_claim --yes"
+	moveToJournal = "cutover --to file --max-stall 5m --yes"
+	givingUp      = " --yes --accept rollback_given_up --reason finished"
+)
+
+// left lists files in the migration folders.
+func (l laptop) left(pattern string) []string {
+	l.t.Helper()
+	found, err := filepath.Glob(filepath.Join(l.home, ".loopx", "authority-transition", "loopx-migrate", "*", pattern))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return found
+}
+
+func (l laptop) leaves(count int, pattern string) []string {
+	l.t.Helper()
+	found := l.left(pattern)
+	if len(found) != count {
+		l.t.Fatalf("%s: want %d, got %v", pattern, count, found)
+	}
+	return found
+}
+
+func contentOf(t *testing.T, path string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+func removeAll(t *testing.T, paths ...string) {
+	t.Helper()
+	for _, path := range paths {
+		if err := os.RemoveAll(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestPruneAllGivesUpRollbacksOnlyThroughTheHold(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 2)
+	l.says(0, migrateAll+" --yes")
+	l.says(0, "prune --all", "can be freed by giving up the rollback", "prune --all --confirm")
+	l.says(0, "prune --all --yes", "Freed 0 B")
+	l.says(2, "prune --all --yes --accept commits_lost --reason x", "acceptance_without_hold")
+	l.says(2, "prune --all --free frozen/x", "flags_exclude")
+	l.leaves(2, "frozen/*/files.json")
+
+	l.says(0, "prune --all"+givingUp, "2 migrations can no longer be rolled back")
+	l.leaves(0, "frozen/*")
+	l.says(0, "--goal-id g00 manifest verify", "source +pruned")
+	l.says(0, "--goal-id g00 manifest export", `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
+	l.says(0, "--goal-id g00 status --output json", `"position_id": "migrated"`, `"agents_can_work": "yes"`, `"shell": "[^"]* status"`)
+	l.says(3, "--goal-id g00 rollback", "given up the rollback")
+	l.says(0, revertAll+" --yes", "2 skipped")
+	l.says(0, "--goal-id g00 "+moveToJournal, "Migrated")
+}
+
+func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	l.says(0, moveToSQLite)
+	state := contentOf(t, l.stateFile(0))
+	l.write(0, "legacy", "Ship it", "Typed after the migration")
+	l.says(0, "prune"+givingUp, "Nothing can be freed", "a rollback may solve")
+	writeFile(t, l.stateFile(0), state)
+
+	l.says(0, moveToJournal)
+	retired := l.leaves(1, "retired/*/*.sqlite")[0]
+	name := "retired/" + filepath.Base(filepath.Dir(retired))
+	l.says(3, "prune --yes --free "+name, "rollback_given_up", "prune --free "+name+" --accept")
+	journals, _ := filepath.Glob(filepath.Join(l.home, ".loopx", "authority", "file-v0", "authority-store-*.json"))
+	journal := contentOf(t, journals[0])
+	writeFile(t, journals[0], []byte(strings.Replace(string(journal), "Ship it", "Sink it", 1)))
+	if got := runWith(t, l.environment(), strings.Fields("prune --free "+name+givingUp)...); got.exit == 0 {
+		t.Fatalf("a damaged authority lets its source go:\n%s", got.stdout)
+	}
+	l.leaves(1, "retired/*/*.sqlite")
+	writeFile(t, journals[0], journal)
+
+	removeAll(t, retired) // by hand: the migration can still be finished
+	l.says(3, "manifest verify", "it is gone")
+	l.says(0, "prune"+givingUp, "1 migration can no longer be rolled back")
+	l.says(0, "manifest verify")
+	l.says(0, "status", "Nothing has to be done")
+}
+
+// A kill after the record leaves the files and no outcome.
+func TestPruneContinuesAfterAKill(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	l.says(0, moveToSQLite)
+	original, outcomes := l.leaves(1, "frozen/*/files.json")[0], l.left("outcomes")[0]
+	text := contentOf(t, original)
+	preview := runWith(t, l.environment(), strings.Fields("prune --accept rollback_given_up --owner me --reason done --free frozen/"+filepath.Base(filepath.Dir(original)))...)
+	command := regexp.MustCompile(`prune --free .* --execute`).FindString(preview.stdout)
+	l.says(0, command, "Freed .* The migration is final")
+	for steps, again := range []string{command, "prune --yes"} {
+		removeAll(t, outcomes)
+		writeFile(t, original, text)
+		l.says(3, "rollback", "given up the rollback")
+		l.says(0, again, "Freed [1-9]")
+		l.leaves(0, "frozen/*")
+		l.says(0, "manifest verify --output json", fmt.Sprintf(`"steps_proved": %d`, 2+steps))
+	}
+}
+
+func TestPruneCallsNothingDangerousThatIsNot(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	for _, command := range []string{"freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "import --yes"} {
+		l.says(0, command)
+	}
+	l.says(0, "prune --yes", "Nothing can be freed", "its migration is open")
+	l.says(0, "abort --yes")
+	l.says(0, "prune --yes", "Freed [1-9]")
+	l.says(0, "manifest verify", "target +pruned")
+
+	for _, command := range []string{moveToSQLite, revertAll + " --yes", moveToSQLite, "import --to file --yes", "abort --yes", "prune --yes"} {
+		l.says(0, command)
+	}
+	l.leaves(0, "staging/*/return")
+	l.leaves(0, "quarantine/*/*")
+	l.leaves(1, "retained/*/*")
+	l.leaves(1, "frozen/*/before-rollback-*")
+	if got := runWith(t, l.environment(), "prune"); strings.Count(got.stdout, "kept:") != 1 {
+		t.Errorf("more is kept than the rollback needs:\n%s", got.stdout)
+	}
+	l.says(0, revertAll+" --accept receipts_not_replayable --yes", "1 done")
+}
+
+func TestADeletedProjectGetsARemedy(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 2)
+	l.says(0, "--goal-id g00 "+moveToSQLite)
+	removeAll(t, filepath.Dir(l.stateFile(0)), filepath.Dir(l.stateFile(1)))
+	const remedy = `loopx\s+retire-global-goal\s+--goal-id\s+`
+	l.says(0, "--goal-id g00 status", "project folder is gone", remedy+"g00")
+	l.says(6, "--goal-id g01 status", `project\s+folder\s+is\s+gone`, remedy+"g01")
+	l.says(3, "--goal-id g01 inspect", "retire-global-goal")
+	l.says(0, "prune --all"+givingUp, "Nothing can be freed")
+	l.says(0, "--goal-id g00 prune", "may be its only copy")
+}
+
+func TestPruneAfterAHandOverAndARestore(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	writeFile(t, filepath.Join(home, "project", "loopx.tar.gz"), backuptest.State)
+	run := func(command string) (leftovers []struct{ Name, Needed string }) {
+		t.Helper()
+		cmd := exec.Command("loopx-migrate", strings.Fields("--output json --loopx none "+command)...)
+		cmd.Dir, cmd.Env = filepath.Join(home, "project"), append(os.Environ(), "HOME="+home, "USERPROFILE="+home)
+		out, err := cmd.Output()
+		var answer struct {
+			Facts struct {
+				Leftovers []struct{ Name, Needed string }
+			}
+		}
+		if err != nil || json.Unmarshal(out, &answer) != nil {
+			t.Fatalf("%s: %v: %s", command, err, out)
+		}
+		return answer.Facts.Leftovers
+	}
+	run("restore loopx.tar.gz --goal-id shop --accept commands_in_backup --reason mine --yes")
+	run(moveToJournal)
+	run("export --to backup:away.tar.gz --hand-over --yes")
+	before := fixture.TreeHash(t, home)
+	if got := run("prune"); len(got) != 1 || got[0].Needed != "the Goal was handed over" {
+		t.Errorf("handed over: %+v", got)
+	}
+	run("prune" + givingUp)
+	fixture.Unchanged(t, home, before)
+
+	run("restore away.tar.gz --accept handed_over:4 --reason back --yes")
+	if got := run("prune"); len(got) != 2 || !strings.HasPrefix(got[0].Name, "quarantine/restore-") || got[0].Needed+got[1].Needed != "" {
+		t.Errorf("restored: %+v", got)
+	}
+	run("prune --yes")
+	if got := run("prune"); len(got) != 0 {
+		t.Errorf("pruned: %+v", got)
+	}
+	run("status")
+}

@@ -1,0 +1,34 @@
+package manifest
+
+import (
+	"slices"
+	"strings"
+)
+
+// A prune of the current migration's files is a step like any other, so the format needs no key for it.
+const commandPrune = "prune"
+
+// Pruned is the last step that removed this migration's files from a folder such as "quarantine", or nil.
+func (m *Manifest) Pruned(folder string) *Step {
+	for i, s := range slices.Backward(m.Steps) {
+		if s.Command == commandPrune && slices.Contains(strings.Fields(s.Facts["removed"]), folder+"/"+m.MigrationID) {
+			return &m.Steps[i]
+		}
+	}
+	return nil
+}
+
+// Final reports whether prune has given up the rollback of this migration. m may be nil.
+func (m *Manifest) Final() bool {
+	return m != nil && m.Phase == PhasePromoted && (m.Pruned("retired") != nil || m.Pruned("frozen") != nil)
+}
+
+// LastMove is the last step other than a prune, or the zero value.
+func (m *Manifest) LastMove() Step {
+	for _, s := range slices.Backward(m.Steps) {
+		if s.Command != commandPrune {
+			return s
+		}
+	}
+	return Step{}
+}
