@@ -22,7 +22,7 @@ import (
 )
 
 // takesAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
-var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect"}
+var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune"}
 
 func allFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "all", Usage: "every Goal of this machine, or of the registry that --registry names"}
@@ -89,6 +89,9 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 	if wording.Moves(c.Command.Name) {
 		return e.moveAll(ctx, c, g, e.rowsOf(set))
 	}
+	if c.Command.Name == "prune" {
+		return e.pruneAll(ctx, c, g, e.rowsOf(set))
+	}
 	return e.surveyAll(ctx, e.rowsOf(set))
 }
 
@@ -126,7 +129,11 @@ func (e *env) surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, e
 		}
 		found, _ := a.Facts["authority"].(map[string]any)
 		row.store, _ = found["kind"].(authority.Kind)
-		table.Mark(a.Refusal != nil || health.Answer == "no", row.Goal, wording.Store(row.store), state)
+		store := wording.Store(row.store)
+		if health.Joined {
+			store = "another host"
+		}
+		table.Mark(a.Refusal != nil || health.Answer == "no", row.Goal, store, state)
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(rows), "Goal") + "."}
 	a.Fact("goals", rows)

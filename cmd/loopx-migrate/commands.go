@@ -30,7 +30,7 @@ func (e *env) resumeCommand() *cli.Command {
 	return &cli.Command{
 		Name:   "resume",
 		Usage:  "finish an interrupted command",
-		Flags:  executeFlags(),
+		Flags:  append(executeFlags(), detailsFlag()),
 		Action: e.changing(e.step),
 	}
 }

@@ -137,7 +137,7 @@ func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 		return
 	}
 	execute(t, 0, with(goal.g, "abort")...)
-	if got := run(t, with(goal.g, "inspect")...); got.exit != 0 || !strings.Contains(got.stdout, "authority     file") {
+	if got := run(t, with(goal.g, "inspect")...); got.exit != 0 || !strings.Contains(got.stdout, "JSON journal (the authority)") {
 		t.Errorf("%s: taken back and inspect exits with %d\n%s%s", spec, got.exit, got.stdout, got.stderr)
 	}
 }

@@ -169,7 +169,7 @@ func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bo
 		return true
 	case !s.Position.Live():
 		return true
-	case back && (m == nil || m.Phase != manifest.PhasePromoted):
+	case back && (m == nil || m.Phase != manifest.PhasePromoted || m.Final()):
 		row.Sentence = "nothing to roll back"
 	case !back && s.Verdict.Kind == to.Kind && (cutover.Seen{Observation: s.Observation}).Authority().Tenant == to.Tenant:
 		row.Sentence = "already in " + to.Kind.Called()

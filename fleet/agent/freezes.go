@@ -77,7 +77,7 @@ func recorded(m *manifest.Manifest, prefix string) (spans []span) {
 	case m.Promotion != nil:
 		add(m.Promotion.OperationID, m.Fence.FrozenAt, m.Promotion.PublishedAt)
 	case m.Phase == manifest.PhaseAborted && len(m.Steps) > 0:
-		abort := m.Steps[len(m.Steps)-1]
+		abort := m.LastMove()
 		add(abort.OperationID, m.Fence.FrozenAt, abort.FinishedAt)
 	}
 	if back := m.Rollback; back != nil {

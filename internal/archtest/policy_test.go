@@ -98,7 +98,7 @@ var layers = []layer{
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
 	{"goals", nouns + "internal/transfer/record manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
 	{"view", nouns + "internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore", "puts results into words and tables: it is handed them, and opens nothing"},
-	{"answer", nouns + "internal/request internal/system internal/wording internal/screen manifest fence hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
+	{"answer", nouns + "internal/request internal/system internal/wording internal/screen manifest fence parity hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
 	{"scripts/...", "", "packs what the build made: it knows no package of the program"},
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},
 	{"fleet/wave", "fleet", "decides what begins next, from facts alone"},
