@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"path/filepath"
 	"regexp"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/prompt"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 func registryIn(dir string) string { return filepath.Join(dir, "project", ".loopx", "registry.json") }
@@ -78,7 +78,7 @@ func (e *env) showCutover(ctx context.Context, t *demo.Teller, dir string, serve
 	if err := e.demonstrate(ctx, s.with(cutover.CommandRollback), &bytes.Buffer{}, &out); err != nil {
 		return err
 	}
-	state, err := os.ReadFile(home.Registration.StateFile)
+	state, err := system.ReadFile(home.Registration.StateFile)
 	out.WriteString("$ grep Print " + filepath.Base(home.Registration.StateFile) + "\n")
 	out.Write(regexp.MustCompile(`(?m)^.*Print.*\n`).Find(state))
 	out.WriteString("\nFor your own Goals, which your LoopX then checks, run:\n  " + screen.Shell(e.program) + " cutover --all --to sqlite --confirm\n")
