@@ -62,6 +62,9 @@ func TestFleetCost(t *testing.T) {
 		all += started[name]
 		t.Logf("%6d  %5.2f for each Goal  %s", started[name], float64(started[name])/float64(goals), name)
 	}
+	if reports := started["loopx-migrate report"]; reports < goals {
+		t.Fatalf("the traces are incomplete: %d reports for %d Goals", reports, goals)
+	}
 	checks := started["loopx-migrate status --check-loopx"]
 	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d checks by LoopX at the gates", goals, len(start.Waves), float64(all)/float64(goals), checks)
 	if most := goals + len(site.Hosts)*(len(start.Waves)-1); checks < goals || checks > most {
@@ -70,13 +73,13 @@ func TestFleetCost(t *testing.T) {
 }
 
 // startTraced starts the agents under strace, and returns the folder of its files. Each process has its own, in which
-// no other one splits a line.
+// no other one splits a line. They are appended to, because process ids are reused.
 func startTraced(t *testing.T, site *demo.Site) string {
 	strace, err := exec.LookPath("strace")
 	must(t, err)
 	traces, program := t.TempDir(), site.Program
 	site.Program = filepath.Join(t.TempDir(), "traced")
-	put(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -qq -s 4096 --seccomp-bpf -e trace=execve -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
+	put(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
 	must(t, os.Chmod(site.Program, 0o700))
 	for _, h := range site.Hosts {
 		h.Registries = []string{filepath.Join(h.Dir(), "registry.json")}

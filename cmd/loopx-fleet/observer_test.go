@@ -38,10 +38,19 @@ func (p *voyage) selector() (provider string, frozen bool) {
 	return s.Provider, strings.Contains(s.Schema, "frozen")
 }
 
+// interval is the time between two looks. On an idle machine a freeze lasts a few milliseconds, so a command that is
+// to be stopped in one is watched closely.
+func (p *voyage) interval() time.Duration {
+	if p.stop != nil && p.closed == 0 && lockfile.Running(filepath.Join(p.place.Migration(), "operator")).PID != 0 {
+		return 100 * time.Microsecond
+	}
+	return 20 * time.Millisecond
+}
+
 // observe measures the Goal's longest freeze.
 func (p *voyage) observe(ctx context.Context) {
 	var since time.Time
-	for open := time.Now(); ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+	for open := time.Now(); ctx.Err() == nil; time.Sleep(p.interval()) {
 		before := time.Now()
 		if _, frozen := p.selector(); !frozen {
 			p.closedAtMost, open, since = max(p.closedAtMost, time.Since(open)), before, time.Time{}
