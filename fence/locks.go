@@ -72,19 +72,38 @@ type LegacyLocks struct {
 // LoopX 2.1.1 takes only maintenance and document for a canonical write; the others
 // keep older writers and projections out (docs/formats.md, "Locks").
 func Lock(ctx context.Context, place authority.Place, request LockRequest) (*Held, error) {
-	held := &Held{}
-	for _, step := range lockOrder(place, request) {
-		if err := held.take(ctx, step, request); err != nil {
-			return nil, errors.Join(err, held.Release())
+	for end := time.Now().Add(request.Wait); ; {
+		held, failed, err := lockAll(ctx, lockOrder(place, request), request)
+		if _, busy := errors.AsType[*lockfile.BusyError](err); !busy || !failed.atOnce || time.Now().After(end) {
+			return held, err
+		}
+		// The migration of another Goal may have the registry. Waiting without the Goal's locks cannot
+		// deadlock, and keeps none of its writers out.
+		failed.atOnce = false
+		if held, _, err = lockAll(ctx, []lockStep{failed}, LockRequest{Wait: time.Until(end), Operation: request.Operation}); err != nil {
+			return nil, err
+		}
+		if err := held.Release(); err != nil {
+			return nil, err
 		}
 	}
-	return held, nil
+}
+
+// lockAll takes all locks or none. After an error it returns the one that it could not take.
+func lockAll(ctx context.Context, steps []lockStep, request LockRequest) (*Held, lockStep, error) {
+	held := &Held{}
+	for _, step := range steps {
+		if err := held.take(ctx, step, request); err != nil {
+			return nil, step, errors.Join(err, held.Release())
+		}
+	}
+	return held, lockStep{}, nil
 }
 
 type lockStep struct {
 	target string
 	kernel bool // also the kernel family
-	atOnce bool // without waiting
+	atOnce bool // never waited for while other locks are held
 }
 
 func lockOrder(place authority.Place, request LockRequest) []lockStep {
