@@ -112,7 +112,8 @@ func (e *env) route(ctx context.Context, c *cli.Context, g globals, plain func(g
 		return e.all(ctx, c, g)
 	case c.IsSet("since") && commandPath(c) == cutover.CommandRollback:
 		return nil, usage("flag_without_effect", "--since goes with --all only")
-	case (c.Bool("confirm") || c.Bool("yes")) && commandPath(c) == "prune" && !c.IsSet("free"):
+	// Scripts rely on prune --yes alone, which only lists.
+	case commandPath(c) == "prune" && !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")):
 		return e.pruneOne(ctx, c, g)
 	case c.Bool("confirm") || c.Bool("yes"):
 		return e.confirmed(ctx, c, g)

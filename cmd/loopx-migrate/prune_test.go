@@ -116,7 +116,7 @@ func TestPruneContinuesAfterAKill(t *testing.T) {
 	preview := runWith(t, l.environment(), strings.Fields("prune --accept rollback_given_up --owner me --reason done --free frozen/"+filepath.Base(filepath.Dir(original)))...)
 	command := regexp.MustCompile(`prune --free .* --execute`).FindString(preview.stdout)
 	l.says(0, command, "Freed .* The migration is final")
-	for steps, again := range []string{command, "prune --yes"} {
+	for steps, again := range []string{command, "prune --all --yes"} {
 		removeAll(t, outcomes)
 		writeFile(t, original, text)
 		l.says(3, "rollback", "given up the rollback")
@@ -134,10 +134,13 @@ func TestPruneCallsNothingDangerousThatIsNot(t *testing.T) {
 	}
 	l.says(0, "prune --yes", "Nothing can be freed", "its migration is open")
 	l.says(0, "abort --yes")
-	l.says(0, "prune --yes", "Freed [1-9]")
+	before := fixture.TreeHash(t, l.home)
+	l.says(0, "prune --yes", "can be freed") // as in the releases
+	fixture.Unchanged(t, l.home, before)
+	l.says(0, "prune --all --yes", "Freed [1-9]")
 	l.says(0, "manifest verify", "target +pruned")
 
-	for _, command := range []string{moveToSQLite, revertAll + " --yes", moveToSQLite, "import --to file --yes", "abort --yes", "prune --yes"} {
+	for _, command := range []string{moveToSQLite, revertAll + " --yes", moveToSQLite, "import --to file --yes", "abort --yes", "prune --all --yes"} {
 		l.says(0, command)
 	}
 	l.leaves(0, "staging/*/return")
@@ -196,7 +199,7 @@ func TestPruneAfterAHandOverAndARestore(t *testing.T) {
 	if got := run("prune"); len(got) != 2 || !strings.HasPrefix(got[0].Name, "quarantine/restore-") || got[0].Needed+got[1].Needed != "" {
 		t.Errorf("restored: %+v", got)
 	}
-	run("prune --yes")
+	run("prune --all --yes")
 	if got := run("prune"); len(got) != 0 {
 		t.Errorf("pruned: %+v", got)
 	}

@@ -24,7 +24,7 @@ type sweep struct {
 	giveUp bool
 }
 
-// pruneOne is prune --confirm or --yes without a name.
+// pruneOne is prune without a name, with --confirm or an accepted hold.
 func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	row := &goalRow{command: e.subcommand(g.Choice, "confirm", "yes", "accept", "owner", "reason")}
 	return e.pruneAll(ctx, c, g, []*goalRow{row})
