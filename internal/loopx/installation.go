@@ -43,7 +43,6 @@ type Installation struct {
 // lookups are remembered for all projects of one Installation.
 type lookups struct {
 	projects sync.Map // *lookup by project
-	nodes    sync.Map // Node by path, for those that are the same in every project
 }
 
 type lookup struct {

@@ -79,3 +79,18 @@ func TestNodeIsAskedOnceForAllProjects(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacedNodeIsAskedAgain(t *testing.T) {
+	dir := t.TempDir()
+	for _, version := range []string{"20.1.0", "24.21.0"} {
+		lay(t, dir, "node", "#!/bin/sh\necho >>\"$0.asked\"; echo v"+version+" none \"$0\"\n")
+		for range 2 { // as the commands of a coprocess
+			if node := (&Installation{Search: dir}).Node(t.Context()); node.Version != version {
+				t.Errorf("%+v, want %s", node, version)
+			}
+		}
+	}
+	if asked, err := os.ReadFile(filepath.Join(dir, "node.asked")); len(asked) != 2 {
+		t.Errorf("two releases were started %d times: %v", len(asked), err)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"sync"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -37,19 +38,35 @@ func (i *Installation) Node(ctx context.Context) Node {
 	return *l.node
 }
 
+// executables are the answers of each Node.js that is no shim, by path. They hold in every project.
+var executables sync.Map
+
+type executable struct {
+	file os.FileInfo // as it was before it answered
+	node Node
+}
+
+func unchanged(a, b os.FileInfo) bool {
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+}
+
 func (i *Installation) findNode(ctx context.Context, search string) (node Node) {
 	path, err := i.lookPath("node", search)
 	if err != nil {
 		return node
 	}
-	if known, is := i.lookups().nodes.Load(path); is {
-		return known.(Node)
+	file, err := os.Stat(path)
+	if err != nil {
+		return node
+	}
+	if known, is := executables.Load(path); is && unchanged(known.(executable).file, file) {
+		return known.(executable).node
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
 	defer cancel()
 	for _, as := range i.accounts() {
-		var executable string
-		node, executable = askNode(ctx, path, func(cmd *exec.Cmd) {
+		var answered string
+		node, answered = askNode(ctx, path, func(cmd *exec.Cmd) {
 			cmd.Dir, cmd.Env = i.Dir(), append(environment(as), "PATH="+search)
 			if as != nil {
 				cmd.Dir = i.dir()
@@ -59,10 +76,10 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 		switch {
 		case node.Version == "":
 			continue
-		case sameFile(path, executable):
-			i.lookups().nodes.Store(path, node)
-		case executable != "":
-			node.behindShim, node.as = executable, as
+		case sameFile(path, answered):
+			executables.Store(path, executable{file, node})
+		case answered != "":
+			node.behindShim, node.as = answered, as
 		}
 		break
 	}
@@ -85,7 +102,7 @@ func AskNode(ctx context.Context, path string) Node {
 const nodeQuestion = "[process.version, process.versions.sqlite || 'none', process.execPath].join(' ')"
 
 // askNode starts one process. It also returns the executable that answered.
-func askNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node, executable string) {
+func askNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node, answered string) {
 	cmd := exec.CommandContext(ctx, path, "-p", nodeQuestion)
 	cmd.WaitDelay = time.Second
 	prepare(cmd)
