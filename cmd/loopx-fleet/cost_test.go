@@ -62,10 +62,10 @@ func TestFleetCost(t *testing.T) {
 		all += started[name]
 		t.Logf("%6d  %5.2f for each Goal  %s", started[name], float64(started[name])/float64(goals), name)
 	}
-	if reports := started["loopx-migrate report"]; reports < goals {
-		t.Fatalf("the traces are incomplete: %d reports for %d Goals", reports, goals)
+	if moves := started["loopx-migrate cutover --execute"]; moves < goals {
+		t.Fatalf("the traces are incomplete: %d moves for %d Goals", moves, goals)
 	}
-	checks := started["loopx-migrate status --check-loopx"]
+	checks := started["loopx todo list"] - goals // each cutover makes one
 	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d checks by LoopX at the gates", goals, len(start.Waves), float64(all)/float64(goals), checks)
 	if most := goals + len(site.Hosts)*(len(start.Waves)-1); checks < goals || checks > most {
 		t.Errorf("%d checks by LoopX after the cutovers' own, want %d to %d", checks, goals, most)
@@ -93,7 +93,7 @@ func startTraced(t *testing.T, site *demo.Site) string {
 // programsIn counts successful execs by program, and those of loopx-migrate by command.
 func programsIn(t *testing.T, traces string) map[string]int {
 	execve := regexp.MustCompile(`(?m)^execve\("([^"]*)", \[(.*)\], .* = 0$`)
-	command := regexp.MustCompile(`, "([a-z]+)"`)
+	command := regexp.MustCompile(`, "([a-z_][a-z_-]*)"`)
 	files, err := os.ReadDir(traces)
 	must(t, err)
 	started := map[string]int{}
@@ -105,7 +105,10 @@ func programsIn(t *testing.T, traces string) map[string]int {
 			if word := command.FindStringSubmatch(args); name == "loopx-migrate" && word != nil {
 				name += " " + word[1]
 			}
-			for _, flag := range []string{"--execute", "--check-loopx", "--version", "-p"} {
+			if name == "loopx" && strings.Contains(args, `"--goal-id=goal-`) {
+				name += " todo list"
+			}
+			for _, flag := range []string{"--execute", "--version", "-p"} {
 				if strings.Contains(args, `"`+flag+`"`) {
 					name += " " + flag
 				}

@@ -6,7 +6,9 @@ package main
 import (
 	"os"
 	"runtime/debug"
+	"slices"
 
+	"github.com/loopx-project/loopx-migrate/internal/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/interrupt"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -28,5 +30,8 @@ func program() int {
 	e := newEnv(os.Args[0], os.Stdout, os.Stderr)
 	ctx, cancel := interrupt.Watch(lockfile.Holding, func(text string) { e.progress.Warn(text) })
 	defer cancel()
+	if slices.Equal(os.Args[1:], coprocess.Args) {
+		return e.serveCommands(ctx, os.Stdin)
+	}
 	return e.runInTime(ctx, os.Args[1:])
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -76,6 +77,8 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 	}
 	defer func() { _ = lock.Release() }() // its process ends
 	sweep(s.Folder)
+	ctx, endCoprocesses := coprocess.Share(ctx, s.Program, environment(s))
+	defer endCoprocesses()
 	work, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	defer context.AfterFunc(ctx, func() {

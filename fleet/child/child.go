@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -43,6 +44,9 @@ func (p Program) With(globals ...string) Program {
 
 // Run runs a command, and says in the answer too why there is none of its own.
 func (p Program) Run(ctx context.Context, words ...string) Answer {
+	if r, answered := coprocess.Run(ctx, p.argv(words)); answered {
+		return read(r.Stdout, r.Status)
+	}
 	return p.Execute(ctx, p.argv(words))
 }
 
@@ -77,9 +81,12 @@ func (p Program) Execute(ctx context.Context, line []string) Answer {
 	case cmd.ProcessState.ExitCode() == Killed:
 		return failed(Killed, "killed", "the command was killed")
 	}
-	a := Answer{}
-	if err := json.Unmarshal(out.Bytes(), &a); err != nil || a.Schema != schema || a.Exit != cmd.ProcessState.ExitCode() {
-		return failed(hold.KindOther, "answer_unreadable", fmt.Sprintf("loopx-migrate ended with status %d, and without an answer that this release can read", cmd.ProcessState.ExitCode()))
+	return read(out.Bytes(), cmd.ProcessState.ExitCode())
+}
+
+func read(stdout []byte, status int) (a Answer) {
+	if err := json.Unmarshal(stdout, &a); err != nil || a.Schema != schema || a.Exit != status {
+		return failed(hold.KindOther, "answer_unreadable", fmt.Sprintf("loopx-migrate ended with status %d, and without an answer that this release can read", status))
 	}
 	return a
 }

@@ -105,8 +105,8 @@ var layers = []layer{
 	{"fleet/ledger", "fleet hold", "the one place with the fleet's SQL"},
 	{"fleet/ledger/ledgertest", "fleet fleet/ledger hold internal/pgtest", "gives tests a fleet, with its roles"},
 	{"fleet/internal/jobs", "fleet", "the River settings that the server and the agents share"},
-	{"fleet/child", "fleet hold internal/system", "runs loopx-migrate as people do: a fleet knows no other way to a Goal"},
-	{"fleet/agent", "authority fence goals manifest fleet/internal/jobs fleet fleet/ledger fleet/child hold " + base, "what happens on one host"},
+	{"fleet/child", "fleet hold internal/coprocess internal/system", "runs loopx-migrate as people do: a fleet knows no other way to a Goal"},
+	{"fleet/agent", "internal/coprocess authority fence goals manifest fleet/internal/jobs fleet fleet/ledger fleet/child hold " + base, "what happens on one host"},
 	{"fleet/control", "manifest fleet/internal/jobs fleet fleet/ledger fleet/wave hold evidence", "what people ask for, and what follows from it by itself"},
 	{"fleet/board", "fleet/control fleet/internal/jobs fleet fleet/ledger hold evidence internal/screen", "shows a fleet, and steers it only through package control"},
 	{"fleet/report", "fleet fleet/board hold evidence evidence/page " + base, "writes a plan's story into a folder, and needs no database to check it"},
@@ -114,7 +114,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
 
 const (

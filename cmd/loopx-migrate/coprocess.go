@@ -1,0 +1,26 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"io"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+)
+
+// serveCommands runs the commands of a fleet agent. Each reads its Goal and looks up LoopX anew.
+func (e *env) serveCommands(ctx context.Context, in io.Reader) int {
+	ctx, endLoopX := check.Share(ctx)
+	coprocess.Serve(ctx, in, e.stdout, func(args []string) coprocess.Result {
+		var out bytes.Buffer
+		one := newEnv(e.program[0], &out, e.stderr)
+		status := one.runInTime(ctx, args)
+		return coprocess.Result{Status: status, Stdout: out.Bytes(), Last: one.ends.Load() == endsOverdue}
+	})
+	if endLoopX() != nil {
+		return int(hold.KindOther)
+	}
+	return 0
+}

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/coprocess"
+)
+
+// A coprocess remembers nothing of a Goal: it answers as a new process does, whatever has changed meanwhile.
+func TestACoprocessAnswersAsANewProcess(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	env := append(os.Environ(), "HOME="+l.home, "USERPROFILE="+l.home)
+	ctx, end := coprocess.Share(t.Context(), "loopx-migrate", env)
+	defer end()
+	compare := func(command string, want int) {
+		t.Helper()
+		args := slices.Concat([]string{"--output=json", "--loopx=none", "--goal-id=g00"}, strings.Fields(command))
+		alone := exec.Command("loopx-migrate", args...)
+		alone.Env = env
+		out, _ := alone.Output()
+		r, answered := coprocess.Run(ctx, append([]string{"loopx-migrate"}, args...))
+		if !answered || r.Status != want || alone.ProcessState.ExitCode() != want || !bytes.Equal(r.Stdout, out) {
+			t.Fatalf("%s: exit %d, want %d:\n%s\nalone:\n%s", command, r.Status, want, r.Stdout, out)
+		}
+	}
+	compare("manifest verify", 3)
+	compare("no-such-command", 2)
+	l.says(0, moveToJournal+" --writers-stopped --handoff-mode soft_claim")
+	compare("manifest verify", 0)
+	l.says(0, "cutover --to sqlite --max-stall 5m --yes")
+	compare("manifest verify", 0)
+	retired := l.leaves(1, "retired/*/authority-store-*.json")[0]
+	writeFile(t, retired, bytes.Replace(contentOf(t, retired), []byte("Ship it"), []byte("Sink it"), 1))
+	compare("manifest verify", 3)
+}

@@ -1,0 +1,139 @@
+package coprocess
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+const (
+	// lifetime is how long a process takes new commands. It bounds what one holds while its caller is idle.
+	lifetime = 20 * time.Second
+	// grace is how long an interrupted process has to end. Its commands freeze no Goal.
+	grace = time.Minute
+)
+
+// pool has a process for each command that runs at the same time.
+type pool struct {
+	path string
+	env  []string
+
+	mu     sync.Mutex
+	idle   []*process
+	closed bool
+	ending sync.WaitGroup
+}
+
+type process struct {
+	cmd       *exec.Cmd
+	in        io.WriteCloser
+	results   *json.Decoder
+	interrupt context.CancelFunc
+	expiry    *time.Timer
+	expired   bool
+}
+
+type poolKey struct{}
+
+// Share lets Run use processes of a program under the context. Call end when all commands have returned.
+func Share(ctx context.Context, path string, env []string) (_ context.Context, end func()) {
+	p := &pool{path: path, env: env}
+	return context.WithValue(ctx, poolKey{}, p), func() {
+		p.mu.Lock()
+		p.closed = true
+		for len(p.idle) > 0 {
+			p.retire(p.idle[0])
+		}
+		p.mu.Unlock()
+		p.ending.Wait()
+	}
+}
+
+// Run runs a command that is safe to repeat. Without an answer, as outside a Share, the caller has to
+// start the program itself.
+func Run(ctx context.Context, argv []string) (r Result, answered bool) {
+	p, _ := ctx.Value(poolKey{}).(*pool)
+	if p == nil || p.path != argv[0] || ctx.Err() != nil {
+		return r, false
+	}
+	one, err := p.take()
+	if err != nil {
+		return r, false
+	}
+	unwatch := context.AfterFunc(ctx, one.interrupt)
+	answered = json.NewEncoder(one.in).Encode(argv[1:]) == nil && one.results.Decode(&r) == nil && r.Stdout != nil
+	p.give(one, unwatch() && answered && !r.Last)
+	return r, answered
+}
+
+func (p *pool) take() (*process, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if last := len(p.idle) - 1; last >= 0 {
+		one := p.idle[last]
+		p.idle = p.idle[:last]
+		return one, nil
+	}
+	one, err := start(p.path, p.env)
+	if err != nil {
+		return nil, err
+	}
+	one.expiry = time.AfterFunc(lifetime, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if one.expired = true; slices.Contains(p.idle, one) {
+			p.retire(one)
+		}
+	})
+	return one, nil
+}
+
+func (p *pool) give(one *process, usable bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if usable && !one.expired && !p.closed {
+		p.idle = append(p.idle, one)
+	} else {
+		p.retire(one)
+	}
+}
+
+// retire ends a process by closing its input, so that it cleans up after LoopX.
+func (p *pool) retire(one *process) {
+	p.idle = slices.DeleteFunc(p.idle, func(other *process) bool { return other == one })
+	one.expiry.Stop()
+	p.ending.Go(func() {
+		defer one.interrupt()
+		defer time.AfterFunc(grace, one.interrupt).Stop()
+		_ = one.in.Close() // it may have ended already
+		_ = one.cmd.Wait() // its commands have answered for themselves
+	})
+}
+
+func start(path string, env []string) (*process, error) {
+	ctx, interrupt := context.WithCancel(context.Background())
+	cmd := exec.CommandContext(ctx, path, Args...)
+	system.Group(cmd)
+	cmd.Env, cmd.WaitDelay = env, grace
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	var out io.Reader
+	in, err := cmd.StdinPipe()
+	if err == nil {
+		out, err = cmd.StdoutPipe()
+	}
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		interrupt()
+		return nil, err
+	}
+	return &process{cmd: cmd, in: in, results: json.NewDecoder(out), interrupt: interrupt}, nil
+}
