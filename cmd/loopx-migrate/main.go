@@ -5,7 +5,6 @@ package main
 
 import (
 	"os"
-	"runtime/debug"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/internal/coprocess"
@@ -23,9 +22,7 @@ func program() int {
 	if trial.Serve(os.Args[1:], os.Stdout) {
 		return 0
 	}
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(1 << 30) // a state file of 100 MB needs that much, and twice as much without
-	}
+	tuneGC()
 	system.EnableEscapes(os.Stdout, os.Stderr)
 	e := newEnv(os.Args[0], os.Stdout, os.Stderr)
 	ctx, cancel := interrupt.Watch(lockfile.Holding, func(text string) { e.progress.Warn(text) })

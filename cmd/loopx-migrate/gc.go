@@ -1,0 +1,28 @@
+package main
+
+import (
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+)
+
+// tuneGC sets what the user has not.
+func tuneGC() {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(1 << 30) // a state file of 100 MB needs that much, and twice as much without
+	}
+	if os.Getenv("GOGC") == "" {
+		keepHeadroom(struct{}{})
+	}
+}
+
+// keepHeadroom lets a small heap grow by a fixed amount between collections. Histories are streamed, so
+// little stays live, and the default would collect after every few megabytes. A large heap doubles as usual.
+func keepHeadroom(struct{}) {
+	const headroom, smallestHeap = 24 << 20, 4 << 20
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetGCPercent(int(max(100, 100*headroom/max(live[0].Value.Uint64(), smallestHeap))))
+	runtime.AddCleanup(new(*int), keepHeadroom, struct{}{}) // runs after the next collection
+}
