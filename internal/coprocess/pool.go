@@ -15,7 +15,7 @@ import (
 
 const (
 	// lifetime is how long a process takes new commands. It bounds what one holds while its caller is idle.
-	lifetime = 20 * time.Second
+	lifetime = time.Minute
 	// grace is how long an interrupted process has to end. Its commands freeze no Goal.
 	grace = time.Minute
 )
