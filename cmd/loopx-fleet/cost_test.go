@@ -51,7 +51,9 @@ func TestFleetCost(t *testing.T) {
 	if s, err := o.snapshot(); err != nil || s.Plans[0].Phase != fleet.Done {
 		t.Fatalf("%+v, %v", s.Plans, err)
 	}
+	verdicts := 0
 	for _, r := range o.record("spring").Requests {
+		verdicts += r.Health.Round
 		if r.Health.LoopX == "" {
 			t.Errorf("LoopX never listed %s", r.Key)
 		}
@@ -66,7 +68,7 @@ func TestFleetCost(t *testing.T) {
 		t.Fatalf("the traces are incomplete: %d moves for %d Goals", moves, goals)
 	}
 	checks := started["loopx todo list"] - goals // each cutover makes one
-	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d checks by LoopX at the gates", goals, len(start.Waves), float64(all)/float64(goals), checks)
+	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d health checks, %d of them by LoopX", goals, len(start.Waves), float64(all)/float64(goals), verdicts, checks)
 	if most := goals + len(site.Hosts)*(len(start.Waves)-1); checks < goals || checks > most {
 		t.Errorf("%d checks by LoopX after the cutovers' own, want %d to %d", checks, goals, most)
 	}

@@ -1,9 +1,14 @@
 package agent
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 )
@@ -77,5 +82,32 @@ func TestWritersStoppedIsPassedWhereItIsNeeded(t *testing.T) {
 			t.Errorf("%s, %s: %v", c.surveyed, c.script, line)
 		}
 		spent(t, script)
+	}
+}
+
+func TestOnlyAChangeGetsAProcessOfItsOwn(t *testing.T) {
+	t.Parallel()
+	for name, refusal := range map[string]string{"this release": "", "an earlier release": `[ "$2" = __coprocess ] && exit 2`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, wrapper := newSite(t), filepath.Join(t.TempDir(), "loopx-migrate")
+			script := fmt.Sprintf("#!/bin/bash\n%s\necho \"$*\" >>\"$0.log\"\nexec -a \"$0\" '%s' \"$@\"\n", refusal, s.settings.Program)
+			// A child that another test forks while this process writes the file would keep it from being run.
+			if err := exec.Command("sh", "-c", `printf %s "$1" >"$0" && chmod +x "$0"`, wrapper, script).Run(); err != nil {
+				t.Fatal(err)
+			}
+			s.settings.Program = wrapper
+			stop := s.agent()
+			request := s.ask(fleet.Plan{Name: "spring", Target: "sqlite", Limits: fleet.Limits{Stall: time.Minute}})
+			s.await(request, fleet.Ready)
+			s.release(request)
+			s.await(request, fleet.Settled)
+			err := stop()
+			log, _ := os.ReadFile(wrapper + ".log")
+			alone := strings.Contains(string(log), "manifest verify")
+			if err != nil || strings.Count(string(log), "--execute") != 1 || alone != (refusal != "") {
+				t.Errorf("%v; started:\n%s", err, log)
+			}
+		})
 	}
 }
