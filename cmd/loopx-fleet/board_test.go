@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	status := pgtest.Main(m)
-	_ = os.RemoveAll(builds) // a temporary folder, or none
+	_ = os.RemoveAll(builds.dir) // a temporary folder, or none
 	os.Exit(status)
 }
 

@@ -19,29 +19,31 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
-// builds is the folder of both programs, "" until they are built.
-var builds string
-
-var built = sync.OnceValues(func() (out []byte, err error) {
-	if builds, err = os.MkdirTemp("", "fleet-test"); err != nil {
-		return nil, err
-	}
-	return exec.Command("go", "build", "-ldflags=-s -w", "-o", builds, "../loopx-fleet", "../loopx-migrate").CombinedOutput()
-})
-
-// binaries makes both programs once and returns their folder.
+// binaries returns a folder with both programs. They are copies, because one looks for the other beside itself.
 func binaries(t *testing.T) string {
 	t.Helper()
-	if out, err := built(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	builds.Lock()
+	defer builds.Unlock()
+	if builds.dir == "" {
+		dir, err := os.MkdirTemp("", "fleet-test")
+		must(t, err)
+		builds.dir = dir
+		// Another process copies: a child forked meanwhile would keep a file open for writing, and it could not be run.
+		must(t, exec.Command("cp", fixture.Program(t, "loopx-fleet"), fixture.Program(t, "loopx-migrate"), dir).Run())
 	}
-	return builds
+	return builds.dir
+}
+
+var builds struct {
+	sync.Mutex
+	dir string
 }
 
 func must(t *testing.T, err error) {

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -35,30 +34,8 @@ func TestMain(m *testing.M) {
 	if err := errors.Join(os.Setenv("LOOPX_MIGRATE_CONFIG", "off"), os.Setenv("LOOPX_MIGRATE_LOOPX", "none")); err != nil {
 		panic(err)
 	}
-	status := pgtest.Main(m)
-	if builds != "" {
-		_ = os.RemoveAll(builds) // a temporary folder
-	}
-	os.Exit(status)
+	os.Exit(pgtest.Main(m))
 }
-
-// builds is the folder of what was built, "" before that.
-var builds string
-
-// built is loopx-migrate as it is in this tree.
-var built = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "agent-test")
-	if err != nil {
-		return "", err
-	}
-	builds = dir
-	path := filepath.Join(dir, "loopx-migrate")
-	out, err := exec.Command("go", "build", "-ldflags=-s", "-o", path, "../../cmd/loopx-migrate").CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, out)
-	}
-	return path, err
-})
 
 // site is a fleet with one host, whose only registry is named harbour.
 type site struct {
@@ -71,10 +48,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	program, err := built()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := fixture.Program(t, "loopx-migrate")
 	db := ledgertest.New(t, "north")
 	s := &site{t: t, owner: db.As(t, ledgertest.Owner), operator: db.As(t, ledgertest.Operator), url: db.URL("north"), settings: Settings{
 		Registries: map[string]string{"harbour": filepath.Join(fixture.Copy(t, "goal-file-v1"), "project", ".loopx", "registry.json")},

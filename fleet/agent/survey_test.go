@@ -176,10 +176,7 @@ func TestAnIdleJournal(t *testing.T) {
 // surveyor is an agent with the real program and the folder of a registry.
 func surveyor(t *testing.T) (*agent, string) {
 	t.Helper()
-	program, err := built()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := fixture.Program(t, "loopx-migrate")
 	a, _, _ := pretend(t, "")
 	a.program = child.Program{Path: program}
 	return a, filepath.Join(fixture.Copy(t, "goal-file-v1"), "project", ".loopx")
@@ -227,17 +224,14 @@ func TestTheFolderOfAnotherHost(t *testing.T) {
 
 // One agent has a state folder, and a database that refuses it ends it.
 func TestAnAgentThatMayNotWork(t *testing.T) {
-	program, err := built()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := fixture.Program(t, "loopx-migrate")
 	s := Settings{Folder: t.TempDir(), Program: program, Slots: 1, Log: slog.New(slog.DiscardHandler)}
 	half := filepath.Join(s.Folder, "evidence-r1", "summary.json") // an agent was killed here
 	if err := errors.Join(os.Mkdir(filepath.Dir(half), 0o700), os.WriteFile(half, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	want := hold.Refuse(hold.KindRefused, "host_unknown", "")
-	err = Run(t.Context(), s, func(ctx context.Context) (*ledger.Ledger, error) {
+	err := Run(t.Context(), s, func(ctx context.Context) (*ledger.Ledger, error) {
 		second := hold.AsRefusal(Run(ctx, s, nil))
 		if second.Reason != "agent_running" {
 			t.Error("the second agent ended with", second)
