@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -151,7 +152,11 @@ func start(t testing.TB, env []string, argv ...string) *process {
 	complaints, err := os.Create(p.stdout + ".err")
 	must(t, err)
 	defer complaints.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	limit := patience
+	if slices.Contains(argv, "rehearse") { // it runs many commands of LoopX in turn
+		limit *= 5
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	p.cancel = cancel
 	p.cmd = exec.CommandContext(ctx, argv[0], argv[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr = out, complaints
