@@ -232,3 +232,21 @@ func TestAMovedGoalIsWatchedAfterItsPlan(t *testing.T) {
 		t.Error("the end of an outage needs an operator")
 	}
 }
+
+// A survey during a move sees the Goal in its old store. The agent corrects that just after it has reported the move.
+func TestTheInventoryGetsTimeToShowAMove(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 0)
+	w.started("spring", "rest")
+	w.agents.Report(t, "north", fleet.Goal{Key: goal("north", 1), Authority: "legacy", Phase: "planned", Live: true})
+	w.say(fleet.Progress{State: fleet.Moved}, released)
+	if w.tick(); w.agents.Check(t, dead) != 0 {
+		t.Error("a survey from before the move caused a check")
+	}
+	w.site.DB.Exec(t, "UPDATE loopx_fleet.progress SET changed_at = changed_at - interval '1 minute'",
+		"UPDATE loopx_fleet.goal SET changed_at = changed_at - interval '1 minute'",
+		"UPDATE loopx_fleet.request SET released_at = released_at - interval '1 minute'")
+	if w.tick(); w.agents.Check(t, dead) != 1 {
+		t.Error("a Goal that stays outside its target is not checked")
+	}
+}

@@ -20,11 +20,12 @@ const superseded = `UPDATE loopx_fleet.health h SET pending = false, round = rou
 	WHERE r.id = h.request AND h.pending AND ` + movedSince
 
 // broken narrows gated to Goals that the inventory has shown with a problem, or outside their plan's target, since
-// their last check.
+// their last check. What it showed before the request's last report may predate the move, and gets time to be corrected.
 const broken = `AND (h.failed OR h.pending) IS NOT TRUE AND EXISTS (SELECT FROM loopx_fleet.goal g, loopx_fleet.plan n
 	WHERE (g.host, g.registry, g.goal_id, n.name) = (r.host, r.registry, r.goal_id, r.plan) AND g.problem <> 'inventory_outdated'
 		AND (g.standing IN ('unreadable', 'blocked', 'orphan') OR r.verb = 'cutover' AND g.standing = 'live' AND g.authority <> n.target)
-		AND g.changed_at > coalesce(h.checked_at, r.released_at))`
+		AND g.changed_at > coalesce(h.checked_at, r.released_at)
+		AND (g.changed_at > p.changed_at OR p.changed_at < now() - interval '30 seconds'))`
 
 // recheck is a statement that requests a health check of some gated requests and returns them as tasks.
 func recheck(which string) string {
