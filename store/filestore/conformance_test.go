@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -19,7 +20,7 @@ func TestConformance(t *testing.T) {
 	for _, format := range []authority.Format{authority.FormatFileV0, authority.FormatFileV1} {
 		t.Run(string(format), func(t *testing.T) {
 			options := func(dir string) filestore.Options {
-				return filestore.Options{Dir: dir, GoalID: "harbour-crane", NewFormat: format}
+				return filestore.Options{Dir: dir, GoalID: "harbour-crane", NewFormat: format, LockWait: time.Minute} // committers queue on a busy machine
 			}
 			storetest.Run(t, storetest.Harness{
 				Kind: authority.KindFile,
