@@ -17,7 +17,7 @@ import (
 )
 
 // Commits are the releases, oldest first.
-var Commits = []string{"2dbd272", "1e0fbee", "b1effc32"}
+var Commits = []string{"2dbd272", "1e0fbee", "b1effc32", "cdcd3163"}
 
 // Source returns a directory with the files of a release. It skips the test in a
 // checkout that lacks the commit, such as a shallow clone.
