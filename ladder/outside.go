@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
 )
@@ -49,10 +49,13 @@ func (s *script) loopx(ts *testscript.TestScript, args []string) {
 		ts.Setenv("LOOPX_MIGRATE_REGISTRY", registry(s.dir))
 		return
 	}
-	line := append([]string{"--registry=" + registry(s.dir), "--runtime-root", s.place.Root(), "--format", "json"}, args...)
-	command := exec.CommandContext(s.ctx, s.l.LoopX, append(line, "--goal-id", demo.Goal)...)
-	command.Stdout, command.Stderr = ts.Stdout(), ts.Stderr()
-	ts.Check(command.Run())
+	reply, err := (&loopx.Installation{Program: s.l.LoopX}).Run(s.ctx, loopx.Goal{Registry: registry(s.dir), Place: s.place}.Command(args...))
+	ts.Check(err)
+	_, err = ts.Stdout().Write(reply.Text)
+	ts.Check(err)
+	if reply.Code() != "" {
+		ts.Fatalf("LoopX refused %s: %s", loopx.Verb(args), reply.Code())
+	}
 }
 
 // built ends the script as pending where the program has no such command, or no such flag of it.

@@ -83,7 +83,7 @@ var layers = []layer{
 	{"demo", nouns + base + sources + ". internal/demogoal internal/pgserver internal/screen manifest fence bootstrap parity export hold side cutover writer store/pgstore testdata/fixtures", "tells the flow's story on a Goal of its own; of the stores it knows one, to prepare the server that it starts"},
 	{"qualify", nouns + base + "manifest coordination workload hold side evidence evidence/page", "measures stores that it is handed, on Goals that it makes up; it knows no migration"},
 	{"report", nouns + base + sources + "manifest fence hold side cutover evidence rehearsal", "reads what a migration left and hands it to the evidence; it changes no Goal"},
-	{"ladder", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver manifest hold side evidence demo testdata/fixtures", "tries the program from outside: what it knows of a Goal is where LoopX's files are"},
+	{"ladder", nouns + "internal/system internal/faultio internal/atomicfile internal/loopx internal/pgserver manifest hold side evidence demo testdata/fixtures", "tries the program from outside: what it knows of a Goal is where LoopX's files are"},
 
 	{"store/storetest", nouns + "internal/fixture", "one suite for all stores, so it may know none of them"},
 	{"store/filestore", nouns + base, stores},

@@ -198,7 +198,8 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	out := &output{stdout: bounded{left: answerLimit}, stderr: bounded{left: stderrLimit}}
 	cmd := exec.CommandContext(limited, s.command[0], slices.Concat(s.command[1:], args)...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.workDir, s.Env, &out.stdout, &out.stderr
-	cmd.WaitDelay = time.Second // a background process may keep the output open
+	cmd.WaitDelay = time.Second       // a background process may keep the output open
+	cmd.Stdin = strings.NewReader("") // under Wine, Python does not start on the null device
 	system.Group(cmd)
 	if s.as != nil {
 		system.As(cmd, *s.as)
@@ -284,13 +285,17 @@ func (s *Session) Run(ctx context.Context, g Goal, command ...string) (Reply, er
 	if err != nil {
 		return Reply{}, err
 	}
-	out, err := s.run(ctx, Goal{registry, g.Place}.Args(command...)...)
+	return s.reply(ctx, Verb(command), Goal{registry, g.Place}.Args(command...))
+}
+
+func (s *Session) reply(ctx context.Context, verb string, args []string) (Reply, error) {
+	out, err := s.run(ctx, args...)
 	if err != nil {
 		return Reply{}, err
 	}
 	r := Reply{Text: out.stdout.text.Bytes()}
 	if err := json.Unmarshal(r.Text, &r); err != nil || r.OK == nil || *r.OK != (out.exit == 0) {
-		return r, &RunError{Why: "to " + Verb(command) + " it gave no answer that can be read", Unreadable: true,
+		return r, &RunError{Why: "to " + verb + " it gave no answer that can be read", Unreadable: true,
 			Err: errors.New(cmp.Or(out.complaint(), fmt.Sprintf("exit status %d", out.exit)))}
 	}
 	return r, nil

@@ -2,12 +2,10 @@
 package sharing
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,42 +26,28 @@ type LoopX struct {
 
 func (l LoopX) program() string { return cmp.Or(l.Program, "loopx") }
 
+// reply is what LoopX says of the places that it has used.
 type reply struct {
-	OK          bool   `json:"ok"`
-	Error       any    `json:"error"`
 	Registry    string `json:"registry"`
 	RuntimeRoot string `json:"runtime_root"`
 }
 
 // run runs a command in a project. An empty registry or root is LoopX's default.
 func (l LoopX) run(ctx context.Context, project, registry, root string, words ...string) (r reply, err error) {
-	args := []string{"--format=json"}
-	if registry != "" {
-		args = append(args, "--registry="+registry)
-	}
-	if root != "" {
-		args = append(args, "--runtime-root="+root)
-	}
-	limited, cancel := context.WithTimeout(ctx, l.Timeout)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(limited, l.program(), append(args, words...)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = project, &stdout, &stderr, time.Second
-	cmd.Stdin = strings.NewReader("") // under Wine, Python does not start on the null device
-	err = cmd.Run()
-	if json.Unmarshal(stdout.Bytes(), &r) == nil && r.OK || ctx.Err() != nil {
+	installation := &loopx.Installation{Program: l.Program, Timeout: l.Timeout}
+	answer, err := installation.In(project).Run(ctx, loopx.Command{Registry: registry, Root: root, Args: words})
+	var why string
+	switch {
+	case ctx.Err() != nil:
 		return r, ctx.Err()
+	case err != nil:
+		why = loopx.Explain(err)
+	case answer.Code() != "":
+		why = strings.TrimPrefix(answer.Refusal(), "refused: ")
+	default:
+		return r, json.Unmarshal(answer.Text, &r)
 	}
-	why, _ := r.Error.(string)
-	if limited.Err() != nil {
-		why = "it did not end within " + l.Timeout.String() + " (--loopx-timeout)"
-	}
-	if complaint := strings.TrimSpace(stderr.String()); why == "" && complaint != "" {
-		why = complaint[strings.LastIndexByte(complaint, '\n')+1:]
-	} else if why == "" && err != nil {
-		why = err.Error()
-	}
-	return r, hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx %s failed: %s", words[0], cmp.Or(why, "it gave no answer"))
+	return r, hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx %s failed: %s", words[0], why)
 }
 
 // CheckAgents refuses ids that LoopX would refuse or respell.
@@ -91,8 +75,8 @@ func (l LoopX) register(ctx context.Context, place authority.Place, registry str
 	if len(all) == len(registration.Agents) {
 		return nil
 	}
-	if loopx.Owner(place.Root()) != nil {
-		return hold.Refuse(hold.KindRefused, "loopx_command_failed", "LoopX has to register agents, and would leave files of root in another user's Goal; run this command as that user")
+	if l.Program == loopx.None {
+		return hold.Refuse(hold.KindUsage, "flags_exclude", "only LoopX can register the agent %s; leave out --loopx none", all[len(registration.Agents)])
 	}
 	words := []string{"configure-goal", "--goal-id=" + place.GoalID(), "--execute"} // the list replaces the old one
 	for _, agent := range all {

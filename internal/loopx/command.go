@@ -1,0 +1,47 @@
+package loopx
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+)
+
+// Command is a command of LoopX as the user would type it in the project.
+type Command struct {
+	// Registry and Root are absolute paths, or empty for LoopX's defaults.
+	Registry, Root string
+	// Args are the group, the verb and the flags.
+	Args []string
+	// Env is added to the environment.
+	Env []string
+}
+
+// Command is a command on the Goal.
+func (g Goal) Command(args ...string) Command {
+	return Command{Registry: g.Registry, Root: g.Place.Root(), Args: append(slices.Clone(args), "--goal-id="+g.Place.GoalID())}
+}
+
+// Run runs a command with the user's home, environment and background process, but without this
+// program's settings and credentials. Unlike a Session, it shares that process with the agents and leaves
+// it running. Root runs the command as the owner of c.Root. A refusal is a Reply; an error is a *RunError,
+// or that of ctx.
+func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
+	if i.Program == None {
+		return Reply{}, &RunError{Why: "--loopx none keeps it from being run"}
+	}
+	launcher, err := i.lookPath(cmp.Or(i.Program, "loopx"), i.search())
+	if err != nil {
+		return Reply{}, &RunError{Why: "it does not exist or is not executable", Err: err}
+	}
+	s := (&Session{command: []string{launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: Owner(c.Root), orderly: &atomic.Bool{}}).For(i)
+	s.Env = slices.Concat(environment(s.as), []string{"PATH=" + i.search(), "PYTHONUTF8=1", "LOOPX_USAGE_PING=0"}, c.Env)
+	args := []string{"--format=json"}
+	if c.Registry != "" {
+		args = append(args, "--registry="+c.Registry)
+	}
+	if c.Root != "" {
+		args = append(args, "--runtime-root="+c.Root)
+	}
+	return s.reply(ctx, Verb(c.Args), append(args, c.Args...))
+}
