@@ -1,0 +1,201 @@
+package parts
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+)
+
+// Group is the kind of a key in a Goal's registry entry.
+type Group uint8
+
+const (
+	// Policy is what the owner decided or described. It follows.
+	Policy Group = iota
+	// Identity ties the Goal to its folders and its creation. It travels, and a restore adapts it.
+	Identity
+	// Binding connects the Goal to this host's private settings and accounts. It travels.
+	Binding
+	// External names a server, an extension, or a path that LoopX writes to. A restore never installs it.
+	External
+	// Derived is written by LoopX into the machine's registry only.
+	Derived
+	// Command is handed to an agent. It travels, and a restore lists it.
+	Command
+)
+
+// Reach says how far the keys of a group go.
+func (g Group) Reach() Reach {
+	switch g {
+	case Policy:
+		return Follows
+	case External, Derived:
+		return Stays
+	default:
+		return Travels
+	}
+}
+
+// keys has the paths of each group, with dots between the levels. A final * matches any ending.
+var keys = map[Group][]string{
+	Policy: {"activation", "activation_state", "quota", "adapter", "waiting_on", "workspace_guard_policy", "guards",
+		"execution_profile", "spawn_policy", "explore_graph", "control_plane", "status", "role", "domain", "display_name",
+		"parent_goal_id", "authority_sources", "authority_registry", "attention_status", "recommended_action",
+		"operator_question", "next_handoff_condition", "objective", "brief", "coordination",
+		"coordination.registered_agents", "coordination.agent_work_modes", "coordination.write_scope",
+		"coordination.checkpointed_boundary_authority", "coordination.requires_parent_approval", "coordination.agent_profiles",
+		"coordination.peer_task_coordination", "coordination.agent_model", "coordination.supervisor",
+		"coordination.todo_lifecycle_authority"},
+	Identity: {"id", "repo", "state_file", "creation_operation_id", "project_id", "goal_instance_id",
+		"coordination.storage_target", "coordination.thread_agent_bindings", "coordination.runtime_shadow",
+		"coordination.authority_shadow", "coordination.completed_migrations"},
+	Binding: {"spawn_policy.execution_config", "control_plane.issue_fix", "control_plane.lark_*",
+		"control_plane.reward_memory", "control_plane.periodic_report"},
+	External: {"remote_authority", "external_capability_bindings", "state_event_log", "state_events_file", "event_log"},
+	Derived:  {"source_registry", "synced_at", "authority_source_count"},
+	Command:  {"next_probe"},
+}
+
+// GroupOf classifies a key by its path from the top of the entry. A key that is not in the table
+// counts as Policy, so that a restriction which a later LoopX adds is obeyed on every host.
+func GroupOf(path ...string) (group Group, known bool) {
+	name := strings.Join(path, ".")
+	for group, listed := range keys {
+		for _, key := range listed {
+			if prefix, wild := strings.CutSuffix(key, "*"); name == key || wild && strings.HasPrefix(name, prefix) {
+				return group, true
+			}
+		}
+	}
+	return Policy, false
+}
+
+// Summarized reports whether the machine's registry has only LoopX's summary of a top-level key.
+func Summarized(key string) bool { return key == "authority_sources" || key == "authority_registry" }
+
+// Travelling returns the entry without the keys that stay, and the names of the External ones among them.
+func Travelling(entry registry.Object) (kept registry.Object, external []string) {
+	kept = slices.DeleteFunc(slices.Clone(entry), func(f registry.Field) bool {
+		group, _ := GroupOf(f.Key)
+		if group == External {
+			external = append(external, f.Key)
+		}
+		return group.Reach() == Stays
+	})
+	return kept, external
+}
+
+var (
+	commandKey = regexp.MustCompile(`(?i)(^|_)(commands?|argv|probe)$`)
+	hostPath   = regexp.MustCompile(`(?i)^\s*(/|\\|~[^\s/\\]*[/\\]|[a-z]:[/\\]|file:)|\.loopx[/\\]+(\.[/\\]+)*config\b`)
+)
+
+// IsCommandKey reports whether a JSON key, in any of LoopX's files, is named like one that holds a command.
+func IsCommandKey(key string) bool { return commandKey.MatchString(key) }
+
+// IsHostPath reports whether a text is an absolute path, or points into the private .loopx/config.
+func IsHostPath(text string) bool { return hostPath.MatchString(text) }
+
+// maxDepth bounds the work on an entry from another host. What lies deeper is withheld.
+const maxDepth = 32
+
+// PolicyOf returns the part of an entry that follows. At any depth it withholds commands, absolute
+// paths and pointers into .loopx/config. withheld has the paths of these and of the bindings, such
+// as "guards[2]" or "adapter.command". It serves both the sender and the receiver of a policy.
+func PolicyOf(entry registry.Object) (policy registry.Object, withheld []string) {
+	var f policyFilter
+	policy = f.object(entry, nil, "")
+	return policy, f.withheld
+}
+
+type policyFilter struct{ withheld []string }
+
+// object filters the members of an object. path has its keys, and label spells it for people.
+func (f *policyFilter) object(o registry.Object, path []string, label string) registry.Object {
+	kept := registry.Object{}
+	for _, field := range o {
+		path, label := append(slices.Clip(path), field.Key), strings.TrimPrefix(label+"."+field.Key, ".")
+		switch group, _ := GroupOf(path...); {
+		case group == Identity, group == Derived, group == Command: // every host has its own
+		case group != Policy, IsHostPath(field.Key), IsCommandKey(field.Key) && !isSwitch(field.Value):
+			f.withheld = append(f.withheld, label)
+		default:
+			if value := f.value(field.Value, path, label); value != nil {
+				kept = append(kept, registry.Field{Key: field.Key, Value: value})
+			}
+		}
+	}
+	return kept
+}
+
+// value returns what follows of a value, or nil.
+func (f *policyFilter) value(value json.RawMessage, path []string, label string) json.RawMessage {
+	var text string
+	var list []json.RawMessage
+	object, err := registry.ParseObject(value)
+	switch {
+	case len(path) > maxDepth:
+	case err == nil:
+		return f.object(object, path, label).JSON()
+	case json.Unmarshal(value, &list) == nil && list != nil:
+		var kept []json.RawMessage
+		for i, item := range list {
+			if item = f.value(item, append(slices.Clip(path), "[]"), label+"["+strconv.Itoa(i)+"]"); item != nil {
+				kept = append(kept, item)
+			}
+		}
+		return registry.List(kept)
+	case strings.HasPrefix(strings.TrimSpace(string(value)), "{"): // it has too many keys to be examined
+	case json.Unmarshal(value, &text) != nil || !IsHostPath(text):
+		return value
+	}
+	f.withheld = append(f.withheld, label)
+	return nil
+}
+
+// isSwitch reports whether a value cannot be a command, as in "allow_commands": false.
+func isSwitch(value json.RawMessage) bool {
+	return slices.Contains([]string{"true", "false", "null"}, string(value))
+}
+
+// WithPolicy returns the local entry with its policy replaced by that of another entry. Policy keys
+// that the other lacks are removed. What PolicyOf leaves out of the local entry stays, except in lists.
+func WithPolicy(local, other registry.Object) registry.Object {
+	own, _ := PolicyOf(local)
+	wanted, _ := PolicyOf(other)
+	return replacePolicy(local, own, wanted)
+}
+
+// replacePolicy turns the part own of local into wanted. It keeps the order and spelling of what does not change.
+func replacePolicy(local, own, wanted registry.Object) registry.Object {
+	result := slices.Clone(local)
+	for _, field := range own {
+		want := wanted.Get(field.Key)
+		inner, errLocal := registry.ParseObject(local.Get(field.Key))
+		innerOwn, _ := registry.ParseObject(field.Value)
+		innerWanted, errWanted := registry.ParseObject(want)
+		switch {
+		case string(want) == string(field.Value):
+		case errLocal == nil && (errWanted == nil || want == nil):
+			if inner = replacePolicy(inner, innerOwn, innerWanted); len(inner) > 0 || want != nil {
+				result.Set(field.Key, inner.JSON())
+			} else {
+				result.Delete(field.Key)
+			}
+		case want == nil:
+			result.Delete(field.Key)
+		default:
+			result.Set(field.Key, want)
+		}
+	}
+	for _, field := range wanted {
+		if own.Get(field.Key) == nil {
+			result.Set(field.Key, field.Value)
+		}
+	}
+	return result
+}
