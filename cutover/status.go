@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -98,7 +99,7 @@ func (f *Flow) sight(ctx context.Context) (position.Record, position.Sight, erro
 	const tries = 5
 	for try := 1; ; try++ {
 		snap, unreadable := f.Folder.Load()
-		if _, newer := errors.AsType[*manifest.NewerError](unreadable); newer {
+		if _, newer := errors.AsType[*versioned.NewerError](unreadable); newer {
 			return position.Record{}, position.Sight{}, unreadable
 		}
 		record, seen, err := f.gather(ctx, snap, unreadable)

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -109,10 +110,10 @@ func ofLock(err error) *Refusal {
 }
 
 func ofManifest(err error) *Refusal {
-	if newer, is := errors.AsType[*manifest.NewerError](err); is {
+	if newer, is := errors.AsType[*versioned.NewerError](err); is {
 		return Refuse(KindRefused, "format_newer", "%s", newer.Error())
 	}
-	var tampered *manifest.TamperedError
+	var tampered *versioned.TamperedError
 	var probe *fence.ProbeError
 	var diverged *bootstrap.DivergedError
 	var principal *manifest.PrincipalError

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -134,15 +133,12 @@ func (f *Folder) documents(sub string) ([]string, error) {
 
 func (f *Folder) load(path string) (Snapshot, error) {
 	var m Manifest
-	digest, err := openSealed(path, &m)
+	digest, err := readManifest(path, &m)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Snapshot{}, nil
 	}
 	if err != nil {
 		return Snapshot{}, err
-	}
-	if !slices.Contains(Schemas(), m.SchemaVersion) {
-		return Snapshot{}, &TamperedError{File: filepath.Base(path), Detail: fmt.Sprintf("its schema %q is unknown", m.SchemaVersion)}
 	}
 	if m.GoalID != f.goal {
 		return Snapshot{}, &TamperedError{File: filepath.Base(path), Detail: "it belongs to another goal"}
@@ -161,7 +157,7 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 		return now, ErrStale
 	}
 	if now.Manifest != nil && now.Manifest.MigrationID != m.MigrationID {
-		if err := write(filepath.Join(f.dir, "closed", now.Manifest.MigrationID+".json"), now.Manifest); err != nil {
+		if err := manifestFormat.write(filepath.Join(f.dir, "closed", now.Manifest.MigrationID+".json"), now.Manifest); err != nil {
 			return now, err
 		}
 	}
@@ -175,7 +171,7 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 	}
 	before := m.Lead
 	m.Lead = before.recorded()
-	if err := write(filepath.Join(f.dir, "manifest.json"), m); err != nil {
+	if err := manifestFormat.write(filepath.Join(f.dir, "manifest.json"), m); err != nil {
 		m.Lead = before // a step that is not on record must reach no server
 		return now, err
 	}
@@ -204,7 +200,7 @@ type Left struct {
 // LoadHost reads host.json; a Goal that was never migrated has an empty one.
 func (f *Folder) LoadHost() (Host, error) {
 	var h Host
-	_, err := openSealed(filepath.Join(f.dir, "host.json"), &h)
+	err := hostFormat.read(filepath.Join(f.dir, "host.json"), &h)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Host{SchemaVersion: hostSchema}, nil
 	}
@@ -213,7 +209,8 @@ func (f *Folder) LoadHost() (Host, error) {
 
 // SaveHost replaces host.json when it changes.
 func (f *Folder) SaveHost(h Host) error {
-	return write(filepath.Join(f.dir, "host.json"), h)
+	h.SchemaVersion = hostSchema
+	return hostFormat.write(filepath.Join(f.dir, "host.json"), h)
 }
 
 // WriteTranslation stores the list of old revisions; writing the same list again changes nothing.
@@ -233,10 +230,10 @@ func (f *Folder) WriteTranslation(migration string, list []byte) error {
 // one that is not as it was written.
 func (f *Folder) Verify() (documents int, err error) {
 	readers := map[string]func(path string) error{
-		"host.json":   func(path string) error { _, err := openSealed(path, new(Host)); return err },
+		"host.json":   func(path string) error { return hostFormat.read(path, new(Host)) },
 		"seen.json":   func(string) error { _, err := f.Seen(); return err },
 		"grants.json": func(string) error { _, _, err := f.LoadGrants(); return err },
-		"closed":      func(path string) error { _, err := openSealed(path, new(Manifest)); return err },
+		"closed":      func(path string) error { return manifestFormat.read(path, new(Manifest)) },
 		"outcomes":    func(path string) error { _, err := f.outcomeAt(path); return err },
 	}
 	var errs []error
@@ -290,7 +287,7 @@ func (f *Folder) Close(old Snapshot) error {
 	closed := *now.Manifest
 	closed.Phase, closed.Intent = PhaseAborted, nil
 	closed.SchemaVersion = closed.oldestSchema()
-	if err := write(filepath.Join(f.dir, "closed", closed.MigrationID+".json"), &closed); err != nil {
+	if err := manifestFormat.write(filepath.Join(f.dir, "closed", closed.MigrationID+".json"), &closed); err != nil {
 		return err
 	}
 	return atomicfile.Remove(filepath.Join(f.dir, "manifest.json"))

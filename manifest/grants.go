@@ -111,7 +111,7 @@ func (g Grants) check() error {
 // nobody anything and is refused (*TamperedError).
 func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 	var g Grants
-	digest, err := openSealed(f.grantsPath(), &g)
+	err := grantsFormat.read(f.grantsPath(), &g)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Grants{SchemaVersion: GrantsSchema, GoalID: f.goal}, authority.Digest{}, nil
 	}
@@ -121,16 +121,14 @@ func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 	tampered := func(format string, args ...any) (Grants, authority.Digest, error) {
 		return Grants{}, authority.Digest{}, &TamperedError{File: filepath.Base(f.grantsPath()), Detail: fmt.Sprintf(format, args...)}
 	}
-	if g.SchemaVersion != GrantsSchema {
-		return tampered("its schema %q is unknown", g.SchemaVersion)
-	}
 	if g.GoalID != f.goal {
 		return tampered("it belongs to another goal")
 	}
 	if err := g.check(); err != nil {
 		return tampered("%v", err)
 	}
-	return g, digest, nil
+	digest, err := DigestOf(g)
+	return g, digest, err
 }
 
 // SaveGrants replaces the grants that were read with digest old, durably, and returns the
@@ -147,7 +145,7 @@ func (f *Folder) SaveGrants(old authority.Digest, g Grants) (authority.Digest, e
 	if err := g.check(); err != nil {
 		return now, err
 	}
-	if err := write(f.grantsPath(), g); err != nil {
+	if err := grantsFormat.write(f.grantsPath(), g); err != nil {
 		return now, err
 	}
 	_, digest, err := f.LoadGrants()

@@ -80,7 +80,7 @@ func TestGrantsThatCannotBeAreRefused(t *testing.T) {
 			f, g := folder(t), granted("os:a", "os:b")
 			spoil(&g)
 			path := filepath.Join(f.Dir(), "grants.json")
-			if err := write(path, g); err != nil { // sealed as if it were right
+			if err := grantsFormat.write(path, g); err != nil { // sealed as if it were right
 				t.Fatal(err)
 			}
 			before, err := os.ReadFile(path)
@@ -128,7 +128,7 @@ func TestOutcomesThatCannotBeAreRefused(t *testing.T) {
 			f, o := folder(t), good
 			spoil(&o)
 			path := f.outcomePath(command)
-			if err := write(path, o); err != nil {
+			if err := outcomeFormat.write(path, o); err != nil {
 				t.Fatal(err)
 			}
 			before, err := os.ReadFile(path)

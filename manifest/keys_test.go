@@ -39,11 +39,11 @@ func TestEveryStoredKeyBelongsToAVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, document := range []any{&Manifest{}, &Outcome{}, &Grants{}, &Host{}, &seenDocument{}} {
-		newest := schemaOf(document)
+	for newest, document := range map[string]any{manifestFormat.Schema: &Manifest{}, outcomeFormat.Schema: &Outcome{},
+		grantsFormat.Schema: &Grants{}, hostFormat.Schema: &Host{}, seenFormat.Schema: &seenDocument{}} {
 		var versioned []string
 		for line := range strings.Lines(string(text)) {
-			if words := strings.Fields(line); words[0] == newest || newer(newest, words[0]) {
+			if words := strings.Fields(line); words[0] == newest || CheckFormat("", []byte(`{"schema_version":"`+newest+`"}`), words[0]) != nil {
 				versioned = append(versioned, words[1:]...)
 			}
 		}
@@ -57,7 +57,7 @@ func TestEveryStoredKeyBelongsToAVersion(t *testing.T) {
 func TestManifestHasTheOldestVersionThatHoldsItsKeys(t *testing.T) {
 	f := &Folder{dir: t.TempDir(), goal: "shop"}
 	m := &Manifest{SchemaVersion: SchemaVersion, GoalID: "shop", Phase: PhaseFrozen, Intent: &Intent{OldestFormats: true}}
-	if err := write(f.dir+"/manifest.json", m); err != nil { // as b1effc32 did
+	if err := manifestFormat.write(f.dir+"/manifest.json", m); err != nil { // as b1effc32 did
 		t.Fatal(err)
 	}
 	saved, err := f.Load()

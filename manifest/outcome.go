@@ -112,14 +112,11 @@ func (f *Folder) Outcome(c Command) (*Outcome, error) {
 // outcomeAt reads and proves the outcome that stands in a file.
 func (f *Folder) outcomeAt(path string) (*Outcome, error) {
 	var o Outcome
-	if _, err := openSealed(path, &o); err != nil {
+	if err := outcomeFormat.read(path, &o); err != nil {
 		return nil, err
 	}
 	tampered := func(format string, args ...any) (*Outcome, error) {
 		return nil, &TamperedError{File: filepath.Base(path), Detail: fmt.Sprintf(format, args...)}
-	}
-	if o.SchemaVersion != OutcomeSchema {
-		return tampered("its schema %q is unknown", o.SchemaVersion)
 	}
 	// The name of the file follows from whose outcome it is.
 	owner := Command{OperationID: o.OperationID, Principal: o.Principal, GoalID: o.GoalID}
@@ -142,7 +139,7 @@ func (f *Folder) StoreOutcome(c Command, o Outcome) error {
 	if err := o.check(); err != nil {
 		return fmt.Errorf("the outcome of operation %s cannot be stored: %w", c.OperationID, err)
 	}
-	return write(f.outcomePath(c), o)
+	return outcomeFormat.write(f.outcomePath(c), o)
 }
 
 func (f *Folder) outcomePath(c Command) string {
@@ -158,7 +155,7 @@ func (f *Folder) Outcomes() ([]Outcome, error) {
 	var all []Outcome
 	for _, name := range names {
 		var o Outcome
-		if _, err := openSealed(filepath.Join(f.dir, "outcomes", name), &o); err != nil {
+		if err := outcomeFormat.read(filepath.Join(f.dir, "outcomes", name), &o); err != nil {
 			return nil, err
 		}
 		all = append(all, o)

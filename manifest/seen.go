@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -75,14 +74,12 @@ type seenDocument struct {
 // Seen reads what was remembered last, the zero value for nothing.
 func (f *Folder) Seen() (Seen, error) {
 	var d seenDocument
-	_, err := openSealed(f.seen(), &d)
+	err := seenFormat.read(f.seen(), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return Seen{}, nil
 	case err != nil:
 		return Seen{}, err
-	case d.SchemaVersion != "" && d.SchemaVersion != seenSchema:
-		return Seen{}, &TamperedError{File: seenFile, Detail: fmt.Sprintf("its schema %q is unknown", d.SchemaVersion)}
 	}
 	return d.Seen, nil
 }
@@ -93,9 +90,6 @@ func (f *Folder) Remember(s Seen) error {
 	if err == nil && before.Covers(s) {
 		return nil
 	}
-	if _, newer := errors.AsType[*NewerError](err); newer {
-		return err
-	}
 	if _, err := os.Stat(f.dir); err != nil {
 		return err
 	}
@@ -103,7 +97,7 @@ func (f *Folder) Remember(s Seen) error {
 }
 
 // Forget keeps a commit whatever was seen before.
-func (f *Folder) Forget(s Seen) error { return write(f.seen(), seenDocument{seenSchema, s}) }
+func (f *Folder) Forget(s Seen) error { return seenFormat.write(f.seen(), seenDocument{seenSchema, s}) }
 
 // unsee drops what was seen in a store that a new migration is about to fill again. That happens where the Goal
 // was in legacy files meanwhile, of which nothing is remembered.

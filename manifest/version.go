@@ -1,12 +1,5 @@
 package manifest
 
-import (
-	"encoding/json"
-	"fmt"
-	"strconv"
-	"strings"
-)
-
 const (
 	hostSchema = "loopx_migrate_host_v1"
 	seenSchema = "loopx_migrate_seen_v1"
@@ -30,49 +23,12 @@ func (m *Manifest) oldestSchema() string {
 // earlier releases have the same rows without it.
 const TranslationSchema = "loopx_migrate_translation_v1"
 
-// NewerError refuses an intact document whose format is newer than this release reads.
-type NewerError struct {
-	File   string // base name
-	Schema string // its schema_version
-}
-
-// Error names the file and its format.
-func (e *NewerError) Error() string {
-	return fmt.Sprintf("%s was written by a newer release of loopx-migrate (format %s); use that release", e.File, e.Schema)
-}
-
-// checkVersion runs before strict decoding, which would take the fields of a later version for damage.
-func checkVersion(file string, body []byte, document any) error {
-	var header struct {
-		Schema string `json:"schema_version"`
-	}
-	if json.Unmarshal(body, &header) == nil && newer(header.Schema, schemaOf(document)) {
-		return &NewerError{File: file, Schema: header.Schema}
-	}
-	return nil
-}
-
-func schemaOf(document any) string {
-	switch document.(type) {
-	case *Manifest:
-		return schemaV2
-	case *Outcome:
-		return OutcomeSchema
-	case *Grants:
-		return GrantsSchema
-	case *Host:
-		return hostSchema
-	case *seenDocument:
-		return seenSchema
-	}
-	return ""
-}
-
-// newer reports whether found is a later version of the format known. Both are NAME_vNUMBER.
-func newer(found, known string) bool {
-	name := strings.TrimRight(known, "0123456789")
-	number, same := strings.CutPrefix(found, name)
-	theirs, errTheirs := strconv.Atoi(number)
-	ours, errOurs := strconv.Atoi(known[len(name):])
-	return same && errTheirs == nil && errOurs == nil && theirs > ours
-}
+// The formats of the documents in a Goal's folder.
+var (
+	manifestFormat = sealed(schemaV2, SchemaVersion)
+	outcomeFormat  = sealed(OutcomeSchema)
+	grantsFormat   = sealed(GrantsSchema)
+	// Earlier releases could store these two without a version.
+	hostFormat = sealed(hostSchema, "")
+	seenFormat = sealed(seenSchema, "")
+)

@@ -20,7 +20,7 @@ func TestNewerFormatsAreNotCalledTampered(t *testing.T) {
 		{f.seen(), "loopx_migrate_seen", func() error { _, err := f.Seen(); return err }},
 	} {
 		for schema, want := range map[string]bool{c.format + "_v3": true, c.format + "_v10": true, c.format + "_v1": false, "other_v2": false} {
-			if err := write(c.path, map[string]any{"schema_version": schema, "added_later": true}); err != nil {
+			if err := seenFormat.write(c.path, map[string]any{"schema_version": schema, "added_later": true}); err != nil {
 				t.Fatal(err)
 			}
 			err := c.read()
@@ -35,7 +35,7 @@ func TestNewerFormatsAreNotCalledTampered(t *testing.T) {
 
 func TestSeenWithoutAVersionIsRead(t *testing.T) {
 	f := &Folder{dir: t.TempDir()}
-	if err := write(f.seen(), map[string]any{"store_identity": "sqlite:1", "cursor": 236, "mark": "ab"}); err != nil {
+	if err := seenFormat.write(f.seen(), map[string]any{"store_identity": "sqlite:1", "cursor": 236, "mark": "ab"}); err != nil {
 		t.Fatal(err)
 	}
 	if seen, err := f.Seen(); err != nil || seen.Cursor != 236 || seen.Mark != "ab" {

@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
-	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
 // Refusal sorts any error of a command. Those this package and its readers make
@@ -39,7 +39,7 @@ func Where(err error) map[string]any {
 	if diverged, is := errors.AsType[*bootstrap.DivergedError](err); is {
 		where["store"], where["cursor"], where["detail"] = "candidate", diverged.Cursor.String(), diverged.Detail
 	}
-	if tampered, is := errors.AsType[*manifest.TamperedError](err); is {
+	if tampered, is := errors.AsType[*versioned.TamperedError](err); is {
 		where["file"], where["detail"] = tampered.File, tampered.Detail
 	}
 	if busy, is := errors.AsType[*lockfile.BusyError](err); is {

@@ -7,7 +7,7 @@ type layer struct{ pkg, mayImport, reason string }
 
 const (
 	// The floor: durable effects and locks, which know nothing of Goals.
-	base = "internal/system internal/faultio internal/atomicfile internal/lockfile "
+	base = "internal/versioned internal/system internal/faultio internal/atomicfile internal/lockfile "
 	// What a store speaks of.
 	nouns = "authority authority/canonical authority/head "
 	// What a Goal is made of before it has a store, and what its records mean.
@@ -22,6 +22,7 @@ var layers = []layer{
 	{"internal/system", "", "what operating systems do differently, for whoever needs it"},
 	{"internal/faultio", "internal/system", "every change passes it, so it can stand on nothing else"},
 	{"internal/atomicfile", "internal/system internal/faultio", "files, without a notion of what is in them"},
+	{"internal/versioned", nouns + "internal/system internal/atomicfile", "stored records, without a notion of what they mean"},
 	{"internal/lockfile", "internal/system internal/faultio internal/atomicfile", "locks, without a notion of what they guard"},
 	{"internal/fixture", nouns + "internal/system internal/faultio internal/atomicfile", "builds test histories from the nouns and from no store's code"},
 	{"internal/pgserver", "internal/system", "starts a server and knows no schema"},
@@ -97,7 +98,7 @@ var layers = []layer{
 	{"bench", "", "holds benchmarks alone, and they drive the built program"},
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
 	{"goals", nouns + "internal/transfer/record manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
-	{"view", nouns + "internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore", "puts results into words and tables: it is handed them, and opens nothing"},
+	{"view", nouns + "internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore", "puts results into words and tables: it is handed them, and opens nothing"},
 	{"answer", nouns + "internal/request internal/system internal/wording internal/screen manifest fence parity hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
 	{"scripts/...", "", "packs what the build made: it knows no package of the program"},
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},

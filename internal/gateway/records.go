@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
 // The files of a Goal that is shared through the service.
@@ -33,31 +34,32 @@ type header struct {
 	GoalID string `json:"goal_id"`
 }
 
-// readRecord fails with fs.ErrNotExist if there is none.
-func readRecord(place authority.Place, name, schema string, record any) error {
+// readRecord reads a record of the given version or of an older one. It fails with fs.ErrNotExist if there is none.
+func readRecord(place authority.Place, name, schema string, record any, older ...string) error {
 	path := recordPath(place, name)
 	text, err := system.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if err == nil {
+		err = versioned.Format{Schema: schema, Older: older}.Decode(name, text, record)
+	}
+	if _, newer := errors.AsType[*versioned.NewerError](err); newer {
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: "service_file_unusable", Sentence: err.Error()}
+	}
 	var found header
-	if err != nil || json.Unmarshal(text, &found) != nil || found != (header{schema, place.GoalID()}) || json.Unmarshal(text, record) != nil {
+	if err != nil || json.Unmarshal(text, &found) != nil || found.GoalID != place.GoalID() {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "service_file_unusable", Err: err,
-			Sentence: place.Rel(path) + " is unreadable, damaged or from a newer release"}
+			Sentence: place.Rel(path) + " is unreadable or damaged"}
 	}
 	return nil
 }
 
-func writeRecord(place authority.Place, name string, record any) error {
-	text, err := json.MarshalIndent(record, "", " ")
-	if err != nil {
-		return err
-	}
-	path := recordPath(place, name)
-	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Replace(path, 0o600, append(text, '\n'))
+// schema lets writeRecord take any record that embeds a header.
+func (h header) schema() string { return h.Schema }
+
+func writeRecord(place authority.Place, name string, record interface{ schema() string }) error {
+	return versioned.Format{Schema: record.schema()}.Write(recordPath(place, name), record)
 }
 
 // secretDir creates a directory for its owner alone. In a runtime root that others may write to,

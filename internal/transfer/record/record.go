@@ -5,9 +5,7 @@
 package record
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,15 +13,13 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-const (
-	schema   = "loopx_migrate_transfer_v1"
-	openName = "transfer.json"
-)
+const openName = "transfer.json"
+
+var format = versioned.Format{Schema: "loopx_migrate_transfer_v1", Encoding: versioned.Sealed}
 
 // The states of an open record. Each is saved before the effects that lead out of it.
 const (
@@ -107,11 +103,6 @@ func (r *Record) Refusal() error {
 	return hold.Refuse(hold.KindUnproved, "step_unfinished", "%s that operation %s began did not finish", r.Called(), r.OperationID)
 }
 
-type envelope struct {
-	Body   json.RawMessage  `json:"body"`
-	SHA256 authority.Digest `json:"sha256"`
-}
-
 // Open reads the open record of a Goal. It returns nil if there is none.
 func Open(folder *manifest.Folder) (*Record, error) {
 	return read(filepath.Join(folder.Dir(), openName))
@@ -145,37 +136,18 @@ func matching(dir, pattern string) (records []*Record) {
 }
 
 func read(path string) (*Record, error) {
-	text, err := system.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	var r Record
+	if err := format.Read(path, &r); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
-	}
-	var sealed envelope
-	var r Record
-	name := filepath.Base(path)
-	if json.Unmarshal(text, &sealed) != nil || authority.DigestOf(sealed.Body) != sealed.SHA256 {
-		return nil, &manifest.TamperedError{File: name, Detail: "its digest differs"}
-	}
-	if err := manifest.CheckFormat(name, sealed.Body, schema); err != nil {
-		return nil, err
-	}
-	if json.Unmarshal(sealed.Body, &r) != nil || r.SchemaVersion != schema {
-		return nil, &manifest.TamperedError{File: name, Detail: fmt.Sprintf("it is not a %s", schema)}
 	}
 	return &r, nil
 }
 
 func (r Record) write(path, state string) error {
-	r.SchemaVersion, r.State = schema, state
-	body, err := manifest.Encode(r)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Replace(path, 0o600, fmt.Appendf(nil, "{\"body\":%s,\"sha256\":\"%s\"}\n", body, authority.DigestOf(body)))
+	r.SchemaVersion, r.State = format.Schema, state
+	return format.Write(path, r)
 }
 
 // Save makes the record the open one, in a new state. After an error the state on disk is unknown.
@@ -195,5 +167,5 @@ func (r *Record) Close(folder *manifest.Folder, state string) error {
 		return err
 	}
 	r.State = state
-	return atomicfile.Remove(filepath.Join(folder.Dir(), openName))
+	return format.Remove(filepath.Join(folder.Dir(), openName))
 }
