@@ -76,7 +76,8 @@ func replace(path string, perm fs.FileMode, fill func(*faultio.File) error) erro
 }
 
 // Create puts data at path, where nothing may be: fs.ErrExist otherwise, with what
-// is there untouched. Of several processes exactly one succeeds.
+// is there untouched. Of several processes exactly one succeeds, unless the file system has
+// neither hard links nor an exclusive rename.
 func Create(path string, perm fs.FileMode, data []byte) error {
 	temp, err := writeTemp(path, perm, func(file *faultio.File) error {
 		_, err := file.Write(data)
@@ -85,13 +86,14 @@ func Create(path string, perm fs.FileMode, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}
-	if err := faultio.Link(temp, path); err != nil {
-		return fmt.Errorf("create %s: %w", path, errors.Join(err, discard(temp)))
+	switch err = faultio.Link(temp, path); {
+	case system.Unsupported(err):
+		err = faultio.RenameNoReplace(temp, path)
+	case err == nil && faultio.Remove(temp) != nil:
+		_ = discard(temp) // the file is in place, and its second name is only a leftover
 	}
-	if err := faultio.Remove(temp); err != nil {
-		// The second name is only litter, but the caller was promised that none is
-		// left after an error: once more, then say both.
-		return fmt.Errorf("create %s: %w: %w", path, ErrUnsettled, errors.Join(err, discard(temp)))
+	if err != nil {
+		return fmt.Errorf("create %s: %w", path, errors.Join(err, discard(temp)))
 	}
 	return settle("create", path)
 }
@@ -139,7 +141,8 @@ func Remove(path string) error {
 }
 
 // Move renames a file or directory within one file system and syncs both
-// directories. It never overwrites: when to is there it fails with fs.ErrExist.
+// directories. It never overwrites: when to is there it fails with fs.ErrExist (see
+// system.RenameNoReplace for concurrent creators).
 func Move(from, to string) error {
 	if err := faultio.RenameNoReplace(from, to); err != nil {
 		return fmt.Errorf("move: %w", err)

@@ -120,6 +120,10 @@ func TestEveryEffectFailing(t *testing.T) {
 		status, _ := run(t, name, dir, fmt.Sprintf("error:%d:ENOSPC", n))
 		changed := wholeState(t, name, o, dir)
 		switch {
+		case strings.Fields(o.effects)[n-1] == "remove":
+			if status.ExitStatus() != 0 || !changed {
+				t.Errorf("a failed clean-up failed the operation: status %d", status.ExitStatus())
+			}
 		case status.ExitStatus() == statusFailed && name != "mkdirall":
 			if changed {
 				t.Error("an error that promises no change came after one")

@@ -21,14 +21,14 @@ func ReplaceLike(path string, old fs.FileInfo, data []byte) error {
 		mode := old.Mode().Perm()
 		was, known := system.Of(old)
 		if is, _ := system.Of(made); known && (is.UID != was.UID || is.GID != was.GID) {
-			if err := os.Lchown(file.Name(), was.UID, was.GID); errors.Is(err, fs.ErrPermission) {
+			if err := os.Lchown(file.Name(), was.UID, was.GID); errors.Is(err, fs.ErrPermission) || system.Unsupported(err) {
 				mode |= made.Mode().Perm()
 			} else if err != nil {
 				return err
 			}
 		}
 		if known && mode != made.Mode().Perm() {
-			if err := file.Chmod(mode); err != nil {
+			if err := file.Chmod(mode); err != nil && !system.Unsupported(err) {
 				return err
 			}
 		}

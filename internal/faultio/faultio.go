@@ -62,8 +62,7 @@ func Rename(from, to string) error {
 	return perform(opRename, from+" -> "+to, func() error { return system.Rename(from, to) })
 }
 
-// RenameNoReplace renames in one step and fails with fs.ErrExist when to is
-// there. A file system that cannot promise this fails with EINVAL.
+// RenameNoReplace is system.RenameNoReplace: it fails with fs.ErrExist when to is there.
 func RenameNoReplace(from, to string) error {
 	return perform(opRename, from+" -> "+to, func() error { return system.RenameNoReplace(from, to) })
 }

@@ -65,7 +65,10 @@ func inherit(file *os.File) error {
 	if mode == made.Mode() {
 		return nil
 	}
-	return file.Chmod(mode &^ fs.ModeDir)
+	if err := file.Chmod(mode &^ fs.ModeDir); !system.Unsupported(err) {
+		return err
+	}
+	return nil // the mount decides who has access
 }
 
 // hand gives the file to the folder's owner and group where that is called for and
@@ -83,6 +86,9 @@ func hand(file *os.File, mine, theirs system.File, folder fs.FileMode) (inGroup 
 	err = file.Chown(uid, gid)
 	if errors.Is(err, fs.ErrPermission) && uid < 0 {
 		return false, nil // not a member of that group: then the group gets no access by it
+	}
+	if errors.Is(err, errors.ErrUnsupported) {
+		return false, nil // the file system has no owners
 	}
 	return err == nil, err
 }

@@ -44,6 +44,11 @@ func InUse(err error) bool {
 		errors.Is(err, windows.ERROR_DELETE_PENDING)
 }
 
+// Unsupported reports whether an error is one by which file systems say that they lack an operation.
+func Unsupported(err error) bool {
+	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, windows.ERROR_INVALID_FUNCTION)
+}
+
 // DiskFull reports whether an operation failed for lack of space or quota.
 func DiskFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL) ||

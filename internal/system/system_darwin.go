@@ -13,13 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RenameNoReplace renames in one step and fails with fs.ErrExist when to is there. A file
-// system that cannot promise this fails with ENOTSUP.
-func RenameNoReplace(from, to string) error {
-	if err := unix.RenamexNp(from, to, unix.RENAME_EXCL); err != nil {
-		return &os.LinkError{Op: "renamex_np", Old: from, New: to, Err: err}
-	}
-	return nil
+func renameExclusive(from, to string) error {
+	return unix.RenamexNp(from, to, unix.RENAME_EXCL)
 }
 
 // Born tells a file from every copy of it: its inode, and when that was made, in nanoseconds

@@ -15,13 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RenameNoReplace renames in one step and fails with fs.ErrExist when to is there. A file
-// system that cannot promise this fails with EINVAL.
-func RenameNoReplace(from, to string) error {
-	if err := unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE); err != nil {
-		return &os.LinkError{Op: "renameat2", Old: from, New: to, Err: err}
-	}
-	return nil
+func renameExclusive(from, to string) error {
+	return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE)
 }
 
 // Born tells a file from every copy of it: its inode, and when that was made, in nanoseconds

@@ -28,6 +28,32 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 // Rename is os.Rename.
 func Rename(from, to string) error { return os.Rename(from, to) }
 
+// RenameNoReplace renames in one step and fails with fs.ErrExist when to is there. Where the file system
+// has no exclusive rename (NFS, 9p, ZFS before 2.2, many FUSE mounts), it checks and then renames, so only
+// a lock excludes a concurrent creator of to. A link and an unlink would exclude it, but a crash between
+// them would leave a store under two names.
+func RenameNoReplace(from, to string) error {
+	err := renameExclusive(from, to)
+	if Unsupported(err) {
+		switch _, err = os.Lstat(to); {
+		case err == nil:
+			err = unix.EEXIST
+		case errors.Is(err, fs.ErrNotExist):
+			return os.Rename(from, to)
+		}
+	}
+	if err != nil {
+		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
+	}
+	return nil
+}
+
+// Unsupported reports whether an error is one by which file systems say that they lack an operation. FAT
+// answers EPERM to link and chmod, and so do container sandboxes to system calls that they do not know.
+func Unsupported(err error) bool {
+	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EPERM)
+}
+
 // Remove is os.Remove.
 func Remove(path string) error { return os.Remove(path) }
 
@@ -73,13 +99,17 @@ func Identify(_ string, info fs.FileInfo) File {
 	return file
 }
 
-// SyncDir makes the names in a directory durable.
+// SyncDir makes the names in a directory durable. Like PostgreSQL, it accepts a file system that cannot
+// flush directories at all, as some SMB and FUSE mounts cannot.
 func SyncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Sync(), dir.Close())
+	if err = dir.Sync(); errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		err = nil
+	}
+	return errors.Join(err, dir.Close())
 }
 
 // Alive reports whether there is a process of that number.
