@@ -140,7 +140,7 @@ var libraries = []library{
 	{"github.com/rogpeppe/go-internal", "ladder", "runs the scripts of claims, as go test runs those of the command line"},
 	{"github.com/google/uuid", "...", "LoopX's names of temporary files, locks and migrations hold UUIDs"},
 	{"github.com/moby/sys/user", "manifest", "who a user id is says /etc/passwd; os/user without cgo believes $USER"},
-	{"golang.org/x/sys", "internal/system internal/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
+	{"golang.org/x/sys", "internal/system/... internal/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
 	{"pgregory.net/rapid", "store/storetest internal/fixture", "the suite that stores are tested with draws histories"},
 	{"github.com/go-json-experiment/json", "internal/nokvtest", "the NoKV of the tests reads requests of megabytes"},
 	{"golang.org/x/text", "internal/backup", "names that some file systems take for the same"},
