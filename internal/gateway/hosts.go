@@ -73,6 +73,17 @@ func LoadHosts(place authority.Place) (h Hosts, err error) {
 	return h, err
 }
 
+// JoinedHosts names the hosts that have joined a Goal and still have access.
+func JoinedHosts(place authority.Place) (names []string, err error) {
+	hosts, err := LoadHosts(place)
+	for _, host := range hosts.Hosts {
+		if host.State(time.Now()) == StateJoined {
+			names = append(names, host.Name)
+		}
+	}
+	return names, err
+}
+
 // UpdateHosts changes the hosts under a lock, and saves them unless change fails.
 func UpdateHosts(ctx context.Context, place authority.Place, wait time.Duration, change func(*Hosts) error) (err error) {
 	path := recordPath(place, hostsName)

@@ -85,6 +85,19 @@ func PendingLink(place authority.Place) (l Link) {
 // EndJoin removes the pending link.
 func EndJoin(place authority.Place) error { return atomicfile.Remove(recordPath(place, pendingName)) }
 
+// joinedRecords are the files that only a joined host has.
+var joinedRecords = []string{linkName, pendingName, agentsName}
+
+// RemoveLink removes a joined host's token and what it has recorded of its service. It leaves the selector.
+func RemoveLink(place authority.Place) error {
+	for _, name := range joinedRecords {
+		if err := atomicfile.Remove(recordPath(place, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
 // LinkPath is the file that holds a joined host's token.
 func LinkPath(place authority.Place) string { return recordPath(place, linkName) }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -90,4 +91,35 @@ func Trail(place authority.Place) (events []Event, err error) {
 		}
 	}
 	return events, nil
+}
+
+// servedCommits returns the commits of the trail that were not refused afterwards, by cursor. A
+// cursor that recurs belongs to a later history, which replaces the earlier one from there on.
+func servedCommits(place authority.Place) (commits []Event, err error) {
+	events, err := Trail(place)
+	for _, e := range events {
+		last := len(commits) - 1
+		switch {
+		case e.Event == "commit":
+			for last >= 0 && commits[last].Cursor >= e.Cursor {
+				last--
+			}
+			commits = append(commits[:last+1], e)
+		case e.Event == "refused" && last >= 0 && e.Host == commits[last].Host && e.OperationID == commits[last].OperationID &&
+			e.Reason != authority.ReasonOutcomeUnknown:
+			commits = commits[:last]
+		}
+	}
+	return commits, err
+}
+
+// CommittedAfter names the hosts whose commits after a cursor are in the trail.
+func CommittedAfter(place authority.Place, cursor authority.Cursor) (hosts []string, err error) {
+	commits, err := servedCommits(place)
+	for _, e := range commits {
+		if e.Cursor > cursor && !slices.Contains(hosts, e.Host) {
+			hosts = append(hosts, e.Host)
+		}
+	}
+	return hosts, err
 }
