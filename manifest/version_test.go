@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 )
@@ -20,6 +21,7 @@ func TestNewerFormatsAreNotCalledTampered(t *testing.T) {
 		{f.seen(), "loopx_migrate_seen", func() error { _, err := f.Seen(); return err }},
 	} {
 		for schema, want := range map[string]bool{c.format + "_v3": true, c.format + "_v10": true, c.format + "_v1": false, "other_v2": false} {
+			_ = os.Remove(c.path) // a newer document is never replaced
 			if err := seenFormat.write(c.path, map[string]any{"schema_version": schema, "added_later": true}); err != nil {
 				t.Fatal(err)
 			}

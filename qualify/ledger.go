@@ -1,7 +1,6 @@
 package qualify
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -150,14 +150,12 @@ func Named(path, root string, here evidence.Environment) (*hold.Qualified, error
 
 // save writes the ledger and its page.
 func (l *Ledger) save(dir string) error {
-	text, err := json.MarshalIndent(l, "", "  ")
-	if err != nil {
-		return err
-	}
 	page, err := l.page()
 	if err != nil {
 		return err
 	}
-	return errors.Join(atomicfile.Replace(filepath.Join(dir, ledgerName), 0o600, append(text, '\n')),
-		atomicfile.Replace(filepath.Join(dir, PageName), 0o600, page))
+	if err := (versioned.Format{Schema: Schema}).Write(filepath.Join(dir, ledgerName), l); err != nil {
+		return err
+	}
+	return atomicfile.Replace(filepath.Join(dir, PageName), 0o600, page)
 }

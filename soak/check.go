@@ -2,7 +2,6 @@ package soak
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -84,16 +84,16 @@ func holds(list authority.Canonical, digest string) bool {
 // copies is how many failed events keep a copy of the store: what is lost fails each event that follows.
 const copies = 3
 
+// failureFormat is that of found.json, which only people read.
+var failureFormat = versioned.Format{Schema: "loopx_migrate_soak_failure_v1"}
+
 // keep leaves what a failed event needs to be understood: what was found, and the store's files as
 // they are. It returns the folder's name.
 func (r *Runner) keep(o Occurrence, c Check, cause error) (string, error) {
 	name := fmt.Sprintf("failed-day-%d-%s", o.Day, o.Name)
 	dir := filepath.Join(r.Dir, name)
-	text, err := json.MarshalIndent(map[string]any{"event": o.Name, "day": o.Day, "error": cause.Error(), "check": c}, "", "  ")
-	if err != nil {
-		return "", err
-	}
-	if err := errors.Join(atomicfile.MkdirAll(dir, 0o700), atomicfile.Replace(filepath.Join(dir, "found.json"), 0o600, text)); err != nil {
+	found := map[string]any{"schema_version": failureFormat.Schema, "event": o.Name, "day": o.Day, "error": cause.Error(), "check": c}
+	if err := failureFormat.Write(filepath.Join(dir, "found.json"), found); err != nil {
 		return "", err
 	}
 	if r.Plan.Server != "" || r.account.failures() >= copies {

@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
@@ -18,7 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -53,11 +51,7 @@ func (a *agent) guarded(g goal, request string, limit time.Duration) child.Progr
 	}
 	g.Started = func(pid int) func() {
 		c := command{stateVersion, pid, g.key, request, limit, time.Now()}
-		text, err := json.Marshal(c)
-		if err == nil {
-			err = atomicfile.Replace(a.noteOf(c), 0o600, text)
-		}
-		if err != nil {
+		if err := writeState(a.noteOf(c), c); err != nil {
 			a.Log.Error("the state folder cannot be written", "error", err)
 		}
 		ctx, stop := context.WithCancel(context.Background())
@@ -114,8 +108,7 @@ func (a *agent) orphans() (all []command) {
 	names, _ := fs.Glob(os.DirFS(a.Folder), "command-*.json") // it fails for a malformed pattern alone
 	for _, name := range names {
 		var c command
-		text, err := system.ReadFile(filepath.Join(a.Folder, name))
-		if err == nil && decode(name, text, &c) == nil && c.PID > 0 {
+		if readState(filepath.Join(a.Folder, name), &c) == nil && c.PID > 0 {
 			all = append(all, c)
 		}
 	}

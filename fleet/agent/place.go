@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -111,11 +110,7 @@ func (v *voice) turn(ctx context.Context) error {
 		return err
 	}
 	path, now := filepath.Join(v.folder, "turn.json"), place{}
-	text, err := system.ReadFile(path)
-	if err == nil {
-		err = decode(path, text, &now)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := readState(path, &now); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return folderBroken(err)
 	}
 	if now.Host != "" && now.Host != v.host {
@@ -141,11 +136,7 @@ func (v *voice) turn(ctx context.Context) error {
 
 func (p place) keep(path string) error {
 	p.Version = stateVersion
-	text, err := json.Marshal(p)
-	if err == nil {
-		err = atomicfile.Replace(path, 0o600, text)
-	}
-	return folderBroken(err)
+	return folderBroken(writeState(path, p))
 }
 
 // folderBroken ends an agent: without its state folder it cannot tell what it began.

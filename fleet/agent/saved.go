@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
-	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
 // saved is what a host keeps of a request in a file, so that it can finish what it began while the
@@ -57,16 +56,18 @@ type saved struct {
 // stateVersion is that of the files in the state folder. Those without one have the same format.
 const stateVersion = 1
 
-// decode reads a file of the state folder, unless a newer release wrote it.
-func decode(path string, text []byte, into any) error {
-	var head struct {
-		Version int `json:"version"`
+var stateFormat = versioned.Format{Schema: "loopx_fleet_state_v1", Older: []string{""}, Numbered: true}
+
+// readState reads a file of the state folder, unless a newer release wrote it.
+func readState(path string, into any) error { return refuseNewer(stateFormat.Read(path, into)) }
+
+func writeState(path string, record any) error { return refuseNewer(stateFormat.Write(path, record)) }
+
+func refuseNewer(err error) error {
+	if newer, is := errors.AsType[*versioned.NewerError](err); is {
+		return hold.Refuse(hold.KindRefused, "agent_state_newer", "%s in the state folder has the newer format %s; upgrade loopx-fleet", newer.File, newer.Schema)
 	}
-	if json.Unmarshal(text, &head) == nil && head.Version > stateVersion {
-		return hold.Refuse(hold.KindRefused, "agent_state_newer", "%s in the state folder has version %d, and this release reads up to %d; upgrade loopx-fleet",
-			filepath.Base(path), head.Version, stateVersion)
-	}
-	return json.Unmarshal(text, into)
+	return err
 }
 
 // begun reports whether a line was saved whose outcome is not known.
@@ -96,12 +97,8 @@ func (s shelf) load(item fleet.Item) (*saved, error) {
 }
 
 func (s shelf) read(path string) (*saved, error) {
-	text, err := system.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
 	var found saved
-	if err := decode(path, text, &found); err != nil {
+	if err := readState(path, &found); err != nil {
 		return nil, fmt.Errorf("reading %s: %w", filepath.Base(path), err)
 	}
 	if s.path(found.Request) != path {
@@ -113,11 +110,7 @@ func (s shelf) read(path string) (*saved, error) {
 // keep makes it durable.
 func (s shelf) keep(one *saved) error {
 	one.Version = stateVersion
-	text, err := json.Marshal(one)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Replace(s.path(one.Request), 0o600, text)
+	return writeState(s.path(one.Request), one)
 }
 
 // shelved is how long a file stays that nobody needs: a database that was restored from a backup may ask for its

@@ -156,7 +156,7 @@ func (f Format) CheckReplaceable(path string) error {
 func (f Format) Encode(record any) (text []byte, err error) {
 	switch f.Encoding {
 	case Indented:
-		text, err = json.MarshalIndent(record, "", " ")
+		text, err = json.MarshalIndent(record, "", "  ")
 	case Canonical:
 		text, err = CanonicalJSON(record)
 	case Sealed:

@@ -33,7 +33,7 @@ func stored(t *testing.T, text string) string {
 
 func TestEncodings(t *testing.T) {
 	for encoding, want := range map[versioned.Encoding]string{
-		versioned.Indented:  "{\n \"schema_version\": \"thing_v2\",\n \"name\": \"shop\"\n}\n",
+		versioned.Indented:  "{\n  \"schema_version\": \"thing_v2\",\n  \"name\": \"shop\"\n}\n",
 		versioned.Canonical: `{"name":"shop","schema_version":"thing_v2"}` + "\n",
 		versioned.Sealed:    sealed(`{"name":"shop","schema_version":"thing_v2"}`),
 	} {
