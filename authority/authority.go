@@ -26,7 +26,7 @@ const (
 
 // Called is what people call a store of this kind, in the middle of a sentence.
 func (k Kind) Called() string {
-	names := map[Kind]string{KindLegacy: "the legacy files", KindFile: "the journal", KindSQLite: "SQLite", KindPostgreSQL: "PostgreSQL", KindNoKV: "NoKV"}
+	names := map[Kind]string{KindLegacy: "the Markdown files", KindFile: "the journal", KindSQLite: "SQLite", KindPostgreSQL: "PostgreSQL", KindNoKV: "NoKV"}
 	if name, known := names[k]; known {
 		return name
 	}

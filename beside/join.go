@@ -51,7 +51,7 @@ func (a *adoption) join(ctx context.Context) error {
 	for _, ref := range unused {
 		a.effect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.f.Place.Rel(a.f.Folder.Quarantine(joinQuarantine)))
 	}
-	const effect = "this host's selector names the server; what its legacy files say of the goal counts no more"
+	const effect = "this host's selector names the server; what its Markdown files say of the goal counts no more"
 	// Earlier releases always raised the hold, and the commands that they printed keep their digest.
 	if a.hasLegacyWork() || slices.ContainsFunc(a.r.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
 		a.found(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+seen.LeadName+"; this host uses it, and can never move it", effect)

@@ -132,8 +132,8 @@ func (a *adoption) name(c reconcile.Copy) string {
 // abandon raises the hold for a copy with commits that the chosen one lacks.
 func (a *adoption) abandon(c reconcile.Copy) {
 	if c.Unfenced {
-		a.found(hold.OtherCommits, string(c.Ref.Kind), "the legacy files accept writes and keep no history: "+
-			"whatever was written to them since the restore is not in "+a.name(a.chosen), "fence the legacy files; copy out any new Todos first")
+		a.found(hold.OtherCommits, string(c.Ref.Kind), "the Markdown files accept writes and keep no history: "+
+			"whatever was written to them since the restore is not in "+a.name(a.chosen), "fence the Markdown files; copy out any new Todos first")
 		return
 	}
 	shared := c.Shared(a.chosen.History)

@@ -15,7 +15,7 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 	if a.chosen.Unfenced { // no row follows from files that writers can change
 		for _, c := range damaged {
 			if c.Ref.Tenant != "" || reconcile.InPlace(a.f.Goal(), c.Ref) {
-				a.found(storeDamaged, string(c.Ref.Kind), a.name(c)+" is damaged, and may have commits that the legacy files lack", "stop using the damaged store")
+				a.found(storeDamaged, string(c.Ref.Kind), a.name(c)+" is damaged, and may have commits that the Markdown files lack", "stop using the damaged store")
 			}
 		}
 		return nil

@@ -86,7 +86,7 @@ func lookInto(ctx context.Context, f *Flow, r Request) (headChange, error) {
 	case v.Blocked:
 		return headChange{}, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail)
 	case !f.InStore(now):
-		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the legacy files are the authority, and hold no such head")
+		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Markdown files are the authority, and hold no such head")
 	}
 	ref := f.Goal().Live(now.Authority(), side.AccessUntouched)
 	found, err := f.Goal().Prove(ctx, ref, nil, authority.Bookmark{})

@@ -170,7 +170,7 @@ func (a asked) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]h
 func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 	if a.r.Command == CommandImport {
 		return p, hold.Refuse(hold.KindRefused, "source_not_frozen",
-			"legacy files have no history to follow while they are live: freeze them first")
+			"Markdown files have no history to follow while they are live: freeze them first")
 	}
 	live, err := a.f.Goal().AdmitFiles()
 	if err != nil {

@@ -72,7 +72,7 @@ func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error
 
 func notFound() error {
 	return hold.Refuse(hold.KindRefused, "goal_not_found",
-		"nothing of a goal with this id is below the runtime root; the state file of one in the legacy files is named by --registry or --state-file")
+		"nothing of a goal with this id is below the runtime root; the state file of one in the Markdown files is named by --registry or --state-file")
 }
 
 // locate says where the Goal stands now.

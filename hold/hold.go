@@ -67,7 +67,7 @@ func Gone(to authority.Kind) string {
 	case "":
 		return ""
 	case authority.KindLegacy:
-		return "it went to the legacy files of the host that owns it"
+		return "it went to the Markdown files of the host that owns it"
 	}
 	return "it went to the " + string(to) + " store of the host that owns it"
 }

@@ -80,7 +80,7 @@ func (l limits) load(place authority.Place, stateFile string, logs map[string]st
 }
 
 // ErrMoving: the files changed while they were read.
-var ErrMoving = errors.New("the legacy files are being written")
+var ErrMoving = errors.New("the Markdown files are being written")
 
 func (l limits) loadOnce(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
 	f := Files{Goal: place.GoalID()}

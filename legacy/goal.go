@@ -161,7 +161,7 @@ type HoldError struct{ Holds []Finding }
 // Error names the first reason.
 func (e *HoldError) Error() string {
 	f := e.Holds[0]
-	text := "legacy files cannot be carried over: " + f.Code
+	text := "Markdown files cannot be carried over: " + f.Code
 	if f.TodoID != "" {
 		text += " " + f.TodoID
 	}

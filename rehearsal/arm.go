@@ -70,7 +70,7 @@ func (r *run) lay(ctx context.Context) error {
 			a.role = control
 		case kind == authority.KindLegacy:
 			return hold.Refuse(hold.KindUsage, "arm_not_possible",
-				"a legacy arm needs a source that is legacy files; this goal's authority is %s", string(r.kind))
+				"a legacy arm needs a source that is Markdown files; this goal's authority is %s", string(r.kind))
 		case kind == authority.KindPostgreSQL && r.Server == nil:
 			return hold.Refuse(hold.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")

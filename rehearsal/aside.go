@@ -26,7 +26,7 @@ func asidePossible(source, kind authority.Kind) error {
 		return nil
 	}
 	return hold.Refuse(hold.KindUsage, "arm_not_possible",
-		"an arm of %s is a copy of a store's history, and this goal is in legacy files", string(kind))
+		"an arm of %s is a copy of a store's history, and this goal is in Markdown files", string(kind))
 }
 
 // holds refuses an arm whose store cannot hold the source's history, before anything is written there.

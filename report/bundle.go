@@ -201,13 +201,13 @@ func textsOfFiles(flow *cutover.Flow, goal *legacy.Goal) ([]string, error) {
 	if known := flow.Registration.StateFile; goal == nil && known != "" {
 		files, err := legacy.LoadUnlimited(flow.Place, known, flow.Registration.EventLogs)
 		if err != nil {
-			return nil, unreachable("privacy_scan_incomplete", "the legacy files cannot be read, so their texts cannot be looked for", err)
+			return nil, unreachable("privacy_scan_incomplete", "the Markdown files cannot be read, so their texts cannot be looked for", err)
 		}
 		goal = legacy.Inspect(files, flow.Clock())
 	}
 	if goal == nil || goal.Listing == nil {
 		return nil, hold.Refuse(hold.KindRefused, "privacy_scan_incomplete",
-			"neither a store nor legacy files of this goal can be read, so its texts cannot be looked for: nothing was written")
+			"neither a store nor Markdown files of this goal can be read, so its texts cannot be looked for: nothing was written")
 	}
 	var texts []string
 	for _, row := range goal.Listing.Rows {

@@ -118,7 +118,7 @@ func (s files) Close(_ context.Context, _ string, save func() error) error {
 	}
 	if live.Digest() != s.m.Kept.Files {
 		return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen",
-			"the legacy files changed while they were fenced: somebody writes without a lock")
+			"the Markdown files changed while they were fenced: somebody writes without a lock")
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (s files) oldestFormats() bool { return s.m.Intent != nil && s.m.Intent.Old
 func (s files) keep(writers fence.ColdImport) error {
 	live, err := FilesStill(s.g, s.m)
 	if found := hold.AsRefusal(err); err != nil && len(found.Holds) > 0 {
-		refusal := hold.Refuse(hold.KindUnproved, found.Reason, "the legacy files were written behind the frozen selector, "+
+		refusal := hold.Refuse(hold.KindUnproved, found.Reason, "the Markdown files were written behind the frozen selector, "+
 			"before the writer fence was in place, and now have %d hold(s)", len(found.Holds))
 		refusal.Holds = found.Holds
 		return refusal
@@ -165,7 +165,7 @@ func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) 
 		return nil, err
 	}
 	if err := atomicfile.Replace(path, 0o600, text); err != nil {
-		return nil, fmt.Errorf("keep the legacy files: %w", err)
+		return nil, fmt.Errorf("keep the Markdown files: %w", err)
 	}
 	return &manifest.Kept{Where: g.Place.Rel(path), SHA256: authority.DigestOf(text), Files: kept.Files.Digest(),
 		State: authority.DigestOf(kept.Files.State), Leases: len(kept.Files.Leases)}, nil
@@ -208,7 +208,7 @@ func (g *Goal) loadFiles(load func(authority.Place, string, map[string]string) (
 	live.LockHolder = hold.ForeignHolder(live.LockHolder)
 	if errors.Is(err, legacy.ErrMoving) {
 		return live, &hold.Refusal{Kind: hold.KindUnreachable, Reason: "source_busy",
-			Sentence: "the legacy files are being written", Err: err}
+			Sentence: "the Markdown files are being written", Err: err}
 	}
 	return live, err
 }
@@ -229,7 +229,7 @@ func FilesStill(g *Goal, m *manifest.Manifest) (legacy.Files, error) {
 	if holds = hold.Unaccepted(holds, m.Accepted, true); len(holds) == 0 {
 		return live, nil
 	}
-	refusal := hold.Refuse(hold.KindRefused, holds[0].Code, "the legacy files were changed since the preview, "+
+	refusal := hold.Refuse(hold.KindRefused, holds[0].Code, "the Markdown files were changed since the preview, "+
 		"and now have %d hold(s); nothing was fenced", len(holds))
 	refusal.Holds = holds
 	return live, refusal

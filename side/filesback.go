@@ -35,7 +35,7 @@ func (s files) wayBack(head authority.Canonical) (w wayBack, err error) {
 	kept, err := readKept(s.kept(), s.m.Kept.SHA256)
 	if err != nil {
 		return w, &hold.Refusal{Kind: hold.KindUnproved, Reason: "kept_files_damaged",
-			Sentence: "the copy of the legacy files is not what was kept at the freeze", Err: err}
+			Sentence: "the copy of the Markdown files is not what was kept at the freeze", Err: err}
 	}
 	if w.live, err = s.g.LoadFiles(); err != nil {
 		return w, err
@@ -43,7 +43,7 @@ func (s files) wayBack(head authority.Canonical) (w wayBack, err error) {
 	if FilesAreNewer(s.g, s.m, authority.DigestOf(head)) {
 		w.files = kept.Files // what the store is compared with; nothing is written
 		w.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
-			Detail: "the legacy files hold newer work, and the store is as it was imported; accepted, the files stay as they are"}}
+			Detail: "the Markdown files hold newer work, and the store is as it was imported; accepted, the files stay as they are"}}
 		return w, nil
 	}
 	w.live.FirstRules = s.firstRules()
@@ -242,7 +242,7 @@ func (s files) Enter(context.Context) error {
 	}
 	if live.Digest() != staged.Files.Digest() {
 		return hold.Refuse(hold.KindUnproved, "read_back_differs",
-			"the legacy files at their places are not those that were compared with the target")
+			"the Markdown files at their places are not those that were compared with the target")
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func (s files) tripped() ([]Trip, error) {
 	}
 	kept, err := readKept(s.kept(), s.m.Kept.SHA256)
 	if err != nil {
-		return []Trip{{Where: s.m.Kept.Where, Detail: "the copy of the legacy files is not what was kept"}}, nil //nolint:nilerr // named as a trip
+		return []Trip{{Where: s.m.Kept.Where, Detail: "the copy of the Markdown files is not what was kept"}}, nil //nolint:nilerr // named as a trip
 	}
 	if s.m.Promotion != nil || s.g.Registration.StateFile == "" {
 		return nil, nil

@@ -56,7 +56,7 @@ func writersStoppedFlag() cli.Flag {
 
 // handoffModeFlag says how agents hand work over in a store, where the files have a mode that no store takes.
 func handoffModeFlag() cli.Flag {
-	return &cli.StringFlag{Name: "handoff-mode", Usage: "for legacy files: how agents hand work over from then on `soft_claim|hard_lease`"}
+	return &cli.StringFlag{Name: "handoff-mode", Usage: "for Markdown files: how agents hand work over from then on `soft_claim|hard_lease`"}
 }
 
 func (e *env) rollbackCommand() *cli.Command {
@@ -107,5 +107,5 @@ func rehearsalFlags() []cli.Flag {
 
 // waitFlag is for the commands that may meet leases which cannot go with the Goal.
 func waitFlag() cli.Flag {
-	return &cli.DurationFlag{Name: "wait", Usage: "for legacy files: wait for leases to end, at most this `TIME`"}
+	return &cli.DurationFlag{Name: "wait", Usage: "for Markdown files: wait for leases to end, at most this `TIME`"}
 }

@@ -69,7 +69,7 @@ func (r record) retired() string {
 	case !looked || len(r.observed.Trips) > 0:
 		return ""
 	case r.Kept != nil: // LoopX goes on to write the legacy files, which show what the store holds
-		return "The copy that was kept of the legacy files was unchanged when this page was made."
+		return "The copy that was kept of the Markdown files was unchanged when this page was made."
 	}
 	return "Nobody had written to the retired store when this page was made."
 }

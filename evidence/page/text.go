@@ -87,7 +87,7 @@ func readableValue(from reflect.Value) reflect.Value {
 // storeName is what people call a kind of store. An arm of a rehearsal is named after its kind, and
 // otherwise by whoever made it.
 func storeName[T ~string](kind T) string {
-	names := map[authority.Kind]string{authority.KindLegacy: "legacy files", authority.KindFile: "file journal", authority.KindSQLite: "SQLite",
+	names := map[authority.Kind]string{authority.KindLegacy: "Markdown files", authority.KindFile: "file journal", authority.KindSQLite: "SQLite",
 		authority.KindPostgreSQL: "PostgreSQL", authority.KindNoKV: "NoKV", "all": "all stores", "source": "the original"}
 	if name, known := names[authority.Kind(kind)]; known {
 		return name

@@ -1,7 +1,7 @@
 package reason
 
 func init() {
-	register("Legacy files",
+	register("Markdown files",
 		hold("writers_not_stopped",
 			"No fence stops old LoopX releases, editors or scripts.",
 			"Stop them, then add `--writers-stopped`.").planFlags("--writers-stopped"),
@@ -92,7 +92,7 @@ func init() {
 			"A writer is between updating a lease and its Todo.",
 			"Wait. If that writer has ended, move the named file out of `task-leases`.").recheck(),
 		acceptable("legacy_read_only_in_loopx_2_1",
-			"LoopX 2.0 and later cannot write legacy files.",
+			"LoopX 2.0 and later cannot write Markdown files.",
 			"Accept if agents use 1.4.2 or earlier.").conditional().ofLoopX(),
 		acceptable("receipts_not_replayable",
 			"Receipts go to an archive that LoopX cannot replay until the next migration.",

@@ -42,7 +42,7 @@ func init() {
 			"A frozen source has no new commits to follow.",
 			"Run `import` without `--follow`."),
 		failure("source_not_frozen", 3,
-			"Live legacy files cannot be imported.",
+			"Live Markdown files cannot be imported.",
 			"`freeze` first, or use `cutover`."),
 		failure("source_busy", 7,
 			"The source changed during every attempt to read it.",

@@ -74,7 +74,7 @@ func init() {
 			"PostgreSQL cannot store a character, or index an id.",
 			"Choose another store."),
 		acceptable("todo_id_missing",
-			"A Todo has no id. Acceptable in legacy files only.",
+			"A Todo has no id. Acceptable in Markdown files only.",
 			"Accept to keep the id that LoopX derives."),
 		hold("todo_without_id todo_id_twice",
 			"A Todo has no unique id.",

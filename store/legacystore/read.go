@@ -70,7 +70,7 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 
 // CheckCommit refuses.
 func (s *Store) CheckCommit(context.Context, authority.CommitRequest) error {
-	return s.refusal("commit", authority.ClassUnavailable, authority.ReasonWriteUnavailable, "the legacy files take no commit", nil)
+	return s.refusal("commit", authority.ClassUnavailable, authority.ReasonWriteUnavailable, "the Markdown files take no commit", nil)
 }
 
 // View is the history as it was audited; the files of a store are read once.
