@@ -123,6 +123,8 @@ func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Res
 		return flow.Resume(ctx, r)
 	case cutover.CommandAdopt:
 		return beside.Adopt(ctx, flow, r)
+	case Prune:
+		return prune(ctx, flow, r)
 	case cutover.CommandGrant, cutover.CommandRevoke:
 		return flow.ChangeGrants(ctx, r)
 	case cutover.CommandUpgradeHead, cutover.CommandRebind:

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,14 +14,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Leftover is what one migration, restore or adoption has left in one folder of this tool.
 type Leftover struct {
-	Name  string    `json:"name"` // quarantine/mig-...
-	Bytes int64     `json:"bytes"`
+	Name  string    `json:"name"`  // quarantine/mig-...
+	Bytes int64     `json:"bytes"` // that removing it frees
 	Since time.Time `json:"since"`
 	What  string    `json:"what"`
 	// Needed says why it has to stay, and is empty when it can be removed.
@@ -93,7 +95,7 @@ func (s *survey) list(ctx context.Context, wanted func(name string) bool) (all [
 		}
 		for _, id := range ids {
 			l := Leftover{Name: folder + "/" + id, folder: folder, id: id, dir: filepath.Join(s.f.Folder.Dir(), folder, id), of: s.manifests[id]}
-			if !wanted(l.Name) || folder == frozen && (l.of == nil || l.of.Phase != manifest.PhasePromoted) {
+			if !wanted(l.Name) {
 				continue
 			}
 			if err := s.measure(&l); err != nil {
@@ -154,8 +156,10 @@ func (s *survey) rollbackNeeds() string {
 	return retired + "/" + s.current.MigrationID
 }
 
+// measure finds the files that removing a leftover deletes. Those in frozen are never among them: they have
+// prose and rows that no store has. Such a leftover stands only for the rollback, which can be given up.
 func (s *survey) measure(l *Leftover) error {
-	if _, err := os.Lstat(l.dir); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(l.dir); errors.Is(err, fs.ErrNotExist) || l.folder == frozen {
 		return nil
 	}
 	err := filepath.WalkDir(l.dir, func(path string, entry fs.DirEntry, err error) error {
@@ -182,15 +186,13 @@ func (s *survey) measure(l *Leftover) error {
 	return err
 }
 
-// covers is false for the user's own files that a restore, a rollback or project replaced. No store has their text.
+// covers is false for the user's own files that a restore replaced or a rollback wrote. No store has their prose.
 // The identity file of a staged journal stays too: the journal is read with it wherever it is moved.
 func (s *survey) covers(l *Leftover, path string) bool {
 	name, place := path[len(l.dir)+1:], s.f.Place
 	switch {
-	case path == s.stagedIdentity(l):
+	case path == s.stagedIdentity(l), name == filepath.Join("return", "files.json"):
 		return false
-	case l.folder == frozen:
-		return name == "files.json"
 	case strings.HasPrefix(l.id, restorePrefix):
 		return strings.HasPrefix(name, filepath.Base(place.Database())) || name == filepath.Base(place.Journal())
 	}
@@ -207,8 +209,6 @@ func (l *Leftover) what() string {
 		return "original Markdown files"
 	case l.folder == retired:
 		return "original store"
-	case l.rendered():
-		return "copy of the files that a rollback wrote"
 	case l.folder == staging:
 		return "unused copy"
 	case strings.HasPrefix(l.id, restorePrefix):
@@ -216,11 +216,6 @@ func (l *Leftover) what() string {
 	}
 	return "store taken out of use"
 }
-
-// rendered reports whether a leftover holds nothing but the Markdown files that a rollback made from a store's head.
-func (l *Leftover) rendered() bool { return slices.Equal(l.files, []string{l.renderedFiles()}) }
-
-func (l *Leftover) renderedFiles() string { return filepath.Join(l.dir, "return", "files.json") }
 
 // needed says why a leftover has to stay, apart from a rollback. What is not proved to be superfluous is needed.
 func (s *survey) needed(ctx context.Context, l *Leftover) (string, error) {
@@ -240,15 +235,13 @@ func (s *survey) needed(ctx context.Context, l *Leftover) (string, error) {
 		return "the Goal is not live; run status", nil
 	case s.forRollback(l) && s.troubled():
 		return "status reports a problem that a rollback may solve", nil
-	case l.folder == frozen && s.f.Registration.StateFile != "" && !pathname.Exists(s.f.Registration.StateFile):
-		return "the state file is gone, and this may be its only copy", nil
 	}
 	if why, err := s.linked(l); why != "" || err != nil {
 		return why, err
 	}
-	if l.folder == frozen || l.Name == s.rollbackNeeds() {
-		if has, err := s.contains(ctx, l.of.Source.Cursor, l.of.Source.LogicalDigest); !has || l.folder == frozen {
-			return unless(has, "the authority does not have all commits of that migration"), err
+	if l.Name == s.rollbackNeeds() {
+		if has, err := s.contains(ctx, l.of.Source.Cursor, l.of.Source.LogicalDigest); !has {
+			return "the authority does not have all commits of that migration", err
 		}
 	}
 	for _, path := range l.files {
@@ -257,13 +250,6 @@ func (s *survey) needed(ctx context.Context, l *Leftover) (string, error) {
 		}
 	}
 	return "", nil
-}
-
-func unless(fine bool, problem string) string {
-	if fine {
-		return ""
-	}
-	return problem
 }
 
 // mayReturn reports whether a closed migration may become current again, and with it its rollback. An abort that
@@ -318,18 +304,16 @@ func (s *survey) onlyCopy(ctx context.Context, l *Leftover, path string) (string
 	g := s.f.Goal()
 	ref := side.Ref{Goal: s.f.Place.GoalID(), Path: path, Access: side.AccessUntouched}
 	switch {
-	case path == l.renderedFiles():
-		return "", nil // the archive has the head that it was made from
 	case strings.HasSuffix(path, ".sqlite"):
 		ref.Kind = authority.KindSQLite
 	case strings.HasSuffix(path, ".json"):
 		if ref.Kind, ref.IdentityFile = authority.KindFile, s.stagedIdentity(l); !pathname.Exists(ref.IdentityFile) {
 			ref.IdentityFile = s.f.Place.StoreIdentity()
 		}
-	case strings.Contains(filepath.Base(path), ".tmp-"):
-		return "", nil // a write that never finished
-	case strings.HasSuffix(path, ".sqlite-wal"), strings.HasSuffix(path, ".sqlite-shm"), strings.HasSuffix(path, ".sqlite-journal"):
-		return "", nil // they are read with their database
+	case unfinishedWrite.MatchString(path), strings.HasSuffix(path, ".sqlite-shm"):
+		return "", nil
+	case strings.HasSuffix(path, ".sqlite-wal"), strings.HasSuffix(path, ".sqlite-journal"):
+		return orphanedLog(path)
 	default:
 		return filepath.Base(path) + " is not a store", nil
 	}
@@ -340,20 +324,44 @@ func (s *survey) onlyCopy(ctx context.Context, l *Leftover, path string) (string
 	switch {
 	case err != nil:
 		return "", err
-	case proof.End.Cursor == 0, l.id == joinQuarantine && isEmpty(proof.Head), s.neverUsed(l.of, proof.End.Cursor):
+	case proof.End.Cursor == 0, s.isAbortedImport(ctx, l.of, proof):
+		return "", nil
+	case l.id == joinQuarantine && proof.End.Cursor == 1 && isEmpty(proof.Head): // as loopx bootstrap made it
 		return "", nil
 	case !s.f.InStore(s.now):
 		return "the Goal is in Markdown files, which keep no history", nil
 	}
-	contained, err := s.contains(ctx, proof.End.Cursor, proof.Logical)
-	return unless(contained, "it has commits that the authority lacks"), err
+	if contained, err := s.contains(ctx, proof.End.Cursor, proof.Logical); !contained {
+		return "it has commits that the authority lacks", err
+	}
+	return "", nil
 }
 
-// neverUsed reports whether a store that ends at a cursor is only the import of Markdown files that stayed the
-// authority. No later history contains its commit, and no agent has a receipt of it.
-func (s *survey) neverUsed(m *manifest.Manifest, end authority.Cursor) bool {
-	if m == nil || m.Kept == nil || m.Phase != manifest.PhaseAborted || m.Promotion != nil || end > m.Source.Cursor {
+// unfinishedWrite matches the temporary files of LoopX and of this program. Nobody was told of a commit in one.
+var unfinishedWrite = regexp.MustCompile(`\.tmp-[0-9]+-[0-9a-f-]{36}$`)
+
+// orphanedLog keeps a SQLite log whose database is gone. Any other is verified together with its database.
+func orphanedLog(path string) (string, error) {
+	info, err := os.Stat(path)
+	if err != nil || info.Size() == 0 || pathname.Exists(path[:strings.LastIndexByte(path, '-')]) {
+		return "", err
+	}
+	return filepath.Base(path) + " cannot be read without its database, and may have commits that the authority lacks", nil
+}
+
+// isAbortedImport reports whether a store has only the import of Markdown files that stayed the authority, after
+// the commits of the retained history. No later history contains that import, and no agent has a receipt of it.
+func (s *survey) isAbortedImport(ctx context.Context, m *manifest.Manifest, store side.Proof) bool {
+	if m == nil || m.Kept == nil || m.Phase != manifest.PhaseAborted || m.Promotion != nil {
 		return false
 	}
-	return m.Retained == nil || pathname.Exists(filepath.Join(s.f.Place.Root(), filepath.FromSlash(m.Retained.Where)))
+	var retained reconcile.History
+	if m.Retained != nil {
+		archive, err := reconcile.ReadArchive(ctx, s.f.Goal(), *m.Retained)
+		if err != nil || !archive.Has(m.Retained.Cursor, m.Retained.Logical) {
+			return false // the store may have the only copy of those receipts
+		}
+		retained = archive.History
+	}
+	return store.Logical == m.Source.LogicalDigest || retained.Has(store.End.Cursor, store.Logical)
 }

@@ -22,16 +22,16 @@ const holdRollbackGivenUp = "rollback_given_up"
 type pruning struct {
 	*survey
 	r      cutover.Request
-	names  []string
 	chosen []Leftover
 	plan   cutover.Plan
 }
 
 // Prune previews or executes the removal of leftovers by their names. Files of the current migration go on
 // its record before the first one is removed. After a kill, a new preview names what is left.
+// Naming the original Markdown files gives up the rollback to them, and keeps them.
 func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []string) (cutover.Result, error) {
-	r.Command = CommandPrune
-	p := &pruning{survey: &survey{f: f}, r: r, names: slices.Compact(slices.Sorted(slices.Values(names)))}
+	r.Command, r.Free = CommandPrune, slices.Compact(slices.Sorted(slices.Values(names)))
+	p := &pruning{survey: &survey{f: f}, r: r}
 	return f.Once(ctx, r, cutover.Deed{Plan: p.makePlan, Found: p.finish, Do: p.remove})
 }
 
@@ -41,13 +41,21 @@ func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 	if err := p.choose(ctx); err != nil {
 		return plan, err
 	}
-	for _, name := range p.names {
-		if !slices.ContainsFunc(p.chosen, func(l Leftover) bool { return l.Name == name }) {
+	for _, name := range p.r.Free {
+		switch {
+		case slices.ContainsFunc(p.chosen, func(l Leftover) bool { return l.Name == name }):
+		case strings.HasPrefix(name, frozen+"/"):
+			return plan, hold.Refuse(hold.KindRefused, "leftover_needed", "%s cannot be removed: Markdown files have text that no store has, and are always kept", name)
+		default:
 			return plan, hold.Refuse(hold.KindRefused, "leftover_unknown", "there is no %s", name)
 		}
 	}
 	for _, l := range p.chosen {
-		plan.Effects = append(plan.Effects, "remove "+l.Name+", "+strconv.FormatInt(l.Bytes, 10)+" bytes, permanently")
+		effect := "remove " + l.Name + ", " + strconv.FormatInt(l.Bytes, 10) + " bytes, permanently"
+		if l.folder == frozen {
+			effect = "give up the rollback; the original Markdown files stay in " + l.Name
+		}
+		plan.Effects = append(plan.Effects, effect)
 		if l.Hold != "" {
 			plan.Holds = []hold.Hold{{Code: l.Hold, Record: l.id, Acceptable: true,
 				Detail: "the migration from " + l.of.Source.Kind.Called() + " can never be rolled back; the authority has all its commits"}}
@@ -65,7 +73,7 @@ func (p *pruning) choose(ctx context.Context) error {
 		return err
 	}
 	p.survey = s
-	if p.chosen, err = s.list(ctx, func(name string) bool { return slices.Contains(p.names, name) }); err != nil {
+	if p.chosen, err = s.list(ctx, func(name string) bool { return slices.Contains(p.r.Free, name) }); err != nil {
 		return err
 	}
 	for _, l := range p.chosen {
@@ -89,7 +97,7 @@ func (p *pruning) finish(ctx context.Context, op cutover.Operation) (*cutover.Re
 	if step.Fingerprint != op.Fingerprint {
 		return nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "operation %s was a %s with other content", op.OperationID, step.Command)
 	}
-	p.names = strings.Fields(step.Facts["removed"])
+	p.r.Free = strings.Fields(step.Facts["removed"])
 	if err := p.choose(ctx); err != nil {
 		return nil, err
 	}
@@ -101,7 +109,7 @@ func (p *pruning) remove(_ context.Context, op cutover.Operation) (cutover.Resul
 	for _, l := range p.chosen {
 		freed += l.Bytes
 	}
-	facts := map[string]string{"freed_bytes": strconv.FormatInt(freed, 10), "removed": strings.Join(p.names, " ")}
+	facts := map[string]string{"freed_bytes": strconv.FormatInt(freed, 10), "removed": strings.Join(p.r.Free, " ")}
 	if len(p.plan.Holds) > 0 {
 		facts["rollback"] = "given up"
 	}

@@ -210,8 +210,8 @@ func (f Finding) preventsHead() bool {
 	return f.Weight == Blocking && f.Code != CodeLeaseActive && f.Code != CodeLeaseExpiry && f.Code != CodeStateConflict
 }
 
-// Outside lists, one by one, the archived rows that no head has: they stay verbatim in
-// the file.
+// Outside lists, one by one, the archived rows that no head has. Once the Goal is in a store,
+// LoopX erases them from the state file, and only the files kept at the freeze have them.
 func (g *Goal) Outside() []*Row {
 	if g.Listing == nil {
 		return nil

@@ -137,11 +137,11 @@ func (g *Goal) inspectIdentities() {
 		case row.Derived:
 			f.Code, f.Weight, f.Detail = CodeTodoIDMissing, Acceptable, "this Todo has no written id; accepted, it keeps the one that LoopX derives from its place and text"
 		case row.TodoID == "":
-			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id stays in the file and is not copied"
+			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id is not copied, and LoopX's next write erases it from the state file; only the saved copy keeps it"
 		case !known && row.Fields["decision_outcome"] != nil:
 			f.Code, f.Weight, f.Detail = CodeArchivedDecision, Acceptable, "this decision would not be copied, and what it revokes would be valid again; add role= to the line"
 		case !known:
-			f.Code, f.Weight, f.Detail = CodeArchivedRole, Acceptable, "an archived row of unknown role stays in the file and is not copied; add role= to the line"
+			f.Code, f.Weight, f.Detail = CodeArchivedRole, Acceptable, "an archived row of unknown role is not copied, and LoopX's next write erases it from the state file; add role= to the line"
 		default:
 			continue
 		}

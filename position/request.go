@@ -79,6 +79,8 @@ type Request struct {
 	// the export also retires the Goal here.
 	Backup   string
 	HandOver bool
+	// Free names the leftovers that a prune removes.
+	Free []string
 	// CheckLoopX marks a next step "status" that runs LoopX on the Goal.
 	CheckLoopX bool
 }

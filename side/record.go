@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -70,7 +71,7 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 		if bound.Cursor == 0 {
 			continue
 		}
-		if ref.Path != "" && prunedEnd(m, end) {
+		if ref.Path != "" && prunedEnd(m, end, ref) {
 			proof.Sides = append(proof.Sides, SideProof{Side: name, Kind: bound.Kind, Pruned: true})
 			continue
 		}
@@ -95,10 +96,11 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	return proof, nil
 }
 
-// prunedEnd reports whether prune has removed the store that a migration left behind.
-func prunedEnd(m *manifest.Manifest, end End) bool {
+// prunedEnd reports whether prune has removed the store that a migration left behind. Only
+// release 0.4.0 and earlier removed Markdown files.
+func prunedEnd(m *manifest.Manifest, end End, ref Ref) bool {
 	if end == Source {
-		return m.Final()
+		return m.Final() && (m.Kept == nil || !pathname.Exists(ref.Path))
 	}
 	step := m.Pruned("quarantine")
 	return step != nil && step.Phase.Closed() && !m.Target.Elsewhere

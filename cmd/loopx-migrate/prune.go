@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,8 +19,8 @@ func (e *env) pruneCommand() *cli.Command {
 	return &cli.Command{
 		Name: "prune", Usage: "free the disk space of old stores, and finish a migration",
 		Description: "A store is removed only if the authority has all its commits. Removing the\n" +
-			"original store gives up the rollback, and needs an accepted hold. Rows in\n" +
-			"PostgreSQL and a Goal that was handed over are never touched.",
+			"original store gives up the rollback, and needs an accepted hold. Markdown\n" +
+			"files, rows in PostgreSQL and a Goal that was handed over are never touched.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringSliceFlag{Name: "free", Usage: "remove only this `NAME` of the list (repeatable)"}, allFlag(),
 		}, executeFlags(), ownedFlags()),
@@ -27,13 +28,13 @@ func (e *env) pruneCommand() *cli.Command {
 	}
 }
 
-func (e *env) prune(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	flow, err := e.flow(g)
 	if err != nil {
 		return nil, err
 	}
-	if names := c.StringSlice("free"); len(names) > 0 {
-		return e.free(ctx, flow, r, names)
+	if len(r.Free) > 0 {
+		return e.free(ctx, g, r)
 	}
 	if r.Execute || len(r.Accept) > 0 {
 		return nil, usage("argument_missing", "prune --execute and --accept need --free; prune alone lists the names")
@@ -55,31 +56,20 @@ func (e *env) prune(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	return a, nil
 }
 
-func (e *env) free(ctx context.Context, flow *cutover.Flow, r cutover.Request, names []string) (*answer.Answer, error) {
-	result, err := beside.Prune(ctx, flow, r, names)
-	result, err = flow.Conclude(ctx, r, result, err)
-	a := e.resultAnswer(r, result)
-	if len(a.Ways) > 0 && a.Next[0] == beside.CommandPrune {
-		a.Name(freeing(names))
+func (e *env) free(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	a, err := e.perform(ctx, g, r)
+	if err != nil || a.Status != answer.Done {
+		return a, err
 	}
-	if a.Status == answer.Done && err == nil {
-		freed, _ := strconv.ParseInt(result.Facts["freed_bytes"], 10, 64)
-		if a.Headline = "Freed " + screen.Size(freed) + "."; result.Facts["rollback"] != "" {
-			a.Headline += " The migration is final and cannot be rolled back."
-		}
-		if !e.details {
-			a.Tables = nil
-		}
+	facts, _ := a.Facts["result"].(map[string]string)
+	freed, _ := strconv.ParseInt(facts["freed_bytes"], 10, 64)
+	if a.Headline = "Freed " + screen.Size(freed) + "."; facts["rollback"] != "" {
+		a.Headline += " The migration is final and cannot be rolled back."
 	}
-	return a, err
-}
-
-// freeing are names as the flags that name them.
-func freeing(names []string) (flags []string) {
-	for _, name := range names {
-		flags = append(flags, "--free", name)
+	if !e.details {
+		a.Tables = nil
 	}
-	return flags
+	return a, nil
 }
 
 type leftoverList []beside.Leftover
@@ -93,7 +83,7 @@ func (ls leftoverList) bytes() (total int64) {
 
 func (ls leftoverList) flags() (flags []string) {
 	for _, l := range ls {
-		flags = append(flags, freeing([]string{l.Name})...)
+		flags = append(flags, "--free", l.Name)
 	}
 	return flags
 }
@@ -107,16 +97,21 @@ func (ls leftoverList) size() string {
 }
 
 // prunable are leftovers that can go, those that only a rollback needs, and those that have to stay.
-type prunable struct{ free, rollback, kept leftoverList }
+// Giving up the rollback to the Markdown originals frees nothing, so it is never suggested.
+type prunable struct{ free, rollback, originals, kept leftoverList }
+
+func isMarkdown(l beside.Leftover) bool { return strings.HasPrefix(l.Name, "frozen/") }
 
 func sortLeftovers(all []beside.Leftover) (s prunable) {
 	for _, l := range all {
 		switch {
 		case l.Needed == "":
 			s.free = append(s.free, l)
+		case l.Hold != "" && isMarkdown(l):
+			s.originals = append(s.originals, l)
 		case l.Hold != "":
 			s.rollback = append(s.rollback, l)
-		default:
+		case !isMarkdown(l):
 			s.kept = append(s.kept, l)
 		}
 	}
@@ -137,6 +132,10 @@ func (s prunable) verdict() string {
 func leftoverTables(all []beside.Leftover) []screen.Table {
 	var t screen.Table
 	for _, l := range all {
+		if isMarkdown(l) {
+			t.Add(l.Name, l.What+"; always kept")
+			continue
+		}
 		about := screen.Size(l.Bytes) + ", " + l.What
 		if !l.Since.IsZero() {
 			about += ", " + l.Since.Format("2006-01-02")

@@ -61,14 +61,16 @@ func TestPruneAllGivesUpRollbacksOnlyThroughTheHold(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 2)
 	l.says(0, migrateAll+" --yes")
-	l.says(0, "prune --all", "can be freed by giving up the rollback", "prune --all --confirm")
-	l.says(0, "prune --all --yes", "Freed 0 B")
+	l.says(0, "prune --all", "Nothing can be freed")
+	l.says(0, "prune --all --yes", "Nothing can be freed")
 	l.says(2, "prune --all --yes --accept commits_lost --reason x", "acceptance_without_hold")
 	l.says(2, "prune --all --free frozen/x", "flags_exclude")
-	l.leaves(2, "frozen/*/files.json")
+	l.says(0, "--goal-id g00 rollback --accept legacy_read_only_in_loopx_2_1 --owner me --reason x")
 
 	l.says(0, "prune --all"+givingUp, "2 migrations can no longer be rolled back")
-	l.leaves(0, "frozen/*")
+	originals := l.leaves(2, "frozen/*/files.json")
+	l.says(0, "--goal-id g00 manifest verify", `source +1\.\.1 +0 +yes`)
+	removeAll(t, originals...) // as release 0.4.0 did
 	l.says(0, "--goal-id g00 manifest verify", "source +pruned")
 	l.says(0, "--goal-id g00 manifest export", `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
 	l.says(0, "--goal-id g00 status --output json", `"position_id": "migrated"`, `"agents_can_work": "yes"`, `"shell": "[^"]* status"`)
@@ -83,7 +85,7 @@ func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 	l.says(0, moveToSQLite)
 	state := contentOf(t, l.stateFile(0))
 	l.write(0, "legacy", "Ship it", "Typed after the migration")
-	l.says(0, "prune"+givingUp, "Nothing can be freed", "a rollback may solve")
+	l.says(0, "prune --output json"+givingUp, "Nothing can be freed", "a rollback may solve")
 	writeFile(t, l.stateFile(0), state)
 
 	l.says(0, moveToJournal)
@@ -111,9 +113,10 @@ func TestPruneContinuesAfterAKill(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	l.says(0, moveToSQLite)
-	original, outcomes := l.leaves(1, "frozen/*/files.json")[0], l.left("outcomes")[0]
+	l.says(0, moveToJournal)
+	original, outcomes := l.leaves(1, "retired/*/*.sqlite")[0], l.left("outcomes")[0]
 	text := contentOf(t, original)
-	preview := runWith(t, l.environment(), strings.Fields("prune --accept rollback_given_up --owner me --reason done --free frozen/"+filepath.Base(filepath.Dir(original)))...)
+	preview := runWith(t, l.environment(), strings.Fields("prune --accept rollback_given_up --owner me --reason done --free retired/"+filepath.Base(filepath.Dir(original)))...)
 	command := regexp.MustCompile(`prune --free .* --execute`).FindString(preview.stdout)
 	l.says(0, command, "Freed .* The migration is final")
 	for steps, again := range []string{command, "prune --all --yes"} {
@@ -121,7 +124,7 @@ func TestPruneContinuesAfterAKill(t *testing.T) {
 		writeFile(t, original, text)
 		l.says(3, "rollback", "given up the rollback")
 		l.says(0, again, "Freed [1-9]")
-		l.leaves(0, "frozen/*")
+		l.leaves(0, "retired/*")
 		l.says(0, "manifest verify --output json", fmt.Sprintf(`"steps_proved": %d`, 2+steps))
 	}
 }
@@ -143,11 +146,11 @@ func TestPruneCallsNothingDangerousThatIsNot(t *testing.T) {
 	for _, command := range []string{moveToSQLite, revertAll + " --yes", moveToSQLite, "import --to file --yes", "abort --yes", "prune --all --yes"} {
 		l.says(0, command)
 	}
-	l.leaves(0, "staging/*/return")
+	l.leaves(1, "staging/*/return/files.json")
 	l.leaves(0, "quarantine/*/*")
 	l.leaves(1, "retained/*/*")
 	l.leaves(1, "frozen/*/before-rollback-*")
-	if got := runWith(t, l.environment(), "prune"); strings.Count(got.stdout, "kept:") != 1 {
+	if got := runWith(t, l.environment(), "prune"); strings.Count(got.stdout, "kept") != 1 {
 		t.Errorf("more is kept than the rollback needs:\n%s", got.stdout)
 	}
 	l.says(0, revertAll+" --accept receipts_not_replayable --yes", "1 done")
@@ -162,8 +165,8 @@ func TestADeletedProjectGetsARemedy(t *testing.T) {
 	l.says(0, "--goal-id g00 status", "project folder is gone", remedy+"g00")
 	l.says(6, "--goal-id g01 status", `project\s+folder\s+is\s+gone`, remedy+"g01")
 	l.says(3, "--goal-id g01 inspect", "retire-global-goal")
-	l.says(0, "prune --all"+givingUp, "Nothing can be freed")
-	l.says(0, "--goal-id g00 prune", "may be its only copy")
+	l.says(0, "prune --all"+givingUp, "Freed 0 B")
+	l.leaves(1, "frozen/*/files.json")
 }
 
 func TestPruneAfterAHandOverAndARestore(t *testing.T) {

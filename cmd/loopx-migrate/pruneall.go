@@ -18,10 +18,11 @@ const rollbackGivenUp = "rollback_given_up"
 // sweep is prune without --free: it removes all that can go, of one Goal or of many.
 type sweep struct {
 	*dialog
-	rows   []*goalRow
-	found  map[*goalRow]prunable
-	total  prunable
-	giveUp bool
+	rows  []*goalRow
+	found map[*goalRow]prunable
+	total prunable
+	// accepted gives up every rollback, and agreed those that the question named.
+	accepted, agreed bool
 }
 
 // pruneOne is prune without a name, with --confirm or an accepted hold.
@@ -48,7 +49,7 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*g
 	a.Sentence = a.Headline + " Nothing was changed."
 	a.Fact("goals", rows)
 	switch {
-	case len(s.total.free)+len(s.total.rollback) == 0:
+	case len(s.chosen(s.total))+len(s.total.rollback) == 0:
 	case !c.Bool("confirm") && !c.Bool("yes"):
 		a.Status, a.Next = answer.Preview, append(slices.Clone(e.words), "--confirm")
 	default:
@@ -64,7 +65,7 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*g
 }
 
 func (e *env) newSweep(c *cli.Context, g globals, rows []*goalRow) (s *sweep, err error) {
-	s = &sweep{rows: rows, found: map[*goalRow]prunable{}, giveUp: c.IsSet("accept")}
+	s = &sweep{rows: rows, found: map[*goalRow]prunable{}, accepted: c.IsSet("accept")}
 	if c.IsSet("free") {
 		return nil, usage("flags_exclude", "--free applies to one Goal and cannot be combined with --all")
 	}
@@ -97,7 +98,7 @@ func (s *sweep) list(ctx context.Context) error {
 		}
 		all, _ := a.Facts["leftovers"].([]beside.Leftover)
 		s.found[row], every = sortLeftovers(all), append(every, all...)
-		if len(s.chosen(row)) > 0 {
+		if len(s.chosen(s.found[row])) > 0 {
 			row.Status = goalReady
 		}
 	}
@@ -105,11 +106,14 @@ func (s *sweep) list(ctx context.Context) error {
 	return nil
 }
 
-func (s *sweep) chosen(row *goalRow) leftoverList {
-	if s.giveUp {
-		return slices.Concat(s.found[row].free, s.found[row].rollback)
+func (s *sweep) chosen(found prunable) leftoverList {
+	switch {
+	case s.accepted:
+		return slices.Concat(found.free, found.rollback, found.originals)
+	case s.agreed:
+		return slices.Concat(found.free, found.rollback)
 	}
-	return s.found[row].free
+	return found.free
 }
 
 func (s *sweep) table() screen.Table {
@@ -130,22 +134,22 @@ func (s *sweep) confirm(ctx context.Context) (err error) {
 		return nil
 	}
 	ids := slices.DeleteFunc(slices.Clone(s.rows), func(row *goalRow) bool { return len(s.found[row].rollback) == 0 })
-	if len(ids) > 0 && !s.giveUp {
+	if len(ids) > 0 && !s.accepted {
 		var names []string
 		for _, row := range ids {
 			names = append(names, row.Goal)
 		}
 		s.say("The authority has every commit of the original store. Without that store, " + strings.Join(names, ", ") + " can never be rolled back.")
-		if s.giveUp, err = s.prompt.Confirm(ctx, "Give up the rollback?"); err != nil {
+		if s.agreed, err = s.prompt.Confirm(ctx, "Give up the rollback?"); err != nil {
 			return err
 		}
 	}
-	chosen := s.total.free
-	if s.giveUp {
-		chosen = slices.Concat(chosen, s.total.rollback)
-	}
-	if len(chosen) == 0 {
+	chosen := s.chosen(s.total)
+	switch {
+	case len(chosen) == 0:
 		return notConfirmed()
+	case chosen.bytes() == 0:
+		return s.agree(ctx, "Give up the rollback now?")
 	}
 	return s.agree(ctx, "Remove "+chosen.size()+" now?")
 }
@@ -155,12 +159,12 @@ func (s *sweep) execute(ctx context.Context) string {
 	var freed leftoverList
 	final := 0
 	for _, row := range s.rows {
-		chosen := s.chosen(row)
+		chosen := s.chosen(s.found[row])
 		if len(chosen) == 0 || ctx.Err() != nil {
 			continue
 		}
 		command := row.command.with(append([]string{beside.CommandPrune}, chosen.flags()...)...)
-		finishes := s.giveUp && len(s.found[row].rollback) > 0
+		finishes := len(chosen) > len(s.found[row].free)
 		if finishes {
 			command.add(append([]string{"--accept=" + rollbackGivenUp}, s.ownership...)...)
 		}

@@ -205,18 +205,20 @@ func unfenced(ctx context.Context, g *side.Goal, m *manifest.Manifest) (c Copy, 
 		kept = m.Rollback.Archive
 	}
 	if kept != nil {
-		err = c.auditArchive(ctx, filepath.Join(g.Place.Root(), filepath.FromSlash(kept.Where)))
+		c, err = ReadArchive(ctx, g, *kept)
 	}
 	c.Ref, c.Unfenced = side.Ref{Kind: authority.KindLegacy}, true
 	c.History = append(c.History, authority.Digest{})
 	return c, err
 }
 
-func (c *Copy) auditArchive(ctx context.Context, path string) (err error) {
-	archive, err := export.OpenArchive(path)
+// ReadArchive verifies the history that a rollback to Markdown files retained.
+func ReadArchive(ctx context.Context, g *side.Goal, retained manifest.Archive) (c Copy, err error) {
+	archive, err := export.OpenArchive(filepath.Join(g.Place.Root(), filepath.FromSlash(retained.Where)))
 	if err != nil {
-		return err
+		return c, err
 	}
 	defer side.Closing(archive, &err)
-	return c.audit(ctx, archive)
+	err = c.audit(ctx, archive)
+	return c, err
 }

@@ -24,7 +24,7 @@ const (
 
 // fields are in the order in which they are spelled. A key is part of stored fingerprints, and must never change.
 var fields = []field{
-	principal, target, backup,
+	principal, target, backup, leftovers,
 	boolean("hand-over", "hand_over", only("export"), func(r *Request) *bool { return &r.HandOver }),
 	boolean("follow", "follow", only(imports), func(r *Request) *bool { return &r.Follow }),
 	limit("for", "", only(imports), func(r *Request) *time.Duration { return &r.For }),
@@ -81,6 +81,19 @@ var backup = field{flag: "FILE", commands: only("restore", "export"),
 			return []string{r.Backup}
 		}
 		return flagged("to", "backup:"+r.Backup)
+	}}
+
+// leftovers are not in the fingerprint: the plan binds them.
+var leftovers = field{flag: "free", commands: only("prune"),
+	read: func(flags Flags, r *Request) error {
+		r.Free = flags.StringSlice("free")
+		return nil
+	},
+	spell: func(r Request) (line []string) {
+		for _, name := range r.Free {
+			line = append(line, "--free", name)
+		}
+		return line
 	}}
 
 // What a printed command leaves to the operator: who accepts a hold, and why. Both contain a

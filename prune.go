@@ -1,0 +1,32 @@
+package migrate
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/cutover"
+)
+
+// Prune is the Request.Command that removes old stores whose commits are all in the authority.
+// Request.Free names them, as [beside.Leftovers] lists them. Without names the plan takes all that can go,
+// including the original store if the hold rollback_given_up is accepted.
+const Prune = beside.CommandPrune
+
+func prune(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
+	if len(r.Free) > 0 || r.Execute { // only a preview chooses: nothing is removed unseen
+		return beside.Prune(ctx, flow, r, r.Free)
+	}
+	all, err := beside.Leftovers(ctx, flow)
+	if err != nil {
+		return Result{}, err
+	}
+	var names []string
+	for _, l := range all {
+		accepted := l.Hold != "" && slices.ContainsFunc(r.Accept, func(a Acceptance) bool { return a.Hold == l.Hold })
+		if l.Needed == "" || accepted {
+			names = append(names, l.Name)
+		}
+	}
+	return beside.Prune(ctx, flow, r, names)
+}
