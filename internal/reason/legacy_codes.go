@@ -1,7 +1,7 @@
 package reason
 
 func init() {
-	register("Markdown files",
+	register("Legacy files",
 		hold("writers_not_stopped",
 			"No fence stops old LoopX releases, editors or scripts.",
 			"Stop them, then add `--writers-stopped`.").planFlags("--writers-stopped"),

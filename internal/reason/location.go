@@ -10,7 +10,7 @@ func init() {
 		hold("different_file_systems", "A store and the migration's folder are on different file systems.", "Move authority-transition/loopx-migrate to the store's disk and link to it."),
 		failure("file_too_large", 3, "A file exceeds a limit listed in locations.md.", "Shorten the file that the message names, for example by moving prose or old Todos to another file.").help(),
 	)
-	register("Markdown files",
+	register("Legacy files",
 		acceptable("work_outside_authority", "The Markdown files hold work that the store lacks. LoopX's next write discards it.", "Copy the state file, then follow the advice of status.").or(6).byRecord(),
 		acceptable("newer_files_kept", "The Markdown files hold newer work, and the store is as it was imported.", "Accept it: the rollback leaves the files as they are."),
 	)

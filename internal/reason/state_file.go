@@ -1,7 +1,7 @@
 package reason
 
 func init() {
-	register("Markdown files",
+	register("Legacy files",
 		hold("state_file_conflict",
 			"The state file has the markers of an unresolved merge.",
 			"Resolve it, or put it in a code fence if it is an example. Once the Goal is in a store, take either side and run `project`."),
