@@ -40,17 +40,3 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	}
 	return a, err
 }
-
-func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cutover.Request, file string) (*answer.Answer, error) {
-	if c.IsSet("from") || c.IsSet("through") {
-		return nil, usage("flags_exclude", "a backup is of the Goal's authority as it is then, and takes neither --from nor --through")
-	}
-	r.Backup = pathname.Expand(file)
-	a, err := e.perform(ctx, g, r)
-	if a != nil && a.Status == answer.Done {
-		if a.Sentence = "The backup is written, durable, and was read back."; r.HandOver {
-			a.Sentence = "The Goal is handed over, and no longer runs here. Restore the file on one machine only."
-		}
-	}
-	return a, err
-}
