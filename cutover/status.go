@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -124,6 +125,7 @@ func (f *Flow) gather(ctx context.Context, snap manifest.Snapshot, err error) (p
 		return record, position.Sight{}, err
 	}
 	seen := position.Sight{Observation: o}
+	_ = gateway.RecordOldTrail(f.Place, o.Authority().Identity) // status must work on a read-only disk
 	if seen.Known, err = f.Folder.Known(); err != nil {
 		return record, seen, err
 	}

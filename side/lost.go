@@ -17,18 +17,22 @@ import (
 const remembered = 100
 
 // Remember keeps the newest commit that was seen in a store, with its leases, and the last operations of a server.
+// It reads the lease epochs unless newest has them.
 func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 	before, err := g.Folder.Seen()
 	if err == nil && before.Covers(newest) {
 		return nil
 	}
-	if err == nil && before.Identity == newest.Identity {
+	given := newest.Epochs != nil
+	if err == nil && before.Identity == newest.Identity && !given {
 		newest.Epochs = before.Epochs // where the head cannot be read now, these are known still
 	}
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile { // loading a journal reads all of it
 		live := Beside(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
-		if now, err := Ask(ctx, g.Stores, live, History.Load); err == nil {
-			newest.Epochs = head.Of(now.Projection).Epochs()
+		if !given {
+			if now, err := Ask(ctx, g.Stores, live, History.Load); err == nil {
+				newest.Epochs = head.Of(now.Projection).Epochs()
+			}
 		}
 		_ = Outcomes{g}.trail(ctx, s.TenantID, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
 			newest.Operations, err = t.Newest(ctx, remembered)

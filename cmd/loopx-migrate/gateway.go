@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -117,8 +118,13 @@ func serve(ctx context.Context, c *cli.Context, g globals, config gateway.Config
 		if err != nil {
 			return err
 		}
-		if err := gateway.Publish(config.Root, certificate); err != nil {
+		lockouts, err := gateway.Publish(ctx, config.Root, certificate)
+		if err != nil {
 			return errors.Join(err, remote.Close())
+		}
+		for _, l := range lockouts {
+			config.Log.Warn("the service's key has changed, and these hosts accept only the previous one: restart with that key, or revoke them and invite them again",
+				"goal", l.GoalID, "hosts", strings.Join(l.Hosts, ","))
 		}
 		where = append(where, "address", remote.Addr().String())
 		servers = append(servers, func() error { return gateway.ServeTLS(ctx, remote, certificate, config) })

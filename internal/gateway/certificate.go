@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -47,19 +48,38 @@ func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 			return tls.Certificate{}, unusableCertificate(err)
 		}
 	}
-	chain, err := system.ReadFile(certFile)
+	chain, err := readPEM(certFile, "CERTIFICATE")
 	if err != nil {
-		return tls.Certificate{}, unusableCertificate(err)
+		return tls.Certificate{}, err
 	}
-	key, err := system.ReadFile(keyFile)
+	key, err := readPEM(keyFile, "PRIVATE KEY")
 	if err != nil {
-		return tls.Certificate{}, unusableCertificate(err)
+		return tls.Certificate{}, err
+	}
+	if bytes.Contains(key, []byte("BEGIN ENCRYPTED")) || bytes.Contains(key, []byte("4,ENCRYPTED")) {
+		return tls.Certificate{}, hold.Refuse(hold.KindRefused, "service_file_unusable",
+			"the key in %s is encrypted, and the service cannot ask for a passphrase; decrypt it with openssl pkey -in FILE -out NEW", keyFile)
 	}
 	pair, err := tls.X509KeyPair(chain, key)
-	if err != nil {
+	switch {
+	case err == nil:
+		return pair, nil
+	case certFile == certificatePath(root, ownKeyName):
 		return pair, unusableCertificate(err)
 	}
-	return pair, nil
+	return pair, hold.Refuse(hold.KindRefused, "service_file_unusable", "--tls-cert and --tls-key are not a certificate and its key (%s)", err)
+}
+
+// readPEM reads a file in PEM form, with or without a byte order mark. One in DER form becomes a block of the given type.
+func readPEM(path, blockType string) ([]byte, error) {
+	text, err := system.ReadFile(path)
+	if err != nil {
+		return nil, unusableCertificate(err)
+	}
+	if !bytes.Contains(text, []byte("-----BEGIN ")) {
+		return pem.EncodeToMemory(&pem.Block{Type: blockType, Bytes: text}), nil
+	}
+	return bytes.TrimPrefix(text, []byte("\ufeff")), nil
 }
 
 // selfSign does nothing if the file exists. Hosts check only the key, so the certificate never expires.
@@ -96,24 +116,24 @@ func certificatePEM(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// Publish records the certificate that the service presents, for later invitations.
-func Publish(root string, c tls.Certificate) error {
-	path := certificatePath(root, publishedName)
-	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return install(path, certificatePEM(c.Certificate[0]))
-}
-
 // Pin identifies the key of the root's service. Before its first start that is the root's own.
 func Pin(root string) (authority.Digest, error) {
+	pin, err := publishedPin(root)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return pin, err
+	}
+	own, err := Certificate(root, "", "")
+	if err != nil {
+		return authority.Digest{}, err
+	}
+	return pinOf(own.Leaf), nil
+}
+
+// publishedPin fails with fs.ErrNotExist before the service's first start.
+func publishedPin(root string) (authority.Digest, error) {
 	text, err := system.ReadFile(certificatePath(root, publishedName))
 	if errors.Is(err, fs.ErrNotExist) {
-		own, err := Certificate(root, "", "")
-		if err != nil {
-			return authority.Digest{}, err
-		}
-		return pinOf(own.Leaf), nil
+		return authority.Digest{}, err
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {

@@ -27,6 +27,8 @@ var hook []byte
 const (
 	hookName     = "hook.cjs"
 	settingsName = "gateway.json"
+	// settingsSchema is new since 0.4.0. Each hook has a directory of its own, and reads only the settings beside it.
+	settingsSchema = "loopx_migrate_gateway_settings_v1"
 	// addressVariable names a socket, or a directory of interchangeable sockets.
 	addressVariable = "LOOPX_MIGRATE_GATEWAY"
 )
@@ -121,7 +123,7 @@ func prepare(base, socket string, settings []string) (string, error) {
 	if err := os.MkdirAll(filepath.Join(dir, "tmp"), 0o700); err != nil {
 		return "", err
 	}
-	text, err := json.Marshal(map[string]any{"address": cmp.Or(socket, dir), "wait": true})
+	text, err := json.Marshal(map[string]any{"schema_version": settingsSchema, "address": cmp.Or(socket, dir), "wait": true})
 	if err != nil {
 		return "", err
 	}

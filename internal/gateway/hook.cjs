@@ -4,7 +4,7 @@
 
 /** @typedef {{todo_id: string, owner: string, status: string, version: number}} Lease */
 /** @typedef {{leases?: Lease[]}} State */
-/** @typedef {{status: string, reason_code?: string, reason?: string, conflict_kind?: string, head?: State, prefetched?: Prefetched[]}} Answer */
+/** @typedef {{status: string, reason_code?: string, reason?: string, conflict_kind?: string, head?: State, prefetched?: Prefetched[], local?: boolean}} Answer */
 /** @typedef {{method: string, answer: Answer}} Prefetched */
 /** @typedef {{goal_id: string, operation_id?: string, [field: string]: unknown}} Fields */
 /** @typedef {{goal_id: string, tenant_id: string, store_identity: string}} Selection */
@@ -35,7 +35,7 @@ let attempts;
 /**
  * From gateway.json beside this file. A command that checks LoopX writes none: it expects the
  * refusal of a frozen Goal at once.
- * @type {{address?: string, wait?: boolean}}
+ * @type {{schema_version?: string, address?: string, wait?: boolean}}
  */
 let settings = {};
 
@@ -147,7 +147,7 @@ async function ask(method, fields) {
     }
     problem = result.problem || problem;
   }
-  return {status: commit ? "failed" : "unavailable", reason_code: "gateway_unreachable",
+  return {status: commit ? "failed" : "unavailable", reason_code: "gateway_unreachable", local: true,
     reason: `no loopx-migrate gateway answers (${problem}); start the service, or use loopx-migrate exec`};
 }
 
@@ -166,7 +166,8 @@ function takePrefetched(attempt, method, fields) {
 }
 
 /**
- * Calls a store method, and waits while the Goal is frozen or the gateway busy. Neither wrote anything.
+ * Calls a store method, and waits while the Goal is frozen, the gateway busy or the service
+ * restarting. None of these wrote anything.
  * @param {string} method
  * @param {Fields} fields
  * @returns {Promise<Answer>}
@@ -177,9 +178,13 @@ async function call(method, fields) {
   if (known) return known;
   const prefetch = attempt && (method === "commit" || !attempt.last);
   for (const until = waitUntil(); ; await sleep(POLL_MS)) {
-    const {prefetched = [], ...answer} = await ask(method, {...fields, prefetch});
+    const began = performance.now();
+    const {prefetched = [], local, ...answer} = await ask(method, {...fields, prefetch});
     if (attempt) attempt.last = {asked: fields, prefetched};
-    if (!["goal_frozen", "gateway_busy"].includes(answer.reason_code ?? "") || performance.now() >= until) return answer;
+    const passing = !local && ["goal_frozen", "gateway_busy", "gateway_unreachable"].includes(answer.reason_code ?? "");
+    // A connection can take seconds to fail, and the next try has to end in time too.
+    const now = performance.now();
+    if (!passing || now + (now - began) >= until) return answer;
   }
 }
 

@@ -65,6 +65,12 @@ func (h Host) State(now time.Time) string {
 	return StateExpired
 }
 
+// HasAccess reports whether the host has joined or can still join.
+func (h Host) HasAccess() bool {
+	state := h.State(time.Now())
+	return state == StateJoined || state == StateInvited
+}
+
 // LoadHosts is empty for a Goal to which nobody was invited.
 func LoadHosts(place authority.Place) (h Hosts, err error) {
 	if err = readRecord(place, hostsName, hostsSchema, &h); errors.Is(err, fs.ErrNotExist) {

@@ -41,6 +41,7 @@ func ListenTCP(address string) (net.Listener, error) {
 func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certificate, c Config) error {
 	s := newServer(c)
 	defer background(ctx, s.followServed)()
+	defer background(ctx, s.markRunning)()
 	web := &http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: s.Timeout / 2, // also limits the handshake
@@ -78,6 +79,7 @@ type caller struct {
 	name    string
 	invited bool // it has shown an invitation and no token
 	hosts   Hosts
+	stated  time.Time     // the host's clock when it sent the call
 	skew    time.Duration // this clock minus the host's
 }
 
@@ -93,7 +95,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.turnAway(w, r, http.StatusBadRequest, refuse("gateway_request_invalid", "this is not a request of loopx-migrate, or one of a newer release"))
 		return
 	}
-	c := caller{invited: endpoint != endpointCall, skew: time.Since(time.UnixMilli(sent))}
+	c := caller{invited: endpoint != endpointCall, stated: time.UnixMilli(sent), skew: s.Now().Sub(time.UnixMilli(sent))}
 	if c.hosts, err = LoadHosts(place); err != nil && !s.quiet() {
 		s.Log.Error("cannot read the hosts; all are refused", "error", err)
 	}
@@ -112,6 +114,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 		err = g.welcome(r, out, c, endpoint, secret)
 	default:
+		g.noteContact(r.Context(), host)
 		if asked, err = g.answer(r, out, c); err != nil && asked.method == "" { // the body may be unread
 			w.Header().Set("Connection", "close")
 		}

@@ -281,7 +281,9 @@ func TestAnotherCertificateGetsNoSecret(t *testing.T) {
 	// Invitations follow the certificate that the service was given.
 	elsewhere := t.TempDir()
 	given, err := Certificate(elsewhere, certificatePath(r.root, ownKeyName), certificatePath(r.root, ownKeyName))
-	must(t, errors.Join(err, Publish(elsewhere, given)))
+	must(t, err)
+	_, err = Publish(t.Context(), elsewhere, given)
+	must(t, err)
 	i.Pin, err = Pin(elsewhere)
 	must(t, err)
 	err = i.Redeem(t.Context(), "token")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -18,8 +19,10 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -208,8 +211,22 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 	if err != nil {
 		return s.fail(out, r, err)
 	}
-	_, err = io.Copy(out, answer)
-	return errors.Join(err, answer.Close())
+	if r.method != "commit" {
+		_, err = io.Copy(out, answer)
+		return errors.Join(err, answer.Close())
+	}
+	var text bytes.Buffer
+	_, err = io.Copy(out, io.TeeReader(answer, &text))
+	err = errors.Join(err, answer.Close())
+	// The agent has its answer, and does not wait for this.
+	var result struct{ Status, Cursor string }
+	if json.Unmarshal(text.Bytes(), &result) == nil && result.Status == "applied" {
+		cursor, _ := authority.ParseCursor(result.Cursor) // zero is never newer
+		commit := commitOf(r.arguments)
+		rememberCommit(ctx, place, joinedClient(place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: r.goal, TenantID: r.tenant, StoreIdentity: r.identity}),
+			manifest.Seen{Identity: r.identity, Cursor: cursor, Mark: OperationMark(commit.OperationID), Epochs: head.Of(commit.Projection).Epochs()})
+	}
+	return err
 }
 
 // joinedClient reads a joined Goal with this host's token.
@@ -229,7 +246,7 @@ func Linked(stores side.Stores, place authority.Place) side.Stores {
 	if selected == nil || selected.TenantID != ServiceTenant {
 		return stores
 	}
-	return &routed{Stores: stores, client: joinedClient(place, *selected), only: true}
+	return linkedStores{&routed{Stores: stores, client: joinedClient(place, *selected), only: true}}
 }
 
 func (i Invitation) client(endpoint string) *client {

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -34,6 +35,8 @@ type served struct {
 	files sync.Mutex
 	// behind is set while the state file may lack a remote commit.
 	behind atomic.Bool
+	// contacted is when each host's call was last recorded, by the digest of its invitation.
+	contacted sync.Map
 }
 
 func newServed(s *server, place authority.Place) *served {
@@ -42,8 +45,9 @@ func newServed(s *server, place authority.Place) *served {
 }
 
 var (
-	errFrozen = refuse("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
-	errBusy   = refuse("gateway_busy", "the gateway is busy; try again")
+	errFrozen     = refuse("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
+	errHandedOver = refuse("handed_over", "the serving host has handed the Goal over to another machine")
+	errBusy       = refuse("gateway_busy", "the gateway is busy; try again")
 )
 
 // Servable returns the store of a Goal that this runtime root can serve to other hosts.
@@ -56,6 +60,9 @@ func storeOf(place authority.Place, selector fence.SelectorView, server string) 
 	g, selected := side.Goal{Place: place}, selector.Selection
 	switch {
 	case selector.State == fence.SelectorFrozen:
+		if open, _ := record.Open(manifest.Open(place)); open != nil && open.State == record.HandedOver {
+			return side.Ref{}, errHandedOver
+		}
 		return side.Ref{}, errFrozen
 	case selector.State == fence.SelectorUnreadable:
 		return side.Ref{}, refuse(notServed, "the serving host cannot use its selector of this Goal: %s", selector.Problem)
@@ -67,7 +74,7 @@ func storeOf(place authority.Place, selector fence.SelectorView, server string) 
 		}
 		return g.Ref(authority.KindFile, side.AccessLive), nil
 	case selected.TenantID == ServiceTenant:
-		return side.Ref{}, refuse(notServed, "this host has only joined the Goal; another one serves it")
+		return side.Ref{}, refuse(notServed, "the host has only joined the Goal; another one serves it")
 	}
 	ref := g.Ref(selected.Provider, side.AccessLive)
 	ref.Identity, ref.Tenant = selected.StoreIdentity, selected.TenantID
@@ -155,12 +162,26 @@ func (g *served) Scan(ctx context.Context, after authority.Cursor, limit int) (p
 }
 
 // commit applies a joined host's commit. It is given up if ctx ends while it waits, but not once it has begun.
-func (g *served) commit(ctx context.Context, c caller, request authority.CommitRequest) (applied authority.Applied, err error) {
-	locked, release, err := g.lock(ctx)
-	if err != nil {
-		return applied, err
+func (g *served) commit(ctx context.Context, c caller, request authority.CommitRequest) (authority.Applied, error) {
+	for deadline := time.Now().Add(min(g.Timeout, callTimeout) / 2); ; {
+		locked, release, err := g.lock(ctx)
+		if err != nil {
+			return authority.Applied{}, err
+		}
+		applied, err := g.apply(ctx, c, request, locked)
+		release()
+		early, is := errors.AsType[*earlyTakeover](err)
+		if !is {
+			return applied, err
+		}
+		if err := g.awaitTakeover(ctx, early, deadline); err != nil { // without the lock, so that the holder can renew
+			return authority.Applied{}, err
+		}
 	}
-	defer release()
+}
+
+// apply checks and stores a commit. locked says whether LoopX's maintenance lock is held.
+func (g *served) apply(ctx context.Context, c caller, request authority.CommitRequest, locked bool) (applied authority.Applied, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
 	defer cancel()
 	inTrail := false
@@ -168,18 +189,15 @@ func (g *served) commit(ctx context.Context, c caller, request authority.CommitR
 		if ref.Tenant == "" && !locked {
 			return errFrozen // it has just left PostgreSQL
 		}
+		unchecked := g.checkSeen(ctx, ref)
+		if errors.Is(unchecked, errCommitsMissing) {
+			return unchecked
+		}
 		head, err := store.Load(ctx)
 		if err != nil {
 			return err
 		}
-		if head.Revision != request.Expected { // also that of the store before a move, which this one would call malformed
-			return &authority.Error{Class: authority.ClassConflict, Reason: authority.ReasonRevisionMismatch,
-				Current: authority.Applied{Cursor: head.Cursor, Revision: head.Revision}}
-		}
-		if err := checkChange(head.Projection, request.Projection, func() ([]string, error) {
-			registration, err := g.registration(c.hosts)
-			return registration.Agents, err
-		}); err != nil {
+		if err := g.checkCommit(c, head, request); err != nil {
 			return err
 		}
 		if err := g.trail.append(Event{Host: c.name, Event: "commit", OperationID: request.OperationID, Cursor: head.Cursor + 1}); err != nil {
@@ -187,8 +205,16 @@ func (g *served) commit(ctx context.Context, c caller, request authority.CommitR
 			return refuse("service_file_unusable", "the service cannot write its trail; see its log")
 		}
 		inTrail = true
-		applied, err = store.Commit(ctx, request)
-		return err
+		if applied, err = store.Commit(ctx, request); err != nil {
+			return err
+		}
+		if unchecked == nil { // otherwise seen.json may be the only evidence of a loss
+			unchecked = g.recordServed(ctx, ref, request.Projection)
+		}
+		if unchecked != nil {
+			g.Log.Error("cannot record the commit in seen.json", "goal", g.place.GoalID(), "error", unchecked)
+		}
+		return nil
 	})
 	// Other refusals are recorded with their answer. These are ordinary, but the trail has announced the commit.
 	if class, reason := authority.ReasonOf(err); inTrail && (class == authority.ClassConflict || reason == errFrozen.Reason) {
@@ -199,6 +225,28 @@ func (g *served) commit(ctx context.Context, c caller, request authority.CommitR
 		g.wake()
 	}
 	return applied, err
+}
+
+// checkCommit applies the service's rules to a commit that is to follow head.
+func (g *served) checkCommit(c caller, head authority.Head, request authority.CommitRequest) error {
+	current := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
+	if head.Revision != request.Expected { // also that of the store before a move, which this one would call malformed
+		return conflictAt(current)
+	}
+	if err := checkChange(head.Projection, request.Projection, func() ([]string, error) {
+		registration, err := g.registration(c.hosts)
+		return registration.Agents, err
+	}); err != nil {
+		return err
+	}
+	if until := takeoverTime(head.Projection, request.Projection, g.Now(), c.stated); !until.IsZero() {
+		return &earlyTakeover{until, current}
+	}
+	return nil
+}
+
+func conflictAt(current authority.Applied) error {
+	return &authority.Error{Class: authority.ClassConflict, Reason: authority.ReasonRevisionMismatch, Current: current}
 }
 
 // lock waits for other remote commits and, unless the Goal is in PostgreSQL, for LoopX's
@@ -269,6 +317,11 @@ func (g *served) check(ctx context.Context, c caller) (r writable.Report, err er
 	}
 	g.files.Lock()
 	defer g.files.Unlock()
+	if errors.Is(g.checkSeen(ctx, ref), errCommitsMissing) {
+		r.Obstacle = &writable.Finding{Code: hold.CommitsMissing, Cause: "the serving host's store lacks commits that were acknowledged",
+			Remedy: "run loopx-migrate status on the serving host, and follow it"}
+		return r, nil
+	}
 	if r, err = g.writability(ctx, g.place, ref, head); r.Obstacle != nil {
 		r.Obstacle.Cause, r.Obstacle.Remedy = "on the serving host, "+r.Obstacle.Cause, "on the serving host, "+r.Obstacle.Remedy
 	}

@@ -42,6 +42,8 @@ type Config struct {
 	Timeout time.Duration
 	// Log receives refusals and failures, never a Goal's content. It may be nil.
 	Log *slog.Logger
+	// Now is the service's clock for the expiry of leases. Nil is time.Now.
+	Now func() time.Time
 
 	checking bool // it serves a check of LoopX, which changes no file
 }
@@ -59,6 +61,9 @@ type server struct {
 
 func newServer(c Config) *server {
 	c.Timeout, c.Log = cmp.Or(c.Timeout, callTimeout), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	if c.Now == nil {
+		c.Now = time.Now
+	}
 	return &server{Config: c, calls: make(chan struct{}, maxCalls), committed: make(chan struct{}, 1)}
 }
 

@@ -226,7 +226,10 @@ func (s *server) scan(ctx context.Context, out io.Writer, store reader, r reques
 	for {
 		for _, t := range page.Transactions {
 			row := object("{").at(t.Cursor, t.Revision).text("operation_id", t.OperationID).
-				raw("events", t.Events).raw("receipts", t.Receipts).raw("projection", t.Projection)
+				raw("events", t.Events).raw("receipts", t.Receipts)
+			if string(r.arguments["without_state"]) != "true" {
+				row = row.raw("projection", t.Projection)
+			}
 			answer, separator = append(append(append(answer, separator...), row...), '}'), ","
 		}
 		if left -= len(page.Transactions); left == 0 || !page.HasMore {

@@ -11,9 +11,14 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
+
+// trailSchema is the version of each line. Those of release 0.4.0 have none.
+const trailSchema = "loopx_migrate_service_trail_v1"
 
 // maxTrail is the size at which the trail is renamed, replacing the previous one. That is about 50,000 commits.
 const maxTrail = 8 << 20
@@ -28,6 +33,14 @@ type Event struct {
 	OperationID string           `json:"operation_id,omitempty"`
 	Cursor      authority.Cursor `json:"cursor,omitempty"`
 	Reason      authority.Reason `json:"reason,omitempty"`
+
+	// Versioned is false for an event of release 0.4.0, whose commits did not enter seen.json.
+	Versioned bool `json:"-"`
+}
+
+type trailLine struct {
+	Schema string `json:"schema_version"`
+	Event
 }
 
 // trail appends the events of one Goal.
@@ -39,7 +52,7 @@ type trail struct {
 
 func (t *trail) append(e Event) error {
 	e.At, e.OperationID = timestamp(), e.OperationID[:min(len(e.OperationID), 200)]
-	line, err := json.Marshal(e)
+	line, err := json.Marshal(trailLine{trailSchema, e})
 	if err != nil {
 		return err
 	}
@@ -84,9 +97,15 @@ func Trail(place authority.Place) (events []Event, err error) {
 			return nil, err
 		}
 		for line := range bytes.Lines(text) {
-			var e Event
-			if json.Unmarshal(line, &e) == nil { // a torn line preceded no commit
-				events = append(events, e)
+			var l trailLine
+			err := json.Unmarshal(line, &l)
+			if err != nil || l.Schema != trailSchema {
+				if newer := versioned.CheckVersion(name, line, trailSchema); newer != nil {
+					return nil, hold.Refuse(hold.KindRefused, "service_file_unusable", "%s", newer)
+				}
+			}
+			if l.Versioned = l.Schema != ""; err == nil { // a torn line preceded no commit
+				events = append(events, l.Event)
 			}
 		}
 	}
@@ -113,13 +132,8 @@ func servedCommits(place authority.Place) (commits []Event, err error) {
 	return commits, err
 }
 
-// CommittedAfter names the hosts whose commits after a cursor are in the trail.
-func CommittedAfter(place authority.Place, cursor authority.Cursor) (hosts []string, err error) {
+// CommittedAfter returns the trail's commits after a cursor.
+func CommittedAfter(place authority.Place, cursor authority.Cursor) ([]Event, error) {
 	commits, err := servedCommits(place)
-	for _, e := range commits {
-		if e.Cursor > cursor && !slices.Contains(hosts, e.Host) {
-			hosts = append(hosts, e.Host)
-		}
-	}
-	return hosts, err
+	return slices.DeleteFunc(commits, func(e Event) bool { return e.Cursor <= cursor }), err
 }

@@ -1,0 +1,181 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Both ends of a link keep the newest commit in seen.json, where status, adopt and restore look
+// for it. Neither replaces a commit that the store has lost: only adopt and restore do, after a
+// person has accepted the loss.
+
+var errCommitsMissing = refuse(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status there")
+
+func (g *served) goal(ref side.Ref) *side.Goal {
+	return &side.Goal{Place: g.place, Folder: manifest.Open(g.place), Stores: g.Stores, Server: ref.Server}
+}
+
+// checkSeen returns errCommitsMissing if the store lacks the commit in seen.json, since it would
+// issue lease epochs a second time. Any other error means that this is unknown.
+func (g *served) checkSeen(ctx context.Context, ref side.Ref) error {
+	goal := g.goal(ref)
+	seen, err := goal.Folder.Seen()
+	if err != nil || seen.Cursor == 0 {
+		return err
+	}
+	ref.Marked, ref.Access = seen.Cursor, side.AccessUntouched
+	now, err := g.Stores.Glance(ctx, ref)
+	if err != nil {
+		return err
+	}
+	if now.Mark == "" && ref.Tenant != "" { // the rows have no seals, or this role cannot read them
+		seen.Mark, seen.Operations = "", nil
+	}
+	missing, _, err := side.Missing(ctx, goal, ref, now, seen)
+	if missing > 0 && err == nil {
+		return errCommitsMissing
+	}
+	return err
+}
+
+// recordServed stores the head and its lease epochs in seen.json.
+func (g *served) recordServed(ctx context.Context, ref side.Ref, state authority.Canonical) error {
+	now, err := g.Stores.Glance(ctx, ref)
+	if err != nil {
+		return err
+	}
+	newest := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark, Epochs: head.Of(state).Epochs()}
+	if ref.Kind == authority.KindFile {
+		newest.Mark = string(now.End.Revision)
+	}
+	return side.Remember(ctx, g.goal(ref), newest)
+}
+
+// RecordOldTrail adds to seen.json the last commit of a service of release 0.4.0, which wrote
+// only the trail. identity is that of the selected store, if known. A commit from before
+// seen.json was last written is either covered by it, or its loss was accepted.
+func RecordOldTrail(place authority.Place, identity authority.Identity) error {
+	trail, err := os.Stat(recordPath(place, trailName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	folder := manifest.Open(place)
+	written, absent := os.Stat(filepath.Join(folder.Dir(), "seen.json"))
+	if absent == nil && trail.ModTime().Before(written.ModTime()) {
+		return nil
+	}
+	commits, err := servedCommits(place)
+	if err != nil || len(commits) == 0 {
+		return err
+	}
+	last := commits[len(commits)-1]
+	seen, err := folder.Seen()
+	if err != nil || last.Versioned || last.Cursor <= seen.Cursor || absent == nil && !last.At.After(written.ModTime()) {
+		return err
+	}
+	if identity == "" {
+		identity = seen.Identity
+	}
+	return folder.Remember(manifest.Seen{Identity: identity, Cursor: last.Cursor, Epochs: seen.Epochs})
+}
+
+// OperationMark identifies a commit on a joined host. Unlike a store's own digests, it outlasts
+// every migration and restore behind the service.
+func OperationMark(operationID string) string {
+	return "operation:" + authority.DigestOf([]byte(operationID)).String()
+}
+
+// markAt is the OperationMark of the service's commit at a cursor.
+func (c *client) markAt(ctx context.Context, cursor authority.Cursor) (string, error) {
+	// A service of 0.4.0 ignores without_state, and sends the state too.
+	answer, err := c.ask(ctx, c.request("scan").cursor("after_cursor", cursor-1).raw("limit", []byte("1")).raw("without_state", []byte("true")), "page")
+	if err != nil {
+		return "", err
+	}
+	for row := range canonical.Elements(answer["transactions"]) {
+		return OperationMark(field(row, "operation_id")), nil
+	}
+	return "", nil
+}
+
+// rememberSeen records on a joined host that the service has reached a cursor.
+func rememberSeen(ctx context.Context, place authority.Place, c *client, cursor authority.Cursor) {
+	if seen, err := manifest.Open(place).Seen(); err != nil || seen.Identity == c.identity && seen.Cursor >= cursor {
+		return
+	}
+	if mark, err := c.markAt(ctx, cursor); err == nil && mark != "" {
+		rememberCommit(ctx, place, c, manifest.Seen{Identity: c.identity, Cursor: cursor, Mark: mark})
+	}
+}
+
+// rememberCommit records a commit on a joined host, if the service still has the previous one.
+// After a failure the previous one stays, and the next commit tries again.
+func rememberCommit(ctx context.Context, place authority.Place, c *client, newest manifest.Seen) {
+	folder := manifest.Open(place)
+	seen, err := folder.Seen()
+	if err != nil {
+		return
+	}
+	if seen.Identity == newest.Identity && seen.Mark != "" {
+		if mark, err := c.markAt(ctx, seen.Cursor); err != nil || mark != seen.Mark {
+			return
+		}
+	}
+	if newest.Epochs == nil {
+		newest.Epochs = seen.Epochs
+	}
+	_ = folder.Remember(newest)
+}
+
+// linkedStores read a joined Goal from its service.
+type linkedStores struct{ *routed }
+
+// Glance adds the marks by which a replaced commit is noticed.
+func (l linkedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	now, err := l.routed.Glance(ctx, ref)
+	if err != nil || !l.serves(ctx, ref) || now.End.Cursor == 0 {
+		return now, err
+	}
+	now.Mark, err = l.client.markAt(ctx, now.End.Cursor)
+	switch {
+	case ref.Marked == now.End.Cursor:
+		now.Marked = now.Mark
+	case err == nil && ref.Marked != 0 && ref.Marked < now.End.Cursor:
+		now.Marked, err = l.client.markAt(ctx, ref.Marked)
+	}
+	return now, err
+}
+
+// Open returns the service's Goal as a store that adopt can raise lease epochs in.
+func (l linkedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if !l.serves(ctx, ref) {
+		return l.routed.Open(ctx, ref)
+	}
+	return linkedStore{l.client}, nil
+}
+
+type linkedStore struct{ *client }
+
+// Commit sends only the commit by which adopt skips the lease epochs of lost commits.
+func (l linkedStore) Commit(ctx context.Context, r authority.CommitRequest) (applied authority.Applied, err error) {
+	if !strings.HasPrefix(r.OperationID, "loopx-migrate:lease-epochs:") {
+		return l.client.Commit(ctx, r)
+	}
+	answer, err := l.ask(ctx, l.request("commit").text("expected_provider_revision", string(r.Expected)).text("operation_id", r.OperationID).
+		raw("events", r.Events).raw("next_projection", r.Projection).raw("receipts", r.Receipts), "applied")
+	applied.Cursor, applied.Revision = position(answer)
+	return applied, err
+}

@@ -1,0 +1,59 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+)
+
+// earlyTakeover is a commit that relies on the expiry of a lease which still runs on the service's clock.
+type earlyTakeover struct {
+	until   time.Time // that lease's expiry
+	current authority.Applied
+}
+
+func (e *earlyTakeover) Error() string { return "the lease has not expired on the service's clock" }
+
+// takeoverTime is when a commit may be applied, or zero for now. The host and the service disagree
+// only about leases that expire between now and stated, the host's time. If the commit grants a
+// lease on the Todo of such a lease, or if both have write scopes, it has to wait for that expiry.
+// A lease that the host saw running too was transferred by LoopX's own rules, and delays nothing.
+func takeoverTime(before, after authority.Canonical, now, stated time.Time) (until time.Time) {
+	if !stated.After(now) {
+		return until
+	}
+	old := records(before, "leases")
+	for id, lease := range records(after, "leases") {
+		if field(lease, "status") != "active" || old[id] != nil && counter(lease, "lease_epoch") <= counter(old[id], "lease_epoch") {
+			continue
+		}
+		for otherID, other := range old {
+			expires, err := time.Parse(time.RFC3339, field(other, "expires_at"))
+			disputed := err == nil && field(other, "status") == "active" && expires.After(now) && !expires.After(stated)
+			if disputed && (otherID == id || hasScopes(lease) && hasScopes(other)) && expires.After(until) {
+				until = expires
+			}
+		}
+	}
+	return until
+}
+
+func hasScopes(lease []byte) bool {
+	return len(canonical.Texts(canonical.Member(lease, "write_scopes"))) > 0
+}
+
+// awaitTakeover waits for the expiry. If that is beyond the deadline it answers with a conflict,
+// after which the hook has LoopX decide again.
+func (g *served) awaitTakeover(ctx context.Context, early *earlyTakeover, deadline time.Time) error {
+	wait, left := early.until.Sub(g.Now()), time.Until(deadline)
+	select {
+	case <-time.After(min(wait, left)):
+		if wait <= left {
+			return nil
+		}
+	case <-ctx.Done():
+	}
+	return conflictAt(early.current)
+}
