@@ -92,10 +92,7 @@ func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
 	if end == 0 {
 		return true, nil
 	}
-	through, err := Patiently(ctx, whole, func(ref Ref) (authority.Digest, error) {
-		d, _, err := g.Through(ctx, ref, end)
-		return d, err
-	})
+	through, _, err := g.Through(ctx, whole, end)
 	return err == nil && through == beginning.Logical, err
 }
 

@@ -114,11 +114,11 @@ func (g *Goal) Reread(ctx context.Context, ref Ref, from *authority.Bookmark,
 // Closing joins the error of a Close to the one that a function returns.
 func Closing(c io.Closer, err *error) { *err = errors.Join(*err, c.Close()) }
 
-// rests is how long a database that is written all the time is waited for.
+// rests is how long the first try waits for a database that another connection has locked.
 const rests = time.Second
 
-// Patiently reads a store without touching it. A database that is written all the time
-// never rests for a copy, and is then read as LoopX reads it.
+// Patiently repeats a read of an untouched database as a live one if it was unavailable. A single call of a
+// store does that by itself; a view that was written meanwhile cannot.
 func Patiently[T any](ctx context.Context, ref Ref, read func(Ref) (T, error)) (T, error) {
 	asked := ref
 	if ref.Kind == authority.KindSQLite && ref.Access == AccessUntouched {

@@ -248,7 +248,7 @@ func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, lon
 	if onto.Kind != authority.KindFile || onto.Bytes+longest <= g.Stores.JournalLimit() {
 		return nil, nil
 	}
-	_, err := Patiently(ctx, rows, func(ref Ref) (any, error) { return nil, g.measure(ctx, ref, onto) })
+	err := g.measure(ctx, rows, onto)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonCapacity {
 		detail := "the journal would be longer than LoopX can read, 512 MiB of text"
 		if onto.Format == authority.FormatFileV0 {

@@ -20,42 +20,40 @@ type LiveProof struct {
 
 // ProveLive audits a live store, whose rows another one is to take, and finds the revision at the
 // bound cursor, which is the end of the history when none is bound yet.
-func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (LiveProof, error) {
-	return Patiently(ctx, inPlace, func(inPlace Ref) (found LiveProof, err error) {
-		unholdable := g.unholdable(onto, inPlace.Goal)
-		rows := authority.NewLogicalHash()
-		err = g.With(ctx, inPlace, func(store History) error {
-			found.Lineage, err = g.Audit(ctx, store, nil, func(row authority.Row) error {
-				if row.Cursor <= through {
-					rows.Add(row)
-				}
-				if row.Cursor == through {
-					found.At = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision, Logical: rows.State()}
-				}
-				if row.Cursor > onto.Cursor {
-					found.Oversized = append(found.Oversized, unholdable(row)...)
-					found.Longest += LongestPrint(row)
-				}
-				found.Head = append(found.Head[:0], row.Projection...)
-				return nil
-			})
-			return err
+func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (found LiveProof, err error) {
+	unholdable := g.unholdable(onto, inPlace.Goal)
+	rows := authority.NewLogicalHash()
+	err = g.With(ctx, inPlace, func(store History) error {
+		found.Lineage, err = g.Audit(ctx, store, nil, func(row authority.Row) error {
+			if row.Cursor <= through {
+				rows.Add(row)
+			}
+			if row.Cursor == through {
+				found.At = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision, Logical: rows.State()}
+			}
+			if row.Cursor > onto.Cursor {
+				found.Oversized = append(found.Oversized, unholdable(row)...)
+				found.Longest += LongestPrint(row)
+			}
+			found.Head = append(found.Head[:0], row.Projection...)
+			return nil
 		})
-		if err != nil {
-			return found, err
-		}
-		end := found.End
-		if through == 0 {
-			found.At = authority.Bookmark{Cursor: end.Cursor, Revision: end.Revision, Logical: end.Logical}
-		}
-		if found.At.Cursor != through && through != 0 {
-			return found, hold.Refuse(hold.KindConflict, "plan_changed",
-				"the history ends at cursor %s, before the pinned cursor %s", end.Cursor, through)
-		}
-		if end.Cursor == 0 {
-			return found, hold.Refuse(hold.KindRefused, "source_empty", "the source holds no transaction")
-		}
-		found.Fields = head.FieldManifest(found.Head)
-		return found, nil
+		return err
 	})
+	if err != nil {
+		return found, err
+	}
+	end := found.End
+	if through == 0 {
+		found.At = authority.Bookmark{Cursor: end.Cursor, Revision: end.Revision, Logical: end.Logical}
+	}
+	if found.At.Cursor != through && through != 0 {
+		return found, hold.Refuse(hold.KindConflict, "plan_changed",
+			"the history ends at cursor %s, before the pinned cursor %s", end.Cursor, through)
+	}
+	if end.Cursor == 0 {
+		return found, hold.Refuse(hold.KindRefused, "source_empty", "the source holds no transaction")
+	}
+	found.Fields = head.FieldManifest(found.Head)
+	return found, nil
 }

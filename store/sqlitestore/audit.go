@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -37,8 +36,7 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark,
 }
 
 func (s *Store) auditUntilSteady(ctx context.Context, a *audit) error {
-	deadline := time.Now().Add(s.options.BusyWait)
-	for {
+	for { // at most twice
 		l, err := s.aim(ctx)
 		if err != nil {
 			return err
@@ -51,13 +49,10 @@ func (s *Store) auditUntilSteady(ctx context.Context, a *audit) error {
 		if err == nil && fromStart {
 			s.options.Proofs.remember(ctx, l, a.Lineage)
 		}
-		steady := l.steady()
+		steady := !s.disturbed(l)
 		err = errors.Join(err, l.close())
 		var visitors *authority.VisitError
 		if steady || errors.As(err, &visitors) {
-			return err
-		}
-		if err := pause(ctx, settling, deadline); err != nil {
 			return err
 		}
 	}

@@ -26,7 +26,8 @@
 // the database and its log are copied to a private folder and read there. An
 // immutable database must not change while it is read, so size, times and inode
 // of all three files are taken before and again after every answer; when they
-// differ the answer is thrown away and found again. [Live] is an ordinary read-only
+// differ the answer is thrown away, and the store reads in mode Live from then on: a
+// database that agents are writing may never rest. [Live] is an ordinary read-only
 // connection, which sees every commit at once and, like LoopX's own reads, leaves
 // -wal and -shm behind.
 //

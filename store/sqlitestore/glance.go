@@ -71,8 +71,7 @@ func (s *Store) glancing(mark stamp) (access, error) {
 func (s *Store) glanceAs(ctx context.Context, how access) (g authority.Glance, err error) {
 	if how == accessCopy {
 		o := s.options
-		// One try: a writer that has come meanwhile never rests, and the next look finds its index.
-		o.Mode, o.BusyWait = Untouched, time.Nanosecond
+		o.Mode = Untouched
 		apart := &Store{options: o}
 		g, err = reply(ctx, apart, "glance", apart.read, s.askedOf)
 		return g, errors.Join(err, apart.Close())

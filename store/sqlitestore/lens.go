@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"time"
 )
 
 // lens is a session that shows the database, directly or as it was at one moment.
@@ -38,6 +37,27 @@ func (l *lens) steady() bool {
 	return err == nil && now == l.mark
 }
 
+// shows reports whether the lens still shows the file at path.
+func (l *lens) shows(path string) bool {
+	if l.fixed {
+		return l.steady()
+	}
+	return l.current(path)
+}
+
+// untouched reports whether the database is still read without SQLite's locks and files.
+func (s *Store) untouched() bool { return s.options.Mode == Untouched && !s.written.Load() }
+
+// disturbed reports whether the files changed under a fixed lens. Whatever it found or failed on
+// then means nothing, and every later lens is an ordinary connection.
+func (s *Store) disturbed(l *lens) bool {
+	if l.steady() {
+		return false
+	}
+	s.written.Store(true)
+	return true
+}
+
 // read runs work on one state of the database; nil stands for a file that is absent.
 func (s *Store) read(ctx context.Context, work func(*session) error) error {
 	s.mu.Lock()
@@ -45,25 +65,26 @@ func (s *Store) read(ctx context.Context, work func(*session) error) error {
 	if s.closed {
 		return fs.ErrClosed
 	}
-	if s.options.Mode == Untouched {
-		return s.readFixed(ctx, work)
+	if in := s.writer; in != nil && in.current(s.options.Path) {
+		return in.reading(ctx, func() error { return work(in) })
 	}
-	in := s.writer
-	if in == nil || !in.current(s.options.Path) {
+	for { // at most twice
 		if err := s.hold(ctx); err != nil {
 			return err
 		}
-		if s.held == nil {
+		l := s.held
+		if l == nil {
 			return work(nil)
 		}
-		in = s.held.session
+		if err := l.reading(ctx, func() error { return work(l.session) }); !s.disturbed(l) {
+			return err
+		}
 	}
-	return in.reading(ctx, func() error { return work(in) })
 }
 
 // hold makes s.held a lens on the file that stands at the path now, nil when none does.
 func (s *Store) hold(ctx context.Context) error {
-	if s.held != nil && s.held.current(s.options.Path) {
+	if s.held != nil && s.held.shows(s.options.Path) {
 		return nil
 	}
 	if err := s.drop(); err != nil {
@@ -76,8 +97,10 @@ func (s *Store) hold(ctx context.Context) error {
 
 // aim opens a lens of its own, nil when the file is absent.
 func (s *Store) aim(ctx context.Context) (*lens, error) {
-	if s.options.Mode == Untouched {
-		return s.fix(ctx, time.Now().Add(s.options.BusyWait))
+	if s.untouched() {
+		if l, err := s.fix(ctx); l != nil || err != nil || s.untouched() {
+			return l, err
+		}
 	}
 	if _, err := os.Stat(s.options.Path); err != nil {
 		return nil, unlessAbsent(err)
@@ -98,36 +121,6 @@ func unlessAbsent(err error) error {
 		return nil
 	}
 	return err
-}
-
-// readFixed runs work on a lens that is fixed, and again on another one when the
-// files changed meanwhile: then whatever work found or failed on means nothing.
-func (s *Store) readFixed(ctx context.Context, work func(*session) error) error {
-	deadline := time.Now().Add(s.options.BusyWait)
-	for {
-		if s.held != nil && !s.held.steady() {
-			if err := s.drop(); err != nil {
-				return err
-			}
-		}
-		if s.held == nil {
-			var err error
-			if s.held, err = s.fix(ctx, deadline); err != nil {
-				return err
-			}
-		}
-		if s.held == nil {
-			return work(nil)
-		}
-		in := s.held
-		err := in.reading(ctx, func() error { return work(in.session) })
-		if in.steady() {
-			return err
-		}
-		if err := pause(ctx, settling, deadline); err != nil {
-			return err
-		}
-	}
 }
 
 // drop closes every connection that is held between verbs.

@@ -3,6 +3,7 @@ package sqlitestore
 import (
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -15,7 +16,7 @@ type Mode int
 
 const (
 	// Untouched reads only, changes no byte of any file and leaves none behind.
-	// A database that never rests for BusyWait is ReasonReadUnavailable.
+	// Once it finds that somebody is writing the database, it reads as Live does.
 	Untouched Mode = iota
 	// Live reads only, over an ordinary connection. It follows a database that is
 	// being written and leaves -wal and -shm behind, as LoopX's own reads do.
@@ -57,6 +58,7 @@ func DatabaseName(goal string) string {
 type Store struct {
 	authority.Named
 	options Options
+	written atomic.Bool // the database changed under an Untouched read
 
 	mu     sync.Mutex
 	held   *lens // what the last verb read through, if it can serve the next

@@ -70,7 +70,7 @@ func (p *Proofs) recall(ctx context.Context, path string) (lineage authority.Lin
 // Otherwise it returns false, and only an audit says whether anything is wrong.
 func (s *Store) Recall(ctx context.Context) (authority.View, bool) {
 	s.mu.Lock()
-	connected := s.options.Mode != Untouched && (s.held != nil || s.writer != nil)
+	connected := !s.untouched() && (s.held != nil || s.writer != nil)
 	s.mu.Unlock()
 	if connected { // on some systems, closing the file after the checksum would drop that connection's locks
 		return nil, false

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -69,31 +70,26 @@ func (m stamp) unsettled() time.Duration {
 	return wait
 }
 
-// fix opens a lens on one moment of the database, nil when the file is absent.
-func (s *Store) fix(ctx context.Context, deadline time.Time) (*lens, error) {
-	for {
-		mark, err := look(s.options.Path)
-		if err != nil {
-			return nil, unlessAbsent(err)
-		}
-		wait := mark.unsettled()
-		if wait == 0 {
-			l, err := s.fixAt(ctx, mark)
-			if err == nil && l.steady() {
-				return l, nil
-			}
-			if now, looked := look(s.options.Path); err != nil && looked == nil && now == mark {
-				return nil, err
-			}
-			if err := l.close(); err != nil {
-				return nil, err
-			}
-			wait = settling
-		}
-		if err := pause(ctx, wait, deadline); err != nil {
+// fix opens a lens on one moment of the database. It returns nil when the file is absent, or is being written.
+func (s *Store) fix(ctx context.Context) (*lens, error) {
+	mark, err := look(s.options.Path)
+	if err != nil {
+		return nil, unlessAbsent(err)
+	}
+	for wait := mark.unsettled(); wait > 0; wait = mark.unsettled() {
+		if err := lockfile.Pause(ctx, wait); err != nil {
 			return nil, err
 		}
 	}
+	unchanged := &lens{path: s.options.Path, fixed: true, mark: mark}
+	if s.disturbed(unchanged) { // before a large database is copied in vain
+		return nil, nil
+	}
+	l, err := s.fixAt(ctx, mark)
+	if s.disturbed(unchanged) {
+		return nil, l.close()
+	}
+	return l, err
 }
 
 func (s *Store) fixAt(ctx context.Context, mark stamp) (*lens, error) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"sync"
-	"time"
 	"unicode/utf8"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -43,8 +42,7 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 }
 
 func (s *Store) view(ctx context.Context) (*view, error) {
-	deadline := time.Now().Add(s.options.BusyWait)
-	for {
+	for { // at most twice
 		v := &view{Named: s.Named, store: s}
 		a, err := newAudit(nil, nil)
 		if err != nil {
@@ -59,14 +57,11 @@ func (s *Store) view(ctx context.Context) (*view, error) {
 			return v, err
 		}
 		err = v.prove(ctx, a)
-		steady := v.lens.steady()
+		steady := !s.disturbed(v.lens)
 		if err == nil && steady {
 			return v, nil
 		}
 		if err = errors.Join(err, v.lens.close()); steady {
-			return nil, err
-		}
-		if err := pause(ctx, settling, deadline); err != nil {
 			return nil, err
 		}
 	}
@@ -113,7 +108,7 @@ func (v *view) read(ctx context.Context, work func(*session) error) error {
 		return work(nil)
 	}
 	err := work(v.lens.session)
-	if !v.lens.steady() {
+	if v.store.disturbed(v.lens) {
 		return errMoved
 	}
 	return err
