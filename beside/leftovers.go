@@ -293,10 +293,8 @@ func (s *survey) contains(ctx context.Context, end authority.Cursor, history aut
 	if !s.f.InStore(s.now) {
 		return false, nil
 	}
-	return side.Patiently(ctx, s.live(), func(ref side.Ref) (bool, error) {
-		digest, _, err := s.f.Goal().Through(ctx, ref, end)
-		return err == nil && digest == history, err
-	})
+	digest, _, err := s.f.Goal().Through(ctx, s.live(), end)
+	return err == nil && digest == history, err
 }
 
 // onlyCopy says why a file may hold something that the Goal has nowhere else.

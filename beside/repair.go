@@ -2,12 +2,14 @@ package beside
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // planRepair extends the chosen copy, if there is one, by what verifies of the damaged ones, and raises the holds for them.
@@ -29,6 +31,11 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 	if r.Store.Endless {
 		is = " is damaged, and may have had newer commits than can be read"
 	}
+	// Agents may go on committing, so a plan that saves every commit names no cursor: it would be outdated at once.
+	saved := "all its known commits"
+	if r.Missing > 0 || r.Store.Endless && !a.chosen.Selected {
+		saved = "the commits through cursor " + r.End().String()
+	}
 	switch {
 	case r.AsIs:
 		r.Rebuilds, a.chosen = false, r.Store
@@ -43,11 +50,10 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 		a.chosen = r.Copy
 		a.chosen.Ref = r.Home(a.snap.Manifest)
 		a.chosen.Selected = !a.now.Verdict.Blocked && a.now.Verdict.Kind == a.chosen.Ref.Kind
-		a.found(storeDamaged, kind, fmt.Sprintf("%s; the commits through cursor %s verify in the copies of the Goal", name+is, r.End()),
+		a.found(storeDamaged, kind, name+is+"; "+saved+" verify in the copies of the Goal",
 			"keep writers out, rebuild "+a.chosen.Ref.Kind.Called()+" from those commits, and quarantine the damaged store")
 	case r.Missing > 0 || r.Store.Ref.Tenant != "" || reconcile.InPlace(a.f.Goal(), r.Store.Ref):
-		a.found(storeDamaged, kind, fmt.Sprintf("%s; %s has the commits through cursor %s", name+is, a.name(a.chosen), r.End()),
-			"stop using the damaged store")
+		a.found(storeDamaged, kind, name+is+"; "+a.name(a.chosen)+" has "+saved, "stop using the damaged store")
 	}
 	if r.Missing > 0 {
 		a.lose(a.seen.Operations, a.seen.Epochs)
@@ -65,7 +71,39 @@ func (a *adoption) rebuild(ctx context.Context) error {
 	if !a.repair.Rebuilds {
 		return nil
 	}
-	return a.locked(ctx, func() error { return a.repair.Rebuild(ctx, a.chosen.Ref, a.f.Folder.Quarantine(a.episode())) })
+	rebuild := func() error {
+		return a.locked(ctx, func() error { return a.repair.Rebuild(ctx, a.chosen.Ref, a.f.Folder.Quarantine(a.episode())) })
+	}
+	if a.repair.Store.Ref.Tenant == "" || !a.standing.Open {
+		return rebuild()
+	}
+	// LoopX's locks do not keep out the writers of a server.
+	id := "loopx-migrate:" + a.episode()
+	if err := a.fenceServerAtHead(ctx, id); err != nil {
+		return err
+	}
+	if err := rebuild(); err != nil {
+		lift := func(ctx context.Context, server side.Standing) error { return server.LiftFence(ctx, id) }
+		return errors.Join(err, a.inServer(context.WithoutCancel(ctx), lift))
+	}
+	return nil
+}
+
+// fenceServerAtHead closes the Goal in the server whatever was committed since the plan, and reads where it ends.
+func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
+	err := a.inServer(ctx, func(ctx context.Context, server side.Standing) error {
+		if able, is := server.(interface {
+			EngageFenceAtHead(ctx context.Context, fenceID string) error
+		}); is {
+			return able.EngageFenceAtHead(ctx, id)
+		}
+		return server.EngageFence(ctx, id, a.standing.End)
+	})
+	if err == nil {
+		a.leads = true // the server now has a step that no manifest knows
+		a.standing, err = a.f.Stores.Glance(ctx, a.ref)
+	}
+	return err
 }
 
 // repairedThrough is the cursor up to which planRepair has accounted for every commit.

@@ -39,12 +39,10 @@ type Copy struct {
 }
 
 // Read verifies a store from its first commit.
-func Read(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
-	return side.Patiently(ctx, ref, func(ref side.Ref) (c Copy, err error) {
-		c.Ref = ref
-		err = g.With(ctx, ref, func(store side.History) error { return c.audit(ctx, store) })
-		return c, err
-	})
+func Read(ctx context.Context, g *side.Goal, ref side.Ref) (c Copy, err error) {
+	c.Ref = ref
+	err = g.With(ctx, ref, func(store side.History) error { return c.audit(ctx, store) })
+	return c, err
 }
 
 // emptied reports a file without a byte, as a power loss can leave. SQLite takes it for a database of an unknown format.

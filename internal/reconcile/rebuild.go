@@ -50,6 +50,9 @@ func (r Repair) Home(m *manifest.Manifest) side.Ref {
 // Rebuild writes the history into a new store in dir, verifies it, and renames it over home in one step. What
 // stood there is kept in dir. The caller keeps writers out; what they committed since Plan is included.
 func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
+	if err := r.requireBaseUnchanged(ctx); err != nil {
+		return err
+	}
 	built := home
 	built.Path = filepath.Join(dir, "rebuilt", filepath.Base(home.Path))
 	if err := faultio.RemoveAll(filepath.Dir(built.Path)); err != nil { // of a run that died
@@ -59,7 +62,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 		return err
 	}
 	if r.Store.Ref.Path != "" && !r.Store.rewritten || r.Store.Selected {
-		r.tails = append(r.tails[:len(r.tails):len(r.tails)], r.Store)
+		r.tails = append(r.tails[:len(r.tails):len(r.tails)], &tail{Copy: r.Store})
 	}
 	if err := r.write(ctx, built); err != nil {
 		return err
@@ -94,6 +97,18 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 		return err
 	}
 	return faultio.SyncDir(filepath.Dir(home.Path))
+}
+
+// requireBaseUnchanged refuses to replace a sound store whose newest commits the plan does not have.
+func (r Repair) requireBaseUnchanged(ctx context.Context) error {
+	if r.Ref.Kind == "" || Traits(r.g, r.Ref.Kind).Files {
+		return nil
+	}
+	now, err := r.g.Stores.Glance(ctx, r.Ref)
+	if err == nil && now.End.Cursor > r.base {
+		return hold.Refuse(hold.KindConflict, "plan_changed", "%s took a commit after it was compared; stop the agents", r.Ref.Kind.Called())
+	}
+	return err
 }
 
 // verifiedDir holds a rebuilt database between its verification and its rename.

@@ -67,23 +67,25 @@ type Repair struct {
 	AsIs bool
 
 	g     *side.Goal
-	tails []Copy
+	base  authority.Cursor // where the sound copy ended when it was read
+	tails []*tail
+}
+
+// tail is a damaged copy whose rows continue a history. Agents may still commit to it, so the
+// first reading fixes the last row that counts.
+type tail struct {
+	Copy
+	through authority.Cursor
+	fixed   bool
 }
 
 // Plan finds what can be saved of damaged copies. base is the sound copy that Decide chose, or the zero value.
 func Plan(ctx context.Context, g *side.Goal, base Copy, damaged []Copy) (Repair, error) {
-	r := Repair{Copy: base, g: g}
-	for grown := true; grown; { // two damaged copies can fill each other's gaps
-		grown = false
-		for _, c := range damaged {
-			longer := r
-			longer.Copy, longer.tails = Copy{Ref: base.Ref, Format: base.Format}, append(slices.Clone(r.tails), c)
-			if err := longer.Copy.audit(ctx, longer); err != nil {
-				return r, err
-			}
-			if longer.End() > r.End() {
-				r, grown = longer, true
-			}
+	r := Repair{Copy: base, g: g, base: base.End()}
+	for pending := damaged; len(pending) > 0; {
+		var err error
+		if pending, err = r.salvage(ctx, damaged, pending); err != nil {
+			return r, err
 		}
 	}
 	used := func(c Copy) bool { return InPlace(g, c.Ref) || c.Ref.Tenant != "" && c.Ref.Quarantine == "" }
@@ -99,6 +101,29 @@ func Plan(ctx context.Context, g *side.Goal, base Copy, damaged []Copy) (Repair,
 	return r, nil
 }
 
+// salvage extends the history by the pending copies, in one reading of each. It returns the damaged
+// copies that are worth another one, because a different copy has since filled the gap at which they stopped.
+func (r *Repair) salvage(ctx context.Context, damaged, pending []Copy) (again []Copy, err error) {
+	longer, end := *r, r.End()
+	longer.Copy, longer.tails = Copy{Ref: r.Ref, Format: r.Format}, slices.Clone(r.tails)
+	for _, c := range pending {
+		longer.tails = append(longer.tails, &tail{Copy: c})
+	}
+	if err := longer.Copy.audit(ctx, longer); err != nil || longer.End() <= end {
+		return nil, err
+	}
+	r.Copy = longer.Copy
+	for _, t := range longer.tails[len(r.tails):] {
+		if t.through > end {
+			r.tails, end = append(r.tails, t), t.through
+		}
+	}
+	newest := r.tails[len(r.tails)-1]
+	return slices.DeleteFunc(slices.Clone(damaged), func(c Copy) bool {
+		return r.g.Where(c.Ref) == r.g.Where(newest.Ref) || !c.Endless && c.Claimed <= end
+	}), nil
+}
+
 // lacks is how many commits of a damaged copy the history does not have.
 func (r Repair) lacks(c Copy) authority.Cursor {
 	kept := r.End()
@@ -108,7 +133,7 @@ func (r Repair) lacks(c Copy) authority.Cursor {
 	return c.Claimed - min(c.Claimed, kept)
 }
 
-// Audit reads the history from its copies again, always from the first row.
+// Audit reads the history again, always from the first row, and each of its parts once.
 func (r Repair) Audit(ctx context.Context, _ *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	trail, err := authority.NewTrail(nil, visit)
 	switch last := len(r.tails) - 1; {
@@ -116,10 +141,13 @@ func (r Repair) Audit(ctx context.Context, _ *authority.Bookmark, visit func(aut
 	case last >= 0:
 		before := r
 		before.tails = r.tails[:last]
-		err = r.extend(ctx, before, r.tails[last], &trail)
+		err = r.tails[last].extend(ctx, before, &trail)
 	case r.Ref.Kind != "":
-		_, err = side.Patiently(ctx, r.Ref, func(ref side.Ref) (authority.Lineage, error) {
-			return r.g.Reread(ctx, ref, nil, unseen(&trail))
+		_, err = r.g.Reread(ctx, r.Ref, nil, func(row authority.Row) error {
+			if row.Cursor > r.base {
+				return nil
+			}
+			return trail.Show(row)
 		})
 	}
 	if visitors, is := errors.AsType[*authority.VisitError](err); is {
@@ -129,16 +157,6 @@ func (r Repair) Audit(ctx context.Context, _ *authority.Bookmark, visit func(aut
 	return trail.Lineage, err
 }
 
-// unseen passes on each row once, also where a busy database is read a second time.
-func unseen(trail *authority.Trail) func(authority.Row) error {
-	return func(row authority.Row) error {
-		if row.Cursor <= trail.Last.Cursor {
-			return nil
-		}
-		return trail.Show(row)
-	}
-}
-
 // salvager is a store that can read rows behind damaged ones.
 type salvager interface {
 	Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error
@@ -146,29 +164,58 @@ type salvager interface {
 
 var errOtherState = errors.New("the rewritten copy went on from another state")
 
-// extend shows a history and then the rows of a damaged copy that follow it.
-func (r Repair) extend(ctx context.Context, before Repair, c Copy, trail *authority.Trail) error {
-	joint, err := before.Audit(ctx, nil, trail.Show)
-	if err != nil {
-		return err
+// shownPrefix is a history that goes into a trail while a salvager reads it, so that it is read only once.
+type shownPrefix struct {
+	history Repair
+	trail   *authority.Trail
+	read    bool
+	lineage authority.Lineage
+	err     error
+}
+
+// Audit reads the history at the first call, and repeats that result at later ones.
+func (p *shownPrefix) Audit(ctx context.Context, _ *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+	if !p.read {
+		p.read = true
+		p.lineage, p.err = p.history.Audit(ctx, nil, func(row authority.Row) error {
+			if err := p.trail.Show(row); err != nil || visit == nil {
+				return err
+			}
+			return visit(row)
+		})
 	}
+	return p.lineage, p.err
+}
+
+// extend shows a history and then the rows of the damaged copy that follow it.
+func (t *tail) extend(ctx context.Context, before Repair, trail *authority.Trail) error {
+	prefix := &shownPrefix{history: before, trail: trail}
 	var visitors error
 	show := func(row authority.Row) error {
-		if row.Cursor == joint.End.Cursor && row.StateDigest != joint.End.StateDigest {
+		switch joint := prefix.lineage.End; {
+		case row.Cursor == joint.Cursor && row.StateDigest != joint.StateDigest:
 			return errOtherState
+		case row.Cursor > trail.Last.Cursor && (!t.fixed || row.Cursor <= t.through):
+			visitors = trail.Show(row)
 		}
-		visitors = unseen(trail)(row)
 		return visitors
 	}
-	_, err = side.Patiently(ctx, c.Ref, func(ref side.Ref) (any, error) {
-		return nil, r.g.With(ctx, ref, func(store side.History) error {
-			if able, is := store.(salvager); is && !c.rewritten {
-				return able.Salvage(ctx, before, show)
-			}
-			_, err := store.Audit(ctx, nil, show)
+	err := before.g.With(ctx, t.Ref, func(store side.History) error {
+		if able, is := store.(salvager); is && !t.rewritten {
+			return able.Salvage(ctx, prefix, show)
+		}
+		if _, err := prefix.Audit(ctx, nil, nil); err != nil {
 			return err
-		})
+		}
+		_, err := store.Audit(ctx, nil, show)
+		return err
 	})
+	if _, failed := prefix.Audit(ctx, nil, nil); failed != nil { // a copy that cannot be opened has not read it
+		return failed
+	}
+	if !t.fixed {
+		t.through, t.fixed = trail.Last.Cursor, true
+	}
 	if visitors == nil && (damage.Frozen(err) || errors.Is(err, errOtherState)) {
 		return nil // the rows that verify end here
 	}
