@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -114,6 +115,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 		return Result{}, err
 	}
 	if !r.Execute {
+		r.Through = plan.Source.Cursor // the source may go on
 		return f.PreviewCopy(r, plan)
 	}
 	if err := SamePlan(plan, r); err != nil {
@@ -122,7 +124,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	status, seal := "done", export.Seal{}
 	_, before := os.Lstat(path)
 	err = f.Goal().With(ctx, from, func(store side.History) error {
-		seal, err = export.WriteArchive(ctx, path, store)
+		seal, err = export.WriteArchive(ctx, path, pinnedSource{store, plan.Source.Cursor})
 		return err
 	})
 	if errors.Is(err, fs.ErrExist) {
@@ -144,6 +146,25 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	return Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{
 		"archive_sha256": seal.SHA256.String(), "cursor": seal.Lineage.End.Cursor.String(), "logical_digest": seal.Lineage.Logical.String(),
 		"bytes": strconv.FormatInt(info.Size(), 10)}}, nil
+}
+
+// pinnedSource is a store whose head is the commit that a plan names, whatever came since.
+type pinnedSource struct {
+	side.History
+	through authority.Cursor
+}
+
+func (s pinnedSource) Load(ctx context.Context) (authority.Head, error) {
+	head, err := s.History.Load(ctx)
+	if err != nil || head.Cursor == s.through {
+		return head, err
+	}
+	page, err := s.Scan(ctx, s.through-1, 1)
+	if err != nil || len(page.Transactions) == 0 {
+		return head, cmp.Or(err, error(hold.Refuse(hold.KindConflict, "plan_changed", "the history no longer has cursor %s", s.through)))
+	}
+	pinned := page.Transactions[0]
+	return authority.Head{Cursor: pinned.Cursor, Revision: pinned.Revision, Projection: pinned.Projection}, nil
 }
 
 // CompareAlone compares two stores that no migration stands behind, and records nothing.

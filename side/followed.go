@@ -174,9 +174,9 @@ func compareEnds(ctx context.Context, g *Goal, m *manifest.Manifest, options par
 	return report, damaged(target.Kind, err)
 }
 
-// Found is what a plan binds of a comparison: the report, or only its verdict while the candidate follows a live source.
+// Found is what a plan binds of a comparison: the report, or only its verdict while the source is live and may grow.
 func Found(m *manifest.Manifest, report parity.Report) (map[string]string, error) {
-	if m.Phase == manifest.PhasePlanned && m.Following != nil {
+	if m.Phase == manifest.PhasePlanned {
 		return map[string]string{"verdict": string(report.Verdict)}, nil
 	}
 	digest, err := manifest.DigestOf(report)

@@ -213,16 +213,22 @@ func (b *batch) having(status string) []*goalRow {
 	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.Status != status })
 }
 
-// takeSharedIdentity renews a plan if it differs only in the target's identity. All journals of a
-// runtime root share one identity, which the first move creates.
+// takeSharedIdentity puts the identity that the journals have by now into a confirmed plan. All journals
+// of a runtime root share one, which the first move creates. The execution checks the rest of the plan,
+// and reports whatever fails here.
 func (r *goalRow) takeSharedIdentity(ctx context.Context) {
-	confirmed := planOf(r.answer)
-	r.command.add("--operation-id=" + confirmed.OperationID)
-	renewed := r.command.run(ctx)
-	now := planOf(renewed)
-	confirmed.Target.Identity = now.Target.Identity
-	if digest, err := confirmed.Digest(); err == nil && canExecute(renewed) && digest == renewed.Facts["plan_digest"] {
-		r.answer = renewed
+	plan, confirmed := planOf(r.answer), slices.Index(r.answer.Next, "--plan-digest")+1
+	home, err := r.command.set.Home(r.Goal)
+	if err != nil || plan.Command != cutover.CommandCutover || confirmed == 0 {
+		return
+	}
+	shared, err := migrate.At(home, migrate.Options{}).Flow.Goal().GivenIdentity(ctx, manifest.Binding{Kind: plan.Target.Kind}, "")
+	if err != nil || shared == "" {
+		return
+	}
+	plan.Target.Identity = shared
+	if digest, err := plan.Digest(); err == nil {
+		r.answer.Next[confirmed] = digest
 	}
 }
 

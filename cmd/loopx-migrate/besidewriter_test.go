@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/writer"
+)
+
+// keepCommitting writes to a Goal until the test ends. A frozen Goal refuses some of the commits.
+func (l laptop) keepCommitting(goal string) {
+	l.t.Helper()
+	place, err := authority.NewPlace(filepath.Join(l.home, ".loopx"), goal)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	agent := writer.Writer{Place: place, Stores: store.Opener{}, LockWait: time.Minute}
+	if _, err := agent.Write(l.t.Context(), "first"); err != nil {
+		l.t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	l.t.Cleanup(running.Wait)
+	running.Go(func() {
+		for n := 0; l.t.Context().Err() == nil; n++ {
+			_, _ = agent.Write(context.Background(), fmt.Sprint("agent-", n))
+			time.Sleep(5 * time.Millisecond)
+		}
+	})
+}
+
+func TestCommandsAnswerBesideAWriter(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --max-stall 5m --yes"} {
+		l.says(0, command)
+	}
+	l.keepCommitting("g00")
+	out := t.TempDir()
+	for _, command := range []string{
+		"status --details", "inspect", "inspect --all", "goals", "verify sqlite", "manifest verify", "prune --all --yes",
+		"export --from sqlite --to archive:OUT/a.jsonl --yes", "export --to backup:OUT/b.tar.gz --yes", "import --from sqlite --to file:OUT/copy --yes",
+		"report --to OUT/report", "import --to file --yes", "compare --yes", "abort --yes", "rollback --max-stall 5m --yes",
+	} {
+		l.says(0, strings.ReplaceAll(command, "OUT", out))
+	}
+}
+
+func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	l.says(0, moveToSQLite)
+	out := t.TempDir()
+	preview := runWith(t, l.environment(), "export", "--to", out)
+	execute := regexp.MustCompile(`export --to .* --execute`).FindString(preview.stdout)
+	l.keepCommitting("g00")
+	l.says(0, execute, `cursor +1\n`)
+	l.says(0, execute, "had been done already")
+}
+
+// The first move gives the journals their identity, which changes the plans of the others.
+func TestAllMovesToJournalsBesideAWriter(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 3)
+	l.says(0, migrateAll+" --yes")
+	l.keepCommitting("g02")
+	l.says(0, "cutover --all --to file --max-stall 5m --yes", "3 done")
+}
