@@ -2,6 +2,7 @@ package cutover
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 
@@ -45,11 +46,16 @@ func (f *Flow) Check(ctx context.Context) (Status, error) {
 }
 
 func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error) {
+	running := f.otherCommand()
 	record, seen, err := f.sight(ctx)
 	if err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
-	f.verify(ctx, record, &seen)
+	if running = cmp.Or(f.otherCommand(), running); isMove(running) {
+		ignoreStoresInTransit(record, &seen)
+	} else {
+		f.verify(ctx, record, &seen)
+	}
 	p := position.Locate(record, seen)
 	s := Status{Health: HealthOf(f.Place.GoalID(), p), Manifest: record.Manifest, Observation: seen.Observation, Position: p,
 		Verdict: p.Authority, State: p.State(), Next: p.Ways(), Idle: p.Row().Idle}
@@ -67,6 +73,9 @@ func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error
 	}
 	if err != nil {
 		s.Health, s.Idle = Unexamined(f.Place.GoalID(), err), false
+	}
+	if running != "" { // any other command would only wait for it
+		s.Next, s.Idle = []Way{p.Remedy("", Request{Command: "status"})}, false
 	}
 	return s, err
 }
@@ -97,17 +106,20 @@ func (f *Flow) reconciled(ctx context.Context, r Request) error {
 // sight gathers what position.Locate needs. It takes no lock, and a migration that advances meanwhile would look
 // like a restore, so it looks again if the manifest or the selector changed.
 func (f *Flow) sight(ctx context.Context) (position.Record, position.Sight, error) {
-	const tries = 5
+	const tries = 20
 	for try := 1; ; try++ {
 		snap, unreadable := f.Folder.Load()
 		if _, newer := errors.AsType[*versioned.NewerError](unreadable); newer {
 			return position.Record{}, position.Sight{}, unreadable
 		}
 		record, seen, err := f.gather(ctx, snap, unreadable)
-		if err != nil || try == tries || position.Locate(record, seen).Refusal(Request{}) == nil {
+		if err != nil || try == tries {
 			return record, seen, err
 		}
-		if now, err := f.Folder.Load(); err == nil && now.Digest == snap.Digest && bytes.Equal(fence.ReadSelector(f.Place).Text, seen.Selector.Text) {
+		if p := position.Locate(record, seen); p.Live() && p.Row().Idle {
+			return record, seen, err
+		}
+		if now, _ := f.Folder.Load(); now.Digest == snap.Digest && bytes.Equal(fence.ReadSelector(f.Place).Text, seen.Selector.Text) {
 			return record, seen, nil
 		}
 	}
