@@ -99,6 +99,10 @@ func (x examination) display(ctx context.Context, head authority.Head, unread er
 		stale("section_missing", "it has no Todo sections", "")
 	case r.Reason == legacy.CodeStateConflict:
 		stale(r.Reason, r.Sentence, "take either side of the conflict")
+	case r.Reason == validationMissing && h.Shared.HasOffers():
+		stale(r.Reason, r.Sentence, "")
+	case r.Reason == validationMissing:
+		stale(r.Reason, r.Sentence, "get the command from the host that added the Todo")
 	case malformed:
 		stale(r.Reason, syntax.Error(), "repair the state file")
 	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // only project is hindered

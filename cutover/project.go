@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -39,12 +40,20 @@ type display struct {
 // Project renders the Todo sections of a promoted Goal once, as LoopX's projection does:
 // watermark and all, prose untouched. It is previewed first; the plan binds the head and
 // the file. What it writes is never read for a decision, and no record is made of it.
+// If the file needs validation commands that other hosts offer, each is a hold to accept.
 func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandProject
 	if err := f.Permitted(ctx, r); err != nil {
 		return Result{}, err
 	}
 	d, err := shown(ctx, f)
+	if hold.AsRefusal(err).Reason == validationMissing {
+		if found, err := sharedgoal.FindValidations(ctx, f.Goal(), d.head.Projection); err != nil {
+			return Result{}, err
+		} else if len(found.Offered) > 0 {
+			return f.installCommands(ctx, r, found.Offered)
+		}
+	}
 	if err != nil {
 		return Result{}, err
 	}
@@ -214,6 +223,8 @@ func undisplayed(err error) error {
 	case errors.As(err, &render) && render.Reason == "field_not_expressible":
 		return hold.Refuse(hold.KindRefused, render.Reason, "no state file can hold the %s of %s: change it with LoopX's todo update, "+
 			"which then shows all that is committed", render.Field, render.TodoID)
+	case errors.As(err, &render) && render.Reason == validationMissing:
+		return hold.Refuse(hold.KindRefused, render.Reason, "this host lacks the validation command of %s", render.TodoID)
 	case errors.As(err, &render):
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: "the head cannot be shown in this file", Err: err}
 	case errors.As(err, &syntax):

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) execCommand() *cli.Command {
@@ -59,10 +60,8 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	}
 	if root := e.defaultRoot(g); root != "" {
 		launch.Config.Follow = root
-		own := g.ownLoopX()
-		own.Program = program
-		if err := own.SyncAgents(ctx, root); err != nil {
-			e.progress.Warn("Cannot register the service's agents: " + hold.AsRefusal(err).Sentence)
+		for _, err := range gateway.FollowDecisions(ctx, root) {
+			e.progress.Warn(view.Sentence(err.Error()))
 		}
 	}
 	status, err := launch.Exec()

@@ -130,9 +130,6 @@ func serve(ctx context.Context, c *cli.Context, g globals, config gateway.Config
 		servers = append(servers, func() error { return gateway.ServeTLS(ctx, remote, certificate, config) })
 	}
 	go gateway.GuardAgents(ctx)
-	go g.ownLoopX().KeepAgents(ctx, config.Root, func(err error) {
-		config.Log.Warn("cannot register the service's agents", "reason", hold.AsRefusal(err).Sentence)
-	})
 	config.Log.Info("listening", where...)
 	ended := make(chan error)
 	for _, server := range servers {

@@ -56,8 +56,10 @@ func (e *env) projectCommand() *cli.Command {
 		Usage: "write a promoted Goal's Todos into its state file",
 		Description: "Prose keeps every byte. What is shown is never read for a decision. The preview says\n" +
 			"whether the display is missing, stale or edited, and which Todos would vanish from it.\n" +
-			"The file that is replaced is kept beside what the migration kept.",
-		Flags:  executeFlags(),
+			"The file that is replaced is kept beside what the migration kept.\n" +
+			"On a shared Goal it shows the validation commands that other hosts offer, and\n" +
+			"installs those that you accept.",
+		Flags:  append(executeFlags(), ownedFlags()...),
 		Action: e.changing(e.project),
 	}
 }
@@ -70,6 +72,11 @@ func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.
 	switch a.Status {
 	case answer.Done:
 		a.Sentence = "The state file shows the head, and was read back."
+		if a.Facts["validation_installed"] != nil && a.Facts["display"] == "stale" {
+			a.Sentence = "The validation commands are installed. The state file is not updated yet; run loopx-migrate project again."
+		} else if a.Facts["validation_installed"] != nil {
+			a.Sentence = "The validation commands are installed. " + a.Sentence
+		}
 	case "nothing_to_do", "replayed":
 		a.Sentence = "The state file shows the head already. Nothing was changed."
 	}

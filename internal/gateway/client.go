@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -27,6 +28,12 @@ type Description struct {
 	Host      string   `json:"host,omitempty"` // the asking one
 	Agents    []string `json:"agents,omitempty"`
 	Objective string   `json:"objective,omitempty"` // for a host that is joining
+	// Release 0.4 has none of the following.
+	DecisionsDigest    string         `json:"decisions_sha256,omitempty"`
+	Decisions          *decisions.Set `json:"decisions,omitempty"` // unless the host has them
+	InitialProse       string         `json:"initial_prose,omitempty"`
+	CarriesValidations bool           `json:"carries_validations,omitempty"`
+	WantedValidations  []string       `json:"wanted_validations,omitempty"` // digests of commands that the service lacks
 }
 
 func (d Description) answer() (object, error) {
@@ -83,8 +90,12 @@ func (c *client) ask(ctx context.Context, request object, expected string) (cano
 	return nil, failure
 }
 
-func (c *client) describe(ctx context.Context, marked authority.Cursor) (d Description, err error) {
-	answer, err := c.ask(ctx, c.request("describe").cursor("marked", marked), "described")
+func (c *client) describe(ctx context.Context, marked authority.Cursor) (Description, error) {
+	return c.askDescribe(ctx, c.request("describe").cursor("marked", marked))
+}
+
+func (c *client) askDescribe(ctx context.Context, request object) (d Description, err error) {
+	answer, err := c.ask(ctx, request.raw(argFollows, []byte("true")), "described")
 	if err != nil {
 		return d, err
 	}

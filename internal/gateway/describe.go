@@ -3,14 +3,43 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
 	"os"
+	"regexp"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// describe says what a joined host shows in its status, and what a joining one needs.
-func (g *served) describe(ctx context.Context, c caller) (Description, error) {
+// Arguments of describe. A service of release 0.4 ignores them, and a host of that release sends none.
+const (
+	argFollows = "follows" // true: the host installs the owner's decisions
+	// argKnown asks for the decisions, unless they have this digest. It is null on a host that has none.
+	argKnown   = "known_decisions_sha256"
+	argJoining = "joining" // true: the host also wants the local sections of the prose
+)
+
+func (g *served) answerDescribe(ctx context.Context, out io.Writer, c caller, arguments canonical.Map) error {
+	d, err := g.describe(ctx, c, arguments)
+	if err != nil {
+		return err
+	}
+	answer, err := d.answer()
+	if err != nil {
+		return err
+	}
+	return delivered(send(out, answer))
+}
+
+// describe says what a joined host follows and shows in its status, and what a joining one needs.
+func (g *served) describe(ctx context.Context, c caller, arguments canonical.Map) (Description, error) {
 	registration, err := g.registration(c.hosts)
 	if err != nil {
 		return Description{}, err
@@ -20,11 +49,76 @@ func (g *served) describe(ctx context.Context, c caller) (Description, error) {
 		Glance: authority.Glance{Identity: c.hosts.Alias, Open: true, Lead: string(c.hosts.Alias), LeadName: cmp.Or(name, "the serving host"), LeadAt: c.hosts.Since}}
 	if c.invited {
 		d.Objective = objectiveOf(registration.StateFile)
+	} else if err := g.noteRelease(c.name, string(arguments[argFollows]) != "true"); err != nil && !g.quiet() {
+		g.Log.Warn("cannot record which hosts are outdated", "goal", g.place.GoalID(), "error", err)
 	}
-	err = g.with(ctx, "load", func(ref side.Ref, store authority.Store) error {
-		head, err := store.Load(ctx)
+	var head authority.Head
+	err = g.with(ctx, "load", func(ref side.Ref, store authority.Store) (err error) {
+		head, err = store.Load(ctx)
 		d.Store, d.Glance.End = ref.Kind, authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
 		return err
 	})
-	return d, err
+	if err != nil || string(arguments[argFollows]) != "true" || c.invited {
+		return d, err
+	}
+	d.CarriesValidations, d.WantedValidations = true, g.wantedValidations(registration.StateFile, head)
+	if arguments[argKnown] == nil {
+		return d, nil
+	}
+	set := decisions.Read(g.place, registration)
+	if d.DecisionsDigest = set.Digest(); d.DecisionsDigest != arguments.Text(argKnown) {
+		d.Decisions = &set
+	}
+	if string(arguments[argJoining]) == "true" {
+		d.InitialProse = decisions.InitialProse(registration.StateFile)
+	}
+	return d, nil
+}
+
+// objectiveOf reads the objective from a state file's front matter, where LoopX writes it as a JSON string.
+func objectiveOf(stateFile string) (objective string) {
+	state, _ := system.ReadFile(stateFile) // a joining host then gets LoopX's default
+	found := regexp.MustCompile(`(?m)^objective: *(.*?)\r?$`).FindSubmatch(state)
+	if found != nil && json.Unmarshal(found[1], &objective) != nil {
+		return string(found[1])
+	}
+	return objective
+}
+
+const (
+	outdatedName   = "outdated-hosts.json" // on the serving host
+	outdatedSchema = "loopx_migrate_service_outdated_hosts_v1"
+)
+
+type outdatedHosts struct {
+	header
+	Hosts []string `json:"hosts"`
+}
+
+// noteRelease records whether a host runs a release that does not follow the owner's decisions.
+func (g *served) noteRelease(host string, outdated bool) error {
+	g.records.Lock()
+	defer g.records.Unlock()
+	var list outdatedHosts
+	_ = readRecord(g.place, outdatedName, outdatedSchema, &list) // the hosts' next calls rebuild it
+	if slices.Contains(list.Hosts, host) == outdated {
+		return nil
+	}
+	if list.Hosts = slices.DeleteFunc(list.Hosts, func(name string) bool { return name == host }); outdated {
+		list.Hosts = append(list.Hosts, host)
+	}
+	list.header = header{outdatedSchema, g.place.GoalID()}
+	return writeRecord(g.place, outdatedName, list)
+}
+
+// OutdatedHosts names the joined hosts that last called with release 0.4, which follows only the list of agents.
+func OutdatedHosts(place authority.Place) ([]string, error) {
+	var list outdatedHosts
+	if err := readRecord(place, outdatedName, outdatedSchema, &list); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	joined, err := JoinedHosts(place)
+	return slices.DeleteFunc(joined, func(name string) bool { return !slices.Contains(list.Hosts, name) }), err
 }

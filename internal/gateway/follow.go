@@ -3,16 +3,19 @@ package gateway
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"regexp"
-	"slices"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/validation"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -20,8 +23,9 @@ import (
 // LoopX renews a state file only after its own host's writes. Gateways do it after the others'.
 
 const (
-	followEvery  = 2 * time.Second
-	agentsSchema = "loopx_migrate_service_agents_v1"
+	followEvery = 2 * time.Second
+	// retryFailedAfter is for causes that no file shows, such as a full disk.
+	retryFailedAfter = 5 * time.Minute
 )
 
 // errChanged: LoopX or a migration got in between, and the next round starts afresh.
@@ -66,14 +70,66 @@ func refresh(ctx context.Context, place authority.Place, registry string, load f
 	return side.PutFile(registration.StateFile, shown.State)
 }
 
-// report logs why a state file does not follow, once for each cause.
-func (s *server) report(said map[authority.Place]string, place authority.Place, err error) {
-	if err == nil {
-		delete(said, place)
-	} else if _, reason := authority.ReasonOf(err); reason != errFrozen.Reason && !errors.Is(err, errChanged) && said[place] != err.Error() {
-		said[place] = err.Error()
-		s.Log.Warn("the state file does not follow other hosts", "goal", place.GoalID(), "reason", hold.FirstLine(err))
+// display keeps one state file up to date.
+type display struct {
+	pending bool
+	// failure is why the last rendering failed, at a time and with files that had this stamp.
+	failure  error
+	failedAt time.Time
+	stamp    string
+}
+
+// update renders the head if it has changed, or if the last rendering failed and may succeed now.
+// Each try loads the whole head, over the network on a joined host.
+func (d *display) update(ctx context.Context, place authority.Place, registry string, changed bool, load func(context.Context) (authority.Head, error)) error {
+	if !changed && !d.pending {
+		return nil
 	}
+	stamp := stampOf(place, registry)
+	if !changed && d.failure != nil && stamp == d.stamp && time.Since(d.failedAt) < retryFailedAfter {
+		return d.failure
+	}
+	var unloaded error
+	err := refresh(ctx, place, registry, func(ctx context.Context) (head authority.Head, err error) {
+		head, unloaded = load(ctx)
+		return head, unloaded
+	})
+	*d = display{pending: err != nil}
+	if unloaded == nil && !errors.Is(err, errChanged) && !errors.Is(err, legacy.ErrMoving) {
+		d.failure, d.failedAt, d.stamp = err, time.Now(), stamp
+	}
+	return err
+}
+
+// stampOf changes with the local files that a rendering reads.
+func stampOf(place authority.Place, registry string) (stamp string) {
+	registration, _ := fence.ReadRegistry(registry, place.GoalID()) // the rendering reports that
+	for _, path := range []string{registry, registration.StateFile, validation.Dir(place), filepath.Join(validation.Dir(place), "blobs")} {
+		if info, err := os.Stat(path); err == nil {
+			stamp += fmt.Sprintln(path, info.Size(), info.Mode(), info.ModTime().UnixNano())
+		}
+	}
+	return stamp
+}
+
+// warner logs why something does not follow, once for each cause.
+type warner struct {
+	log           *slog.Logger
+	message, goal string
+	said          string
+}
+
+func (w *warner) report(ctx context.Context, err error) {
+	if err == nil {
+		w.said = ""
+	} else if _, reason := authority.ReasonOf(err); ctx.Err() == nil && reason != errFrozen.Reason && !errors.Is(err, errChanged) && w.said != err.Error() {
+		w.said = err.Error()
+		w.log.Warn(w.message, "goal", w.goal, "reason", hold.FirstLine(err))
+	}
+}
+
+func (s *server) displayWarner(place authority.Place) *warner {
+	return &warner{log: s.Log, message: "the state file does not follow other hosts", goal: place.GoalID()}
 }
 
 func (s *server) wake() {
@@ -85,7 +141,7 @@ func (s *server) wake() {
 
 // followServed keeps the serving host's state files current.
 func (s *server) followServed(ctx context.Context) {
-	said := map[authority.Place]string{}
+	displays, warners := map[*served]*display{}, map[*served]*warner{}
 	for _, place := range goalsWith(s.Root, hostsName) {
 		s.served(place).behind.Store(true) // an earlier run may have been killed after a commit
 	}
@@ -96,81 +152,109 @@ func (s *server) followServed(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		for _, entry := range s.goals.Range {
-			if g := entry.(*served); g.behind.Swap(false) {
-				hosts, err := LoadHosts(g.place)
-				if err == nil {
-					limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
-					err = refresh(limited, g.place, hosts.Registry, g.Load)
-					cancel()
-				}
-				if s.report(said, g.place, err); err != nil {
-					g.behind.Store(true)
-				}
+			g := entry.(*served)
+			if displays[g] == nil {
+				displays[g], warners[g] = &display{}, s.displayWarner(g.place)
 			}
+			if !g.behind.Load() && !displays[g].pending {
+				continue
+			}
+			limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
+			hosts, err := LoadHosts(g.place)
+			if err == nil {
+				err = displays[g].update(limited, g.place, hosts.Registry, g.behind.Swap(false), g.Load)
+			}
+			warners[g].report(ctx, err)
+			cancel()
 		}
 	}
 }
 
-// followJoined keeps the state files of joined Goals current, and notes the service's list of agents.
+// followJoined follows each joined Goal on its own, so that a sleeping service delays no other.
 func (s *server) followJoined(ctx context.Context) {
-	said, shown := map[authority.Place]string{}, map[authority.Place]authority.Revision{}
+	var running sync.WaitGroup
+	defer running.Wait()
+	followed := map[authority.Place]bool{}
 	every(ctx, followEvery, func() {
 		for root := range s.roots.Range {
 			for _, place := range JoinedGoals(root.(string)) {
-				revision, err := followOnce(ctx, place, shown[place])
-				if shown[place] = revision; ctx.Err() == nil {
-					s.report(said, place, err)
+				if !followed[place] {
+					followed[place] = true
+					running.Go(func() { s.followGoal(ctx, place) })
 				}
 			}
 		}
 	})
 }
 
-// followOnce returns the revision that the state file is known to show.
-func followOnce(ctx context.Context, place authority.Place, shown authority.Revision) (authority.Revision, error) {
-	link, err := linkOf(place)
-	selected := fence.ReadSelector(place).Selection
-	if err != nil || selected == nil {
-		return "", err
+// followGoal installs the owner's decisions until ctx ends. The Todos follow beside that, because
+// their download can take longer than a stop may.
+func (s *server) followGoal(ctx context.Context, place authority.Place) {
+	type news struct {
+		joinedGoal
+		Description
 	}
-	c := joinedClient(place, *selected)
-	d, err := c.describe(ctx, 0)
-	if err == nil && !slices.Equal(d.Agents, ListedAgents(place)) {
-		err = writeRecord(place, agentsName, agentList{header{agentsSchema, place.GoalID()}, d.Agents})
-	}
-	if err == nil && d.Glance.End.Revision != shown {
-		err = refresh(ctx, place, link.Registry, c.Load)
-	}
-	if err != nil {
-		return "", err
-	}
-	return d.Glance.End.Revision, nil
+	latest := make(chan news)
+	defer background(ctx, func(ctx context.Context) {
+		todos, w := todoFollower{}, s.displayWarner(place)
+		for {
+			select {
+			case n := <-latest:
+				w.report(ctx, todos.follow(ctx, n.joinedGoal, n.Description))
+			case <-ctx.Done():
+				return
+			}
+		}
+	})()
+	w := warner{log: s.Log, message: "the owner's decisions do not follow", goal: place.GoalID()}
+	every(ctx, followEvery, func() {
+		if !Joined(place) { // it may be joined again
+			return
+		}
+		j, err := openJoined(place)
+		var d Description
+		if err == nil {
+			d, err = j.installDecisions(ctx, false)
+		}
+		if w.report(ctx, err); d.Glance.End.Revision == "" {
+			return
+		}
+		select {
+		case latest <- news{j, d}:
+		case <-time.After(followEvery / 4): // it is still busy
+		}
+	})
 }
 
-// Follow brings the state file of a joined Goal up to date once.
+// todoFollower does what a new commit requires of a joined host.
+type todoFollower struct {
+	display
+	revision authority.Revision
+	offered  bool
+}
+
+func (f *todoFollower) follow(ctx context.Context, j joinedGoal, d Description) (err error) {
+	changed := d.Glance.End.Revision != f.revision
+	if changed {
+		rememberSeen(ctx, j.host.Place, j.client, d.Glance.End.Cursor)
+	}
+	if f.revision = d.Glance.End.Revision; changed || !f.offered {
+		err = j.offerValidations(ctx, d.WantedValidations)
+		f.offered = err == nil
+	}
+	return errors.Join(f.update(ctx, j.host.Place, j.host.Registry, changed, j.Load), err)
+}
+
+// Follow installs the owner's decisions and the Todos on a host that has just joined. A host that
+// has followed nothing yet also gets the sections of the prose that are its own afterwards.
 func Follow(ctx context.Context, place authority.Place) error {
-	_, err := followOnce(ctx, place, "")
-	return err
-}
-
-type agentList struct {
-	header
-	Agents []string `json:"agents"`
-}
-
-// ListedAgents is the service's list of agents as a gateway of this host saw it last.
-func ListedAgents(place authority.Place) []string {
-	var list agentList
-	_ = readRecord(place, agentsName, agentsSchema, &list) // a gateway writes it again
-	return list.Agents
-}
-
-// objectiveOf reads the objective from a state file's front matter, where LoopX writes it as a JSON string.
-func objectiveOf(stateFile string) (objective string) {
-	state, _ := system.ReadFile(stateFile) // a joining host then gets LoopX's default
-	found := regexp.MustCompile(`(?m)^objective: *(.*?)\r?$`).FindSubmatch(state)
-	if found != nil && json.Unmarshal(found[1], &objective) != nil {
-		return string(found[1])
+	j, err := openJoined(place)
+	if err != nil {
+		return err
 	}
-	return objective
+	d, err := j.installDecisions(ctx, j.host.Known() == "")
+	if d.Glance.End.Revision == "" {
+		return err
+	}
+	return errors.Join(err, new(todoFollower).follow(ctx, j, d))
 }

@@ -154,7 +154,7 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	ctx, cancel := context.WithTimeout(r.Context(), g.Timeout)
 	defer cancel()
 	if endpoint == endpointPreview {
-		return g.answerDescribe(ctx, out, c)
+		return g.answerDescribe(ctx, out, c, nil)
 	}
 	var asked struct {
 		Token authority.Digest `json:"token_sha256"`
@@ -168,18 +168,6 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	g.record(Event{Host: c.name, Event: "joined"})
 	g.Log.Info("host joined", "goal", g.place.GoalID(), "host", c.name)
 	return delivered(send(out, reply("joined")))
-}
-
-func (g *served) answerDescribe(ctx context.Context, out io.Writer, c caller) error {
-	d, err := g.describe(ctx, c)
-	if err != nil {
-		return err
-	}
-	answer, err := d.answer()
-	if err != nil {
-		return err
-	}
-	return delivered(send(out, answer))
 }
 
 // delivered drops a connection whose answer is incomplete, so that nothing is appended to it.
@@ -244,7 +232,9 @@ func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked reque
 			answer = withReceipt(ctx, g, answer, asked.arguments)
 		}
 	case "describe":
-		return asked, g.answerDescribe(ctx, out, c)
+		return asked, g.answerDescribe(ctx, out, c, asked.arguments)
+	case "validations":
+		answer, err = g.exchangeValidations(ctx, c, asked.arguments)
 	case "check":
 		answer, err = checked(g.check(ctx, c))
 	case "scan":

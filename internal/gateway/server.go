@@ -33,7 +33,7 @@ type Config struct {
 	// Root is the runtime root whose selectors name the Goals to serve. If empty, each request
 	// names its own root, which suits only a gateway that admits no other user.
 	Root string
-	// Follow is a runtime root whose joined Goals get their state files updated. So do Root and the
+	// Follow is a runtime root whose joined Goals follow their services. So do Root and the
 	// roots of agents' calls.
 	Follow string
 	// Users are the user ids admitted in addition to the gateway's own.
@@ -56,6 +56,8 @@ type server struct {
 	goals        sync.Map // *served by Goal id
 	hostCalls    sync.Map // like calls, for each host
 	committed    chan struct{}
+	records      sync.Mutex // guards wanted, and the files of offered commands and outdated hosts
+	wanted       map[authority.Place]wantedAt
 	lastStranger atomic.Int64 // the second in which one was logged
 }
 
@@ -64,7 +66,7 @@ func newServer(c Config) *server {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &server{Config: c, calls: make(chan struct{}, maxCalls), committed: make(chan struct{}, 1)}
+	return &server{Config: c, calls: make(chan struct{}, maxCalls), committed: make(chan struct{}, 1), wanted: map[authority.Place]wantedAt{}}
 }
 
 func (s *server) served(place authority.Place) *served {
@@ -147,7 +149,14 @@ func (s *server) handle(ctx context.Context, conn net.Conn) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 	defer cancel()
-	return s.call(ctx, out, r)
+	if r.method == "validations" && r.tenant != ServiceTenant {
+		return s.fail(out, r, refuse("gateway_request_invalid", "only a service carries validation commands"))
+	}
+	err = s.call(ctx, out, r)
+	if r.method == "commit" && r.tenant == ServiceTenant {
+		s.offerAfterCommit(ctx, r)
+	}
+	return err
 }
 
 var errTooLarge = refuse("gateway_request_too_large", "the request is larger than %d MiB", maxRequest>>20)

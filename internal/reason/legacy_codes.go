@@ -115,7 +115,7 @@ func init() {
 			summary("Markdown cannot hold the value of a field"),
 		hold("validation_missing",
 			"A Todo's validation command is not on this host.",
-			"Review and copy it from the host that added it. A `restore` can accept this hold; then set the command again."),
+			"Accept it with `project` if a service offers it; otherwise review and copy it from the host that added it. A `restore` can accept this hold; then set the command again."),
 		hold("todo_vanished lease_vanished lease_went_backwards",
 			"The store lacks an imported record, or has an older one.",
 			"Stay in the store and find the cause."),

@@ -2,19 +2,17 @@ package sharedgoal
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"path/filepath"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/internal/validation"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -28,78 +26,87 @@ type clock interface {
 
 // Report is what this host lacks to work on a shared Goal.
 type Report struct {
-	missing   []string      // Todos whose validation command is not on this host
-	directory string        // where those belong, relative to the runtime root
-	skew      time.Duration // the server's clock minus this host's; zero within maxSkew
-	unhooked  bool          // agents would meet a background process of LoopX that lacks the hook
+	validations Validations
+	directory   string        // of the validation commands, relative to the runtime root
+	skew        time.Duration // the server's clock minus this host's; zero within maxSkew
+	unhooked    bool          // agents would meet a background process of LoopX that lacks the hook
+
+	decisions       decisions.Report // on a joined host
+	serviceOutdated bool
+	outdatedHosts   []string // on the serving host
+	unexamined      []string // sentences
 }
 
-// Check examines the Goal if its selector names PostgreSQL. An unreachable server gives an
+// Check examines a Goal that is in PostgreSQL, joined or served. An unreachable store gives an
 // empty report: the command that asks reports that itself.
-func Check(ctx context.Context, g *side.Goal) Report {
-	s := fence.ReadSelector(g.Place).Selection
-	if s == nil || s.Provider != authority.KindPostgreSQL {
-		return Report{}
+func Check(ctx context.Context, g *side.Goal) (r Report) {
+	reached := false
+	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
+		reached = r.checkStore(ctx, g, liveIn(g, s.TenantID))
+		r.unhooked = gateway.Unhooked()
+	} else if ref, err := gateway.Servable(g.Place, ""); err == nil && serves(g.Place) {
+		r.checkStore(ctx, g, ref)
 	}
-	r := CheckTenant(ctx, g, s.TenantID)
-	r.unhooked = gateway.Unhooked()
+	var err error
+	if reached && gateway.Joined(g.Place) {
+		r.decisions, err = gateway.CompareDecisions(ctx, g.Place)
+		if r.serviceOutdated = errors.Is(err, gateway.ErrServiceOutdated); !r.serviceOutdated {
+			r.noteUnexamined("Whether the owner's decisions are in force here", err)
+		}
+	} else if serves(g.Place) {
+		r.outdatedHosts, err = gateway.OutdatedHosts(g.Place)
+		r.noteUnexamined("Whether all hosts follow the owner's decisions", err)
+	}
 	return r
 }
 
-// CheckTenant is Check for a host that has not joined yet.
+// CheckTenant is Check for a host that is about to connect to PostgreSQL.
 func CheckTenant(ctx context.Context, g *side.Goal, tenant string) (r Report) {
-	_ = g.With(ctx, g.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}, side.AccessUntouched), func(store side.History) error {
-		now, err := store.Load(ctx)
-		if err != nil {
+	r.checkStore(ctx, g, liveIn(g, tenant))
+	return r
+}
+
+func (r *Report) checkStore(ctx context.Context, g *side.Goal, ref side.Ref) (reached bool) {
+	var head authority.Head
+	err := g.With(ctx, ref, func(store side.History) (err error) {
+		if head, err = store.Load(ctx); err != nil {
 			return err
 		}
-		dir := filepath.Join(g.Place.Root(), "goals", g.Place.GoalID(), "todo-validation-declarations")
-		r.missing, r.directory = missingValidations(dir, now.Projection), g.Place.Rel(dir)
-		server, has := store.(clock)
-		if !has {
-			return nil
+		if server, has := store.(clock); has {
+			if offset, err := server.ClockSkew(ctx); err == nil && offset.Abs() > maxSkew {
+				r.skew = offset
+			}
 		}
-		offset, err := server.ClockSkew(ctx)
-		if err == nil && offset.Abs() > maxSkew {
-			r.skew = offset
-		}
-		return err
+		return nil
 	})
-	return r
+	if err != nil {
+		return false
+	}
+	r.directory = g.Place.Rel(validation.Dir(g.Place))
+	r.validations, err = FindValidations(ctx, g, head.Projection)
+	r.noteUnexamined("Whether this host has all validation commands", err)
+	return true
 }
 
-// missingValidations looks for each Todo's command where LoopX does: by digest, then by Todo id.
-func missingValidations(dir string, projection authority.Canonical) (todos []string) {
-	for _, todo := range head.Of(projection).Todos {
-		if string(canonical.Member(todo.Text, "completion_validation_required")) != "true" {
-			continue
-		}
-		digest := canonical.Text(canonical.Member(todo.Text, "completion_validation_sha256"))
-		if !declares(filepath.Join(dir, "blobs"), digest, digest) && !declares(dir, todo.TodoID, digest) {
-			todos = append(todos, todo.TodoID)
-		}
+func (r *Report) noteUnexamined(question string, err error) {
+	if err != nil {
+		r.unexamined = append(r.unexamined, question+" is unknown: "+gateway.Explain(err)+".")
 	}
-	return todos
 }
 
-func declares(dir, name, digest string) bool {
-	text, err := system.ReadFile(filepath.Join(dir, filepath.Base(name)+".json"))
-	if err == nil {
-		text, err = canonical.Append(nil, text)
-	}
-	return err == nil && canonical.Kind(text) == canonical.Object && canonical.Text(canonical.Member(text, "declaration_sha256")) == digest
-}
+// HasOffers reports whether project can install validation commands.
+func (r Report) HasOffers() bool { return len(r.validations.Offered) > 0 }
 
 // Warnings are the report for people.
-func (r Report) Warnings() (warnings []string) {
-	if len(r.missing) > 0 {
-		const shown = 5
-		names := strings.Join(r.missing[:min(shown, len(r.missing))], ", ")
-		if len(r.missing) > shown {
-			names += fmt.Sprintf(" and %d more", len(r.missing)-shown)
-		}
-		warnings = append(warnings, screen.Clean("This host lacks the validation command of "+names+", so LoopX can neither complete such a Todo here "+
-			"nor update the state file. Review the commands in "+r.directory+" under the other host's runtime root, then copy them here."))
+func (r Report) Warnings() []string {
+	warnings := slices.Concat(r.decisions.Warnings, r.validations.warnings(r.directory), r.unexamined)
+	if r.serviceOutdated {
+		warnings = append(warnings, "The service runs release 0.4, which sends only the list of agents. The owner's stops, settings, gates, "+
+			"cadence and prose do not reach this host, nor do validation commands. Upgrade loopx-migrate on the serving host, and restart the service.")
+	}
+	if len(r.outdatedHosts) > 0 {
+		warnings = append(warnings, "Release 0.4 runs on "+someOf(r.outdatedHosts)+", and takes only the list of agents. Your stops, settings, gates, "+
+			"cadence and prose do not apply there, and validation commands go neither way. Upgrade loopx-migrate there.")
 	}
 	if r.skew != 0 {
 		direction := "behind"
@@ -113,19 +120,28 @@ func (r Report) Warnings() (warnings []string) {
 		warnings = append(warnings, "An agent that replaces NODE_OPTIONS has started LoopX's background process without the hook. "+
 			"Agents that use that process fail until loopx-migrate exec runs again. Append to NODE_OPTIONS instead.")
 	}
+	for i, warning := range warnings {
+		warnings[i] = screen.Clean(warning) // other hosts wrote parts of them
+	}
 	return warnings
 }
 
 // Facts are the report for programs, names before values.
 func (r Report) Facts() (facts []any) {
-	if len(r.missing) > 0 {
-		facts = append(facts, "validation_missing", r.missing)
+	add := func(name string, value any, applies bool) {
+		if applies {
+			facts = append(facts, name, value)
+		}
 	}
-	if r.skew != 0 {
-		facts = append(facts, "server_clock_offset_ms", r.skew.Milliseconds())
-	}
-	if r.unhooked {
-		facts = append(facts, "hook_missing", true)
-	}
+	missing, offered := r.validations.todos(), Validations{Offered: r.validations.Offered}.todos()
+	add("validation_missing", slices.Sorted(slices.Values(missing)), len(missing) > 0)
+	add("validation_offered", offered, len(offered) > 0)
+	add("decisions_pending", r.decisions.Pending, len(r.decisions.Pending) > 0)
+	add("decisions_withheld", r.decisions.Withheld, len(r.decisions.Withheld) > 0)
+	add("stopped_on_this_host", true, r.decisions.OwnStop)
+	add("service_outdated", true, r.serviceOutdated)
+	add("hosts_outdated", r.outdatedHosts, len(r.outdatedHosts) > 0)
+	add("server_clock_offset_ms", r.skew.Milliseconds(), r.skew != 0)
+	add("hook_missing", true, r.unhooked)
 	return facts
 }

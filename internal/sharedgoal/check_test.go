@@ -2,6 +2,8 @@ package sharedgoal
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -56,15 +58,21 @@ func TestMissingValidationCommands(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, "blobs"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"blobs/of-blob": `{"declaration_sha256": "of-blob"}`, "named": `{"declaration_sha256": "of-named"}`,
-		"outdated": `{"declaration_sha256": "older"}`, "truncated": `{"decl`} {
+	declaration := func(command string) string {
+		return `{"validation_command":"` + command + `","validation_command_argv":null,"validation_label":null,"validation_timeout_seconds":null}`
+	}
+	file := func(command string) string {
+		return `{"schema_version": "loopx_todo_validation_blob_v0", "declaration": ` + declaration(command) + `}`
+	}
+	digest := func(command string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(declaration(command)))) }
+	for name, text := range map[string]string{"blobs/" + digest("blob"): file("blob"), "named": file("named"), "outdated": file("older"), "truncated": `{"decl`} {
 		if err := os.WriteFile(filepath.Join(dir, name+".json"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	todos := `{"todo_id":"a-plain-one"}`
 	for _, id := range []string{"absent", "blob", "named", "outdated", "truncated"} {
-		todos += `,{"completion_validation_required":true,"completion_validation_sha256":"of-` + id + `","todo_id":"` + id + `"}`
+		todos += `,{"completion_validation_required":true,"completion_validation_sha256":"` + digest(id) + `","todo_id":"` + id + `"}`
 	}
 	got := check(t, root, server{state: `{"todos":[` + todos + `]}`}).Facts()
 	if want := []any{"validation_missing", []string{"absent", "outdated", "truncated"}}; !reflect.DeepEqual(got, want) {

@@ -1,4 +1,4 @@
-// Package sharedgoal tells users what a Goal in PostgreSQL requires of each host that works on it.
+// Package sharedgoal tells users what a Goal in PostgreSQL or at a service requires of each host that works on it.
 package sharedgoal
 
 // Note is a labelled row of a preview, a result or a status.
@@ -9,6 +9,7 @@ func Consequences() []Note {
 	return []Note{
 		{"Agents", "need loopx-migrate exec -- COMMAND or loopx-migrate gateway; both load a hook that LoopX does not support"},
 		{"Server", "stores all Todo text, receipts and history"},
+		{"Hosts", "that connect directly have no service to follow: stops, settings, gates and prose apply only where they are made"},
 		{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"},
 	}
 }

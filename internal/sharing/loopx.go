@@ -14,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -84,33 +83,6 @@ func (l LoopX) register(ctx context.Context, place authority.Place, registry str
 	}
 	_, err = l.run(ctx, registration.Project, registry, place.Root(), words...)
 	return err
-}
-
-// SyncAgents registers, for each joined Goal of a runtime root, the agents that the service was
-// last seen to list. It does not use the network, and starts LoopX only if one is missing.
-func (l LoopX) SyncAgents(ctx context.Context, root string) (err error) {
-	for _, place := range gateway.JoinedGoals(root) {
-		if link, unusable := gateway.LoadLink(place); unusable == nil {
-			err = errors.Join(err, l.register(ctx, place, link.Registry, gateway.ListedAgents(place)))
-		}
-	}
-	return err
-}
-
-// KeepAgents calls SyncAgents until ctx ends, less often after a failure.
-func (l LoopX) KeepAgents(ctx context.Context, root string, failed func(error)) {
-	for pause := time.Duration(0); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
-		pause = 2 * time.Second
-		if err := l.SyncAgents(ctx, root); err != nil && ctx.Err() == nil {
-			failed(err)
-			pause = 10 * time.Minute
-		}
-	}
 }
 
 // plain turns a gateway's answer into a refusal that says it in the gateway's words.

@@ -1,0 +1,109 @@
+// Package decisions carries what a Goal's owner has decided from the serving host to a joined host:
+// the policy in the registry entry, the operator gate in force, the cadence and the prose.
+//
+// The serving host calls Read, and a joined host calls Host.Install with the result. Both apply the
+// same filters, so a host does not rely on the service to keep commands and paths out. Package
+// parts says what follows. This package uses neither the network nor LoopX.
+package decisions
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// The parts that follow, as messages and records name them.
+const (
+	partPolicy  = "policy"
+	partGate    = "operator gate"
+	partCadence = "cadence"
+	partProse   = "prose"
+)
+
+// Set is the owner's decisions. A joined host leaves a part alone that is empty here.
+type Set struct {
+	// Policy is a JSON object. It is sent as a string to keep its spelling, since many projects track the registry.
+	Policy  string   `json:"policy,omitempty"`
+	History *History `json:"history,omitempty"`
+	Cadence *Cadence `json:"cadence,omitempty"`
+	// Prose is the state file without its Todos and without the text of its local sections.
+	Prose string `json:"prose,omitempty"`
+	// Withheld is what the owner has and a joined host does not get.
+	Withheld []Withheld `json:"withheld,omitempty"`
+}
+
+// Withheld names something that does not follow, and why.
+type Withheld struct {
+	Name   string `json:"name"` // a part, or the path of a key in the registry entry
+	Reason string `json:"reason"`
+}
+
+const (
+	reasonPrivate  = "commands, paths and secrets stay on their host"
+	reasonTooLarge = "it is too large"
+
+	maxWithheld     = 50
+	maxWithheldText = 200
+)
+
+func (s *Set) withhold(name, reason string) {
+	cut := func(text string) string {
+		runes := []rune(text)
+		return string(runes[:min(len(runes), maxWithheldText)])
+	}
+	if w := (Withheld{cut(name), cut(reason)}); len(s.Withheld) < maxWithheld && !slices.Contains(s.Withheld, w) {
+		s.Withheld = append(s.Withheld, w)
+	}
+}
+
+func (s *Set) withholdUnreadable(part string, err error) {
+	s.withhold(part, "it cannot be read on the serving host: "+hold.AsRefusal(err).Reason)
+}
+
+// Read gathers the decisions on the serving host. A part that cannot be read is withheld, so that it
+// does not keep a stop from arriving.
+func Read(place authority.Place, registration fence.Registration) Set {
+	var s Set
+	if r, err := registry.Read(registration.Path); err != nil {
+		s.withholdUnreadable(partPolicy, err)
+	} else if entry := r.Entry(place.GoalID()); entry != nil {
+		s.Policy = string(entry.JSON())
+	}
+	s.readHistory(place)
+	s.readCadence(place)
+	if registration.StateFile != "" {
+		state, err := system.ReadFile(registration.StateFile)
+		if err != nil {
+			s.withholdUnreadable(partProse, err)
+		}
+		s.Prose = string(state)
+	}
+	return s.filtered()
+}
+
+// filtered returns the set without anything that may not follow.
+func (s Set) filtered() Set {
+	var f Set
+	f.filterPolicy(s.Policy)
+	f.filterHistory(s.History)
+	f.filterCadence(s.Cadence)
+	f.filterProse(s.Prose)
+	for _, w := range s.Withheld {
+		f.withhold(w.Name, w.Reason)
+	}
+	return f
+}
+
+// Digest changes with any decision.
+func (s Set) Digest() string { return digestOf(s) }
+
+// digestOf is for plain values, which can always be encoded.
+func digestOf(value any) string {
+	text, _ := json.Marshal(value)
+	return authority.DigestOf(text).String()
+}

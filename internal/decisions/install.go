@@ -1,0 +1,228 @@
+package decisions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
+)
+
+const (
+	// RecordName is the file in Host.Dir that remembers what was received and installed.
+	RecordName = "followed.json"
+	// copiesName is the folder in Host.Dir for local changes that the owner's decisions replaced.
+	copiesName = "replaced"
+
+	lockWait = 2 * time.Second
+	// undoneShownFor is how long status names a local change that was undone.
+	undoneShownFor = 24 * time.Hour
+)
+
+var recordFormat = versioned.Format{Schema: "loopx_migrate_service_followed_v1"}
+
+// ErrSuperseded says that another process installed other decisions while these were being fetched.
+var ErrSuperseded = errors.New("the owner's decisions changed meanwhile")
+
+// Host is a Goal on a joined host.
+type Host struct {
+	Place    authority.Place
+	Registry string // the project's
+	Dir      string // for this package's files
+}
+
+// Update is the service's answer to a host that had the decisions with the digest Known.
+type Update struct {
+	Known, Digest string
+	// Set is nil if the digests are equal.
+	Set *Set
+	// InitialProse is for a host that joins: the result of InitialProse on the serving host.
+	InitialProse string
+}
+
+type record struct {
+	Schema string `json:"schema_version"`
+	GoalID string `json:"goal_id"`
+	Digest string `json:"decisions_sha256"` // as the service gave it
+	Set    Set    `json:"decisions"`
+	// Installed has the digest of each local part as it was when it last agreed with the owner's.
+	// A part with another digest was changed on this host.
+	Installed map[string]string `json:"installed"`
+	// OwnerStops are the digests of the latest stops that came from the owner. Any other stop is this host's own.
+	OwnerStops []string          `json:"owner_stops,omitempty"`
+	Undone     map[string]undone `json:"undone,omitempty"`   // by part
+	Failures   map[string]string `json:"failures,omitempty"` // by part, of the last installation
+}
+
+// undone is a local change that the owner's decision replaced.
+type undone struct {
+	What string    `json:"what"`
+	Copy string    `json:"copy,omitempty"` // relative to the runtime root
+	At   time.Time `json:"at"`
+}
+
+func (h Host) recordPath() string { return filepath.Join(h.Dir, RecordName) }
+
+// load takes a damaged record for none. Every stop then counts as this host's own, and every replaced text is kept.
+func (h Host) load() (record, error) {
+	var r record
+	err := recordFormat.Read(h.recordPath(), &r)
+	if _, damaged := errors.AsType[*versioned.TamperedError](err); damaged || errors.Is(err, fs.ErrNotExist) {
+		r, err = record{}, nil
+	}
+	r.Schema, r.GoalID = recordFormat.Schema, h.Place.GoalID()
+	r.Installed, r.Undone = ensure(r.Installed), ensure(r.Undone)
+	return r, err
+}
+
+func ensure[V any](m map[string]V) map[string]V {
+	if m == nil {
+		return map[string]V{}
+	}
+	return m
+}
+
+// Known returns the digest of the decisions that this host has received last, or "".
+func (h Host) Known() string {
+	r, _ := h.load() // Install reports the error
+	return r.Digest
+}
+
+// round compares this host's files with the owner's decisions once, and changes them if write is set.
+type round struct {
+	Host
+	record
+	registration fence.Registration
+	initialProse string
+	write        bool
+
+	stored  string   // the digest of the record on disk
+	differs []string // parts
+	ownStop bool
+	// failedBefore is why the last installation left parts out.
+	failedBefore map[string]string
+}
+
+func (h Host) newRound(u Update, write bool) (*round, error) {
+	registration, err := fence.ReadRegistry(h.Registry, h.Place.GoalID())
+	if err != nil {
+		return nil, err
+	}
+	r := &round{Host: h, registration: registration, write: write}
+	if r.record, err = h.load(); err != nil {
+		return nil, err
+	}
+	r.stored, r.failedBefore, r.Failures = digestOf(r.record), r.Failures, map[string]string{}
+	if r.Digest == "" {
+		r.initialProse = u.InitialProse
+	}
+	switch {
+	case r.Digest == u.Digest:
+	case r.Digest != u.Known || u.Set == nil:
+		return nil, ErrSuperseded
+	default:
+		r.Digest, r.Set = u.Digest, u.Set.filtered()
+	}
+	return r, nil
+}
+
+// run goes on after a part has failed. The policy comes first, because it has the stop.
+func (r *round) run(ctx context.Context) {
+	for _, part := range []struct {
+		name   string
+		follow func(context.Context) (differs bool, err error)
+	}{{partPolicy, r.followPolicy}, {partGate, r.followGate}, {partCadence, r.followCadence}, {partProse, r.followProse}} {
+		differs, err := part.follow(ctx)
+		if differs {
+			r.differs = append(r.differs, part.name)
+		}
+		if err != nil {
+			r.Failures[part.name] = explain(err)
+		}
+	}
+}
+
+func explain(err error) string {
+	if refusal, is := errors.AsType[*hold.Refusal](err); is {
+		return refusal.Sentence
+	}
+	return hold.FirstLine(err)
+}
+
+func (r *round) save() error {
+	digest := digestOf(r.record)
+	if !r.write || digest == r.stored {
+		return nil
+	}
+	if err := recordFormat.Write(r.recordPath(), r.record); err != nil {
+		return err
+	}
+	r.stored = digest
+	return nil
+}
+
+// keepIfChanged stores a copy of a local part that is about to be replaced, unless it is as it was installed.
+func (r *round) keepIfChanged(part, digest, what, extension string, content []byte) error {
+	if r.Installed[part] == digest {
+		return nil
+	}
+	path := filepath.Join(r.Dir, copiesName, part+"-"+authority.DigestOf(content).String()[:16]+extension)
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	if err := atomicfile.Replace(path, 0o600, content); err != nil {
+		return err
+	}
+	r.noteUndone(part, what, r.Place.Rel(path))
+	return nil
+}
+
+func (r *round) noteUndone(part, what, copy string) {
+	if r.initialProse == "" { // a host that joins has only LoopX's defaults, or a clone's files
+		r.Undone[part] = undone{What: what, Copy: copy, At: time.Now().UTC().Truncate(time.Second)}
+	}
+}
+
+// Install makes this host's files agree with the owner's decisions, and so undoes local changes.
+// If they agree already, it neither writes nor locks. Several processes may call it at once.
+func (h Host) Install(ctx context.Context, u Update) (err error) {
+	r, err := h.newRound(u, false)
+	if err != nil {
+		return err
+	}
+	if r.run(ctx); len(r.differs) == 0 && digestOf(r.record) == r.stored {
+		return r.failure()
+	}
+	lock, err := lockfile.AcquireKernel(ctx, h.recordPath(), 2*lockWait, "loopx-migrate follow")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	if r, err = h.newRound(u, true); err != nil {
+		return err
+	}
+	r.run(context.WithoutCancel(ctx)) // each wait is short, and an interruption would go on record as a failure
+	return errors.Join(r.failure(), r.save())
+}
+
+func (r *round) failure() error {
+	var failures []string
+	for _, part := range slices.Sorted(maps.Keys(r.Failures)) {
+		failures = append(failures, fmt.Sprintf("the %s: %s", part, r.Failures[part]))
+	}
+	if failures == nil {
+		return nil
+	}
+	return errors.New(strings.Join(failures, "; "))
+}

@@ -1,0 +1,254 @@
+package decisions
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+)
+
+const (
+	maxPolicy     = 256 << 10
+	maxPolicyKeys = 200
+	// maxOwnerStops covers old stops that come back when git checks out a tracked registry.
+	maxOwnerStops = 100
+	// installedStop is the key in record.Installed for the owner's stop that is in force here.
+	installedStop = "stop"
+)
+
+// activationKeys say whether the Goal is stopped.
+var activationKeys = []string{"activation", "activation_state"}
+
+func (s *Set) filterPolicy(text string) {
+	if text == "" {
+		return
+	}
+	entry, err := registry.ParseObject([]byte(text))
+	if err != nil {
+		s.withhold(partPolicy, err.Error())
+		return
+	}
+	policy, private := parts.PolicyOf(entry)
+	// The smallest keys go first, so that one large value does not displace a stop.
+	left := maxPolicy
+	size := func(f registry.Field) int { return len(f.Key) + len(f.Value) }
+	for i, field := range slices.SortedStableFunc(slices.Values(policy), func(a, b registry.Field) int { return cmp.Compare(size(a), size(b)) }) {
+		switch left -= size(field); {
+		case left < 0 || i >= maxPolicyKeys:
+			s.withhold(field.Key, reasonTooLarge)
+		case !safeForPython(registry.Object{field}.JSON()):
+			s.withhold(field.Key, "LoopX could not read the registry with it")
+		default:
+			continue
+		}
+		policy.Delete(field.Key)
+	}
+	for _, name := range private {
+		s.withhold(name, reasonPrivate)
+	}
+	s.Policy = string(policy.JSON())
+}
+
+// safeForPython rejects an enormous number and a lone surrogate. With either, LoopX could no
+// longer read or write the registry, which has other Goals too.
+func safeForPython(text json.RawMessage) bool {
+	var value any
+	if json.Unmarshal(text, &value) != nil {
+		return false
+	}
+	again, _ := json.Marshal(value)
+	return bytes.Count(again, []byte("\ufffd")) == bytes.Count(text, []byte("\ufffd"))
+}
+
+// stopOf identifies the stop in an entry. It is empty for an active Goal.
+func stopOf(entry registry.Object) string {
+	activation, _ := registry.ParseObject(entry.Get("activation"))
+	if !strings.EqualFold(strings.TrimSpace(cmp.Or(entry.Text("activation_state"), activation.Text("state"))), "stopped") {
+		return ""
+	}
+	return valueDigest(withKeysOf(nil, entry, activationKeys...).JSON())
+}
+
+// withKeysOf returns o with some keys as they are in another object, present or absent.
+func withKeysOf(o, other registry.Object, keys ...string) registry.Object {
+	o = slices.Clone(o)
+	for _, key := range keys {
+		if value := other.Get(key); value != nil {
+			o.Set(key, value)
+		} else {
+			o.Delete(key)
+		}
+	}
+	return o
+}
+
+// valueDigest ignores the order of keys and the spelling, which change whenever LoopX rewrites a registry.
+func valueDigest(text json.RawMessage) string {
+	var value any
+	if json.Unmarshal(text, &value) != nil {
+		return digestOf(string(text))
+	}
+	return digestOf(value)
+}
+
+// settingsDigest covers the policy without the stop, which a host may change.
+func settingsDigest(entry registry.Object) string {
+	policy, _ := parts.PolicyOf(entry)
+	policy.Delete(activationKeys...)
+	return valueDigest(policy.JSON())
+}
+
+func changedKeys(before, after registry.Object) (keys []string) {
+	for _, field := range slices.Concat(before, after) {
+		if valueDigest(before.Get(field.Key)) != valueDigest(after.Get(field.Key)) && !slices.Contains(keys, field.Key) {
+			keys = append(keys, field.Key)
+		}
+	}
+	return keys
+}
+
+func (r *round) followPolicy(ctx context.Context) (differs bool, err error) {
+	if r.Set.Policy == "" {
+		return false, nil
+	}
+	owners, err := registry.ParseObject([]byte(r.Set.Policy))
+	if err != nil {
+		return false, err
+	}
+	// The stop goes on record first. After a crash it would otherwise pass for this host's own.
+	var unsaved error
+	stop := stopOf(owners)
+	if stop != "" && !slices.Contains(r.OwnerStops, stop) {
+		r.OwnerStops = append(r.OwnerStops[max(0, len(r.OwnerStops)+1-maxOwnerStops):], stop)
+		unsaved = r.save() // the host stops all the same
+	}
+	var installed registry.Object
+	differs, err = r.editEntries(ctx, r.registration, r.write, func(local registry.Object) registry.Object {
+		installed = parts.WithPolicy(local, r.wantedPolicy(owners, local))
+		return installed
+	}, func(local, changed registry.Object) error {
+		if stop != "" && stopOf(local) == "" && r.Installed[installedStop] == stop {
+			r.noteUndone(installedStop, "this host's resume of the Goal", "")
+		}
+		if settingsDigest(local) == settingsDigest(changed) {
+			return nil
+		}
+		keys := slices.DeleteFunc(changedKeys(local, changed), func(key string) bool { return slices.Contains(activationKeys, key) })
+		return r.keepIfChanged(partPolicy, settingsDigest(local), "this host's settings ("+strings.Join(keys, ", ")+")", ".json", append(local.JSON(), '\n'))
+	})
+	if err == nil {
+		r.Installed[partPolicy], r.Installed[installedStop] = settingsDigest(installed), stop
+	}
+	return differs, errors.Join(err, unsaved)
+}
+
+// wantedPolicy is the owner's, but for this host's own stop and for keys that were too large to be sent.
+func (r *round) wantedPolicy(owners, local registry.Object) registry.Object {
+	var kept []string
+	stop := stopOf(local)
+	if r.ownStop = stop != "" && !slices.Contains(r.OwnerStops, stop); r.ownStop {
+		kept = slices.Clone(activationKeys)
+	}
+	for _, w := range r.Set.Withheld {
+		if w.Reason == reasonTooLarge && owners.Get(w.Name) == nil {
+			kept = append(kept, w.Name)
+		}
+	}
+	return withKeysOf(owners, local, kept...)
+}
+
+// RegisterAgents adds the agents that this host's registries lack. It is all that follows from a service of release 0.4.
+func (h Host) RegisterAgents(ctx context.Context, agents []string) error {
+	registration, err := fence.ReadRegistry(h.Registry, h.Place.GoalID())
+	if err != nil {
+		return err
+	}
+	missing := slices.DeleteFunc(slices.Clone(agents), func(agent string) bool { return slices.Contains(registration.Agents, agent) })
+	if len(missing) == 0 {
+		return nil
+	}
+	_, err = h.editEntries(ctx, registration, true, func(entry registry.Object) registry.Object {
+		coordination, _ := registry.ParseObject(entry.Get("coordination"))
+		var listed []json.RawMessage
+		_ = json.Unmarshal(coordination.Get("registered_agents"), &listed) // anything else is no list to LoopX either
+		for _, agent := range missing {
+			if !slices.ContainsFunc(listed, func(item json.RawMessage) bool { return string(item) == string(registry.Quote(agent)) }) {
+				listed = append(listed, registry.Quote(agent))
+			}
+		}
+		coordination.Set("registered_agents", registry.List(listed))
+		if coordination.Get("agent_model") == nil {
+			coordination.SetText("agent_model", "peer_v1") // as loopx configure-goal does with the first agent
+		}
+		entry = slices.Clone(entry)
+		entry.Set("coordination", coordination.JSON())
+		return entry
+	}, nil)
+	return err
+}
+
+// editEntries changes the Goal's entry in the project's registry, and copies its policy to the machine's
+// registry, which LoopX reads outside the project. before may be nil; its error cancels the change.
+func (h Host) editEntries(ctx context.Context, registration fence.Registration, write bool,
+	change func(registry.Object) registry.Object, before func(local, changed registry.Object) error) (differs bool, err error) {
+	goal := h.Place.GoalID()
+	if differs, err = editEntry(ctx, registration.Path, goal, write, change, before); err != nil {
+		return differs, err
+	}
+	global := pathname.Resolve(filepath.Join(h.Place.Root(), registry.Global), "")
+	globalDiffers, err := editEntry(ctx, global, goal, write, func(entry registry.Object) registry.Object {
+		// This read happens under the lock, so that it cannot miss a stop which LoopX has just copied here.
+		project, err := registry.Read(registration.Path)
+		source := project.Entry(goal)
+		if err != nil || source == nil || !pathname.Same(pathname.Resolve(entry.Text("source_registry"), ""), registration.Path) {
+			return entry // also that of another project with this Goal id
+		}
+		var summarized []string
+		for _, field := range slices.Concat(entry, source) {
+			if parts.Summarized(field.Key) {
+				summarized = append(summarized, field.Key)
+			}
+		}
+		return parts.WithPolicy(entry, withKeysOf(source, entry, summarized...))
+	}, nil)
+	return differs || globalDiffers, err
+}
+
+// editEntry takes LoopX's locks only if the entry has to change. It does nothing where the Goal has none.
+func editEntry(ctx context.Context, path, goal string, write bool,
+	change func(registry.Object) registry.Object, before func(local, changed registry.Object) error) (differs bool, err error) {
+	plan := func(r registry.Registry) (local, changed registry.Object) {
+		if local = r.Entry(goal); local != nil {
+			changed = change(local)
+		}
+		differs = valueDigest(local.JSON()) != valueDigest(changed.JSON())
+		return local, changed
+	}
+	r, err := registry.Read(path)
+	if err != nil {
+		return false, err
+	}
+	if plan(r); !differs || !write {
+		return differs, nil
+	}
+	var canceled error
+	err = registry.Edit(ctx, path, lockWait, func(r *registry.Registry) {
+		local, changed := plan(*r)
+		if differs && before != nil {
+			canceled = before(local, changed)
+		}
+		if differs && canceled == nil {
+			r.Put(changed.JSON())
+		}
+	})
+	return differs, errors.Join(err, canceled)
+}

@@ -1,0 +1,76 @@
+package decisions
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+)
+
+// Report is how a joined host differs from the owner's decisions.
+type Report struct {
+	// Pending are the parts that are not in force on this host.
+	Pending []string
+	// Withheld names what the owner has and this host does not get.
+	Withheld []string
+	OwnStop  bool
+	// Warnings say all that and why, and name the local changes that were undone lately.
+	Warnings []string
+}
+
+// Compare reports what Install would change or leave out. It writes nothing.
+func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) {
+	r, err := h.newRound(u, false)
+	if err != nil {
+		return report, err
+	}
+	r.run(ctx)
+	warn := func(text string) { report.Warnings = append(report.Warnings, text) }
+
+	var waiting []string
+	for _, part := range []string{partPolicy, partGate, partCadence, partProse} {
+		if r.Failures[part] == "" && !slices.Contains(r.differs, part) {
+			continue
+		}
+		report.Pending = append(report.Pending, part)
+		if why := cmp.Or(r.Failures[part], r.failedBefore[part]); why != "" {
+			warn("The owner's " + part + " cannot be installed on this host: " + why + ".")
+		} else {
+			waiting = append(waiting, part)
+		}
+	}
+	if waiting != nil {
+		warn("This host differs from the serving host in: " + strings.Join(waiting, ", ") +
+			". The next loopx-migrate exec, or a running gateway, installs the owner's version.")
+	}
+
+	if report.OwnStop = r.ownStop; r.ownStop {
+		warn("This host has stopped the Goal for itself, and the owner does not resume it. To work again, run `" +
+			screen.Shell([]string{"loopx", "goal-lifecycle", "--goal-id", h.Place.GoalID(), "--operation", "resume", "--actor-kind", "owner", "--execute"}) + "`.")
+	}
+
+	byReason := map[string][]string{}
+	for _, w := range r.Set.Withheld {
+		report.Withheld, byReason[w.Reason] = append(report.Withheld, w.Name), append(byReason[w.Reason], w.Name)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		warn("Not taken from the serving host, because " + reason + ": " + strings.Join(byReason[reason], ", ") + ".")
+	}
+
+	for _, part := range slices.Sorted(maps.Keys(r.Undone)) {
+		u := r.Undone[part]
+		if time.Since(u.At) > undoneShownFor {
+			continue
+		}
+		text := "The owner's decision replaced " + u.What + " at " + u.At.Local().Format(screen.TimeLayout) + ". Make such changes on the serving host."
+		if u.Copy != "" {
+			text += " A copy is in " + u.Copy + " under the runtime root."
+		}
+		warn(text)
+	}
+	return report, nil
+}

@@ -1,0 +1,140 @@
+package decisions
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// run is a line of LoopX's run index, as far as it decides.
+type run struct {
+	At             string        `json:"generated_at"`
+	GoalID         string        `json:"goal_id"`
+	Classification string        `json:"classification"`
+	Action         string        `json:"recommended_action"`
+	HealthCheck    string        `json:"health_check"`
+	Scope          string        `json:"progress_scope,omitempty"`
+	Gate           *recordedGate `json:"operator_gate,omitempty"`
+	// Followed is the digest of the serving host's gate that this run is a copy of.
+	Followed     string `json:"serving_host_gate_sha256,omitempty"`
+	JSONPath     string `json:"json_path,omitempty"`
+	MarkdownPath string `json:"markdown_path,omitempty"`
+}
+
+type recordedGate struct {
+	Gate
+	Command string `json:"agent_command,omitempty"`
+}
+
+// neutral is the test of latest_status_run in LoopX's history.py.
+func (r run) neutral() bool {
+	return r.Scope == "agent_lane" ||
+		slices.Contains([]string{"quota_slot_spent", "quota_slot_voided", "quota_monitor_poll", "canary_promotion_readiness_smoke_group"}, r.Classification)
+}
+
+// runs summarizes a run index.
+type runs struct {
+	newest       *run // that is not neutral
+	newestAt     time.Time
+	lastFollowed string // the last gate that was copied from the serving host
+	size         int64
+}
+
+func runIndex(place authority.Place) string {
+	return filepath.Join(place.Root(), filepath.FromSlash(parts.Runs.Path(place.GoalID())), "index.jsonl")
+}
+
+// summaries has a summary by the path of each index. An index grows without limit, and is asked for every two seconds.
+var summaries sync.Map
+
+type summary struct {
+	of fs.FileInfo
+	runs
+}
+
+func readRuns(place authority.Place) (runs, error) {
+	path := runIndex(place)
+	file, err := system.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return runs{}, nil
+	} else if err != nil {
+		return runs{}, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return runs{}, err
+	}
+	cached, _ := summaries.Load(path)
+	if s, is := cached.(summary); is && os.SameFile(s.of, info) && s.size == info.Size() && s.of.ModTime().Equal(info.ModTime()) {
+		return s.runs, nil
+	}
+	found, err := summarize(io.LimitReader(file, info.Size()))
+	if found.size = info.Size(); err == nil {
+		summaries.Store(path, summary{info, found})
+	}
+	return found, err
+}
+
+// summarize follows LoopX: it skips what is no JSON object, and a line with the time and the paths of an earlier one amends that.
+func summarize(index io.Reader) (found runs, err error) {
+	var all []*run
+	byKey := map[[3]string]*run{}
+	lines := bufio.NewScanner(index)
+	lines.Buffer(nil, system.MaxFile)
+	for lines.Scan() {
+		var r *run
+		_ = json.Unmarshal(lines.Bytes(), &r) // a key of another type counts as absent
+		if r == nil || r.At == "" {
+			continue
+		}
+		key := [3]string{r.At, r.JSONPath, r.MarkdownPath}
+		if earlier := byKey[key]; earlier != nil {
+			_ = json.Unmarshal(lines.Bytes(), earlier)
+			continue
+		}
+		all, byKey[key] = append(all, r), r
+	}
+	for _, r := range all {
+		at, _ := time.Parse(time.RFC3339, r.At) // a run without a valid time is the oldest
+		if !r.neutral() && !at.Before(found.newestAt) {
+			found.newest, found.newestAt = r, at
+		}
+		if r.Followed != "" {
+			found.lastFollowed = r.Followed
+		}
+	}
+	return found, lines.Err()
+}
+
+// appendRun needs the locks of the index.
+func appendRun(place authority.Place, r run) error {
+	line, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	file, err := faultio.OpenFile(runIndex(place), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	if info, err := file.Stat(); err == nil && info.Size() > 0 {
+		last := make([]byte, 1)
+		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash tore the previous line
+			line = append([]byte{'\n'}, line...)
+		}
+	}
+	_, err = file.Write(append(line, '\n'))
+	return errors.Join(err, file.Sync(), file.Close())
+}

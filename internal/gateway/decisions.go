@@ -1,0 +1,126 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
+)
+
+// ErrServiceOutdated says that the service runs release 0.4, which sends only the list of agents.
+var ErrServiceOutdated = errors.New("the service runs an older release")
+
+// joinedGoal is a Goal of this host that a service holds.
+type joinedGoal struct {
+	*client
+	host decisions.Host
+}
+
+func openJoined(place authority.Place) (joinedGoal, error) {
+	link, err := linkOf(place)
+	if err != nil {
+		return joinedGoal{}, err
+	}
+	selected := fence.ReadSelector(place).Selection
+	if selected == nil || selected.TenantID != ServiceTenant {
+		return joinedGoal{}, errChanged
+	}
+	return joinedGoal{joinedClient(place, *selected),
+		decisions.Host{Place: place, Registry: link.Registry, Dir: filepath.Dir(LinkPath(place))}}, nil
+}
+
+// fetchDecisions asks for the owner's decisions. They are sent only if this host has others.
+func (j joinedGoal) fetchDecisions(ctx context.Context, joining bool) (Description, decisions.Update, error) {
+	known := j.host.Known()
+	request := j.request("describe").text(argKnown, known)
+	if joining {
+		request = request.raw(argJoining, []byte("true"))
+	}
+	d, err := j.askDescribe(ctx, request)
+	return d, decisions.Update{Known: known, Digest: d.DecisionsDigest, Set: d.Decisions, InitialProse: d.InitialProse}, err
+}
+
+// installDecisions puts the owner's decisions in force. The description is valid if it has a revision, also with an error.
+func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Description, err error) {
+	for range 3 {
+		var update decisions.Update
+		if d, update, err = j.fetchDecisions(ctx, joining); err != nil {
+			return Description{}, err
+		}
+		if update.Digest == "" {
+			return d, j.host.RegisterAgents(ctx, d.Agents)
+		}
+		if err = j.host.Install(ctx, update); !errors.Is(err, decisions.ErrSuperseded) {
+			break
+		}
+	}
+	return d, err
+}
+
+// FollowDecisions puts the owner's decisions in force for every joined Goal of a runtime root. LoopX
+// reads them from local files before it opens a store, so whoever starts LoopX calls this first. It needs
+// neither a gateway nor LoopX, and returns one error for each Goal that may be out of date.
+func FollowDecisions(ctx context.Context, root string) (failures []error) {
+	// A sleeping service must not hold up the commands of other Goals for long.
+	const limit = 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	places := JoinedGoals(root)
+	results := make([]error, len(places))
+	var running sync.WaitGroup
+	for i, place := range places {
+		running.Go(func() {
+			j, err := openJoined(place)
+			if err == nil {
+				_, err = j.installDecisions(ctx, false)
+			}
+			results[i] = err
+		})
+	}
+	running.Wait()
+	for i, err := range results {
+		if _, reason := authority.ReasonOf(err); err != nil && reason != errFrozen.Reason {
+			failures = append(failures, fmt.Errorf("the owner's decisions on %s may not be in force here: %s", places[i].GoalID(), Explain(err)))
+		}
+	}
+	return failures
+}
+
+// CompareDecisions reports how this host differs from the owner's decisions, or fails with ErrServiceOutdated. It writes nothing.
+func CompareDecisions(ctx context.Context, place authority.Place) (report decisions.Report, err error) {
+	j, err := openJoined(place)
+	if err != nil {
+		return report, err
+	}
+	for range 3 {
+		var update decisions.Update
+		if _, update, err = j.fetchDecisions(ctx, false); err != nil {
+			break
+		}
+		if update.Digest == "" {
+			return report, ErrServiceOutdated
+		}
+		if report, err = j.host.Compare(ctx, update); !errors.Is(err, decisions.ErrSuperseded) {
+			break
+		}
+	}
+	return report, err
+}
+
+// Explain words an error of this package for people, without its reason code.
+func Explain(err error) string {
+	if answer, is := errors.AsType[*authority.Error](err); is && answer.Detail != "" {
+		return answer.Detail
+	}
+	if refusal, is := errors.AsType[*hold.Refusal](err); is {
+		return refusal.Sentence
+	}
+	return hold.FirstLine(err)
+}

@@ -1,0 +1,122 @@
+package sharedgoal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/validation"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Offer is a validation command from another host. Its digest is that of the Todos.
+type Offer struct {
+	validation.Need
+	Command validation.Command
+}
+
+// Validations are the validation commands that this host lacks.
+type Validations struct {
+	Offered     []Offer
+	Unavailable []validation.Need
+	// carried is set if a service can bring the unavailable ones.
+	carried bool
+}
+
+// carrier is the store of a joined host.
+type carrier interface {
+	Validations(ctx context.Context, wanted []string) (map[string]validation.Command, error)
+}
+
+// FindValidations compares a head with this host's commands, and asks the service for the missing ones.
+func FindValidations(ctx context.Context, g *side.Goal, projection authority.Canonical) (v Validations, err error) {
+	needs := validation.Needs(projection)
+	if len(needs) == 0 {
+		return v, nil
+	}
+	installed, err := validation.Installed(g.Place, g.Registration.StateFile)
+	if needs = validation.Missing(needs, installed); err != nil || len(needs) == 0 {
+		return v, err
+	}
+	var offered map[string]validation.Command
+	if gateway.Joined(g.Place) {
+		err = g.With(ctx, liveIn(g, gateway.ServiceTenant), func(store side.History) (err error) {
+			if service, is := store.(carrier); is {
+				offered, err = service.Validations(ctx, validation.Digests(needs))
+			}
+			return err
+		})
+		if v.carried = !errors.Is(err, gateway.ErrServiceOutdated); !v.carried {
+			err = nil
+		}
+	} else if v.carried = serves(g.Place); v.carried {
+		offered, err = gateway.OfferedValidations(g.Place, validation.Digests(needs))
+	}
+	for _, need := range needs {
+		if command, is := offered[need.Digest]; is {
+			v.Offered = append(v.Offered, Offer{need, command})
+		} else {
+			v.Unavailable = append(v.Unavailable, need)
+		}
+	}
+	return v, err
+}
+
+func liveIn(g *side.Goal, tenant string) side.Ref {
+	return g.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}, side.AccessUntouched)
+}
+
+// serves reports whether other hosts were ever invited to the Goal.
+func serves(place authority.Place) bool {
+	hosts, _ := gateway.LoadHosts(place) // status reports an unusable file with the hosts
+	return len(hosts.Hosts) > 0
+}
+
+// todos lists the Todos whose command is missing, offered or not.
+func (v Validations) todos() (todos []string) {
+	for _, offer := range v.Offered {
+		todos = append(todos, offer.Todos...)
+	}
+	for _, need := range v.Unavailable {
+		todos = append(todos, need.Todos...)
+	}
+	return todos
+}
+
+// warnings take the folder of the declarations, relative to the runtime root.
+func (v Validations) warnings(directory string) (warnings []string) {
+	const effect = ", so LoopX can neither complete such a Todo here nor update the state file. "
+	if len(v.Offered) > 0 {
+		var commands []string
+		for _, offer := range v.Offered {
+			command := []rune(offer.Command.String())
+			if longest := 200; len(command) > longest {
+				command = append(command[:longest], []rune("...")...)
+			}
+			commands = append(commands, string(command)+" for "+someOf(offer.Todos))
+		}
+		warnings = append(warnings, "This host has not accepted the validation command "+someOf(commands)+effect+
+			"Review and accept it with `loopx-migrate project --confirm`.")
+	}
+	if len(v.Unavailable) > 0 {
+		remedy := "Review the commands in " + directory + " under the other host's runtime root, then copy them here."
+		if v.carried {
+			remedy = "The host that has it offers it when it next runs loopx-migrate exec, in release 0.5 or later."
+		}
+		warnings = append(warnings, "This host lacks the validation command of "+someOf(Validations{Unavailable: v.Unavailable}.todos())+effect+remedy)
+	}
+	return warnings
+}
+
+func someOf(names []string) string {
+	const shown = 5
+	text := strings.Join(names[:min(shown, len(names))], ", ")
+	if len(names) > shown {
+		text += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return text
+}
