@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -15,7 +17,11 @@ import (
 // goes wrong there concerns the service, the link to it or this host's token.
 func (x examination) service() {
 	h := &x.Health
-	if h.Joined = gateway.Joined(x.f.Place); !h.Joined || x.now.Observation.SelectedErr == nil {
+	if h.Joined = gateway.Joined(x.f.Place); !h.Joined {
+		x.team()
+		return
+	}
+	if x.now.Observation.SelectedErr == nil {
 		return
 	}
 	if errors.Is(x.now.Observation.SelectedErr, fs.ErrPermission) { // the agents' user may well have the token
@@ -35,10 +41,41 @@ func (x examination) service() {
 		"goal_frozen":           "wait for the migration on the serving host",
 		"token_refused":         again,
 		"service_file_unusable": again,
+		"handed_over":           "get an invitation from the machine that restored the Goal, and run loopx-migrate join",
 		"certificate_mismatch":  "find out why the service's key has changed; then " + again,
 	}
 	h.Answer, h.Reason, h.Live, h.Agents = no, refusal.Reason, false, position.AgentsNothing
 	h.Summary = "agents cannot work on " + h.goal + ": " + cause
 	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
 	x.advise(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow it"), Request{Command: "status"})
+	if refusal.Reason != "goal_frozen" {
+		x.Next = append(x.Next, x.Position.Remedy("decide that this host is done with the Goal", Request{Command: "leave"}))
+	}
+}
+
+// team warns on a serving host of what stops the other hosts' agents.
+func (x examination) team() {
+	h := &x.Health
+	if !h.Live {
+		return
+	}
+	members, err := gateway.Members(x.f.Place)
+	if err != nil && !errors.Is(err, fs.ErrPermission) {
+		h.warn(hold.AsRefusal(err).Reason, "the service's hosts cannot be listed: "+hold.AsRefusal(err).Sentence)
+	}
+	var lockedOut []string
+	for _, m := range members {
+		if m.LockedOut {
+			lockedOut = append(lockedOut, m.Name)
+		}
+	}
+	if slices.ContainsFunc(members, gateway.Member.HasAccess) && gateway.ServiceState(x.f.Place.Root()) == gateway.ServiceStopped {
+		h.warn("gateway_unreachable", "the service is not running, so no other host can work; start it with loopx-migrate gateway --listen")
+		x.Idle = false
+	}
+	if lockedOut != nil {
+		h.warn("certificate_mismatch", "the service's key has changed, which locks out "+strings.Join(lockedOut, ", ")+
+			"; restart it with the previous key, or revoke each host and invite it again")
+		x.Idle = false
+	}
 }

@@ -172,7 +172,8 @@ func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
 	if i := slices.Index(args, "--"); i >= 0 {
 		end = i
 	}
-	args = slices.Concat(pgurl.ConcealArguments(args[:end]), args[end:])
+	own, secret := withoutInvitation(pgurl.ConcealArguments(args[:end]))
+	args, end = slices.Concat(own, args[end:]), len(own)
 	line, err := cmdline.Read(program, args, e.known(program, args[:end]))
 	e.given, e.words = line.Globals, line.Words
 	set, unusable := e.settings(program, line.Globals)
@@ -184,6 +185,8 @@ func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
 		e.progress.Mute()
 	}
 	switch {
+	case secret != nil:
+		err = secret
 	case err != nil:
 	case line.Help || slices.Equal(line.Path, []string{flagsTopic}) || slices.Equal(line.Path, []string{commandsTopic}):
 		e.answer, e.mode = &answer.Answer{Raw: []byte(help(program, line.Path))}, outputTable

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -95,8 +96,8 @@ func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, err
 // showHosts adds the hosts that were invited to the service, and the end of their trail.
 func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	const shownEvents = 10
-	hosts, err := gateway.LoadHosts(flow.Place)
-	if err != nil || len(hosts.Hosts) == 0 {
+	members, err := gateway.Members(flow.Place)
+	if err != nil || len(members) == 0 {
 		return err
 	}
 	events, err := gateway.Trail(flow.Place)
@@ -109,14 +110,15 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	}
 	table := screen.Table{Title: "HOSTS", Head: []string{"host", "state", "agents", "commits", "refusals", "invited at"}}
 	var facts []map[string]any
-	for _, host := range hosts.Hosts {
-		if hosts.Named(host.Name).Invitation != host.Invitation {
-			continue // an earlier host of that name
+	for _, m := range members {
+		state, commits, refusals := m.State(flow.Now()), counts[[2]string{m.Name, "commit"}], counts[[2]string{m.Name, "refused"}]
+		if m.LockedOut {
+			state = "locked out"
 		}
-		state, commits, refusals := host.State(flow.Now()), counts[[2]string{host.Name, "commit"}], counts[[2]string{host.Name, "refused"}]
-		table.Add(host.Name, state, strings.Join(host.Agents, ", "), strconv.Itoa(commits), strconv.Itoa(refusals), host.InvitedAt.Format(screen.TimeLayout))
-		facts = append(facts, map[string]any{"name": host.Name, "state": state, "agents": host.Agents, "commits": commits, "refusals": refusals,
-			"invited_by": host.InvitedBy, "invited_at": host.InvitedAt})
+		table.Add(m.Name, state, strings.Join(m.Agents, ", "), strconv.Itoa(commits), strconv.Itoa(refusals), m.InvitedAt.Format(screen.TimeLayout))
+		host := memberFacts(m, flow.Now())
+		maps.Copy(host, map[string]any{"agents": m.Agents, "commits": commits, "refusals": refusals, "invited_by": m.InvitedBy, "invited_at": m.InvitedAt})
+		facts = append(facts, host)
 	}
 	events = append([]gateway.Event{}, events[max(0, len(events)-shownEvents):]...)
 	trail := screen.Table{Title: "latest events", Head: []string{"at", "host", "event", "reason", "operation"}}

@@ -1,17 +1,16 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
@@ -49,12 +48,16 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
+	service := gateway.ServiceState(flow.Place.Root())
 	if g.output != outputJSON { // standard output holds the secret alone, for a pipe
+		if service == gateway.ServiceStopped {
+			_, _ = fmt.Fprintln(e.stderr, "Warning: the service is not running. Start it: loopx-migrate gateway --listen :"+invite.Address[strings.LastIndexByte(invite.Address, ':')+1:])
+		}
 		_, _ = fmt.Fprintf(e.stderr, "On %s, run loopx-migrate join in the project's folder and paste this secret.\nIt works once, until %s.\n",
 			invite.Name, expires.Local().Format(screen.TimeLayout))
 	}
 	a := &answer.Answer{Status: answer.Done, Raw: []byte(word + "\n")}
-	a.Fact("invitation", word, "host", invite.Name, "expires_at", expires)
+	a.Fact("invitation", word, "host", invite.Name, "expires_at", expires, "service", service)
 	return a, nil
 }
 
@@ -65,9 +68,9 @@ func (g globals) ownLoopX() sharing.LoopX {
 func (e *env) joinCommand() *cli.Command {
 	return &cli.Command{
 		Name: "join", Usage: "work on another host's Goal, with an invitation from standard input",
-		Description: "Run it in the project's folder. It creates the Goal with LoopX, registers the\n" +
-			"agents and stores this host's token. There is no preview; a Goal that has\n" +
-			"Todos of its own is refused. Afterwards, run agents with exec.",
+		Description: "Run it in the project's folder, which may be a clone. It registers the Goal with\n" +
+			"LoopX, stores this host's token, and keeps a copy of what it replaces. There is\n" +
+			"no preview; work that the service lacks is refused. Then run agents with exec.",
 		Action: e.action(e.join),
 	}
 }
@@ -80,51 +83,31 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	if g.GoalID != "" && g.GoalID != invitation.GoalID {
 		return nil, usage("flag_value", "the invitation is for the Goal %q, and --goal-id names %q", invitation.GoalID, g.GoalID)
 	}
-	join := sharing.Join{Invitation: invitation, LoopX: g.ownLoopX(), Registry: cmp.Or(g.Registry, e.getenv("LOOPX_REGISTRY")), Root: g.RuntimeRoot,
-		Open: func(choice goals.Choice) (*cutover.Flow, error) {
-			g.Choice = choice
-			return e.flow(g)
-		}}
-	if join.Project, err = os.Getwd(); err != nil {
+	join := sharing.Join{Invitation: invitation, LoopX: g.ownLoopX(), Choice: g.Choice,
+		Open: func(home goals.Home) *cutover.Flow { return e.equip(g, migrate.At(home, g.options())).Flow }}
+	if join.Around, err = e.surroundings(); err != nil {
 		return nil, err
 	}
 	if join.OperationID, err = e.mintOperation(); err != nil {
 		return nil, err
 	}
-	flow, goal, err := join.Run(ctx)
+	goal, err := join.Run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	report := sharedgoal.Check(ctx, flow.Goal())
+	report := sharedgoal.Check(ctx, goal.Flow.Goal())
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goal_id", invitation.GoalID, "host", goal.Host, "service", invitation.Address, "agents", append([]string{}, goal.Agents...))
 	a.Fact(report.Facts()...)
-	lines := append([]string{
+	lines := []string{
 		fmt.Sprintf("Joined %s at %s as the host %s.", invitation.GoalID, invitation.Address, goal.Host),
 		"Agents of all hosts: " + cmp.Or(strings.Join(goal.Agents, ", "), "none yet") + ".",
-	}, report.Warnings()...)
-	for _, line := range append(lines, "Run LoopX and its agents with: loopx-migrate exec -- COMMAND") {
-		a.Raw = append(a.Raw, screen.Clean(line)+"\n"...)
+	}
+	if a.Fact("quarantine", goal.Kept); goal.Kept != "" {
+		lines = append(lines, "Copies of the files that were here are in "+goal.Kept)
+	}
+	for _, line := range slices.Concat(lines, report.Warnings(), []string{"Run LoopX and its agents with: loopx-migrate exec -- COMMAND"}) {
+		a.Raw = append(a.Raw, screen.Wrap(screen.Clean(line), screen.Width)+"\n"...)
 	}
 	return a, nil
-}
-
-// readInvitation takes the first line that is not empty. An argument would show in ps and the shell's history.
-func (e *env) readInvitation(ctx context.Context) (gateway.Invitation, error) {
-	if e.terminal != nil {
-		_, _ = fmt.Fprint(e.stderr, "Invitation: ")
-	}
-	read := make(chan string, 1)
-	go func() {
-		in := bufio.NewScanner(io.LimitReader(cmp.Or(e.terminal, io.Reader(os.Stdin)), 16<<10))
-		for in.Scan() && strings.TrimSpace(in.Text()) == "" {
-		}
-		read <- in.Text()
-	}()
-	select {
-	case line := <-read:
-		return gateway.ParseInvitation(line)
-	case <-ctx.Done():
-		return gateway.Invitation{}, ctx.Err()
-	}
 }

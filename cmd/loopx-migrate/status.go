@@ -79,6 +79,9 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	}
 	a.Night, a.Color = &night, g.color
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
+	if s.Health.Live {
+		showTeam(a, place, e.now())
+	}
 	if e.details {
 		a.Show(seen.Details()...)
 	}

@@ -117,6 +117,21 @@ func UpdateHosts(ctx context.Context, place authority.Place, wait time.Duration,
 	return writeRecord(place, hostsName, hosts)
 }
 
+// RevokeAll ends the access of every host, if the Goal has any.
+func RevokeAll(ctx context.Context, place authority.Place, wait time.Duration) error {
+	if hosts, err := LoadHosts(place); err != nil || !slices.ContainsFunc(hosts.Hosts, Host.HasAccess) {
+		return err
+	}
+	return UpdateHosts(ctx, place, wait, func(hosts *Hosts) error {
+		for i, host := range hosts.Hosts {
+			if host.HasAccess() {
+				hosts.Hosts[i].RevokedAt = timestamp()
+			}
+		}
+		return nil
+	})
+}
+
 func timestamp() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
 // Named returns the latest host of a name, or nil.

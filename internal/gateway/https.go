@@ -21,7 +21,9 @@ import (
 const (
 	endpointCall    = "call"    // a request of the socket protocol, with a host's token
 	endpointPreview = "preview" // describe, with an invitation that stays valid
+	endpointCompare = "compare" // what the Goal lacks of a host's work, with an invitation that stays valid
 	endpointJoin    = "join"    // exchanges an invitation for a token
+	endpointLeave   = "leave"   // ends the access of the token
 	// timeHeader is the sender's clock in milliseconds since 1970.
 	timeHeader  = "Loopx-Time"
 	contentType = "application/json"
@@ -91,11 +93,12 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	secret := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	place, err := authority.NewPlace(s.Root, goal)
 	sent, untimed := strconv.ParseInt(r.Header.Get(timeHeader), 10, 64)
-	if err != nil || untimed != nil || r.Method != http.MethodPost || endpoint != endpointCall && endpoint != endpointPreview && endpoint != endpointJoin {
+	invited := endpoint == endpointPreview || endpoint == endpointCompare || endpoint == endpointJoin
+	if err != nil || untimed != nil || r.Method != http.MethodPost || !invited && endpoint != endpointCall && endpoint != endpointLeave {
 		s.turnAway(w, r, http.StatusBadRequest, refuse("gateway_request_invalid", "this is not a request of loopx-migrate, or one of a newer release"))
 		return
 	}
-	c := caller{invited: endpoint != endpointCall, stated: time.UnixMilli(sent), skew: s.Now().Sub(time.UnixMilli(sent))}
+	c := caller{invited: invited, stated: time.UnixMilli(sent), skew: s.Now().Sub(time.UnixMilli(sent))}
 	if c.hosts, err = LoadHosts(place); err != nil && !s.quiet() {
 		s.Log.Error("cannot read the hosts; all are refused", "error", err)
 	}
@@ -113,6 +116,9 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case c.invited:
 		w.Header().Set("Connection", "close")
 		err = g.welcome(r, out, c, endpoint, secret)
+	case endpoint == endpointLeave:
+		w.Header().Set("Connection", "close")
+		err = g.answerLeave(r.Context(), out, secret)
 	default:
 		g.noteContact(r.Context(), host)
 		if asked, err = g.answer(r, out, c); err != nil && asked.method == "" { // the body may be unread
@@ -156,6 +162,9 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	if endpoint == endpointPreview {
 		return g.answerDescribe(ctx, out, c, nil)
 	}
+	if endpoint == endpointCompare {
+		return g.answerCompare(ctx, r.Body, out)
+	}
 	var asked struct {
 		Token authority.Digest `json:"token_sha256"`
 	}
@@ -168,6 +177,24 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	g.record(Event{Host: c.name, Event: "joined"})
 	g.Log.Info("host joined", "goal", g.place.GoalID(), "host", c.name)
 	return delivered(send(out, reply("joined")))
+}
+
+// answerLeave revokes the host that has a token.
+func (g *served) answerLeave(ctx context.Context, out io.Writer, token string) error {
+	var name string
+	err := UpdateHosts(ctx, g.place, lockWait, func(hosts *Hosts) error {
+		host, err := hosts.authenticate(token, false)
+		if err == nil {
+			name, host.RevokedAt = host.Name, timestamp()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	g.record(Event{Host: name, Event: "left"})
+	g.Log.Info("host left", "goal", g.place.GoalID(), "host", name)
+	return delivered(send(out, reply("left")))
 }
 
 // delivered drops a connection whose answer is incomplete, so that nothing is appended to it.

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"net"
@@ -34,16 +35,28 @@ func (i Invitation) Encode() (string, error) {
 	return invitationPrefix + base64.RawURLEncoding.EncodeToString(text), err
 }
 
-// ParseInvitation reads that word. Its error never repeats the input.
-func ParseInvitation(word string) (i Invitation, err error) {
-	encoded, found := strings.CutPrefix(strings.Trim(word, " \t\r\n\"'\ufeff"), invitationPrefix)
-	text, err := base64.RawURLEncoding.DecodeString(encoded)
-	if !found || err != nil || json.Unmarshal(text, &i) != nil || i.Pin.IsZero() || CheckAddress(i.Address) != nil ||
-		authority.CheckGoalID(i.GoalID) != nil || !regexp.MustCompile(`^[A-Z2-7]+$`).MatchString(i.Secret) {
-		return Invitation{}, hold.Refuse(hold.KindUsage, "invitation_invalid",
-			"standard input is not a complete invitation; give the line that loopx-migrate invite printed, which begins with %s", invitationPrefix)
+// MentionsInvitation reports whether a text has the beginning of an invitation.
+func MentionsInvitation(text string) bool { return strings.Contains(text, invitationPrefix+"ey") } // {" in base64
+
+// ParseInvitation finds that word in a text as mail or chat leaves it: wrapped, quoted, among
+// sentences, or in UTF-16. Its error never repeats the input.
+func ParseInvitation(text string) (Invitation, error) {
+	letters := regexp.MustCompile(`[^A-Za-z0-9_.-]+`).ReplaceAllString(text, "")
+	for _, rest := range strings.Split(letters, invitationPrefix)[1:] {
+		// The word has no mark at its end. What follows it decodes to bytes after the JSON object.
+		encoded, _, _ := strings.Cut(rest, ".")
+		decoded, _ := base64.RawURLEncoding.DecodeString(encoded + "AAAA"[len(encoded)%4:]) // only its length could be wrong
+		var i Invitation
+		if json.NewDecoder(bytes.NewReader(decoded)).Decode(&i) == nil && i.valid() {
+			return i, nil
+		}
 	}
-	return i, nil
+	return Invitation{}, hold.Refuse(hold.KindUsage, "invitation_invalid",
+		"standard input has no complete invitation; give all that loopx-migrate invite printed, from %s to its end", invitationPrefix)
+}
+
+func (i Invitation) valid() bool {
+	return !i.Pin.IsZero() && CheckAddress(i.Address) == nil && authority.CheckGoalID(i.GoalID) == nil && regexp.MustCompile(`^[A-Z2-7]+$`).MatchString(i.Secret)
 }
 
 // CheckAddress refuses what another host cannot connect to. It resolves no name.

@@ -88,12 +88,18 @@ func PendingLink(place authority.Place) (l Link) {
 // EndJoin removes the pending link.
 func EndJoin(place authority.Place) error { return atomicfile.Remove(recordPath(place, pendingName)) }
 
-// joinedRecords are the files that only a joined host has.
-var joinedRecords = []string{linkName, pendingName, agentsName}
-
 // RemoveLink removes a joined host's token and what it has recorded of its service. It leaves the selector.
 func RemoveLink(place authority.Place) error {
-	for _, name := range joinedRecords {
+	return errors.Join(removeRecords(place, linkName, pendingName), ForgetFollowed(place))
+}
+
+// ForgetFollowed removes the record of what this host has installed from its service, so that Follow starts afresh.
+func ForgetFollowed(place authority.Place) error {
+	return removeRecords(place, "followed.json", "agents.json") // the second is of release 0.4.0
+}
+
+func removeRecords(place authority.Place, names ...string) error {
+	for _, name := range names {
 		if err := atomicfile.Remove(recordPath(place, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -104,10 +110,24 @@ func RemoveLink(place authority.Place) error {
 // LinkPath is the file that holds a joined host's token.
 func LinkPath(place authority.Place) string { return recordPath(place, linkName) }
 
+// Selection is the selector of the joined Goal.
+func (l Link) Selection() fence.Selection {
+	return fence.Selection{Provider: authority.KindPostgreSQL, GoalID: l.GoalID, TenantID: ServiceTenant, StoreIdentity: l.Alias}
+}
+
+func (l Link) client(endpoint string) *client {
+	return newClient(l.sender(l.GoalID, endpoint, l.Token), "", l.Selection())
+}
+
 // Describe asks the service with the link's token.
 func (l Link) Describe(ctx context.Context) (Description, error) {
-	selection := fence.Selection{Provider: authority.KindPostgreSQL, GoalID: l.GoalID, TenantID: ServiceTenant, StoreIdentity: l.Alias}
-	return newClient(l.sender(l.GoalID, endpointCall, l.Token), "", selection).describe(ctx, 0)
+	return l.client(endpointCall).describe(ctx, 0)
+}
+
+// Leave has the service revoke the link's token. A service of 0.4.0 refuses that.
+func (l Link) Leave(ctx context.Context) error {
+	_, err := l.client(endpointLeave).ask(ctx, object("{").raw("protocol", []byte("1")), "left")
+	return err
 }
 
 // linkOf is LoadLink for a Goal whose selector says that it was joined.
@@ -223,7 +243,7 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 	if json.Unmarshal(text.Bytes(), &result) == nil && result.Status == "applied" {
 		cursor, _ := authority.ParseCursor(result.Cursor) // zero is never newer
 		commit := commitOf(r.arguments)
-		rememberCommit(ctx, place, joinedClient(place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: r.goal, TenantID: r.tenant, StoreIdentity: r.identity}),
+		rememberCommit(ctx, place, link.client(endpointCall),
 			manifest.Seen{Identity: r.identity, Cursor: cursor, Mark: OperationMark(commit.OperationID), Epochs: head.Of(commit.Projection).Epochs()})
 	}
 	return err
@@ -262,12 +282,4 @@ func (i Invitation) Preview(ctx context.Context) (Description, error) {
 func (i Invitation) Redeem(ctx context.Context, token string) error {
 	_, err := i.client(endpointJoin).ask(ctx, object("{").text("token_sha256", authority.DigestOf([]byte(token)).String()), "joined")
 	return err
-}
-
-// Described returns stores in which the service's Goal is as described, for a host that has no selector of it yet.
-func Described(stores side.Stores, goal string, d Description) side.Stores {
-	return &routed{Stores: stores, only: true, client: newClient(func(context.Context, []byte) ([]byte, error) {
-		answer, err := d.answer()
-		return append(answer, '}'), err
-	}, "", fence.Selection{Provider: authority.KindPostgreSQL, GoalID: goal, TenantID: ServiceTenant})}
 }

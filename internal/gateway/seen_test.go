@@ -126,7 +126,7 @@ func (r *serviceRig) joined() (place authority.Place, relay func(method string, 
 	must(r.T, err)
 	must(r.T, os.MkdirAll(filepath.Dir(place.Selector()), 0o700))
 	must(r.T, fence.Select(place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: ServiceTenant, StoreIdentity: r.alias()}))
-	must(r.T, Link{Endpoint: r.Endpoint, Token: r.token}.Save(place))
+	must(r.T, Link{Endpoint: r.Endpoint, Token: r.token, Alias: r.alias()}.Save(place))
 	return place, func(method string, changes ...fields) {
 		line, err := io.ReadAll(r.body(method, changes...))
 		must(r.T, err)

@@ -27,7 +27,7 @@ const maxTrail = 8 << 20
 type Event struct {
 	At   time.Time `json:"at"`
 	Host string    `json:"host"`
-	// Event is joined, commit or refused. A commit is recorded before it is applied; if it then
+	// Event is joined, left, commit or refused. A commit is recorded before it is applied; if it then
 	// fails, a refusal with the same operation follows.
 	Event       string           `json:"event"`
 	OperationID string           `json:"operation_id,omitempty"`

@@ -1,20 +1,29 @@
 package sharing
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -22,155 +31,321 @@ import (
 type Join struct {
 	Invitation gateway.Invitation
 	LoopX      LoopX
-	Project    string
-	// Registry and Root are as the user gave them; empty for LoopX's defaults.
-	Registry, Root string
-	OperationID    string
-	// Open returns the flow of the Goal once it is registered.
-	Open func(goals.Choice) (*cutover.Flow, error)
+	// Choice has the registry and the runtime root as the user gave them.
+	Choice      goals.Choice
+	Around      fence.Surroundings
+	OperationID string
+	// Open returns the flow of a Goal, which need not exist yet.
+	Open func(goals.Home) *cutover.Flow
+}
+
+// Joined is the result of a join.
+type Joined struct {
+	Flow *cutover.Flow
+	gateway.Description
+	// Kept is the folder with the files that the join replaced, or empty.
+	Kept string
+}
+
+// joining is a join in progress.
+type joining struct {
+	Join
+	project   project
+	f         *cutover.Flow
+	described gateway.Description
+	link      gateway.Link
+	redeemed  bool           // the service accepts the link's token
+	old       gateway.Link   // of an earlier join, or zero
+	seen      manifest.Seen  // at the old link's service
+	stored    []gateway.Mark // the last commits of the local stores
+	kept      string         // where replaced files go
 }
 
 // Run uses the invitation up only when nothing else can refuse. After an interruption the same
 // invitation continues. On a host that has joined before, it replaces the address and the token.
-func (j Join) Run(ctx context.Context) (*cutover.Flow, gateway.Description, error) {
-	f, d, err := j.run(ctx)
-	return f, d, plain(err)
+func (j Join) Run(ctx context.Context) (Joined, error) {
+	run := &joining{Join: j}
+	if err := run.run(ctx); err != nil {
+		return Joined{}, plain(err)
+	}
+	joined := Joined{Flow: run.f, Description: run.described}
+	if pathname.Exists(run.kept) {
+		joined.Kept = run.kept
+	}
+	return joined, nil
 }
 
-func (j Join) run(ctx context.Context) (f *cutover.Flow, d gateway.Description, err error) {
+func (j *joining) run(ctx context.Context) (err error) {
 	if err := gateway.CheckLoopX(j.LoopX.program()); err != nil {
-		return nil, d, err
-	}
-	goal, registry := j.Invitation.GoalID, cmp.Or(j.Registry, filepath.Join(j.Project, ".loopx", "registry.json"))
-	var link gateway.Link
-	if ids, _ := fence.RegisteredGoals(registry); slices.Contains(ids, goal) { // LoopX says what is wrong with a registry
-		if f, err = j.Open(goals.Choice{GoalID: goal, Registry: registry, RuntimeRoot: j.Root}); err != nil {
-			return nil, d, err
-		}
-		link = gateway.PendingLink(f.Place)
-	}
-	redeemed := false
-	if invitation := authority.DigestOf([]byte(j.Invitation.Secret)); link.Invitation == invitation {
-		d, err = link.Describe(ctx)
-		redeemed = !tokenRefused(err)
-	} else {
-		link = gateway.Link{Endpoint: j.Invitation.Endpoint, Invitation: invitation, Token: rand.Text()}
-	}
-	if !redeemed {
-		d, err = j.Invitation.Preview(ctx)
-	}
-	if err == nil {
-		err = CheckAgents(d.Agents)
-	}
-	if err == nil && f == nil {
-		f, err = j.bootstrap(ctx, d.Objective)
-	}
-	if err != nil {
-		return nil, d, err
-	}
-	switchOver, err := j.plan(ctx, f, d)
-	if err == nil {
-		err = j.LoopX.register(ctx, f.Place, f.Registration.Path, d.Agents)
-	}
-	if err == nil && !redeemed {
-		link.Host, link.Alias, link.Registry = d.Host, d.Glance.Identity, f.Registration.Path
-		if err = link.SavePending(f.Place); err == nil {
-			err = j.Invitation.Redeem(ctx, link.Token)
-		}
-	}
-	if err == nil {
-		err = link.Save(f.Place)
-	}
-	if err == nil {
-		err = switchOver()
-	}
-	if err == nil {
-		err = gateway.EndJoin(f.Place)
-	}
-	if err != nil {
-		return nil, d, err
-	}
-	f.Stores = gateway.Linked(f.Stores, f.Place)
-	_ = gateway.Follow(ctx, f.Place) // the next exec tries again, and status says what stands in the way
-	return f, d, nil
-}
-
-func tokenRefused(err error) bool {
-	_, reason := authority.ReasonOf(err)
-	return reason == "token_refused"
-}
-
-// complete reports whether an earlier join has ended.
-func complete(place authority.Place) bool {
-	return gateway.Joined(place) && fence.ReadWriterFence(place).State == fence.WriterFenceEngaged && !exists(place.Database(), place.Journal())
-}
-
-func exists(paths ...string) bool {
-	return slices.ContainsFunc(paths, func(path string) bool {
-		there, err := side.Exists(path)
-		return there || err != nil
-	})
-}
-
-// bootstrap has LoopX create the Goal, with an empty store.
-func (j Join) bootstrap(ctx context.Context, objective string) (*cutover.Flow, error) {
-	words := []string{"bootstrap", "--project=" + j.Project, "--goal-id=" + j.Invitation.GoalID}
-	if objective != "" {
-		words = append(words, "--objective="+objective)
-	}
-	planned, err := j.LoopX.run(ctx, j.Project, j.Registry, j.Root, append(words, "--dry-run")...)
-	if err != nil {
-		return nil, err
-	}
-	place, err := authority.NewPlace(filepath.Clean(planned.RuntimeRoot), j.Invitation.GoalID)
-	if err != nil {
-		return nil, hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx bootstrap names no runtime root")
-	}
-	if exists(place.Selector(), place.WriterFence(), place.Database(), place.Journal()) {
-		return nil, hold.Refuse(hold.KindRefused, "goal_is_here", "another project already has a Goal %s in this user's runtime root; "+
-			"run join in that project, or give another --runtime-root", place.GoalID())
-	}
-	if _, err := j.LoopX.run(ctx, j.Project, j.Registry, j.Root, words...); err != nil {
-		return nil, err
-	}
-	return j.Open(goals.Choice{GoalID: place.GoalID(), Registry: planned.Registry, RuntimeRoot: j.Root})
-}
-
-// plan refuses a Goal that has work of its own, and returns the step that selects the service.
-func (j Join) plan(ctx context.Context, f *cutover.Flow, d gateway.Description) (func() error, error) {
-	if complete(f.Place) {
-		return j.planAgain(ctx, f, d)
-	}
-	// The rest is what adopt --to does for a Goal in PostgreSQL.
-	joining := *f
-	joining.Stores, joining.Server, joining.Tenant = gateway.Described(f.Stores, f.Place.GoalID(), d), "", ""
-	r := cutover.Request{Command: cutover.CommandAdopt, OperationID: j.OperationID, To: cutover.Target{Kind: authority.KindPostgreSQL, Tenant: gateway.ServiceTenant}}
-	preview, err := beside.Adopt(ctx, &joining, r)
-	if refusal, is := errors.AsType[*hold.Refusal](err); is && (refusal.Reason == "goal_is_here" ||
-		slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return h.Code == hold.LedElsewhere })) {
-		return nil, hold.Refuse(hold.KindRefused, "goal_is_here", "this project has its own work on a Goal %s, which cannot be merged; "+
-			"join in another folder with another --runtime-root", f.Place.GoalID())
-	}
-	return func() error {
-		r.Execute, r.PlanDigest = true, preview.PlanDigest
-		_, err := beside.Adopt(ctx, &joining, r)
 		return err
-	}, err
+	}
+	if j.project, err = findProject(j.Invitation.GoalID, j.Choice, j.Around); err != nil {
+		return err
+	}
+	j.f = j.Open(j.project.Home)
+	j.kept = filepath.Join(j.f.Folder.Quarantine("before-join"), j.f.Now().Format("20060102T150405.000Z"))
+	if err := j.contact(ctx); err != nil {
+		return err
+	}
+	work, err := j.examine(ctx)
+	if err != nil {
+		return err
+	}
+	t, err := j.project.prepare(ctx, j.LoopX, j.described.Objective)
+	if err != nil {
+		return err
+	}
+	if err := j.compare(ctx, work); err != nil {
+		return err
+	}
+	if err := j.install(ctx, t); err != nil {
+		return err
+	}
+	if j.old.Alias == j.link.Alias && j.old.Token != j.link.Token {
+		j.old.Endpoint = j.link.Endpoint
+		_ = j.old.Leave(ctx) // this host no longer has that token; usually it was revoked already
+	}
+	j.f.Stores = gateway.Linked(j.f.Stores, j.f.Place)
+	_ = gateway.Follow(ctx, j.f.Place) // the next exec tries again, and status says what stands in the way
+	return nil
 }
 
-// planAgain is for a host that has joined before. The alias changes if the serving host lost its grants.
-func (j Join) planAgain(ctx context.Context, f *cutover.Flow, d gateway.Description) (func() error, error) {
-	if err := side.Authorize(f.Goal(), f.Principal); err != nil {
-		return nil, err
+// contact has the service describe the Goal. An invitation that this host has used serves again
+// after an interruption, and in a project that was deleted and made again.
+func (j *joining) contact(ctx context.Context) (err error) {
+	invitation := authority.DigestOf([]byte(j.Invitation.Secret))
+	if gateway.Joined(j.f.Place) {
+		j.old, _ = gateway.LoadLink(j.f.Place) // a new link replaces one that is lost
 	}
-	// A service that is only unreachable may still have the Goal that this project works on.
-	if old, err := gateway.LoadLink(f.Place); err == nil && old.Alias != d.Glance.Identity && old.Pin != j.Invitation.Pin {
-		if _, err := old.Describe(ctx); !tokenRefused(err) {
-			return nil, hold.Refuse(hold.KindRefused, "goal_is_here", "this project works on another Goal %s, at %s; revoke this host there, "+
-				"or if that service is gone for good, remove %s in the runtime root", f.Place.GoalID(), old.Address, f.Place.Rel(gateway.LinkPath(f.Place)))
+	if j.link = gateway.PendingLink(j.f.Place); j.link.Invitation != invitation && !j.project.registered() {
+		j.link = j.old
+	}
+	if j.link.Invitation == invitation {
+		j.described, err = j.link.Describe(ctx)
+		_, reason := authority.ReasonOf(err)
+		j.redeemed = reason != "token_refused"
+	} else {
+		j.link = gateway.Link{Endpoint: j.Invitation.Endpoint, Invitation: invitation, Token: rand.Text()}
+	}
+	if !j.redeemed {
+		j.described, err = j.Invitation.Preview(ctx)
+	}
+	j.link.GoalID, j.link.Registry = j.Invitation.GoalID, j.project.Registration.Path
+	j.link.Host, j.link.Alias = j.described.Host, j.described.Glance.Identity
+	return cmp.Or(err, CheckAgents(j.described.Agents))
+}
+
+// examine gathers what this host has of the Goal.
+func (j *joining) examine(ctx context.Context) (work gateway.Work, err error) {
+	p := &j.project
+	if pathname.Exists(p.Place.Root()) {
+		if err := cmp.Or(side.Authorize(j.f.Goal(), j.f.Principal), checkReplaceable(j.f, j.link.Alias)); err != nil {
+			return work, err
 		}
 	}
-	return func() error {
-		return fence.Select(f.Place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: f.Place.GoalID(), StoreIdentity: d.Glance.Identity, TenantID: gateway.ServiceTenant})
-	}, nil
+	if other := p.otherProject(p.Place.Root(), p.Place.GoalID()); other != "" {
+		return work, goalIsHere("the project %s has a Goal %s in this user's runtime root; run join in that project, or give another --runtime-root",
+			other, p.Place.GoalID())
+	}
+	if j.stored, err = lastCommits(ctx, j.f); err != nil {
+		return work, err
+	}
+	work.Commits = slices.Clone(j.stored)
+	if seen, err := j.f.Folder.Seen(); err == nil && j.changesService() && seen.Identity == j.old.Alias {
+		if j.seen = seen; seen.Mark != "" { // a service that has this commit has the same Goal
+			work.Commits = append(work.Commits, gateway.Mark{Cursor: seen.Cursor, Operation: seen.Mark})
+		}
+	}
+	if p.state != nil && !j.onlyRenews() {
+		work.Todos, err = todosOf(p.state, p.relative(p.Registration.StateFile))
+	}
+	return work, err
+}
+
+// onlyRenews reports whether the project already works on the service's Goal.
+func (j *joining) onlyRenews() bool {
+	s := fence.ReadSelector(j.f.Place).Selection
+	return s != nil && s.StoreIdentity == j.link.Alias && j.project.registered()
+}
+
+// compare refuses work that the service lacks. A service of 0.4.0 shows its Goal only to a token,
+// so there the invitation is used first, and the pending link lets it serve again on this host.
+func (j *joining) compare(ctx context.Context, work gateway.Work) error {
+	if work.Todos == nil && work.Commits == nil {
+		return j.refuseLacked(ctx, work)
+	}
+	lacked, err := gateway.Work{}, errors.ErrUnsupported
+	if !j.redeemed {
+		lacked, err = j.Invitation.Lacks(ctx, work)
+	}
+	if errors.Is(err, errors.ErrUnsupported) {
+		if err = j.redeem(ctx); err == nil {
+			lacked, err = j.link.Lacks(ctx, work)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return j.refuseLacked(ctx, lacked)
+}
+
+func (j *joining) redeem(ctx context.Context) error {
+	err := j.link.SavePending(j.f.Place)
+	if err == nil && !j.redeemed {
+		err = j.Invitation.Redeem(ctx, j.link.Token)
+		j.redeemed = err == nil
+	}
+	return err
+}
+
+// install can be repeated after an interruption. The registry comes after the selector and the
+// writer fence, so that LoopX never takes the state file for the authority.
+func (j *joining) install(ctx context.Context, t template) (err error) {
+	f, at := j.f, j.project.Registration
+	if err := atomicfile.MkdirAll(f.Folder.Dir(), 0o700); err != nil {
+		return err
+	}
+	lock, err := lockfile.AcquireKernel(ctx, f.Folder.OperatorLock(), f.LockWait, "loopx-migrate join")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	if err := checkReplaceable(f, j.link.Alias); err != nil { // another command may have had the lock
+		return err
+	}
+	if err := j.redeem(ctx); err != nil {
+		return err
+	}
+	if err := j.switchToService(ctx, t.state); err != nil {
+		return err
+	}
+	if err := j.closeRecords(ctx); err != nil {
+		return err
+	}
+	if err := j.project.register(ctx, t.entry, f.LockWait); err != nil {
+		return err
+	}
+	if f.Registration, err = fence.ReadRegistry(at.Path, f.Place.GoalID()); err != nil {
+		return err
+	}
+	if !pathname.Same(at.Path, filepath.Join(f.Place.Root(), registry.Global)) {
+		// No other project has the Goal, so another route in the machine's registry is a stale one.
+		if _, err := j.LoopX.run(ctx, at.Project, at.Path, f.Place.Root(), "sync-global", "--goal-id="+f.Place.GoalID(), "--replace-state"); err != nil {
+			return err
+		}
+	}
+	if err := j.LoopX.register(ctx, f.Place, at.Path, j.described.Agents); err != nil {
+		return err
+	}
+	return gateway.EndJoin(f.Place)
+}
+
+// switchToService selects the service and sets the local stores aside, while LoopX's writers are kept out.
+func (j *joining) switchToService(ctx context.Context, state []byte) (err error) {
+	f, at, renews := j.f, j.project.Registration, j.onlyRenews()
+	request := fence.LockRequest{StateFile: at.StateFile, Wait: f.LockWait, Operation: "loopx-migrate join"}
+	fenced := fence.ReadWriterFence(f.Place).State == fence.WriterFenceEngaged
+	if !fenced && j.project.registered() {
+		request.Legacy = &fence.LegacyLocks{Registry: at.Path}
+	}
+	held, err := fence.Lock(ctx, f.Place, request)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, held.Release()) }()
+	if err := j.checkUnchanged(ctx, renews); err != nil {
+		return err
+	}
+	if !renews {
+		if err := cmp.Or(j.keepProjectFiles(), gateway.ForgetFollowed(f.Place)); err != nil {
+			return err
+		}
+	}
+	if j.seen.Cursor != 0 { // status goes on to name commits that the new service lacks
+		j.seen.Identity = j.link.Alias
+		if err := f.Folder.Forget(j.seen); err != nil {
+			return err
+		}
+	}
+	if err := j.selectService(fenced); err != nil {
+		return err
+	}
+	for _, ref := range localStores(f) {
+		if err := reconcile.Move(ctx, f.Goal(), ref, filepath.Join(j.kept, filepath.Base(ref.Path))); err != nil {
+			return err
+		}
+	}
+	if j.project.state != nil {
+		return nil
+	}
+	return side.PutFile(at.StateFile, state)
+}
+
+// checkUnchanged refuses work that arrived after the comparison with the service.
+func (j *joining) checkUnchanged(ctx context.Context, renews bool) error {
+	stored, err := lastCommits(ctx, j.f)
+	if err != nil {
+		return err
+	}
+	state, err := legacy.ReadState(j.project.Registration.StateFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if !slices.Equal(stored, j.stored) || !renews && !bytes.Equal(state, j.project.state) {
+		return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal on this host changed during the join; stop its agents, and run join again with the same invitation")
+	}
+	return nil
+}
+
+// keepProjectFiles copies the state file, and a registry whose entry or runtime root is replaced.
+func (j *joining) keepProjectFiles() error {
+	at := j.project.Registration
+	for path, replaced := range map[string]bool{at.StateFile: j.project.state != nil, at.Path: j.project.entry != nil && !j.project.owns(j.project.entry) || j.project.changesRoot()} {
+		if !replaced {
+			continue
+		}
+		if err := atomicfile.MkdirAll(j.kept, 0o700); err != nil {
+			return err
+		}
+		if err := atomicfile.Copy(path, filepath.Join(j.kept, filepath.Base(path))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *joining) selectService(fenced bool) error {
+	place := j.f.Place
+	for _, dir := range []string{filepath.Dir(place.Selector()), filepath.Dir(place.WriterFence())} {
+		if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+	}
+	if err := j.link.Save(place); err != nil {
+		return err
+	}
+	if err := fence.Select(place, j.link.Selection()); err != nil || fenced {
+		return err
+	}
+	return fence.ColdImport{OperationID: j.OperationID, Plan: j.link.Invitation}.EngageOldest(place)
+}
+
+// closeRecords ends what this host knew as the Goal's owner: its migration, its hosts' access and its hand-over.
+func (j *joining) closeRecords(ctx context.Context) error {
+	f := j.f
+	snap, err := f.Folder.Load()
+	if err == nil {
+		err = f.Folder.Close(snap)
+	}
+	if err == nil {
+		err = gateway.RevokeAll(ctx, f.Place, f.LockWait)
+	}
+	if err != nil {
+		return err
+	}
+	away, err := record.Open(f.Folder)
+	if away == nil {
+		return err
+	}
+	return away.Close(f.Folder, record.Returned)
 }

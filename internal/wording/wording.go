@@ -16,6 +16,7 @@ var actions = map[string]string{
 	"promote": "Promote", "abort": "Abort the move of", "resume": "Resume the move of", "adopt": "Adopt",
 	"grant": "Grant access to", "revoke": "Revoke access to", "export": "Export", "prune": "Prune",
 	"project": "Update the state file of", "upgrade-head": "Upgrade the head of", "rebind": "Rebind", "restore": "Restore",
+	"leave": "Leave",
 }
 
 // Action says what a command does, to be followed by the Goal's id.

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"golang.org/x/term"
+
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+)
+
+const (
+	maxPasted = 1 << 20
+	// pastePause is the silence after which a paste is taken to be over.
+	pastePause = 500 * time.Millisecond
+)
+
+// readInvitation reads standard input. An argument would show in ps and in the shell's history.
+func (e *env) readInvitation(ctx context.Context) (gateway.Invitation, error) {
+	if e.terminal == nil {
+		return readPasted(ctx, os.Stdin, nil)
+	}
+	if file, is := e.terminal.(*os.File); is {
+		before, err := term.MakeRaw(int(file.Fd())) // no echo, and no limit on a line's length
+		if err != nil {
+			return gateway.Invitation{}, err
+		}
+		defer func() { _ = term.Restore(int(file.Fd()), before) }() // it fails only if the terminal is gone
+	}
+	say := func(text string) { _, _ = fmt.Fprint(e.stderr, text) }
+	say("Paste the invitation (it is not shown): ")
+	defer say("\r\n")
+	return readPasted(ctx, e.terminal, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
+}
+
+// readPasted reads until the text holds a whole invitation. incomplete is nil unless in is a
+// terminal. There it reads to the end of the paste, since the shell would run whatever is left.
+func readPasted(ctx context.Context, in io.Reader, incomplete func()) (gateway.Invitation, error) {
+	const ctrlC, ctrlD = 3, 4
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	var text []byte
+	var pause <-chan time.Time
+	for chunks := readChunks(reading, io.LimitReader(in, maxPasted)); ; {
+		select {
+		case <-ctx.Done():
+			return gateway.Invitation{}, ctx.Err()
+		case <-pause:
+			if invitation, err := gateway.ParseInvitation(string(text)); err == nil {
+				return invitation, nil
+			}
+			incomplete()
+		case chunk, open := <-chunks:
+			text = append(text, chunk...)
+			invitation, err := gateway.ParseInvitation(string(text))
+			switch terminal := incomplete != nil; {
+			case terminal && bytes.IndexByte(chunk, ctrlC) >= 0:
+				return gateway.Invitation{}, context.Canceled
+			case !open, !terminal && err == nil, terminal && bytes.IndexByte(chunk, ctrlD) >= 0:
+				return invitation, err
+			case terminal:
+				pause = time.After(pastePause)
+			}
+		}
+	}
+}
+
+// readChunks closes its channel at the end of the input.
+func readChunks(ctx context.Context, in io.Reader) <-chan []byte {
+	chunks := make(chan []byte)
+	go func() {
+		defer close(chunks)
+		for {
+			chunk := make([]byte, 32<<10)
+			n, err := in.Read(chunk)
+			select {
+			case chunks <- chunk[:n]:
+			case <-ctx.Done():
+				return
+			}
+			if err != nil {
+				return
+			}
+		}
+	}()
+	return chunks
+}
+
+// withoutInvitation cuts the arguments off at an invitation, which a shell may have split into
+// several, so that no message repeats it.
+func withoutInvitation(args []string) ([]string, error) {
+	for i, arg := range args {
+		if gateway.MentionsInvitation(arg) {
+			return args[:i], usage("stray_argument", "an invitation is a secret, and no argument; run loopx-migrate join alone and paste it "+
+				"at the prompt, or pipe it in. This one may now be in the shell's history")
+		}
+	}
+	return args, nil
+}

@@ -1,0 +1,100 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+// Work is what a host has of a Goal before it joins. It holds no text of the Goal.
+type Work struct {
+	Todos   []string `json:"todo_ids,omitempty"`
+	Commits []Mark   `json:"commits,omitempty"`
+}
+
+// Mark is a commit: its cursor and its OperationMark.
+type Mark struct {
+	Cursor    authority.Cursor `json:"cursor"`
+	Operation string           `json:"mark"`
+}
+
+// The limits of a comparison. Each commit costs the service a read.
+const (
+	maxWork        = 1 << 20
+	maxWorkCommits = 4
+)
+
+// lackedBy returns the part of the work that a store does not have.
+func (w Work) lackedBy(ctx context.Context, store reader) (lacked Work, err error) {
+	head, err := store.Load(ctx)
+	if err != nil {
+		return lacked, err
+	}
+	todos := records(head.Projection, "todos")
+	for _, id := range w.Todos {
+		if todos[id] == nil {
+			lacked.Todos = append(lacked.Todos, id)
+		}
+	}
+	for _, commit := range w.Commits {
+		var page authority.Page
+		if commit.Cursor > 0 && commit.Cursor <= head.Cursor {
+			if page, err = store.Scan(ctx, commit.Cursor-1, 1); err != nil {
+				return lacked, err
+			}
+		}
+		if len(page.Transactions) == 0 || OperationMark(page.Transactions[0].OperationID) != commit.Operation {
+			lacked.Commits = append(lacked.Commits, commit)
+		}
+	}
+	return lacked, nil
+}
+
+// answerCompare tells an invited host which of its work the Goal lacks.
+func (g *served) answerCompare(ctx context.Context, body io.Reader, out io.Writer) error {
+	var asked struct {
+		Work Work `json:"work"`
+	}
+	if json.NewDecoder(io.LimitReader(body, maxWork)).Decode(&asked) != nil || len(asked.Work.Commits) > maxWorkCommits {
+		return refuse("gateway_request_invalid", "the request is not a list of Todos and commits, or a list that is too long")
+	}
+	lacked, err := asked.Work.lackedBy(ctx, g)
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(lacked)
+	if err != nil {
+		return err
+	}
+	return delivered(send(out, reply("compared").raw("lacked", text)))
+}
+
+// Lacks returns the part of the work that the service's Goal does not have, and leaves the
+// invitation valid. With a service of 0.4.0 it fails with errors.ErrUnsupported.
+func (i Invitation) Lacks(ctx context.Context, w Work) (lacked Work, err error) {
+	text, err := json.Marshal(w)
+	if err != nil {
+		return lacked, err
+	}
+	answer, err := i.client(endpointCompare).ask(ctx, object("{").raw("work", text), "compared")
+	if err != nil {
+		return lacked, unsupported(err)
+	}
+	return lacked, json.Unmarshal(answer["lacked"], &lacked)
+}
+
+// Lacks is Invitation.Lacks for a host that has its token. It works with every release of the service.
+func (l Link) Lacks(ctx context.Context, w Work) (Work, error) {
+	return w.lackedBy(ctx, l.client(endpointCall))
+}
+
+// unsupported recognizes how a service of 0.4.0 refuses an endpoint that it does not have.
+func unsupported(err error) error {
+	if _, reason := authority.ReasonOf(err); reason == "gateway_request_invalid" {
+		return errors.ErrUnsupported
+	}
+	return err
+}

@@ -1,0 +1,98 @@
+package sharing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Leave previews or executes the removal of a joined Goal from this host. It needs no service.
+func Leave(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	result, err := f.Once(ctx, r, cutover.Deed{
+		Plan: func(context.Context) (cutover.Plan, error) { return planLeave(f, r) },
+		Do:   func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) { return leave(ctx, f) },
+	})
+	if r.Execute && err == nil {
+		result.Next, result.Idle = nil, true // no Goal is left to advise on
+	}
+	return result, err
+}
+
+func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
+	plan := cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
+		Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.Place()}}
+	if !gateway.Joined(f.Place) {
+		return plan, hold.Refuse(hold.KindRefused, "wrong_phase", "this host has not joined %s with an invitation, and leave removes no other Goal", f.Place.GoalID())
+	}
+	if localStores(f) != nil { // without the selector, LoopX would take it for the authority
+		return plan, hold.Refuse(hold.KindRefused, "place_taken", "a local store of %s is here, as after an interrupted join; run join again first", f.Place.GoalID())
+	}
+	link, _ := gateway.LoadLink(f.Place) // a host that has lost its token can leave too
+	plan.Grants = link.Invitation        // not a later join
+	plan.Effects = []string{"remove the Goal from LoopX's registries on this host", "ask the service to end this host's access, and delete the token"}
+	plan.Notes = []cutover.Note{
+		{Label: "Stays", Text: "the state file and the run history here, and the Goal on the serving host"},
+		{Label: "Agents", Text: "can no longer work on the Goal here; their leases run until they expire"},
+		{Label: "Undo", Text: "join, with a new invitation"},
+	}
+	return plan, nil
+}
+
+// leave can be repeated after an interruption. The registries go first, so that LoopX never takes
+// the state file for the authority, and the selector goes last.
+func leave(ctx context.Context, f *cutover.Flow) (result cutover.Result, err error) {
+	goal := f.Place.GoalID()
+	link, unlinked := gateway.LoadLink(f.Place)
+	for _, path := range slices.Compact([]string{filepath.Join(f.Place.Root(), registry.Global), link.Registry, f.Registration.Path}) {
+		if err := unregister(ctx, f, path); err != nil {
+			return result, err
+		}
+	}
+	result.Facts = map[string]string{"access": "ended"}
+	if unlinked != nil || !accessEnded(link.Leave(ctx)) {
+		result.Facts["access"] = "not ended"
+		result.Notes = []cutover.Note{{Label: "Warning", Text: "the service did not end this host's access: it is unreachable, or of release 0.4.0. " +
+			"If it still has " + goal + ", run there: loopx-migrate revoke " + cmp.Or(link.Host, "NAME") + " --confirm"}}
+	}
+	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{Wait: f.LockWait, Operation: "loopx-migrate leave"})
+	if err != nil {
+		return result, err
+	}
+	defer func() { err = errors.Join(err, held.Release()) }()
+	if err := cmp.Or(gateway.RemoveLink(f.Place), f.Folder.Forget(manifest.Seen{})); err != nil {
+		return result, err
+	}
+	if err := atomicfile.Remove(f.Place.WriterFence()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return result, err
+	}
+	return result, fence.Restore(f.Place, manifest.Selector{})
+}
+
+// unregister leaves a registry alone that now names another runtime root: its Goal is not this one.
+func unregister(ctx context.Context, f *cutover.Flow, path string) error {
+	if !pathname.Exists(path) {
+		return nil
+	}
+	if at, err := fence.ReadRegistry(path, f.Place.GoalID()); err == nil && at.RuntimeRoot != "" && !pathname.Same(at.RuntimeRoot, f.Place.Root()) {
+		return nil
+	}
+	return registry.Edit(ctx, path, f.LockWait, func(r *registry.Registry) { r.Remove(f.Place.GoalID()) })
+}
+
+func accessEnded(err error) bool {
+	_, reason := authority.ReasonOf(err)
+	return err == nil || reason == "token_refused"
+}

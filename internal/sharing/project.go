@@ -1,0 +1,216 @@
+package sharing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// project is the folder that joins, as it was found. A clone can bring a registry with another
+// machine's paths and an outdated state file, so no path in them is taken on trust.
+type project struct {
+	goals.Home
+	registry registry.Registry
+	entry    registry.Object // the Goal's, or nil
+	state    []byte          // nil without a state file
+}
+
+// findProject changes nothing. Neither the registry nor the runtime root has to exist.
+func findProject(goal string, c goals.Choice, around fence.Surroundings) (p project, err error) {
+	at := &p.Registration
+	at.Project = pathname.Resolve(around.Folder, "")
+	at.Path = pathname.Resolve(cmp.Or(c.Registry, around.Registry, filepath.Join(".loopx", "registry.json")), at.Project)
+	if enclosing := registry.Enclosing(at.Project); c.Registry == "" && around.Registry == "" && lists(enclosing, goal) {
+		at.Path = pathname.Resolve(enclosing, "")
+	}
+	if pathname.Exists(at.Path) {
+		if _, err := fence.OpenRegistry(at.Path); err != nil { // it says what is wrong
+			return p, err
+		}
+	}
+	if p.registry, err = registry.Read(at.Path); err != nil {
+		return p, err
+	}
+	p.entry = p.registry.Entry(goal)
+	if dir := filepath.Dir(at.Path); p.entry != nil && filepath.Base(dir) == ".loopx" && filepath.Base(at.Path) != registry.Global {
+		at.Project = filepath.Dir(dir)
+	} else if repo := pathname.Resolve(p.entry.Text("repo"), dir); pathname.Exists(repo) {
+		at.Project = repo
+	}
+	root, err := p.chooseRoot(goal, pathname.Resolve(c.RuntimeRoot, around.Folder), around)
+	if err != nil {
+		return p, err
+	}
+	if p.Place, err = authority.NewPlace(root, goal); err != nil {
+		return p, err
+	}
+	return p, p.readStateFile()
+}
+
+func lists(path, goal string) bool {
+	r, _ := registry.Read(path) // one that cannot be read lists nothing
+	return r.Entry(goal) != nil
+}
+
+// owns reports whether an entry was written for this folder.
+func (p *project) owns(entry registry.Object) bool {
+	return entry != nil && pathname.Same(pathname.Resolve(entry.Text("repo"), p.Registration.Project), p.Registration.Project)
+}
+
+// registered reports whether LoopX finds the Goal and its state file here already.
+func (p *project) registered() bool {
+	return p.owns(p.entry) && p.state != nil && !p.changesRoot()
+}
+
+// changesRoot reports whether the registry names another runtime root than the one that was chosen.
+func (p *project) changesRoot() bool {
+	named := pathname.Resolve(p.registry.Root(), p.Registration.Project)
+	return named != "" && !pathname.Same(named, p.Place.Root())
+}
+
+// chooseRoot follows LoopX, except that it ignores another person's runtime root in the registry.
+func (p *project) chooseRoot(goal, given string, around fence.Surroundings) (string, error) {
+	named := pathname.Resolve(p.registry.Root(), p.Registration.Project)
+	writtenHere := slices.ContainsFunc(p.registry.IDs(), func(id string) bool { return p.owns(p.registry.Entry(id)) })
+	switch info, err := os.Stat(named); {
+	case errors.Is(err, fs.ErrNotExist) && writtenHere && given == "" && pathname.Exists(filepath.Dir(named)): // LoopX has not made it yet
+	case err != nil, system.Foreign(named, info) && os.Geteuid() != 0, !writtenHere && (given != "" || p.otherProject(named, goal) != ""):
+		named = ""
+	}
+	switch {
+	case named != "" && given != "" && !pathname.Same(named, given):
+		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root is another folder than the registry's common_runtime_root")
+	case named != "" || given != "":
+		return cmp.Or(named, given), nil
+	case around.Home == "":
+		return "", hold.Refuse(hold.KindUsage, goals.RootOpen, "there is no home folder: give --runtime-root")
+	}
+	root, err := fence.DefaultRoot(around)
+	return pathname.Resolve(cmp.Or(root, filepath.Join(around.Home, ".loopx")), ""), err
+}
+
+// otherProject is another folder that has the Goal in a runtime root, or "". One that was deleted does not count.
+func (p *project) otherProject(root, goal string) string {
+	other, err := fence.ReadRegistry(filepath.Join(root, registry.Global), goal)
+	if err != nil || pathname.Same(other.Project, p.Registration.Project) || !pathname.Exists(other.StateFile) {
+		return ""
+	}
+	return other.Project
+}
+
+func (p *project) readStateFile() (err error) {
+	at := &p.Registration
+	named := cmp.Or(p.entry.Text("state_file"), ".loopx/goals/"+p.Place.GoalID()+"/ACTIVE_GOAL_STATE.md")
+	if repo := p.entry.Text("repo"); repo != "" && !p.owns(p.entry) {
+		named = strings.TrimPrefix(filepath.ToSlash(named), filepath.ToSlash(repo)+"/")
+	}
+	if at.StateFile = pathname.Resolve(filepath.FromSlash(named), at.Project); at.Outside() {
+		return hold.Refuse(hold.KindRefused, hold.StateOutside, "the Goal's state file %s is outside the project, or behind a link that leaves it", named)
+	}
+	if p.state, err = legacy.ReadState(at.StateFile); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// template is a Goal's registry entry and state file.
+type template struct {
+	entry registry.Object
+	state []byte
+}
+
+// prepare returns what the project is to have: what it has where that fits, and otherwise LoopX's defaults.
+func (p *project) prepare(ctx context.Context, l LoopX, objective string) (t template, err error) {
+	if !p.owns(p.entry) || p.state == nil {
+		if t, err = p.bootstrap(ctx, l, objective); err != nil {
+			return t, err
+		}
+	}
+	if p.state != nil {
+		t.state = p.state
+	}
+	if p.owns(p.entry) {
+		t.entry = p.entry
+		return t, nil
+	}
+	if p.entry != nil { // a service of 0.4.0 sends no policy
+		t.entry = parts.WithPolicy(t.entry, p.entry)
+	}
+	state, err := filepath.Rel(p.Registration.Project, p.Registration.StateFile)
+	t.entry.SetText("repo", p.Registration.Project)
+	t.entry.SetText("state_file", filepath.ToSlash(state))
+	return t, err
+}
+
+// bootstrap has LoopX create the Goal in a scratch folder. In the project, LoopX would refuse a
+// state file that is there, and would make a second store that takes writes.
+func (p *project) bootstrap(ctx context.Context, l LoopX, objective string) (t template, err error) {
+	scratch, err := os.MkdirTemp("", "loopx-join-")
+	if err != nil {
+		return t, err
+	}
+	defer func() { _ = faultio.RemoveAll(scratch) }() // on Windows, LoopX's background process may still have the store open
+	scratch = pathname.Resolve(scratch, "")
+	path, goal := filepath.Join(scratch, ".loopx", "registry.json"), p.Place.GoalID()
+	words := []string{"bootstrap", "--project=" + scratch, "--goal-id=" + goal, "--no-global-sync"}
+	if objective != "" {
+		words = append(words, "--objective="+objective)
+	}
+	if _, err := l.run(ctx, p.Registration.Project, path, filepath.Join(scratch, "runtime"), words...); err != nil {
+		return t, err
+	}
+	made, err := fence.ReadRegistry(path, goal)
+	if err != nil {
+		return t, err
+	}
+	if t.state, err = legacy.ReadState(made.StateFile); err != nil {
+		return t, err
+	}
+	r, err := registry.Read(path)
+	if t.entry = r.Entry(goal); t.entry.Get("next_probe") != nil {
+		t.entry.SetText("next_probe", strings.ReplaceAll(t.entry.Text("next_probe"), scratch, p.Registration.Project))
+	}
+	return t, err
+}
+
+// register writes the entry, and points the registry at this host's runtime root.
+func (p *project) register(ctx context.Context, entry registry.Object, wait time.Duration) error {
+	at := p.Registration
+	if !p.registered() {
+		err := registry.Edit(ctx, at.Path, wait, func(r *registry.Registry) {
+			if p.changesRoot() || r.Root() == "" && len(r.IDs()) == 0 {
+				r.SetRoot(p.Place.Root())
+			}
+			r.Put(entry.JSON())
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return registry.DropStorageTarget(ctx, at.Path, p.Place.GoalID(), wait)
+}
+
+// relative names a path of the project for people.
+func (p *project) relative(path string) string {
+	if rest, err := filepath.Rel(p.Registration.Project, path); err == nil && filepath.IsLocal(rest) {
+		return rest
+	}
+	return path
+}

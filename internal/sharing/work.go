@@ -1,0 +1,148 @@
+package sharing
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+const joinElsewhere = "to keep both Goals, join in another folder with another --runtime-root"
+
+func goalIsHere(format string, args ...any) error {
+	return hold.Refuse(hold.KindRefused, "goal_is_here", format, args...)
+}
+
+// checkReplaceable refuses a Goal that this host serves, is moving, or reaches in PostgreSQL.
+func checkReplaceable(f *cutover.Flow, alias authority.Identity) error {
+	goal := f.Place.GoalID()
+	hosts, err := gateway.LoadHosts(f.Place)
+	if err != nil {
+		return err
+	}
+	if hosts.Alias == alias {
+		return goalIsHere("this host serves %s itself; run join on the invited host", goal)
+	}
+	open, err := record.Open(f.Folder)
+	switch {
+	case err != nil || open != nil && open.State == record.HandedOver:
+		return err
+	case open != nil:
+		return open.Refusal()
+	}
+	snap, err := f.Folder.Load()
+	if err != nil {
+		return err
+	}
+	guests, err := gateway.JoinedHosts(f.Place)
+	selector, m := fence.ReadSelector(f.Place), snap.Manifest
+	switch s := selector.Selection; {
+	case err != nil || gateway.Joined(f.Place):
+		return err
+	case guests != nil:
+		return goalIsHere("this host serves a Goal %s to %s; %s", goal, strings.Join(guests, ", "), joinElsewhere)
+	case s == nil && selector.State != fence.SelectorAbsent:
+		return goalIsHere("this host's selector of %s is %s; see loopx-migrate status", goal, selector.State)
+	case m != nil && (m.Intent != nil || !m.Phase.Closed() && m.Phase != manifest.PhasePromoted):
+		return goalIsHere("a migration of %s is open on this host; see loopx-migrate status", goal)
+	case s != nil && s.TenantID != "":
+		return goalIsHere("this host already uses a Goal %s in PostgreSQL, under tenant %s; %s", goal, s.TenantID, joinElsewhere)
+	case s != nil && !pathname.Exists(f.Goal().Ref(s.Provider, side.AccessUntouched).Path):
+		return goalIsHere("this host's selector of %s names a store that is missing; see loopx-migrate status", goal)
+	}
+	return nil
+}
+
+// localStores are those at LoopX's default locations.
+func localStores(f *cutover.Flow) (refs []side.Ref) {
+	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindFile} {
+		ref := f.Goal().Ref(kind, side.AccessUntouched)
+		if there, err := side.Exists(ref.Path); there || err != nil {
+			refs = append(refs, ref)
+		}
+	}
+	return refs
+}
+
+// lastCommits returns the last commit of each local store that has a Todo or a lease.
+func lastCommits(ctx context.Context, f *cutover.Flow) (commits []gateway.Mark, err error) {
+	for _, ref := range localStores(f) {
+		err := f.Goal().With(ctx, ref, func(store side.History) error {
+			head, err := store.Load(ctx)
+			if err != nil || string(canonical.Member(head.Projection, "todos")) == "[]" && string(canonical.Member(head.Projection, "leases")) == "[]" {
+				return err
+			}
+			page, err := store.Scan(ctx, head.Cursor-1, 1)
+			for _, t := range page.Transactions {
+				commits = append(commits, gateway.Mark{Cursor: t.Cursor, Operation: gateway.OperationMark(t.OperationID)})
+			}
+			return err
+		})
+		if err != nil && !errors.Is(err, authority.ErrMissing) {
+			return nil, err
+		}
+	}
+	return commits, nil
+}
+
+// todosOf lists the Todos of a state file that are not archived.
+func todosOf(state []byte, name string) (ids []string, err error) {
+	listing, err := legacy.Parse(state).Read(legacy.Release051)
+	if err != nil {
+		return nil, goalIsHere("the Todos in %s cannot be read (%s); repair the file or move it away, and run join again", name, hold.FirstLine(err))
+	}
+	for _, row := range listing.Rows {
+		if !row.Archived {
+			ids = append(ids, row.TodoID)
+		}
+	}
+	return ids, nil
+}
+
+// refuseLacked refuses work of this host that the service lacks. No advice here may lead to a second authority of one Goal.
+func (j *joining) refuseLacked(ctx context.Context, lacked gateway.Work) error {
+	const shown = 3
+	goal := j.Invitation.GoalID
+	switch {
+	case slices.ContainsFunc(lacked.Commits, func(c gateway.Mark) bool { return slices.Contains(j.stored, c) }):
+		return goalIsHere("this host's store of %s has commits that the service lacks, and histories cannot be merged; %s", goal, joinElsewhere)
+	case j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayLive(ctx):
+		return goalIsHere("this project works on another Goal %s, at %s; run loopx-migrate leave first", goal, j.old.Address)
+	case lacked.Todos != nil:
+		names := strings.Join(lacked.Todos[:min(shown, len(lacked.Todos))], ", ")
+		if len(lacked.Todos) > shown {
+			names += ", ..."
+		}
+		return goalIsHere("%s has %s that the service lacks (%s); move the file away, run join again, and add those that you still need",
+			j.project.relative(j.project.Registration.StateFile), screen.Count(len(lacked.Todos), "Todo"), names)
+	}
+	return nil
+}
+
+// changesService reports whether this host has joined a service with another alias.
+func (j *joining) changesService() bool {
+	return j.old.Alias != "" && j.old.Alias != j.described.Glance.Identity
+}
+
+// oldServiceMayLive is true for a service that is only unreachable: it may still have the Goal that this project works on.
+func (j *joining) oldServiceMayLive(ctx context.Context) bool {
+	if j.old.Pin == j.Invitation.Pin { // the same one, which has lost its list of hosts
+		return false
+	}
+	_, err := j.old.Describe(ctx)
+	_, reason := authority.ReasonOf(err)
+	return reason != "token_refused" && reason != "handed_over"
+}
