@@ -120,6 +120,8 @@ func TestMarkerClaim(t *testing.T) {
 		free        bool
 	}{
 		{"by a live process", fmt.Sprintf(`{"pid":%d,"token":"b"}`, os.Getpid()), time.Hour, false},
+		// LoopX's claim repeats the token of the lock that it is about to remove.
+		{"by LoopX, on a lock of ours", fmt.Sprintf(`{"pid":%d,"token":"loopx-migrate:%d:u"}`, os.Getpid(), dead), time.Hour, false},
 		{"by a dead process", fmt.Sprintf(`{"pid":%d,"token":"b"}`, dead), 0, true},
 		{"unreadable and young", ``, 0, false},
 		{"unreadable and old", ``, 11 * time.Second, true},

@@ -65,12 +65,13 @@ func parseOwner(text []byte) (owner, bool) {
 // isBlank is JavaScript's idea of white space: with U+FEFF and without U+0085.
 func isBlank(r rune) bool { return r == '\uFEFF' || unicode.IsSpace(r) && r != '\u0085' }
 
-// process returns the process id in a token of this program.
+// process returns the process id in a file that this program wrote. LoopX's claim on a dead marker of
+// ours repeats our token, but beside its own process id.
 func (o owner) process() (pid int, ours bool) {
 	rest, ours := strings.CutPrefix(o.Token, tokenPrefix)
 	number, _, _ := strings.Cut(rest, ":")
 	pid, err := strconv.Atoi(number)
-	return pid, ours && err == nil
+	return pid, ours && err == nil && (o.PID == 0 || o.PID == int64(pid))
 }
 
 // sighting is a lock file as it stood at one moment. The file stays open, so that
