@@ -3,14 +3,12 @@ package cutover
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -60,26 +58,6 @@ func (w *walk) ahead(ctx context.Context) error {
 		return err
 	}
 	return w.predict(ctx, 3, tail, trips)
-}
-
-// makeFolders creates the folders that the stores move into, which would cost a flush each in the stall.
-func (l leg) makeFolders() error {
-	for _, move := range []struct {
-		store side.Store
-		to    side.Place
-	}{{l.to, side.OwnPlace}, {l.from, l.rest}} {
-		if t := move.store.Traits(); t.Files || t.Fixed {
-			continue
-		}
-		ref, err := move.store.Ref(move.to, side.AccessUntouched)
-		if err == nil {
-			err = atomicfile.MkdirAll(filepath.Dir(ref.Path), 0o700)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // connect leaves a connection to the leg's server open for the stall. It refuses a server that does not answer,
@@ -204,11 +182,14 @@ func (w *walk) through() authority.Bookmark {
 // toBound is a freeze: the walk up to the place where nobody may write and the end is bound.
 // What cannot be had on the way there is given back at once.
 func (w *walk) toBound(ctx context.Context) error {
-	if err := w.on(ctx, StepBound); err != nil {
-		if w.m.Phase != manifest.PhasePlanned {
-			return err
+	if w.m.Phase == manifest.PhasePlanned {
+		err := w.leg().tryDestinations()
+		if err == nil {
+			err = w.on(ctx, StepBound)
 		}
-		return errors.Join(err, w.giveBack(ctx, err))
+		if err != nil {
+			return errors.Join(err, w.giveBack(ctx, err))
+		}
 	}
 	if len(w.m.Fence.Probes) == 0 { // an earlier build bound the end before it saw a writer refused
 		_, err := w.leg().behind(ctx)

@@ -103,6 +103,7 @@ func (a asked) holdsAgainst(ctx context.Context, p Plan, found side.LiveProof) (
 	pair := &manifest.Manifest{MigrationID: p.MigrationID, Source: source, Target: target, Retained: p.retained}
 	if leaving[p.Command] == side.Leaves {
 		holds = append(holds, side.Leaving(ctx, g, pair, side.Source, found.Newest())...)
+		holds = a.addDestinationHolds(holds, pair)
 	}
 	taken, err := g.Store(pair, side.Target).Taken(ctx)
 	if err != nil {

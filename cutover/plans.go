@@ -237,7 +237,7 @@ func (a asked) rollbackHolds(ctx context.Context, m *manifest.Manifest, found si
 		return nil, err
 	}
 	around, err := hold.Around(a.f.Place, a.f.Registration)
-	holds = hold.OncePerRecord(slices.Concat(holds, long, around, found.Oversized))
+	holds = hold.OncePerRecord(slices.Concat(a.addDestinationHolds(holds, m), long, around, found.Oversized))
 	hold.Sort(holds)
 	return holds, err
 }

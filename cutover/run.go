@@ -168,6 +168,9 @@ func (f *Flow) operatorLock(ctx context.Context, operation string) (func() error
 	if err != nil {
 		return nil, err
 	}
+	if operation == CommandAbort || operation == CommandResume || operation == "prune" {
+		return lock.Release, nil // they have to work on a disk that fails or is full
+	}
 	if err := trial.Ensure(ctx, f.Folder.Dir()); err != nil {
 		return nil, errors.Join(err, lock.Release())
 	}
@@ -225,7 +228,12 @@ func (op Operation) ended(ctx context.Context, err error, w *walk) error {
 		return refusal
 	}
 	left := &hold.Refusal{Kind: hold.KindUnproved, Reason: refusal.Reason, Sentence: refusal.Sentence, Holds: refusal.Holds, Err: err}
-	if refusal.Kind != hold.KindUnproved {
+	switch {
+	case refusal.Kind == hold.KindUnproved:
+	case w.thawed:
+		left.Sentence = w.request.Command + " did not finish (" + refusal.Sentence + "); the Goal is back in " +
+			w.leg().kind.Called() + ", and only the clean-up is left"
+	default:
 		left.Sentence = w.request.Command + " did not finish (" + refusal.Sentence + "); its outcome is unknown"
 	}
 	return left
@@ -254,8 +262,11 @@ func (op Operation) begin(ctx context.Context, c command, r Request) (*walk, err
 	w := op.f.walk(now.Snapshot, r)
 	if m := now.Snapshot.Manifest; m != nil && m.Intent != nil && !overrides(r, m.Intent) {
 		side.TakeUp(ctx, w.g, m)
-		if err := errors.Join(sameIntent(m.Intent, r, op.Fingerprint), side.Harden(w.g, m)); err != nil {
+		if err := errors.Join(sameIntent(m.Intent, r, op.Fingerprint), w.syncUnfinished(m)); err != nil {
 			return nil, err
+		}
+		if err := w.requireFrozen(ctx); err != nil {
+			return w, err
 		}
 		w.resumed = op.f.Now()
 		return w, w.ready(ctx, c)
@@ -271,9 +282,11 @@ func (op Operation) begin(ctx context.Context, c command, r Request) (*walk, err
 	if err := w.ready(ctx, c); err != nil {
 		return nil, err
 	}
-	err = errors.Join(op.f.checkAuthority(ctx, now), side.Harden(w.g, now.Snapshot.Manifest))
+	err = errors.Join(op.f.checkAuthority(ctx, now), w.syncUnfinished(now.Snapshot.Manifest))
 	if err == nil {
-		err = w.intend(plan, op.Fingerprint)
+		if err = w.intend(plan, op.Fingerprint); err != nil && r.Command == CommandAbort {
+			err = w.abortUnrecorded(ctx, plan, err)
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.unlock())

@@ -15,7 +15,8 @@ import (
 
 // turn walks a leg back to where it began: the old store returns to its place, the new one goes
 // out of it, the selector is what it was, and then the old store's own fence goes. Nothing is
-// opened before the old store is proved to hold what was bound.
+// opened before the old store is proved to hold what was bound. If the new store cannot be set
+// aside, the old one is opened all the same, and the error leaves the rest to resume.
 func (w *walk) turn(ctx context.Context, to side.Place) (err error) {
 	l := w.leg()
 	defer func() {
@@ -24,10 +25,11 @@ func (w *walk) turn(ctx context.Context, to side.Place) (err error) {
 		}
 	}()
 	if l.closedBy() == "" { // no fence is on record: whoever is the authority stays it
-		if err := l.drop(ctx, to); err != nil || !l.back {
-			return err
+		err := l.drop(ctx, to)
+		if l.back { // an earlier build fenced the target before it said so
+			err = errors.Join(err, l.from.Open(ctx, l.fenceID))
 		}
-		return l.from.Open(ctx, l.fenceID) // an earlier build fenced the target before it said so
+		return err
 	}
 	v := fence.ReadSelector(w.f.Place)
 	given := l.back && l.opened(ctx) // the source was published and is lost
@@ -45,16 +47,30 @@ func (w *walk) turn(ctx context.Context, to side.Place) (err error) {
 			return err
 		}
 	}
-	if err := l.drop(ctx, to); err != nil {
-		return err
-	}
-	if to == side.Discarded && !l.back {
+	cleanup := l.drop(ctx, to)
+	if cleanup == nil && to == side.Discarded && !l.back {
 		w.m.Copied = nil // nothing can go on with it
 	}
-	if thawFirst {
-		return nil
+	if thawFirst || cleanup != nil && l.newStoreMayTakeWrites(given) {
+		return cleanup
 	}
-	return l.reopen(bounded)
+	return errors.Join(l.reopen(bounded), cleanup)
+}
+
+// newStoreMayTakeWrites reports whether the old store has to stay closed until the new one is set aside. Other hosts
+// may use a server that was published, and LoopX goes to a journal between the selector's removal and the writer fence's.
+func (l leg) newStoreMayTakeWrites(selected bool) bool {
+	m := l.w.m
+	switch to := l.to.Traits(); {
+	case to.Fixed && l.back:
+		return selected || !m.Rollback.RestoredAt.IsZero()
+	case to.Fixed:
+		return m.Promotion != nil
+	case to.Bare && l.from.Traits().Files:
+		there, err := side.Exists(l.w.f.Place.Journal())
+		return there || err != nil
+	}
+	return false
 }
 
 // takeBack returns the old store to its place and proves that it holds what was bound.
@@ -134,7 +150,7 @@ func (l leg) reopen(ctx context.Context) error {
 // restore puts the selector back that the source had. Without one LoopX goes to the journal, but
 // not while anything stands at the database's place: then the source is named outright.
 func (l leg) restore(ctx context.Context) error {
-	if err := fence.Restore(l.w.f.Place, l.w.m.Selector); err != nil {
+	if err := fence.Restore(l.w.f.Place, l.w.m.Selector); err != nil || l.from.Traits().Files {
 		return err
 	}
 	now, err := l.w.g.Observe(ctx)
@@ -200,7 +216,8 @@ func (l leg) stays(v fence.SelectorView) bool {
 	if l.back {
 		return selects(v, l.w.m)
 	}
-	return original(v, l.w.m)
+	source := l.w.m.Source // restore names it outright beside a store that could not be set aside
+	return original(v, l.w.m) || v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
 }
 
 // finishUndo finishes an undo that died.
@@ -226,7 +243,7 @@ func (w *walk) abort(ctx context.Context) error {
 		w.takeFrozen(v) // the record may be from before the freeze
 	}
 	l := w.leg()
-	if w.m.Fence != nil && v.State == fence.SelectorSelection && !selects(v, w.m) && !original(v, w.m) {
+	if w.m.Fence != nil && v.State == fence.SelectorSelection && !selects(v, w.m) && !original(v, w.m) && !l.stays(v) {
 		w.m.Phase, w.m.Previous = manifest.PhaseAborted, "" // a third store leads: the record is closed, and no store is touched
 		w.facts["authority"] = string(v.Selection.Provider)
 		return nil

@@ -265,7 +265,7 @@ func (w *walk) whole(ctx context.Context) error {
 		if err := w.ahead(ctx); err != nil {
 			return w.giveUp(ctx, err)
 		}
-		if err := w.leg().makeFolders(); err != nil {
+		if err := w.leg().tryDestinations(); err != nil {
 			return w.giveUp(ctx, err)
 		}
 		w.timer, watched = startStall(ctx, w.request.MaxStall, w.roundTrip)

@@ -3,11 +3,16 @@ package hold
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
+	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // ofPlatform classifies errors that depend on the operating system or on a container.
@@ -31,4 +36,31 @@ func ofPlatform(err error) *Refusal {
 			Sentence: "a file of the Goal is open in another program, or is write-protected"}
 	}
 	return nil
+}
+
+// ofFileSystem classifies what the other classifiers have left of the errors that files cause.
+func ofFileSystem(err error) *Refusal {
+	_, onPath := errors.AsType[*fs.PathError](err)
+	_, onRename := errors.AsType[*os.LinkError](err)
+	switch {
+	case errors.Is(err, lockfile.ErrUnsafe):
+		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err,
+			Sentence: "a lock file is a link or a folder, or has a second name; remove it while no agent works"}
+	case errors.Is(err, fence.ErrForeignFence):
+		return &Refusal{Kind: KindUnproved, Reason: "place_taken", Err: err, Sentence: "the Goal has a writer fence that this migration did not engage"}
+	case errors.Is(err, legacy.ErrKept):
+		return &Refusal{Kind: KindUnproved, Reason: "kept_files_damaged", Err: err, Sentence: "a copy of the Markdown and lease files is damaged"}
+	case errors.Is(err, legacy.ErrMoving):
+		return &Refusal{Kind: KindUnreachable, Reason: "source_busy", Err: err, Sentence: "the legacy files are being written"}
+	case errors.Is(err, syscall.ENOLCK), errors.Is(err, errors.ErrUnsupported):
+		return &Refusal{Kind: KindRefused, Reason: "platform_unsupported", Err: err,
+			Sentence: "the file system lacks an operation that this command needs"}
+	case !onPath && !onRename:
+		return nil
+	case errors.Is(err, fs.ErrExist):
+		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err, Sentence: "something else is in the place of a file or folder of the goal"}
+	case errors.Is(err, syscall.EXDEV):
+		return &Refusal{Kind: KindRefused, Reason: "different_file_systems", Err: err, Sentence: "a file cannot be moved to another file system"}
+	}
+	return &Refusal{Kind: KindUnreachable, Reason: "io_error", Err: err, Sentence: "the file system reported an error"}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -287,6 +288,10 @@ func (s files) Leave(_ context.Context, to Place) error {
 	staged, err := readKept(s.staged(), authority.Digest{})
 	if err != nil {
 		return err
+	}
+	// A later edit exists nowhere else: agents may have worked since an undo that could not get this far.
+	if live, err := system.ReadFile(s.g.Registration.StateFile); err == nil && !bytes.Equal(live, staged.Files.State) {
+		before.Files.State = live
 	}
 	return s.put(before.Files, staged.Changed)
 }

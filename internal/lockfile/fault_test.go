@@ -67,7 +67,9 @@ func breakAt(t *testing.T, family lockfile.Family, target, fault string, n int) 
 	text, err := os.ReadFile(trace)
 	must(t, err)
 	happened := strings.Count(string(text), "\n") >= n
-	if failed != happened {
+	// The only writes to a kernel lock are those of its holder's record, which may fail.
+	informs := family == lockfile.Kernel && strings.HasPrefix(fault, "error") && n > 1
+	if failed != (happened && !informs) {
 		t.Errorf("%s: failed %v, the effect happened %v", fault, failed, happened)
 	}
 	return happened

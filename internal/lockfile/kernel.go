@@ -70,8 +70,11 @@ func openKernel(path string) (*faultio.File, error) {
 	// Without O_NONBLOCK a named pipe in the lock's place would hold us for ever.
 	const flags = os.O_RDWR | system.NoFollow | system.NonBlock
 	file, err := faultio.OpenFile(path, flags, 0)
-	if errors.Is(err, fs.ErrNotExist) {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		file, err = faultio.OpenFile(path, flags|os.O_CREATE, 0o600)
+	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EPERM): // read-only for everybody, yet it can be locked
+		file, err = faultio.OpenFile(path, flags&^os.O_RDWR, 0)
 	}
 	if errors.Is(err, syscall.ELOOP) {
 		return nil, ErrUnsafe
@@ -99,12 +102,13 @@ func lockKernel(file *faultio.File, operation string) (*Lock, error) {
 		return nil, errors.Join(err, unlock(file))
 	}
 	mine := newHolder(operation)
-	if err := mine.write(file); err != nil {
-		return nil, errors.Join(err, unlock(file))
-	}
+	_ = mine.write(file) // the record only informs, and an undo must get its lock on a disk that takes no writes
 	return &Lock{
-		check:   func() error { return lost(inPlace(file)) },
-		release: func() error { return errors.Join(mine.sign(file), unlock(file), file.Close()) },
+		check: func() error { return lost(inPlace(file)) },
+		release: func() error {
+			_ = mine.sign(file)
+			return errors.Join(unlock(file), file.Close())
+		},
 	}, nil
 }
 

@@ -1,6 +1,7 @@
 package lockfile
 
 import (
+	"os"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -47,6 +48,20 @@ func FindStuck(target string) []Stuck {
 		}
 	}
 	return found
+}
+
+// Unusable names a lock file of target that acquiring would refuse with ErrUnsafe, or is empty. It changes nothing.
+func Unusable(target string) string {
+	for _, path := range []string{target + markerSuffix, target + kernelSuffix} {
+		info, err := os.Lstat(path)
+		if err != nil {
+			continue
+		}
+		if file, known := system.Of(info); !info.Mode().IsRegular() || known && file.Links > 1 && path == target+kernelSuffix {
+			return path
+		}
+	}
+	return ""
 }
 
 func markerStuck(path string) (Cause, int) {

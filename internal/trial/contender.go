@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -71,7 +72,8 @@ func excludes(ctx context.Context, target string) (err error) {
 }
 
 func ask(ctx context.Context, target string) (string, error) {
-	if !served.Load() {
+	// Linux treats two open files of one process as it treats two processes.
+	if !served.Load() || runtime.GOOS == "linux" && os.Getenv(Variable) != "1" {
 		return contend(ctx, target), nil
 	}
 	self, err := os.Executable()

@@ -1,5 +1,5 @@
 // Package trial tests, beside a Goal and before it is changed, the locks and renames that a
-// migration relies on. It runs on every system on which the test suite has not run natively.
+// migration relies on.
 package trial
 
 import (
@@ -9,14 +9,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"sync"
+	"syscall"
 
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Variable, set to 1, asks for the trial on any system.
+// Variable, set to 1, asks for the trial in a build for crash tests, and for a second process on Linux.
 const Variable = "LOOPX_MIGRATE_TRIAL"
 
 // Error names the check that failed.
@@ -33,12 +34,11 @@ func (e *Error) Unwrap() error { return e.Err }
 
 var passed sync.Map // of folders
 
-// Ensure runs the trial in dir, once per process, where it is needed. The caller holds a lock that
+// Ensure runs the trial in dir, once per process. The caller holds a lock that
 // keeps other trials out of dir.
 func Ensure(ctx context.Context, dir string) error {
-	// Crash tests number effects, and need the same numbers on every system.
-	exempt := runtime.GOOS == "linux" && runtime.GOARCH == "amd64" || faultio.Enabled
-	if _, done := passed.Load(dir); done || exempt && os.Getenv(Variable) != "1" {
+	// Crash tests number effects, and these change nothing of a Goal.
+	if _, done := passed.Load(dir); done || faultio.Enabled && os.Getenv(Variable) != "1" {
 		return nil
 	}
 	if err := run(ctx, filepath.Join(dir, "trial")); err != nil {
@@ -63,8 +63,8 @@ func run(ctx context.Context, dir string) error {
 	}{
 		{"lock exclusion", func() error { return excludes(ctx, filepath.Join(dir, "locked")) }},
 		{"exclusive creation", func() error { return refused(create(a)) }},
-		{"hard link", func() error {
-			return errors.Join(refused(faultio.Link(a, b)), faultio.Link(a, c), contains(c, "a"), faultio.Remove(c))
+		{"exclusive publication", func() error {
+			return errors.Join(refused(atomicfile.Create(b, 0o600, nil)), contains(b, "b"))
 		}},
 		{"rename without replacement", func() error {
 			return errors.Join(refused(faultio.RenameNoReplace(a, b)), contains(b, "b"), faultio.RenameNoReplace(a, c))
@@ -74,11 +74,39 @@ func run(ctx context.Context, dir string) error {
 	} {
 		if err := check.run(); ctx.Err() != nil {
 			return ctx.Err()
+		} else if _, reported := errors.AsType[syscall.Errno](err); reported && !system.Unsupported(err) {
+			return err // a fault of the disk says nothing about its file system
 		} else if err != nil {
 			return &Error{check.name, err}
 		}
 	}
 	return nil
+}
+
+// Move creates the folders from and to, and takes a file from the first to the second as a store will go.
+// The caller holds a lock that keeps others from using name.
+func Move(from, to, name string) error {
+	source, target := filepath.Join(from, name+".tmp-trial"), filepath.Join(to, name+".tmp-tried")
+	for _, path := range []string{source, target} {
+		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return err
+		}
+		if err := removeLeftover(path); err != nil { // of a killed trial
+			return err
+		}
+	}
+	err := create(source)
+	if err == nil {
+		err = faultio.RenameNoReplace(source, target)
+	}
+	return errors.Join(err, removeLeftover(source), removeLeftover(target))
+}
+
+func removeLeftover(path string) error {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return faultio.Remove(path)
 }
 
 // create makes a file that contains its own name.

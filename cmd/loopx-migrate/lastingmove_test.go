@@ -1,0 +1,347 @@
+//go:build faultinject
+
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// wholeMoves are the cutovers that the other crash tests cover only step by step.
+var wholeMoves = []crossing{
+	{name: "cutover-sqlite-file", setup: [][]string{toSQLite}, run: []string{"cutover", "--to", "file:", "--max-stall", "1m"}, ends: "file", undo: "sqlite"},
+	{name: "cutover-server", server: true, run: toServer("cutover", "--max-stall", "1m"), ends: "postgresql", undo: "file"},
+	{name: "cutover-server-sqlite", server: true, setup: [][]string{toServer("cutover", "--max-stall", "1m")}, run: toSQLite, ends: "sqlite", undo: "postgresql"},
+}
+
+// From each effect of a move on, a fault lasts through the undo and the printed commands. The Goal must take
+// writes all the same, unless the fault is in the way of an effect that no undo can do without.
+func TestLastingFaultsInMoves(t *testing.T) {
+	for _, c := range slices.Concat(crossings, between, wholeMoves) {
+		whole := c.run[0] == "cutover" || c.run[0] == "rollback"
+		if c.run[0] == "grant" || c.run[0] == "revoke" || testing.Short() && c.server && c.name != "cutover-server" {
+			continue
+		}
+		t.Run(c.name, func(t *testing.T) {
+			from := smallSituation(t, c)
+			stride := 9
+			if whole && !c.server {
+				stride = 5
+			}
+			eachLastingFault(t, traceOf(t, c, from), stride, func(t *testing.T, mode faultMode, n int) {
+				m := newFaultedMove(t, c, from)
+				m.disk.mode, m.disk.from = mode, n
+				m.try()
+			})
+		})
+	}
+}
+
+func crossingNamed(name string) crossing {
+	all := slices.Concat(crossings, between, wholeMoves)
+	return all[slices.IndexFunc(all, func(c crossing) bool { return c.name == name })]
+}
+
+// effectNumber is the number of the first effect that matches.
+func effectNumber(t *testing.T, trace []string, pattern string) int {
+	t.Helper()
+	i := slices.IndexFunc(trace, regexp.MustCompile(pattern).MatchString)
+	if i < 0 {
+		t.Fatalf("no effect matches %s", pattern)
+	}
+	return i + 1
+}
+
+var inFolder = faultModes[1]
+
+// The faults that once left a Goal frozen, whatever the sample of a short run is.
+func TestAFailedCleanUpDoesNotBlockTheUnfreeze(t *testing.T) {
+	for name, pattern := range map[string]string{
+		"files-cutover":         `^\d+ sync .*/staging/.*\.sqlite$`,
+		"files-cutover-journal": `^\d+ sync .*/staging/.*/authority-store-`,
+		"cutover":               `^\d+ rename .*\.sqlite -> authority/`,
+		"rollback":              `^\d+ rename authority/sqlite-v0/authority-`,
+		"abort":                 `^\d+ rename .*manifest.json$`,
+		"files-abort":           `^\d+ rename .*/quarantine/`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := crossingNamed(name)
+			from := smallSituation(t, c)
+			m := newFaultedMove(t, c, from)
+			m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), pattern)
+			if m.try(); !m.written {
+				t.Error("nobody could write while the fault lasted")
+			}
+		})
+	}
+}
+
+func TestAStepIsNotResumedAfterAnUnrecordedAbort(t *testing.T) {
+	c := crossingNamed("promote-sqlite-file")
+	from := smallSituation(t, c)
+	m := newFaultedMove(t, c, from)
+	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ rename .*manifest.json$`)+1
+	m.disk.execute(m.line("promote"))
+	m.disk.execute(m.line("abort"))
+	m.commit("sqlite")
+	m.disk.fault = lastingFault{}
+	if answer := m.disk.execute(m.line("resume")); answer.ReasonCode != "fence_lost" || m.world.check(m.acknowledged) != "sqlite" {
+		t.Errorf("resume answered %s, and %q takes writes", answer.ReasonCode, m.world.accepts())
+	}
+	m.finish()
+}
+
+// An undo that could not put the state file back is finished later. What was written there meanwhile stays.
+func TestALateCleanUpKeepsAnEditOfTheStateFile(t *testing.T) {
+	c := crossingNamed("files-rollback")
+	from := smallSituation(t, c)
+	m := newFaultedMove(t, c, from)
+	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ syncdir project$`)
+	m.disk.execute(m.line(c.run...))
+	text, err := os.ReadFile(m.world.state())
+	if err != nil || m.world.writable() != "sqlite" {
+		t.Fatalf("%q takes writes: %v", m.world.writable(), err)
+	}
+	text = append(text, "\nA note that exists only here.\n"...)
+	writeFile(t, m.world.state(), text)
+	m.world.prose = proseOf(string(text))
+	m.finish()
+}
+
+// Whatever folder or kind of effect a move uses behind the fence: if that fails from the start, nothing is frozen.
+func TestEverythingIsTriedBeforeTheFreeze(t *testing.T) {
+	t.Setenv("LOOPX_MIGRATE_TRIAL", "1")
+	const onSelector = `^\d+ (rename .* -> |remove )authority/provider-[0-9a-f]+\.json$`
+	selector, migration := regexp.MustCompile(onSelector), regexp.MustCompile(`/mig-.*`)
+	for _, name := range []string{"cutover", "rollback", "files-cutover", "files-cutover-journal", "files-rollback", "files-freeze", "cutover-sqlite-file"} {
+		t.Run(name, func(t *testing.T) {
+			c := crossingNamed(name)
+			from := smallSituation(t, c)
+			trace := traceOf(t, c, from)
+			frozen := trace[effectNumber(t, trace, onSelector):]
+			if end := slices.IndexFunc(frozen, selector.MatchString); end >= 0 {
+				frozen = frozen[:end+1]
+			}
+			faults := map[lastingFault]bool{}
+			for _, line := range frozen {
+				if e := parseEffect(line); e.kind != "commit" && !strings.Contains(line, "/outcomes") {
+					faults[lastingFault{kind: e.kind}] = true
+					for _, path := range e.paths {
+						faults[lastingFault{folder: migration.ReplaceAllString(filepath.Dir(path), "")}] = true
+					}
+				}
+			}
+			for fault := range faults {
+				m := newFaultedMove(t, c, from)
+				if m.disk.fault = (lastingFault{kind: fault.kind, errno: syscall.EIO}); fault.folder != "" {
+					m.disk.fault.folder = filepath.Join(m.world.root, fault.folder)
+				}
+				answer := m.disk.execute(m.line(c.run...))
+				if answer.Exit != 0 && m.world.writable() != c.ends && slices.ContainsFunc(m.disk.performed, selector.MatchString) {
+					t.Errorf("the Goal was frozen before %+v was noticed", fault)
+				}
+			}
+		})
+	}
+}
+
+// traceOf lists the effects of a crossing without a fault.
+func traceOf(t *testing.T, c crossing, from *site) []string {
+	t.Helper()
+	m := newFaultedMove(t, c, from)
+	if answer := m.disk.execute(m.line(c.run...)); answer.Exit != 0 {
+		t.Fatalf("without a fault: %s: %s", answer.ReasonCode, answer.Sentence)
+	}
+	return m.disk.trace
+}
+
+func smallSituation(t *testing.T, c crossing) *site {
+	t.Helper()
+	if c.files {
+		return situation(t, c)
+	}
+	s := newSite(t, filepath.Join(t.TempDir(), "runtime"), nil)
+	layJournal(t, s.world.root, fixture.History(7, 4, 2, 20))
+	s.acknowledged = operations(t, s.world.journal())
+	return c.prepare(s)
+}
+
+// faultedMove is one crossing on its own copy of a Goal.
+type faultedMove struct {
+	*site
+	crossing
+	disk    *brokenDisk
+	written bool
+}
+
+func newFaultedMove(t *testing.T, c crossing, from *site) *faultedMove {
+	t.Helper()
+	original := *from
+	original.t = t
+	s, drop := original.copy()
+	t.Cleanup(drop)
+	return &faultedMove{site: s, crossing: c, disk: &brokenDisk{t: t, world: s.world}}
+}
+
+func (m *faultedMove) line(words ...string) []string {
+	line := operator{world: m.world}.line("--lock-timeout=1s")
+	if m.world.database != nil {
+		line = append(line, "--tenant=harbour", "--postgres="+serverURL(m.world.database))
+	}
+	return append(line, m.targeted(words)...)
+}
+
+func (m *faultedMove) try() {
+	command, wasLive := m.crossing.run[0], m.world.writable() != ""
+	answer := m.disk.execute(m.line(m.crossing.run...))
+	if m.disk.fault == (lastingFault{}) {
+		m.t.Fatal("the fault never began")
+	}
+	if answer.Exit == 0 && m.world.writable() != m.ends {
+		m.t.Errorf("%s succeeded, and %q takes writes", command, m.world.writable())
+	}
+	// A step of a frozen Goal may leave it frozen, and so may a freeze that has frozen it.
+	mayStayFrozen := command != "abort" && !wasLive || command == "freeze" && m.site.run(nil, "status").Facts.Migration.Phase == "frozen"
+	if !mayStayFrozen {
+		m.requireWrites(command, wasLive)
+	}
+	m.disk.printed(m.line("status"), func(printed string) {
+		if printed == "abort" || command == "cutover" || command == "rollback" {
+			m.requireWrites(printed, false)
+		}
+	})
+	m.finish()
+}
+
+// finish follows the printed commands after the fault has ended.
+func (m *faultedMove) finish() {
+	o := operator{t: m.t, world: m.world, acknowledged: m.acknowledged}
+	if m.world.database != nil {
+		o.end = func(string) { m.world.check(m.acknowledged) }
+	}
+	if deadEnd := o.leadsOut("status"); deadEnd != "" {
+		m.t.Errorf("after the fault has ended: %s", deadEnd)
+	}
+}
+
+// requireWrites fails unless an agent can write, or the fault excuses the wait. A command that had
+// LoopX's locks when it froze the Goal has no excuse in them.
+func (m *faultedMove) requireWrites(command string, hadLocks bool) {
+	m.t.Helper()
+	m.world.check(m.acknowledged)
+	if kind := m.world.writable(); kind != "" {
+		m.commit(kind)
+		return
+	}
+	needed := m.neededForWrites()
+	if !hadLocks {
+		needed = append(needed, m.neededForLocks()...)
+	}
+	if !m.disk.excuses(needed) {
+		m.t.Errorf("nobody can write after %s, although the fault %+v prevents none of %v", command, m.disk.fault, needed)
+	}
+}
+
+// commit makes the one write of an agent that the rest of the recovery has to keep.
+func (m *faultedMove) commit(kind string) {
+	const id = "todo_zz_other"
+	if m.written {
+		return
+	}
+	m.written, m.acknowledged = true, append(slices.Clone(m.acknowledged), id)
+	if kind == "legacy" {
+		m.world.addTodo(id)
+		return
+	}
+	store := m.world.opened(kind)
+	defer store.Close()
+	head, err := store.Load(m.t.Context())
+	if err == nil && m.world.files {
+		head.Projection, err = withTodo(head.Projection, id)
+	}
+	if err == nil {
+		_, err = store.Commit(m.t.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: id, Events: []byte("[]"),
+			Projection: head.Projection, Receipts: []byte("[]")})
+	}
+	if err != nil {
+		m.t.Fatalf("%s refused a write: %v", kind, err)
+	}
+}
+
+// neededForSelector lists what it takes to put the selector back, as the frozen one describes it.
+func neededForSelector(path string) (needed []effect, frozen bool) {
+	var selector struct {
+		Original *struct{ Present bool } `json:"original_selector"`
+	}
+	text, err := os.ReadFile(path)
+	frozen = err == nil && json.Unmarshal(text, &selector) == nil && selector.Original != nil
+	kinds := []string{"syncdir"}
+	switch {
+	case frozen && selector.Original.Present:
+		kinds = append(kinds, "create", "write", "sync", "rename")
+	case frozen:
+		kinds = append(kinds, "remove")
+	}
+	for _, kind := range kinds {
+		needed = append(needed, effectOn(kind, path))
+	}
+	return needed, frozen
+}
+
+// neededForWrites lists the effects on the selector, the writer fence and the stores that are left until
+// the Goal is as it was, or is finished if the new store has been published.
+func (m *faultedMove) neededForWrites() []effect {
+	w, old := m.world, cmp.Or(m.undo, m.ends)
+	needed, frozen := neededForSelector(w.selector())
+	if w.files && (old == "legacy" || !frozen) {
+		needed = append(needed, effectOn("remove", filepath.Join(w.root, "authority-transition", "file-v0", "legacy-writer-fence")))
+	}
+	if old == "sqlite" || old == "postgresql" || w.database != nil && !frozen {
+		needed = append(needed, effectOn("commit"))
+	}
+	if home := w.path(old); home != "" && !isThere(home) {
+		_ = filepath.WalkDir(w.root, func(path string, _ fs.DirEntry, _ error) error {
+			if filepath.Base(path) == filepath.Base(home) && !strings.Contains(path, "/staging/") {
+				needed = append(needed, effectOn("rename", path, home))
+			}
+			return nil
+		})
+	}
+	switch { // without a selector LoopX would take the journal for the authority, and refuse one beside a database
+	case old == "legacy" && isThere(w.journal()):
+		needed = append(needed, effectOn("rename", w.journal()))
+	case old == "file" && isThere(w.sqlite()):
+		needed = append(needed, effectOn("rename", w.selector()))
+	}
+	return needed
+}
+
+func (m *faultedMove) neededForLocks() (needed []effect) {
+	folders := []string{filepath.Join(m.world.root, "authority-transition", "file-v0"), filepath.Dir(m.world.journal())}
+	managed, _ := filepath.Glob(filepath.Join(folders[0], "shadow-management-*"))
+	if folders = append(folders, managed...); m.world.files {
+		folders = append(folders, filepath.Dir(m.world.state()), m.world.leases())
+	}
+	for _, folder := range folders {
+		for _, kind := range []string{"create", "write", "rename", "remove"} {
+			needed = append(needed, effectOn(kind, filepath.Join(folder, "lock")))
+		}
+	}
+	return needed
+}
+
+func isThere(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}

@@ -1,0 +1,68 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// syncUnfinished makes durable what an unfinished command has changed. An abort does without the
+// folders that it only cleans up, since a fault in one of them may be why it is needed.
+func (w *walk) syncUnfinished(m *manifest.Manifest) error {
+	err := side.Harden(w.g, m)
+	if err == nil || w.request.Command != CommandAbort {
+		return err
+	}
+	l := w.leg()
+	needed := []string{w.f.Place.Selector(), w.g.Ref(l.kind, side.AccessUntouched).Path}
+	if l.from.Traits().Files {
+		needed = append(needed, w.f.Place.WriterFence())
+	}
+	for _, path := range needed {
+		if path == "" {
+			continue
+		}
+		if err := faultio.SyncDir(filepath.Dir(path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// abortUnrecorded gives the Goal back although the manifest cannot be saved. The manifest then still calls the
+// Goal frozen, and a later abort closes it. An abort that loses something has to be on record first.
+func (w *walk) abortUnrecorded(ctx context.Context, plan Plan, unsaved error) error {
+	cause := hold.AsRefusal(unsaved)
+	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || w.leg().failed() {
+		return unsaved
+	}
+	kind := w.leg().kind
+	if err := w.abort(context.WithoutCancel(ctx)); !w.thawed {
+		return errors.Join(unsaved, err)
+	}
+	return &hold.Refusal{Kind: hold.KindUnproved, Reason: cause.Reason, Err: unsaved,
+		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + "); repeat it once that is corrected"}
+}
+
+// requireFrozen refuses to resume a single step after abortUnrecorded: the source may have taken commits that
+// the step knows nothing of. A cutover or a rollback finishes the undo instead.
+func (w *walk) requireFrozen(ctx context.Context) error {
+	switch w.request.Command {
+	case CommandAbort, CommandCutover, CommandRollback:
+		return nil
+	}
+	if !w.halfUndone(ctx) {
+		return nil
+	}
+	now, err := w.g.Observe(ctx)
+	if err != nil || now.Authority().Blocked {
+		return err
+	}
+	return hold.Refuse(hold.KindUnproved, "fence_lost", "the Goal is no longer frozen, so the %s cannot go on; abort closes the migration", w.request.Command)
+}
