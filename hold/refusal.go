@@ -84,7 +84,7 @@ func AsRefusal(err error) *Refusal {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return &Refusal{Kind: KindUnreachable, Reason: "timeout", Sentence: "the time limit set with --timeout was reached", Err: err}
 	}
-	for _, sort := range []func(error) *Refusal{ofPlatform, ofGoal, ofLock, ofManifest, ofStore, ofDisk} {
+	for _, sort := range []func(error) *Refusal{ofPlatform, ofGoal, ofLock, ofManifest, ofStore, ofDisk, ofFileSystem} {
 		if r := sort(err); r != nil {
 			return r
 		}
