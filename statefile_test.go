@@ -161,7 +161,8 @@ func TestRemedyForUnregisteredOwnersKeepsTheAgents(t *testing.T) {
 	}
 }
 
-func TestFilesThatARollbackStagedCanBeFreed(t *testing.T) {
+// They have prose, which no store has.
+func TestFilesThatARollbackStagedAreNoLeftover(t *testing.T) {
 	t.Parallel()
 	b := newBakery(t, fixture.BakeryState)
 	for _, then := range [][]migrate.Request{{leaveFiles, backToFiles}, {leaveFiles}} {
@@ -170,8 +171,7 @@ func TestFilesThatARollbackStagedCanBeFreed(t *testing.T) {
 		}
 		all, err := beside.Leftovers(t.Context(), b.goal.Flow)
 		b.check(err)
-		i := slices.IndexFunc(all, func(l beside.Leftover) bool { return strings.HasPrefix(l.Name, "staging/") })
-		if i < 0 || all[i].Needed != "" || !strings.Contains(all[i].What, "rollback") {
+		if slices.ContainsFunc(all, func(l beside.Leftover) bool { return strings.HasPrefix(l.Name, "staging/") }) {
 			t.Errorf("%+v", all)
 		}
 	}
