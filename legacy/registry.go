@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
 // Registered is what LoopX's registry says of a Goal beyond where its files are.
@@ -19,41 +20,33 @@ type Registered struct {
 // RegistryEntry picks a Goal out of a registry document (schema "0.1"; a release
 // candidate wrote the number 1). project is the folder that relative paths belong to.
 // ok is false when the document is no registry or names no such Goal.
-func RegistryEntry(registry []byte, goal, project string) (entry Registered, ok bool) {
-	var doc struct {
-		Goals []map[string]json.RawMessage `json:"goals"`
-	}
-	if json.Unmarshal(registry, &doc) != nil {
+func RegistryEntry(document []byte, goal, project string) (entry Registered, ok bool) {
+	parsed, err := registry.Parse(document)
+	found := parsed.Entry(goal)
+	if err != nil || found == nil {
 		return entry, false
 	}
-	for _, g := range doc.Goals {
-		var id string
-		if json.Unmarshal(g["id"], &id) == nil && id == goal || string(g["id"]) == goal {
-			return registered(g, project), true
-		}
-	}
-	return entry, false
+	return registered(found, project), true
 }
 
-func registered(g map[string]json.RawMessage, project string) Registered {
+func registered(g registry.Object, project string) Registered {
 	r := Registered{EventLogs: map[string]string{}}
 	var coordination, spawn struct {
 		Agents []any `json:"registered_agents"`
 	}
 	var own []any
 	// What is not of the expected shape is as good as absent to LoopX too.
-	_ = json.Unmarshal(g["coordination"], &coordination)
-	_ = json.Unmarshal(g["registered_agents"], &own)
-	_ = json.Unmarshal(g["spawn_policy"], &spawn)
+	_ = json.Unmarshal(g.Get("coordination"), &coordination)
+	_ = json.Unmarshal(g.Get("registered_agents"), &own)
+	_ = json.Unmarshal(g.Get("spawn_policy"), &spawn)
 	for _, item := range slices.Concat(coordination.Agents, own, spawn.Agents) {
 		if name := agent(agentID(item)); name != "" && !slices.Contains(r.Agents, name) {
 			r.Agents = append(r.Agents, name)
 		}
 	}
 	for _, key := range []string{"state_event_log", "state_events_file", "event_log"} {
-		var path string
-		if json.Unmarshal(g[key], &path) == nil && strip(path) != "" {
-			r.EventLogs[key] = pathname.Resolve(strip(path), project)
+		if path := strip(g.Text(key)); path != "" {
+			r.EventLogs[key] = pathname.Resolve(path, project)
 		}
 	}
 	return r

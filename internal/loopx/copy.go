@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
@@ -44,32 +45,26 @@ var kept = []string{"id", "domain", "status", "activation", "role", "parent_goal
 	"goal_instance_id", "quota"}
 
 func (c Copy) registry(source []byte) ([]byte, error) {
-	var doc struct {
-		Schema json.RawMessage              `json:"schema_version"`
-		Goals  []map[string]json.RawMessage `json:"goals"`
-	}
 	goal := c.Place.GoalID()
-	if err := json.Unmarshal(source, &doc); err != nil {
+	parsed, err := registry.Parse(source)
+	if err != nil {
 		return nil, &fence.RegistryError{Reason: "registry_unreadable", Detail: "the registry is not the JSON that LoopX writes"}
 	}
-	i := slices.IndexFunc(doc.Goals, func(g map[string]json.RawMessage) bool {
-		var id string
-		return json.Unmarshal(g["id"], &id) == nil && id == goal
-	})
-	if i < 0 {
+	original := parsed.Entry(goal)
+	if original == nil {
 		return nil, &fence.RegistryError{Reason: "goal_not_registered", Detail: "the registry has no goal " + goal}
 	}
 	entry := map[string]any{"repo": c.Project, "state_file": stateFile}
 	for _, key := range kept {
-		if doc.Goals[i][key] != nil {
-			entry[key] = doc.Goals[i][key]
+		if original.Get(key) != nil {
+			entry[key] = original.Get(key)
 		}
 	}
 	var adapter struct { // status and quota decide nothing for a Goal without one
 		Kind   string `json:"kind"`
 		Status string `json:"status"`
 	}
-	if json.Unmarshal(doc.Goals[i]["adapter"], &adapter) == nil {
+	if json.Unmarshal(original.Get("adapter"), &adapter) == nil {
 		entry["adapter"] = adapter
 	}
 	for key, path := range c.EventLogs {
@@ -83,7 +78,7 @@ func (c Copy) registry(source []byte) ([]byte, error) {
 	}
 	coordination := map[string]any{}
 	var was map[string]json.RawMessage
-	if json.Unmarshal(doc.Goals[i]["coordination"], &was) == nil {
+	if json.Unmarshal(original.Get("coordination"), &was) == nil {
 		for _, key := range []string{"write_scope", "requires_parent_approval", "agent_model", "todo_lifecycle_authority"} {
 			if was[key] != nil {
 				coordination[key] = was[key]
@@ -92,7 +87,7 @@ func (c Copy) registry(source []byte) ([]byte, error) {
 	}
 	coordination["registered_agents"] = registered.Agents
 	entry["coordination"] = coordination
-	schema := doc.Schema
+	schema := parsed.Schema()
 	if schema == nil {
 		schema = json.RawMessage(`"0.1"`)
 	}

@@ -20,6 +20,8 @@ type Field struct {
 // maxFields bounds the memory and the time that an object from a backup can take.
 const maxFields = 1000
 
+var errTooManyKeys = errors.New("it has too many keys")
+
 // ParseObject reads an object. Of a repeated key the last value counts, as in LoopX.
 func ParseObject(text []byte) (Object, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
@@ -29,7 +31,7 @@ func ParseObject(text []byte) (Object, error) {
 	o := Object{}
 	for n := 0; decoder.More(); n++ {
 		if n == maxFields {
-			return nil, errors.New("it has too many keys")
+			return nil, errTooManyKeys
 		}
 		token, err := decoder.Token()
 		if err != nil {
@@ -57,6 +59,15 @@ func (o Object) Get(key string) json.RawMessage {
 func (o Object) Text(key string) (text string) {
 	_ = json.Unmarshal(o.Get(key), &text)
 	return text
+}
+
+// Scalar is Text, and also gives the digits of a whole number: LoopX takes "id": 7 for "7".
+func (o Object) Scalar(key string) string {
+	var number int64
+	if json.Unmarshal(o.Get(key), &number) == nil && number != 0 {
+		return string(o.Get(key))
+	}
+	return o.Text(key)
 }
 
 // Set replaces the value of a key, or appends it.

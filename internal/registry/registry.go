@@ -1,5 +1,5 @@
-// Package registry adds a Goal to one of LoopX's registries and removes it again.
-// Package fence resolves the paths in a registry; this one keeps its text.
+// Package registry parses and edits LoopX's registries, and keeps the text of what it does not change.
+// Package fence resolves the paths in a registry, and package legacy reads an entry's agents.
 package registry
 
 import (
@@ -28,7 +28,21 @@ const maxGoals = 100_000
 // Registry is a parsed registry. The zero value is an empty one.
 type Registry struct {
 	fields Object
-	goals  []json.RawMessage
+	goals  []goal
+}
+
+// goal is an item of the list of Goals. LoopX skips one without an id.
+type goal struct {
+	id   string
+	text json.RawMessage
+}
+
+func goalOf(text json.RawMessage) (goal, error) {
+	entry, err := ParseObject(text)
+	if !errors.Is(err, errTooManyKeys) {
+		err = nil // LoopX skips what is no object
+	}
+	return goal{entry.Scalar("id"), text}, err
 }
 
 // Parse reads the text of a registry.
@@ -48,7 +62,11 @@ func Parse(text []byte) (r Registry, err error) {
 		if err := decoder.Decode(&entry); err != nil {
 			return r, err
 		}
-		r.goals = append(r.goals, entry)
+		g, err := goalOf(entry)
+		if err != nil {
+			return r, err
+		}
+		r.goals = append(r.goals, g)
 	}
 	return r, nil
 }
@@ -69,28 +87,27 @@ func Read(path string) (Registry, error) {
 	return r, nil
 }
 
-// idOf is the id of an entry. LoopX takes "id": 7 for "7".
-func idOf(entry json.RawMessage) string {
-	o, _ := ParseObject(entry) // LoopX skips what is no object
-	var number int64
-	if json.Unmarshal(o.Get("id"), &number) == nil && number != 0 {
-		return string(o.Get("id"))
-	}
-	return o.Text("id")
-}
-
 // IDs lists the Goals in the registry's order.
 func (r Registry) IDs() (ids []string) {
-	for _, entry := range r.goals {
-		if id := idOf(entry); id != "" {
-			ids = append(ids, id)
+	for _, g := range r.goals {
+		if g.id != "" {
+			ids = append(ids, g.id)
 		}
 	}
 	return ids
 }
 
+// Entries yields each entry with its id. An id can occur twice; LoopX then takes the first.
+func (r Registry) Entries(yield func(string, Object) bool) {
+	for _, g := range r.goals {
+		if entry, _ := ParseObject(g.text); g.id != "" && !yield(g.id, entry) {
+			return
+		}
+	}
+}
+
 func (r Registry) index(id string) int {
-	return slices.IndexFunc(r.goals, func(entry json.RawMessage) bool { return idOf(entry) == id })
+	return slices.IndexFunc(r.goals, func(g goal) bool { return g.id == id && id != "" })
 }
 
 // Entry returns the entry of a Goal, or nil.
@@ -99,12 +116,23 @@ func (r Registry) Entry(id string) Object {
 	if i < 0 {
 		return nil
 	}
-	entry, _ := ParseObject(r.goals[i]) // it has an id
+	entry, _ := ParseObject(r.goals[i].text) // it has an id
 	return entry
 }
 
 // Root is common_runtime_root as it is written.
-func (r Registry) Root() string { return r.fields.Text("common_runtime_root") }
+func (r Registry) Root() string { return r.fields.Scalar("common_runtime_root") }
+
+// Schema is schema_version as it is written, or nil. A release candidate of LoopX wrote a number.
+func (r Registry) Schema() json.RawMessage { return r.fields.Get("schema_version") }
+
+// IsRemote reports whether an entry says that another host has the Goal's authority. A remote_authority
+// of an unknown shape counts as enabled.
+func IsRemote(entry Object) bool {
+	value := entry.Get("remote_authority")
+	settings, _ := ParseObject(value)
+	return len(value) > 0 && string(value) != "null" && string(settings.Get("enabled")) != "false"
+}
 
 // SetRoot sets common_runtime_root.
 func (r *Registry) SetRoot(root string) {
@@ -116,22 +144,27 @@ func (r *Registry) SetRoot(root string) {
 
 // Put replaces the entry with the same id, or appends one.
 func (r *Registry) Put(entry json.RawMessage) {
-	if i := r.index(idOf(entry)); i >= 0 {
-		r.goals[i] = entry
+	g, _ := goalOf(entry) // one with too many keys is appended, and refused by the next Parse
+	if i := r.index(g.id); i >= 0 {
+		r.goals[i] = g
 		return
 	}
-	r.goals = append(r.goals, entry)
+	r.goals = append(r.goals, g)
 }
 
 // Remove removes every entry of a Goal.
 func (r *Registry) Remove(id string) {
-	r.goals = slices.DeleteFunc(r.goals, func(entry json.RawMessage) bool { return idOf(entry) == id })
+	r.goals = slices.DeleteFunc(r.goals, func(g goal) bool { return g.id == id })
 }
 
 // Text spells the registry as LoopX does.
 func (r Registry) Text() []byte {
 	fields := slices.Clone(r.fields)
-	fields.Set("goals", List(r.goals))
+	entries := make([]json.RawMessage, len(r.goals))
+	for i, g := range r.goals {
+		entries[i] = g.text
+	}
+	fields.Set("goals", List(entries))
 	var b bytes.Buffer
 	_ = json.Indent(&b, fields.JSON(), "", "  ") // every value was parsed or quoted
 	return append(b.Bytes(), '\n')
