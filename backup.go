@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
@@ -32,7 +31,7 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if err != nil {
 		return nil, typed(err)
 	}
-	if path, err = filepath.Abs(path); err != nil {
+	if path, err = backup.Abs(path); err != nil {
 		return nil, typed(err)
 	}
 	file, err := backup.Open(ctx, path)
@@ -72,7 +71,7 @@ func (g *Goal) withBackup(ctx context.Context, flow *cutover.Flow, r Request) (_
 	if r.Backup == "" {
 		return Result{}, hold.Refuse(hold.KindUsage, "target_required", "%s needs the path of a backup", r.Command)
 	}
-	if r.Backup, err = filepath.Abs(r.Backup); err != nil {
+	if r.Backup, err = backup.Abs(r.Backup); err != nil {
 		return Result{}, err
 	}
 	if r.Command == Export {

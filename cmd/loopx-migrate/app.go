@@ -89,6 +89,9 @@ func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*
 		if e.within == nil && !c.Bool("execute") && !c.Bool("yes") && !c.Bool("confirm") {
 			ctx = checksum.Without(ctx)
 		}
+		if ctx, err = e.withStdio(ctx, c); err != nil {
+			return err
+		}
 		if g.who, err = e.who(ctx, g); err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -28,7 +29,8 @@ func (e *env) exportCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "export",
 		Usage: "back up or hand over a Goal, or copy its history",
-		Description: "--to backup:FILE writes everything that restore needs. The other targets take the history alone:\n" +
+		Description: "--to backup:FILE writes everything that restore needs. backup:FOLDER picks a dated name in the folder,\n" +
+			"and backup:- writes to standard output. The other targets take the history alone:\n" +
 			"--to DIR writes DIR/GOAL-CURSOR.archive.jsonl; --to archive:FILE names the file;\n" +
 			"--to sqlite:FILE, file:FILE.json or nokv:WORKBENCH copies into another store. --from is the authority when it is not given.",
 		Flags: append([]cli.Flag{
@@ -51,6 +53,9 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	}
 	if r.HandOver {
 		return nil, usage("flag_without_effect", "--hand-over needs --to backup:FILE; an archive lacks the prose, agents and run history")
+	}
+	if to == backup.Stdio || to == archiveScheme+backup.Stdio {
+		return nil, usage("flag_value", "only a backup can be written to standard output: give --to backup:-")
 	}
 	from, err := e.exported(ctx, g, c.String("from"))
 	if err != nil {
@@ -124,8 +129,8 @@ func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to stri
 		return path, err
 	}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		return "", &hold.Refusal{Kind: hold.KindRefused, Reason: "folder_missing", Err: err,
-			Sentence: "--to names no folder that is there; an archive's own name is given as archive:FILE"}
+		return "", hold.Refuse(hold.KindRefused, "folder_missing",
+			"--to names no folder that is there; for a backup of the whole Goal give --to backup:%s, for its history alone archive:FILE", to)
 	}
 	head, err := side.Ask(ctx, flow.Stores, from, side.History.Load)
 	if err != nil {

@@ -1,20 +1,23 @@
 // Package backup reads the files that a Goal can be restored from, and writes one.
 //
 // There are three kinds: the tar.gz of loopx backup-state, the tar.gz that LoopX writes before its
-// own import, and a portable archive. [Write] produces the first layout for a single Goal.
+// own import, and a portable archive. [Write] produces the first layout for a single Goal. A tar.gz
+// may also have been decompressed, repacked or unpacked into a folder.
 //
-// A backup is untrusted. [Open] checks every member while it streams the file and writes nothing.
-// [File.Extract] copies the members of one Goal to names that this package chooses.
+// A backup is untrusted. [Open] reads every member and notes its defects. [File.Extract] copies the
+// members of one Goal into a private folder, and refuses only the defects of those members.
 package backup
 
 import (
-	"bytes"
+	"bufio"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -23,9 +26,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// File is a backup that passed the checks of Open. It holds nothing open.
+// File is a backup that passed the checks of Open.
 type File struct {
-	Path   string
+	Path string
+	// SHA256 is that of the file. For a folder it covers the names and contents of the members.
 	SHA256 authority.Digest
 	// Portable marks a portable archive, which has a history and nothing else.
 	Portable bool
@@ -38,14 +42,28 @@ type File struct {
 	// IDs are the Goals in the file.
 	IDs []string
 
-	size     int64
-	members  map[string]member
-	small    map[string][]byte // registries and selectors, which say what else is needed
-	manifest tarManifest
+	size       int64
+	folder     string      // where the manifest of an unpacked backup is
+	tops       []string    // the entries of that folder that belong to the backup
+	spool      io.ReaderAt // what came through a pipe
+	members    map[string]*member
+	names      []string // of the members, sorted
+	registries []string // the members that may be registries, the best first
+	manifest   tarManifest
 }
 
-// Open recognizes a backup by its content and checks it.
+// Open recognizes a backup by its content and reads it. The path may be a folder, a pipe, or [Stdio].
 func Open(ctx context.Context, path string) (*File, error) {
+	if IsPipe(path) {
+		return pipesOf(ctx).open(ctx, path)
+	}
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return openFolder(ctx, path)
+	}
+	return openFile(ctx, path)
+}
+
+func openFile(ctx context.Context, path string) (*File, error) {
 	file, err := system.Open(path)
 	if err != nil {
 		return nil, unreadable(err)
@@ -55,33 +73,42 @@ func Open(ctx context.Context, path string) (*File, error) {
 	if err != nil {
 		return nil, unreadable(err)
 	}
-	var magic [2]byte
-	if _, err := file.ReadAt(magic[:], 0); err != nil && !errors.Is(err, io.EOF) {
-		return nil, unreadable(err)
-	}
 	f, sum := &File{Path: path, size: info.Size()}, sha256.New()
-	switch {
-	case bytes.Equal(magic[:], []byte{0x1f, 0x8b}):
-		err = f.scan(ctx, io.TeeReader(file, sum))
-	case magic[0] == '{':
-		if err = f.readHeader(); err == nil {
-			_, err = io.Copy(sum, cancellable{ctx, file})
-		}
-	default:
-		err = notABackup()
+	in := bufio.NewReaderSize(io.TeeReader(cancellable{ctx, file}, sum), bufferSize)
+	if first, _ := in.Peek(1); string(first) == "{" {
+		err = f.readHeader(in)
+	} else {
+		err = f.scan(func(visit visitor) error { return f.eachInTar(ctx, in, visit) })
 	}
 	if err != nil {
 		return nil, err
+	}
+	if _, err := io.Copy(io.Discard, in); err != nil {
+		return nil, broken(ctx, err)
 	}
 	sum.Sum(f.SHA256[:0])
 	return f, nil
 }
 
-func (f *File) readHeader() error {
+// reopen returns the bytes of a backup that is no folder.
+func (f *File) reopen() (io.ReadCloser, error) {
+	if f.spool != nil {
+		return io.NopCloser(io.NewSectionReader(f.spool, 0, f.size)), nil
+	}
+	file, err := system.Open(f.Path)
+	if err != nil {
+		return nil, unreadable(err)
+	}
+	return file, nil
+}
+
+func (f *File) readHeader(in *bufio.Reader) error {
 	archive, err := export.OpenArchive(f.Path)
 	if err != nil {
-		refusal := notABackup()
-		refusal.Err = err
+		refusal := unknownForm(peek(in))
+		if refusal.Reason == "backup_invalid" { // it may be a damaged archive
+			refusal.Err = err
+		}
 		return refusal
 	}
 	f.Portable, f.IDs = true, []string{archive.Header().Goal}
@@ -90,27 +117,28 @@ func (f *File) readHeader() error {
 
 // checkID is stricter than LoopX, since the id becomes a file name and an argument.
 func checkID(id string) error {
-	control := strings.ContainsFunc(id, func(r rune) bool { return r < ' ' || r >= 0x7f && r < 0xa0 })
-	if authority.CheckGoalID(id) != nil || !local(id) || control || len(id) > 255 || id != strings.TrimSpace(id) {
+	if authority.CheckGoalID(id) != nil || !filepath.IsLocal(id) || strings.ContainsFunc(id, isControl) || len(id) > 255 || id != strings.TrimSpace(id) {
 		return invalid("its Goal id %q cannot be the name of a folder", clip(id))
 	}
 	return nil
 }
 
-func notABackup() *hold.Refusal {
-	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is neither a LoopX backup (tar.gz) nor a portable archive")
-}
+func isControl(r rune) bool { return r < ' ' || r >= 0x7f && r < 0xa0 }
 
 func invalid(format string, args ...any) error {
 	return hold.Refuse(hold.KindRefused, "backup_invalid", "the backup is damaged or unsafe: %s", fmt.Sprintf(format, args...))
 }
 
 func unreadable(err error) error {
-	cause := err
+	return &hold.Refusal{Kind: hold.KindRefused, Reason: "backup_unreadable", Sentence: "the backup cannot be read: " + causeOf(err), Err: err}
+}
+
+// causeOf is the system's reason for an error, without the call and the path.
+func causeOf(err error) string {
 	if failed, is := errors.AsType[*fs.PathError](err); is {
-		cause = failed.Err
+		return failed.Err.Error()
 	}
-	return &hold.Refusal{Kind: hold.KindRefused, Reason: "backup_unreadable", Sentence: "the backup cannot be read: " + cause.Error(), Err: err}
+	return err.Error()
 }
 
 // clip shortens a name from the file for a message.

@@ -3,8 +3,11 @@ package backup_test
 import (
 	"archive/tar"
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,11 +32,24 @@ func must(t testing.TB, err error) {
 // the stage, or anything but a private file or folder inside.
 func extract(t *testing.T, content []byte, id string) (contents backup.Contents, files []string, err error) {
 	t.Helper()
-	dir := t.TempDir()
-	path, inner := filepath.Join(dir, "backup"), filepath.Join(dir, "a", "b", "stage")
+	contents, texts, err := extractFrom(t.Context(), t, saved(t, content), id)
+	return contents, slices.Sorted(maps.Keys(texts)), err
+}
+
+func saved(t testing.TB, content []byte) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "backup")
 	must(t, os.WriteFile(path, content, 0o600))
+	return path
+}
+
+// extractFrom is extract for any path. It returns the text of each staged file.
+func extractFrom(ctx context.Context, t *testing.T, path, id string) (contents backup.Contents, files map[string]string, err error) {
+	t.Helper()
+	dir, files := t.TempDir(), map[string]string{}
+	inner := filepath.Join(dir, "a", "b", "stage")
 	must(t, os.MkdirAll(inner, 0o700))
-	file, err := backup.Open(t.Context(), path)
+	file, err := backup.Open(ctx, path)
 	if err != nil {
 		return contents, nil, err
 	}
@@ -48,7 +64,7 @@ func extract(t *testing.T, content []byte, id string) (contents backup.Contents,
 	must(t, err)
 	contents, err = file.Extract(t.Context(), goal, stage)
 	must(t, filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || name == path {
+		if err != nil || entry.IsDir() {
 			return err
 		}
 		rest, inside := strings.CutPrefix(name, inner+string(filepath.Separator))
@@ -56,8 +72,9 @@ func extract(t *testing.T, content []byte, id string) (contents backup.Contents,
 		if err == nil && (!inside || !info.Mode().IsRegular() || info.Mode().Perm()&0o111 != 0) {
 			t.Errorf("the extraction left %s with mode %s", name, info.Mode())
 		}
-		files = append(files, filepath.ToSlash(rest))
-		return err
+		text, errRead := os.ReadFile(name)
+		files[filepath.ToSlash(rest)] = string(text)
+		return errors.Join(err, errRead)
 	}))
 	return contents, files, err
 }
@@ -74,8 +91,8 @@ func TestOnlyTheGoalsOwnFilesAreExtracted(t *testing.T) {
 		"root/goals/shop/runs/index.jsonl",
 		"root/goals/shop/todo-validation-declarations/blobs/7fa3af9d3505ade7ad967afb57f8ad21b4aee2769dc8f9d41a37d66bcd23d35a.json",
 		"root/goals/shop/todo-validation-declarations/todo_a441db717b2ac83a2d57b3e4.json"}
-	if !slices.Equal(files, want) || contents.Links != 1 {
-		t.Errorf("extracted %q and left out %d links", files, contents.Links)
+	if !slices.Equal(files, want) || len(contents.Omitted) != 1 || !strings.Contains(contents.Omitted[0], "goals/shop/latest") {
+		t.Errorf("extracted %q and left out %q", files, contents.Omitted)
 	}
 }
 
@@ -104,11 +121,11 @@ func link(name, to string) backuptest.Member {
 	return backuptest.Member{Header: tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: to}}
 }
 
-// sparse is a PAX 1.0 sparse file. Go's writer drops such records, so their names are patched in.
-func sparse(t testing.TB) []byte {
-	m := backuptest.File("holes", "1\n0\n0\n"+strings.Repeat("\x00", 506))
+// sparse is a backup with a PAX 1.0 sparse file. Go's writer drops such records, so their names are patched in.
+func sparse(t testing.TB, name string) []byte {
+	m := backuptest.File(name, "1\n0\n0\n"+strings.Repeat("\x00", 506))
 	m.PAXRecords = map[string]string{"GNU.spXrse.major": "1", "GNU.spXrse.minor": "0", "GNU.spXrse.realsize": "1024"}
-	return bytes.ReplaceAll(backuptest.Members{m}.Tar(t), []byte("spXrse"), []byte("sparse"))
+	return bytes.ReplaceAll(backuptest.Unchecked(t, backuptest.State).With(m).Tar(t), []byte("spXrse"), []byte("sparse"))
 }
 
 type badFile struct {
@@ -130,20 +147,19 @@ func badFiles(t testing.TB) map[string]badFile {
 	return map[string]badFile{
 		"empty":                {nil, invalid, "neither"},
 		"text":                 {[]byte("hello\n"), invalid, "neither"},
-		"json":                 {[]byte(`{"schema_version":"loopx_state_backup_v0"}` + "\n"), invalid, "neither"},
+		"json":                 {[]byte(`{"schema_version":"other"}` + "\n"), invalid, "neither"},
 		"other tar":            {backuptest.Members{file("a", "b")}.Pack(t), invalid, "no manifest.json"},
 		"cut short":            {backuptest.State[:len(backuptest.State)/2], invalid, "cut short"},
 		"gzip checksum":        {flipped, invalid, "checksum"},
-		"absolute":             {with(file("/etc/cron.d/x", "x")), invalid, "absolute"},
-		"dot dot":              {with(file("runtime-root/goals/shop/../../../../../x", "x")), invalid, "absolute"},
-		"backslash":            {with(file(`runtime-root/goals/shop/..\x`, "x")), invalid, "backslash"},
+		"dot dot":              {with(file("runtime-root/goals/shop/../../../../../x", "x")), invalid, "contains .."},
+		"absolute duplicate":   {with(file("/runtime-root/goals/shop/runs/index.jsonl", "x")), invalid, "twice"},
+		"second manifest":      {with(file("manifest.json", "{}")), invalid, "twice"},
 		"duplicate":            {with(file("runtime-root/goals/shop/runs/index.jsonl", "x")), invalid, "twice"},
 		"duplicate by dot":     {with(file("./runtime-root//goals/shop/runs/index.jsonl", "x")), invalid, "twice"},
-		"duplicate by case":    {with(file("runtime-root/goals/shop/runs/INDEX.jsonl", "x")), invalid, "twice"},
-		"duplicate by form":    {with(file("caf\u00e9", "x"), file("cafe\u0301", "x")), invalid, "twice"},
-		"device":               {with(backuptest.Member{Header: tar.Header{Name: "null", Typeflag: tar.TypeChar}}), invalid, "device"},
-		"sparse":               {backuptest.Gzip(t, sparse(t)), invalid, "sparse"},
-		"checksum":             {genuine.Replace("active-state", "make%20test", "make%20pest").Pack(t), invalid, "checksum"},
+		"device":               {with(backuptest.Member{Header: tar.Header{Name: "runtime-root/goals/shop/null", Typeflag: tar.TypeChar}}), invalid, "device"},
+		"sparse":               {sparse(t, "runtime-root/goals/shop/holes"), invalid, "sparse"},
+		"checksum":             {genuine.Replace("ACTIVE_GOAL_STATE.md", "make%20test", "make%20pest").Pack(t), invalid, "checksum"},
+		"registry checksum":    {genuine.Replace("registry.json", `"active"`, `"paused"`).Pack(t), invalid, "checksum"},
 		"member removed":       {genuine.Without("index.jsonl").Pack(t), invalid, "missing"},
 		"member added":         {genuine.With(file("runtime-root/goals/shop/extra", "x")).Pack(t), invalid, "not in its manifest"},
 		"deep":                 {with(file("runtime-root/goals/shop/"+strings.Repeat("a/", 100)+"x", "x")), invalid, "too long"},
@@ -151,12 +167,10 @@ func badFiles(t testing.TB) map[string]badFile {
 		"deep state file":      {all.Replace("registry", `"state_file": "`, `"state_file": "`+strings.Repeat("a/", 100_000)).Pack(t), invalid, "too long"},
 		"bomb":                 {sized("zeros", 1<<40), invalid, "expands"},
 		"huge manifest":        {sized("manifest.json", 200<<20), invalid, "manifest exceeds"},
-		"linked state file":    {all.Without("ACTIVE_GOAL_STATE").With(link("project/.loopx/goals/shop/ACTIVE_GOAL_STATE.md", "/etc/passwd")).Pack(t), invalid, "link"},
-		"linked run index":     {linked("runtime-root/goals/shop/runs/index.jsonl"), invalid, "link"},
-		"linked folder":        {linked("runtime-root/goals"), invalid, "link"},
 		"linked capture":       {linked("authority-captures"), invalid, "link"},
+		"linked store":         {raw.Without(".sqlite").With(link("runtime-root/authority/sqlite-v0/authority-"+authority.GoalHash("shop")+".sqlite", "/etc/passwd")).Pack(t), invalid, "link"},
 		"below a file":         {with(file("runtime-root/goals/shop/rollout-event-log.jsonl/x", "x")), invalid, "below a file"},
-		"newer format":         {all.Replace("manifest.json", `"ok":true`, `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v2"}`).Pack(t), "format_newer", "v2"},
+		"newer format":         {all.Replace("manifest.json", `"ok":true`, `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v3"}`).Pack(t), "format_newer", "v3"},
 		"other goal":           {backuptest.Import, "backup_lacks_goal", "shop"},
 		"postgresql":           {raw.Replace("provider-", `"sqlite"`, `"postgresql"`).Pack(t), "backup_lacks_history", "export --to backup:"},
 		"no store":             {raw.Without(".sqlite").Pack(t), "backup_lacks_history", "no store"},
@@ -225,12 +239,23 @@ func TestAFileThatChangesBetweenItsReadingsIsRefused(t *testing.T) {
 // The input is the tar before compression, since a mutation of compressed bytes rarely gets past gzip.
 func FuzzBackup(f *testing.F) {
 	f.Add(backuptest.Unpack(f, backuptest.Import).Tar(f))
-	f.Add(backuptest.Unchecked(f, backuptest.State).Without(".sqlite").Without("registry-projects").Without("configuration").Without("cold-imports").Tar(f))
-	f.Add(sparse(f))
+	small := backuptest.Unchecked(f, backuptest.State).Without(".sqlite").Without("registry-projects").Without("configuration").Without("cold-imports")
+	f.Add(small.Tar(f))
+	f.Add(sparse(f, "runtime-root/goals/imp/holes"))
+	f.Add(append(renamed(small, func(name string) string { return "./top/" + name }), backuptest.File("top/._manifest.json", "\x00\x05\x16\x07"),
+		hardLink("top/runtime-root/goals/imp/again", "./top/manifest.json"), preferences("top/", "a", "imp", "/state.md")).Tar(f))
+	f.Add(append(small.Pack(f), make([]byte, 512)...))
+	f.Add([]byte("PK\x03\x04"))
 	f.Fuzz(func(t *testing.T, content []byte) {
 		for _, file := range [][]byte{backuptest.Gzip(t, content), content} {
 			if _, _, err := extract(t, file, ""); err != nil && hold.AsRefusal(err).Kind != hold.KindRefused {
 				t.Errorf("not a refusal: %v", err)
+			}
+		}
+		piped := backup.WithStdio(t.Context(), bytes.NewReader(content), nil)
+		for _, path := range []string{backup.Stdio, unpack(t, content)} {
+			if _, _, err := extractFrom(piped, t, path, ""); err != nil && hold.AsRefusal(err).Kind != hold.KindRefused {
+				t.Errorf("not a refusal of %s: %v", path, err)
 			}
 		}
 	})

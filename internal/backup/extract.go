@@ -2,256 +2,99 @@ package backup
 
 import (
 	"archive/tar"
+	"bufio"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Stage is a private folder that holds the files of one Goal.
-type Stage struct {
-	Dir string
-	// Place is a runtime root in it, with the writer fence, goals/ID and any raw store.
-	Place authority.Place
-}
-
-// NewStage names the places in a folder, which must be absolute.
-func NewStage(dir, id string) (Stage, error) {
-	place, err := authority.NewPlace(filepath.Join(dir, "root"), id)
-	return Stage{dir, place}, err
-}
-
-// StateFile is the staged state file.
-func (s Stage) StateFile() string { return filepath.Join(s.Dir, "project", "ACTIVE_GOAL_STATE.md") }
-
-// Files is the staged goals/ID.
-func (s Stage) Files() string { return GoalFiles(s.Place) }
-
-// GoalFiles is the folder of a Goal's run history, validation declarations and logs.
-func GoalFiles(place authority.Place) string {
-	return filepath.Join(place.Root(), "goals", place.GoalID())
-}
-
-// Contents says where the history of an extracted Goal is.
+// Contents says where the history of an extracted Goal is, and what was left out.
 type Contents struct {
 	// Archive is the path of a portable archive. Without one, Kind names the raw store in the stage.
 	Archive string
 	Kind    authority.Kind
-	// Links counts the links in goals/ID that were left out.
+	// Retained is the history that the Markdown files of a rolled-back Goal continue, or nil. It is staged and not yet proved.
+	Retained *manifest.Archive
+	// Omitted has a sentence for each thing of the Goal that is not staged, or not under its own name.
+	Omitted []string
+	// Links counts the links among them.
 	Links int
 }
 
-// selection is the members that are needed, and where they go.
-type selection struct {
-	f     *File
-	goal  Goal
-	stage Stage
-	root  map[string]string // members by their path below the runtime root
-	to    map[string]string // paths in the stage by member
-	Contents
-}
+var errChanged = invalid("it changed while it was read")
 
 // Extract copies what a Goal needs into an empty stage. It creates only regular files and
 // folders, with its own modes, and syncs nothing.
 func (f *File) Extract(ctx context.Context, g Goal, stage Stage) (Contents, error) {
 	if f.Portable {
-		return Contents{Archive: f.Path}, nil
+		return f.extractPortable(ctx, stage)
 	}
-	s := &selection{f: f, goal: g, stage: stage, root: map[string]string{}, to: map[string]string{}}
-	for name := range f.members {
-		if at := g.inRoot(name); at != "" {
-			s.root[at] = name
-		}
+	s, err := f.selectMembers(g, stage)
+	if err == nil {
+		err = s.checkSpace()
 	}
-	for _, choose := range []func() error{s.history, s.files, s.state, s.fits} {
-		if err := choose(); err != nil {
-			return Contents{}, err
-		}
+	if err == nil {
+		err = s.copyMembers(ctx)
 	}
-	return s.Contents, s.copy(ctx)
-}
-
-// member finds the file that was at a path of the staged runtime root, or returns "".
-func (s *selection) member(staged string) (string, error) {
-	at := s.stage.Place.Rel(staged)
-	for above := at; above != "."; above = path.Dir(above) {
-		if err := s.f.notLinked(s.root[above]); err != nil {
-			return "", err
-		}
-	}
-	return s.f.regular(s.root[at])
-}
-
-// take selects the files that were at these paths, and reports whether the first one is there.
-func (s *selection) take(staged ...string) (there bool, err error) {
-	for i, to := range staged {
-		name, err := s.member(to)
-		if err != nil || name == "" && i == 0 {
-			return false, err
-		}
-		if name != "" {
-			s.to[name] = to
-		}
-	}
-	return true, nil
-}
-
-// history chooses by LoopX's rules where the Goal's commits are.
-func (s *selection) history() error {
-	place, capture := s.stage.Place, "authority-captures/"+authority.GoalHash(s.goal.ID)
-	archive, errArchive := s.f.regular(capture + "/authority.jsonl")
-	captured, errFence := s.f.regular(capture + "/writer-fence.json")
-	if err := errors.Join(errArchive, errFence); err != nil {
-		return err
-	}
-	if archive != "" && captured != "" { // without a fence the Markdown files count, whatever store there is
-		s.Archive = filepath.Join(s.stage.Dir, "authority.jsonl")
-		s.to[archive], s.to[captured] = s.Archive, place.WriterFence()
-		return nil
-	}
-	selected, frozen, err := s.selector()
 	if err != nil {
-		return err
+		return Contents{}, err
 	}
-	fenced, err := s.member(place.WriterFence())
-	switch {
-	case err != nil:
-		return err
-	case fenced == "", frozen.From == authority.KindLegacy:
-		s.Kind = authority.KindLegacy
-		return nil
-	case selected == authority.KindPostgreSQL:
-		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "Goal %s was in PostgreSQL, which LoopX does not back up; "+
-			"restore a file from export --to backup:FILE, or continue in the server with adopt", s.goal.ID)
-	}
-	s.to[fenced] = place.WriterFence()
-	return s.rawStore(selected, frozen.MigrationID)
+	s.Omitted = s.omitted.shortened()
+	return s.Contents, nil
 }
 
-// selector reads the kind of store that took writes, also before a freeze. It is empty if no selector says.
-func (s *selection) selector() (kind authority.Kind, frozen fence.Frozen, err error) {
-	name, err := s.member(s.stage.Place.Selector())
-	text := s.f.small[name]
-	if json.Unmarshal(text, &frozen) == nil && frozen.SchemaVersion == fence.FrozenSchema {
-		text = []byte(frozen.Original.Text)
-	}
-	var selected fence.Selection
-	_ = json.Unmarshal(text, &selected) // the store that is there decides then
-	return selected.Provider, frozen, err
-}
-
-// rawStore selects the store's own files. A migration that froze the Goal may have moved them already.
-func (s *selection) rawStore(selected authority.Kind, migration string) (err error) {
-	place := s.stage.Place
-	if selected == "" {
-		selected = authority.KindFile
-		if s.root[place.Rel(place.Database())] != "" && migration == "" {
-			selected = authority.KindSQLite
-		}
-	}
-	store, beside := place.Database(), place.Database()+"-wal"
-	if s.Kind = authority.KindSQLite; selected == authority.KindFile {
-		s.Kind, store, beside = selected, place.Journal(), place.StoreIdentity()
-	}
-	for _, folder := range []string{"retired", "quarantine"} {
-		moved := s.root[path.Join(place.Rel(place.Migration()), folder, migration, filepath.Base(store))]
-		if at := place.Rel(store); s.root[at] == "" && migration != "" {
-			s.root[at] = moved
-		}
-	}
-	if there, err := s.take(store, beside); there || err != nil {
+// Check refuses what Extract would refuse on any system, and writes nothing.
+func (f *File) Check(id string) error {
+	g, err := f.Goal(id)
+	if err != nil || f.Portable {
 		return err
 	}
-	return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has no store of Goal %s; use an earlier backup", s.goal.ID)
-}
-
-// Transient reports whether a name in goals/ID is that of a lock or a temporary file.
-func Transient(name string) bool {
-	return strings.HasSuffix(name, ".lock") || strings.Contains(name, ".lock.") || strings.Contains(name, ".tmp-") || strings.HasSuffix(name, ".tmp")
-}
-
-// essential are the folders of goals/ID that must not be restored in part.
-var essential = []string{".", "runs", "task-leases", "todo-validation-declarations"}
-
-func (s *selection) files() error {
-	if _, err := s.member(s.stage.Files()); err != nil {
-		return err
-	}
-	folder := s.stage.Place.Rel(s.stage.Files())
-	for at, name := range s.root {
-		rest, inside := Below(folder, at)
-		first, _, _ := strings.Cut(rest, "/")
-		switch kind := s.f.members[name].kind; {
-		case !inside || kind == tar.TypeDir || slices.ContainsFunc(strings.Split(rest, "/"), Transient):
-		case !local(rest) || rest == ".":
-			return invalid("its member %q cannot be a file on this system", clip(name))
-		case kind == tar.TypeReg:
-			if s.f.members[path.Dir(name)].kind == tar.TypeReg {
-				return invalid("its member %q lies below a file", clip(name))
-			}
-			s.to[name] = filepath.Join(s.stage.Files(), filepath.FromSlash(rest))
-		case slices.Contains(essential, first):
-			return s.f.notLinked(name)
-		default:
-			s.Links++
-		}
-	}
-	return nil
-}
-
-func (s *selection) state() error {
-	copies := s.f.copiesOf(s.goal.StateFile)
-	if t := s.f.target("registry_active_state:" + s.goal.ID); t.Member != "" {
-		copies = append([]string{t.Member}, copies...)
-	}
-	name, err := s.f.regular(copies...)
-	switch {
-	case err != nil:
-		return err
-	case name == "" && s.Kind == authority.KindLegacy:
-		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has neither a store nor the state file of Goal %s", s.goal.ID)
-	case s.f.members[name].size > system.MaxState:
-		return invalid("the Goal's state file exceeds %s", system.MiB(system.MaxState))
-	}
-	for _, other := range copies { // a project in the home folder has its state file in goals/ID
-		delete(s.to, other)
-	}
-	if name != "" {
-		s.to[name] = s.stage.StateFile()
-	}
-	if s.Kind != authority.KindLegacy {
-		return nil
-	}
-	// An event log overrides the Markdown, and cutover has a hold for it.
-	log, err := s.f.regular(s.f.copiesOf(path.Join(path.Dir(slashed(s.goal.StateFile)), "events.jsonl"))...)
-	if log != "" {
-		s.to[log] = filepath.Join(filepath.Dir(s.stage.StateFile()), "events.jsonl")
+	stage, err := NewStage(filepath.Join(filepath.VolumeName(f.Path)+string(filepath.Separator), "unused"), id)
+	if err == nil {
+		_, err = f.selectMembers(g, stage)
 	}
 	return err
 }
 
-// fits refuses members that would fill the disk. The new store needs room beside them.
-func (s *selection) fits() error {
+func (f *File) extractPortable(ctx context.Context, stage Stage) (Contents, error) {
+	if f.spool == nil {
+		return Contents{Archive: f.Path}, nil
+	}
+	to := filepath.Join(stage.Dir, "authority.jsonl")
+	file, err := create(to)
+	if err != nil {
+		return Contents{}, err
+	}
+	_, err = io.Copy(file, cancellable{ctx, io.NewSectionReader(f.spool, 0, f.size)})
+	return Contents{Archive: to}, errors.Join(err, file.Close())
+}
+
+// checkSpace refuses members that would fill the disk. The new store needs room beside them.
+func (s *selection) checkSpace() error {
 	const block = 4096
 	var need int64
-	folders := map[string]bool{}
-	for name, to := range s.to {
-		need += s.f.members[name].size + block
-		for dir := filepath.Dir(to); len(dir) > len(s.stage.Dir) && !folders[dir]; dir = filepath.Dir(dir) {
-			if folders[dir], need = true, need+block; len(folders) > maxFolders {
+	folders := map[[2]string]bool{}
+	for _, file := range s.files {
+		need += s.f.members[file.name].size + block
+		for dir := path.Dir(file.rest); dir != "." && !folders[[2]string{file.dir, dir}]; dir = path.Dir(dir) {
+			if folders[[2]string{file.dir, dir}], need = true, need+block; len(folders) > maxFolders {
 				return invalid("the Goal has more than %d folders", maxFolders)
 			}
 		}
@@ -264,51 +107,111 @@ func (s *selection) fits() error {
 	return err
 }
 
-// copy reads the file a second time. Each member must be the one that Open saw.
-func (s *selection) copy(ctx context.Context) error {
-	file, err := system.Open(s.f.Path)
-	if err != nil {
-		return unreadable(err)
+// each reads the backup again.
+func (f *File) each(ctx context.Context, visit visitor) error {
+	if f.folder != "" {
+		return f.eachInFolder(ctx, visit)
 	}
-	defer file.Close()
-	changed, enough := invalid("it changed while it was read"), errors.New("every member was copied")
-	err = s.f.each(ctx, file, func(name string, h *tar.Header, content io.Reader) error {
-		to, needed := s.to[name]
-		if !needed {
+	in, err := f.reopen()
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	return f.eachInTar(ctx, bufio.NewReaderSize(cancellable{ctx, in}, bufferSize), visit)
+}
+
+// copyMembers writes the selected members to the stage. Each must be the one that Open saw.
+func (s *selection) copyMembers(ctx context.Context) error {
+	pending := map[string][]staged{}
+	for _, file := range s.files {
+		stored := s.f.members[file.name].stored
+		pending[stored] = append(pending[stored], file)
+	}
+	enough, buffer := errors.New("every member was copied"), make([]byte, bufferSize)
+	err := s.f.each(ctx, func(h *tar.Header, content io.Reader) error {
+		stored, _ := normalize(h.Name)
+		files := pending[stored]
+		if files == nil {
 			return nil
 		}
-		if h.Size != s.f.members[name].size {
-			return changed
+		if h.Size != s.f.members[files[0].name].size {
+			return errChanged
 		}
-		sum := sha256.New()
-		if err := create(to, io.TeeReader(content, sum)); err != nil {
-			return err
+		first, err := s.write(files[0], content, buffer)
+		for _, further := range files[1:] {
+			if err == nil {
+				err = s.writeAgain(further, first, buffer)
+			}
 		}
-		if authority.Digest(sum.Sum(nil)) != s.f.members[name].sha256 {
-			return changed
-		}
-		if delete(s.to, name); len(s.to) == 0 {
+		if delete(pending, stored); err == nil && len(pending) == 0 {
 			return enough
 		}
-		return nil
+		return err
 	})
 	switch {
 	case errors.Is(err, enough):
 		return nil
 	case err == nil:
-		return changed
+		return errChanged
 	}
 	return err
 }
 
-func create(path string, content io.Reader) error {
-	if err := faultio.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
+// write stages one file and returns its path.
+func (s *selection) write(file staged, content io.Reader, buffer []byte) (string, error) {
+	out, err := s.createStaged(file)
+	if err != nil {
+		return "", err
 	}
-	file, err := faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
+	m, sum := s.f.members[file.name], sha256.New()
+	if _, err = io.CopyBuffer(out, io.TeeReader(content, sum), buffer); err == nil && authority.Digest(sum.Sum(nil)) != m.sha256 {
+		err = errChanged
+	}
+	if m.modified.Unix() > 0 {
+		_ = system.Touch(out.Fd(), m.modified) // the time only informs people
+	}
+	return out.Name(), errors.Join(err, out.Close())
+}
+
+// writeAgain stages a file whose content has been staged under another name.
+func (s *selection) writeAgain(file staged, from string, buffer []byte) error {
+	content, err := system.Open(from)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(file, content)
-	return errors.Join(err, file.Close())
+	defer content.Close()
+	_, err = s.write(file, content, buffer)
+	return err
+}
+
+var unportable = regexp.MustCompile(`[^A-Za-z0-9._-]`)
+
+// createStaged creates a file under its own name. If this system cannot hold that name, or takes it
+// for another, a user's file gets a new one, and one of LoopX's is refused.
+func (s *selection) createStaged(file staged) (*faultio.File, error) {
+	err := error(syscall.EINVAL)
+	if rest := filepath.FromSlash(file.rest); filepath.IsLocal(rest) && (runtime.GOOS != "windows" || !strings.ContainsAny(file.rest, `\:*?"<>|`)) {
+		var out *faultio.File
+		if out, err = create(filepath.Join(file.dir, rest)); err == nil {
+			return out, nil
+		}
+	}
+	if !slices.ContainsFunc([]error{fs.ErrExist, syscall.ENOTDIR, syscall.EINVAL, syscall.EILSEQ, syscall.ENAMETOOLONG}, func(cause error) bool { return errors.Is(err, cause) }) {
+		return nil, err
+	}
+	if file.exact {
+		return nil, wrongForm("this file system cannot hold the name of the member %q, or takes it for another; restore the backup on a system like the one that wrote it", clip(file.name))
+	}
+	const longest = 100
+	base := unportable.ReplaceAllString(path.Base(file.rest), "_")
+	renamed := "renamed-" + authority.DigestOf([]byte(file.rest)).String()[:8] + "-" + base[max(0, len(base)-longest):]
+	s.omitted.add("%s is restored as %s, since this file system cannot hold its name or takes it for another", quote(file.rest), renamed)
+	return create(filepath.Join(file.dir, renamed))
+}
+
+func create(path string) (*faultio.File, error) {
+	if err := faultio.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	return faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
 }

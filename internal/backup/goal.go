@@ -1,10 +1,11 @@
 package backup
 
 import (
-	"archive/tar"
+	"cmp"
 	"encoding/json"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -17,23 +18,52 @@ type Goal struct {
 	// Entry is the Goal's registry entry. It is nil for a portable archive, and the paths are empty.
 	Entry                    registry.Object
 	Project, Root, StateFile string
+	// Home is the home folder of the user who made the backup, or "" if the file does not show it.
+	Home string
+}
 
-	mounts map[string]string // paths below the runtime root, by member
+// registryPatterns are the members that can be registries. A project's own comes before the
+// machine's, whose entries are abridged.
+var registryPatterns = []string{"registry-goals/*/source-registry/*", "project/.loopx/registry.json", "authority-source/*",
+	"configuration/registry.source.json", "runtime-root/" + registry.Global}
+
+func registryRank(name string) int {
+	return slices.IndexFunc(registryPatterns, func(pattern string) bool {
+		matches, _ := path.Match(pattern, name)
+		return matches
+	})
+}
+
+// findGoals lists the registries in the file, and their Goals.
+func (f *File) findGoals() error {
+	f.Created, f.OperationID, f.HandOver = clip(f.manifest.CreatedAt), f.manifest.own.OperationID, f.manifest.own.HandOver
+	f.registries = slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return registryRank(name) < 0 })
+	slices.SortStableFunc(f.registries, func(a, b string) int { return cmp.Compare(registryRank(a), registryRank(b)) })
+	var defect error
+	for _, name := range f.registries {
+		if m := f.members[name]; m.defect != "" {
+			defect = cmp.Or(defect, m.refusal(name))
+		} else if r, err := registry.Parse(m.text); err == nil {
+			f.IDs = append(f.IDs, r.IDs()...)
+		}
+	}
+	slices.Sort(f.IDs)
+	if f.IDs = slices.Compact(f.IDs); len(f.IDs) == 0 {
+		return cmp.Or(defect, error(hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no registry with a Goal")))
+	}
+	return nil
 }
 
 // Goal looks a Goal up.
-func (f *File) Goal(id string) (Goal, error) {
-	g := Goal{ID: id}
-	if !slices.Contains(f.IDs, id) {
+func (f *File) Goal(id string) (g Goal, err error) {
+	if g.ID = id; !slices.Contains(f.IDs, id) {
 		return g, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
 	}
 	if err := checkID(id); err != nil || f.Portable {
 		return g, err
 	}
-	for _, r := range f.registries(id) {
-		if g.Entry = r.Entry(id); g.Entry != nil {
-			break
-		}
+	if g.Entry, err = f.entry(id); err != nil {
+		return g, err
 	}
 	if len(g.Entry.JSON()) > system.MaxMarker {
 		return g, invalid("the Goal's registry entry exceeds %s", system.MiB(system.MaxMarker))
@@ -47,51 +77,60 @@ func (f *File) Goal(id string) (Goal, error) {
 	if g.StateFile = g.Entry.Text("state_file"); g.StateFile != "" && !absolute(g.StateFile) {
 		g.StateFile = path.Join(slashed(g.Project), slashed(g.StateFile))
 	}
-	g.Root, g.mounts = f.runtimeRoot(id)
+	g.Root, g.Home = f.runtimeRoot(id), f.home()
 	return g, nil
 }
 
-// runtimeRoot finds the members that hold the Goal's runtime root, or in an import's backup parts of it.
-func (f *File) runtimeRoot(id string) (root string, mounts map[string]string) {
-	root, mounts = f.manifest.RuntimeRoot, map[string]string{}
-	if f.manifest.Profile == importProfile {
-		for _, t := range f.manifest.Included {
-			if rest, inside := Below(root, t.Source); inside && local(rest) {
-				mounts[t.Member] = rest
-			}
-		}
-		return root, mounts
-	}
-	member := "runtime-root"
-	if len(f.manifest.Discovery.Roots) <= system.MaxMarker {
-		var roots map[string]string
-		if json.Unmarshal(f.manifest.Discovery.Roots, &roots) == nil && roots[id] != "" {
-			member = roots[id]
-		}
-	}
-	for _, t := range f.manifest.Included {
-		if t.Member == member {
-			root = t.Source
-		}
-	}
-	mounts[member] = "."
-	return root, mounts
-}
-
-// inRoot is the path of a member below the runtime root, or "".
-func (g Goal) inRoot(member string) string {
-	for end := len(member); end > 0; end-- {
-		if end < len(member) && member[end] != '/' {
+// entry takes a Goal's entry from the best registry that has one.
+func (f *File) entry(id string) (registry.Object, error) {
+	for _, name := range append([]string{f.target("registry_source_registry:" + id).Member}, f.registries...) {
+		m := f.members[name]
+		if m == nil || m.defect != "" {
 			continue
 		}
-		if at, mounted := g.mounts[member[:end]]; mounted {
-			return path.Join(at, member[end:])
+		r, err := registry.Parse(m.text)
+		entry := r.Entry(id)
+		if err != nil || entry == nil {
+			continue
+		}
+		// An entry of the machine's registry is abridged, and must not stand in for a damaged original.
+		for _, original := range f.copiesOf(entry.Text("source_registry")) {
+			if m := f.members[original]; m != nil && m.defect != "" {
+				return nil, m.refusal(original)
+			}
+		}
+		return entry, nil
+	}
+	return nil, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
+}
+
+func (f *File) runtimeRoot(id string) string {
+	var roots map[string]string
+	if len(f.manifest.Discovery.Roots) <= system.MaxMarker {
+		_ = json.Unmarshal(f.manifest.Discovery.Roots, &roots) // older releases have one root for all Goals
+	}
+	for _, t := range f.manifest.Included {
+		if t.Member == cmp.Or(roots[id], rootMember) {
+			return t.Source
+		}
+	}
+	return f.manifest.RuntimeRoot // an import's backup has only parts of it
+}
+
+// home takes the home folder from the manifest, or from a folder that is in its default place.
+func (f *File) home() string {
+	if f.manifest.own.Home != "" {
+		return f.manifest.own.Home
+	}
+	for _, known := range [][2]string{{f.manifest.CodexHome, "/.codex"}, {f.manifest.RuntimeRoot, "/.loopx"}, {f.manifest.RuntimeRoot, "/.codex/loopx"}} {
+		if home, is := strings.CutSuffix(slashed(known[0]), known[1]); is {
+			return home
 		}
 	}
 	return ""
 }
 
-// copiesOf lists the members that hold a file of the old machine.
+// copiesOf lists the members that would hold a file or folder of the old machine.
 func (f *File) copiesOf(source string) (members []string) {
 	const most = 16 // LoopX writes up to three
 	for _, t := range f.manifest.Included {
@@ -102,26 +141,82 @@ func (f *File) copiesOf(source string) (members []string) {
 	return members
 }
 
-// regular returns the first of several members that is a file, or "" if none is there.
-// It refuses a link in the place of all of them.
-func (f *File) regular(members ...string) (found string, err error) {
-	for _, name := range members {
-		if f.members[name].kind == tar.TypeReg {
-			return name, nil
-		}
-		if err == nil {
-			err = f.notLinked(name)
-		}
-	}
-	return "", err
+// under lists the members in a folder, at any depth.
+func (f *File) under(folder string) []string {
+	from, _ := slices.BinarySearch(f.names, folder+"/")
+	to, _ := slices.BinarySearch(f.names, folder+"0") // the character after the slash
+	return f.names[from:to]
 }
 
-// notLinked refuses a link in the place of a member or of a folder above it.
-func (f *File) notLinked(name string) error {
-	for ; name != "." && name != "/" && name != ""; name = path.Dir(name) {
-		if m, there := f.members[name]; there && m.kind != tar.TypeReg && m.kind != tar.TypeDir {
-			return invalid("its member %q, which the Goal needs, is a link or a pipe", clip(name))
+// tree returns the members that hold the contents of a folder of the old machine, by their paths in it.
+func (f *File) tree(source string) (map[string]string, error) {
+	found, budget := map[string]string{}, 20*maxMembers
+	add := func(at, name string) {
+		// Of several copies, the first usable one counts.
+		if first := f.members[found[at]]; first == nil || !first.isFile() || first.defect != "" {
+			if m := f.members[name]; m != nil && (first == nil || m.isFile() && m.defect == "") {
+				found[at] = name
+			}
 		}
 	}
-	return nil
+	addAll := func(prefix, folder string) {
+		names := f.under(folder)
+		if budget -= len(names); budget >= 0 {
+			for _, name := range names {
+				add(prefix+name[len(folder)+1:], name)
+			}
+		}
+	}
+	for _, folder := range f.copiesOf(source) {
+		addAll("", folder)
+	}
+	for _, t := range f.manifest.Included { // an import's backup has single files and folders
+		if rest, inside := Below(source, t.Source); inside && rest != "." {
+			add(rest, t.Member)
+			addAll(rest+"/", t.Member)
+		}
+	}
+	if budget < 0 {
+		return nil, invalid("its manifest names the same members too often")
+	}
+	return found, nil
+}
+
+// regular returns the first of several copies that is an intact file, or "" if none is there. If
+// there are only others, it refuses a defect, or returns the link that is in the place of the file.
+func (f *File) regular(copies ...string) (found, link string, err error) {
+	for _, name := range copies {
+		switch m := f.members[name]; {
+		case m != nil && m.defect != "":
+			err = cmp.Or(err, m.refusal(name))
+		case m.isFile():
+			return name, "", nil
+		default:
+			link = cmp.Or(link, f.linkAt(name))
+		}
+	}
+	return "", link, err
+}
+
+// required is regular for a file that a link cannot stand in for.
+func (f *File) required(copies ...string) (string, error) {
+	found, link, err := f.regular(copies...)
+	if err == nil && link != "" {
+		err = linkRefusal(link)
+	}
+	return found, err
+}
+
+func linkRefusal(link string) error {
+	return invalid("its member %q, which the Goal needs, is only a link or a pipe", clip(link))
+}
+
+// linkAt returns the link or pipe that is in the place of a member or of a folder above it, or "".
+func (f *File) linkAt(name string) string {
+	for ; name != "." && name != "/" && name != ""; name = path.Dir(name) {
+		if m := f.members[name]; m != nil && m.isLink() {
+			return name
+		}
+	}
+	return ""
 }

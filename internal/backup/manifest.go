@@ -6,44 +6,54 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"maps"
 	"path"
 	"slices"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 const (
 	manifestName   = "manifest.json"
 	manifestSchema = "loopx_state_backup_v0"
-	importProfile  = "local_authority_migration_v1"
-	// ownSchema versions what this program adds to LoopX's manifest.
-	ownSchema = "loopx_migrate_backup_v1"
+	captures       = "authority-captures"
+	rootMember     = "runtime-root"
 )
+
+// ownFormat versions what this program adds to LoopX's layout. Version 1 has only the history, the
+// state file, the registry entry and goals/ID, so its readers would silently drop the other parts.
+var ownFormat = versioned.Format{Schema: "loopx_migrate_backup_v2", Older: []string{"loopx_migrate_backup_v1"}}
 
 // tarManifest is the part of LoopX's manifest.json that a restore reads and Write writes.
 type tarManifest struct {
-	SchemaVersion string       `json:"schema_version"`
-	Profile       string       `json:"backup_profile,omitempty"`
-	Own           *own         `json:"loopx_migrate,omitempty"`
-	CreatedAt     string       `json:"created_at"`
-	Project       string       `json:"project"`
-	RuntimeRoot   string       `json:"runtime_root"`
-	Included      list[target] `json:"included"`
+	SchemaVersion string          `json:"schema_version"`
+	OwnText       json.RawMessage `json:"loopx_migrate,omitempty"`
+	CreatedAt     string          `json:"created_at"`
+	Project       string          `json:"project"`
+	RuntimeRoot   string          `json:"runtime_root"`
+	CodexHome     string          `json:"codex_home,omitempty"`
+	Included      list[target]    `json:"included"`
 	Discovery     struct {
 		Roots json.RawMessage `json:"goal_runtime_roots,omitempty"` // member names by Goal
 	} `json:"registry_discovery"`
 	Execution struct {
 		Members list[checksum] `json:"file_members"`
 	} `json:"execution"`
+
+	own own // OwnText, decoded; it is empty in LoopX's backups
 }
 
 type own struct {
-	SchemaVersion string `json:"schema_version"`
-	OperationID   string `json:"operation_id"`
-	HandOver      bool   `json:"hand_over"`
+	SchemaVersion string            `json:"schema_version"`
+	OperationID   string            `json:"operation_id"`
+	HandOver      bool              `json:"hand_over"`
+	Home          string            `json:"home,omitempty"`
+	Retained      *manifest.Archive `json:"retained_history,omitempty"`
+	Omitted       list[string]      `json:"omitted,omitempty"`
 }
 
 // target maps a file or folder of the old machine to a member.
@@ -81,87 +91,80 @@ func (l *list[T]) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-func (f *File) readManifest() error {
-	text, m := f.small[manifestName], &f.manifest
-	delete(f.small, manifestName)
-	if text == nil {
-		return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is not a LoopX backup: it has no %s", manifestName)
+func parseManifest(text []byte) (m tarManifest, err error) {
+	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &m); err != nil {
+		return m, invalid("its manifest cannot be read: %s", clip(err.Error()))
 	}
-	if err := json.Unmarshal(text, m); err != nil {
-		return invalid("its manifest cannot be read: %s", clip(err.Error()))
-	}
-	if m.Own != nil && m.Own.SchemaVersion != ownSchema {
-		return hold.Refuse(hold.KindRefused, "format_newer", "the backup has the format %q of a newer release of loopx-migrate", clip(m.Own.SchemaVersion))
+	if m.OwnText != nil {
+		err := ownFormat.Decode("the backup", m.OwnText, &m.own)
+		if newer, is := errors.AsType[*versioned.NewerError](err); is {
+			return m, hold.Refuse(hold.KindRefused, "format_newer", "the backup has the format %q of a newer release of loopx-migrate", clip(newer.Schema))
+		} else if err != nil {
+			return m, invalid("the part loopx_migrate of its manifest cannot be read")
+		}
 	}
 	if m.SchemaVersion != manifestSchema {
-		return hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", clip(m.SchemaVersion))
+		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", clip(m.SchemaVersion))
 	}
-	if tooLong(m.Project) || tooLong(m.RuntimeRoot) || slices.ContainsFunc(m.Included, func(t target) bool { return tooLong(t.Source) || tooLong(t.Member) }) {
-		return invalid("a path in its manifest is too long")
+	if slices.ContainsFunc([]string{m.Project, m.RuntimeRoot, m.CodexHome, m.own.Home}, tooLong) ||
+		slices.ContainsFunc(m.Included, func(t target) bool { return tooLong(t.Source) || tooLong(t.Member) }) {
+		return m, invalid("a path in its manifest is too long")
 	}
-	if err := f.compareChecksums(); err != nil {
-		return err
-	}
-	if f.Created = clip(m.CreatedAt); m.Own != nil {
-		f.OperationID, f.HandOver = m.Own.OperationID, m.Own.HandOver
-	}
-	for _, r := range f.registries("") {
-		f.IDs = append(f.IDs, r.IDs()...)
-	}
-	slices.Sort(f.IDs)
-	if f.IDs = slices.Compact(f.IDs); len(f.IDs) == 0 {
-		return hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no registry with a Goal")
-	}
-	return nil
+	return m, nil
 }
 
-// compareChecksums passes a manifest without any: LoopX before 2.0 and its import write none.
-func (f *File) compareChecksums() error {
-	listed := map[string]bool{manifestName: true}
-	for _, want := range f.manifest.Execution.Members {
-		got := f.members[want.Member]
-		if got.kind != tar.TypeReg || got.size != want.Size || got.sha256.String() != want.SHA256 {
-			return invalid("its member %q is missing or does not match its checksum", clip(want.Member))
-		}
-		listed[want.Member] = true
+// topFolders lists the first elements of the members' names.
+func (m *tarManifest) topFolders() []string {
+	tops := []string{manifestName, captures}
+	add := func(member string) {
+		top, _, _ := strings.Cut(member, "/")
+		tops = append(tops, top)
 	}
+	for _, t := range m.Included {
+		add(t.Member)
+	}
+	for _, c := range m.Execution.Members {
+		add(c.Member)
+	}
+	slices.Sort(tops)
+	return slices.Compact(tops)
+}
+
+// spelling is a name as it is compared with the manifest. JSON has no bytes that are not UTF-8, and
+// a folder on macOS may give names back in another Unicode form.
+func spelling(name string) string { return norm.NFC.String(string([]rune(name))) }
+
+// compareChecksums marks the members that differ from the manifest, and adds those that are missing.
+// LoopX before 2.0 and its import write no checksums.
+func (f *File) compareChecksums() {
+	listed := f.manifest.Execution.Members
 	f.manifest.Execution.Members = nil
+	wanted, digests := make(map[checksum]bool, len(listed)), make(map[string]bool, len(listed))
+	absent := make(map[string]string, len(listed)) // names by their spelling
+	for _, c := range listed {
+		name, _ := normalize(c.Member)
+		wanted[checksum{spelling(name), c.Size, c.SHA256}], digests[c.SHA256], absent[spelling(name)] = true, true, name
+	}
+	var present []string
 	for name, m := range f.members {
-		if len(listed) > 1 && m.kind == tar.TypeReg && !listed[name] {
-			return invalid("its member %q is not in its manifest", clip(name))
+		found := checksum{spelling(name), m.size, m.sha256.String()}
+		_, isListed := absent[found.Member]
+		switch present = append(present, found.Member); {
+		case wanted[found] && m.isFile():
+		case isLitter(name):
+			delete(f.members, name)
+		case isListed:
+			m.defect = cmp.Or(m.defect, altered)
+		case m.isFile() && len(listed) > 0 && name != manifestName && (!m.hardLink || !digests[found.SHA256]): // LoopX lists no hard link
+			m.defect = cmp.Or(m.defect, unlisted)
 		}
 	}
-	return nil
-}
-
-// registryPatterns are the members that can be registries. A project's own comes before the
-// machine's, whose entries are abridged.
-var registryPatterns = []string{"registry-goals/*/source-registry/*", "project/.loopx/registry.json", "authority-source/*",
-	"configuration/registry.source.json", "runtime-root/" + registry.Global}
-
-func registryRank(name string) int {
-	return slices.IndexFunc(registryPatterns, func(pattern string) bool {
-		matches, _ := path.Match(pattern, name)
-		return matches
-	})
-}
-
-// registries parses the registries in the file, one at a time, the best one for a Goal first.
-func (f *File) registries(id string) func(func(string, registry.Registry) bool) {
-	best := f.target("registry_source_registry:" + id).Member
-	rank := func(name string) int {
-		if name == best {
-			return -1
-		}
-		return registryRank(name)
+	for _, name := range present {
+		delete(absent, name)
 	}
-	names := slices.DeleteFunc(slices.Collect(maps.Keys(f.small)), func(name string) bool { return registryRank(name) < 0 })
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a, b)) })
-	return func(yield func(string, registry.Registry) bool) {
-		for _, name := range names {
-			if r, err := registry.Parse(f.small[name]); err == nil && !yield(name, r) {
-				return
-			}
+	for _, name := range absent {
+		if !isLitter(name) {
+			f.members[name] = &member{kind: tar.TypeReg, defect: missing}
 		}
 	}
 }

@@ -2,27 +2,24 @@ package backup
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
-	"compress/gzip"
-	"context"
+	"cmp"
 	"crypto/sha256"
-	"errors"
 	"io"
-	"io/fs"
+	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
-
-	"golang.org/x/text/cases"
-	"golang.org/x/text/unicode/norm"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Limits of a tar.gz (docs/backup.md).
+// Limits of a backup (docs/backup.md).
 const (
 	maxMembers  = 500_000
 	maxName     = 4096
@@ -31,154 +28,218 @@ const (
 	maxNames    = 64 << 20 // all names together
 	maxManifest = 128 << 20
 	maxRegistry = 32 << 20
-	maxSmall    = 96 << 20 // registries and selectors together
-	// A file may expand to slack plus ratio times its size. Deflate cannot exceed 1,032.
-	slack, ratio = 256 << 20, 400
+	maxSmall    = 96 << 20 // all members that stay in memory, besides the manifest
+)
+
+// The defects of a member. Each completes "its member X".
+const (
+	unsafeName = "has a name that is too long or contains .."
+	sparseFile = "is a sparse file"
+	otherType  = "is a device or of an unknown type"
+	repeated   = "is there twice, with different contents"
+	missing    = "is missing"
+	altered    = "does not match its checksum"
+	unlisted   = "is not in its manifest"
 )
 
 // member is what the scan saw under a name.
 type member struct {
-	kind   byte // tar.TypeReg, tar.TypeDir, or the type of a link or pipe
-	size   int64
-	sha256 authority.Digest
+	kind     byte // tar.TypeReg, tar.TypeDir, or any other for what has no content here
+	size     int64
+	sha256   authority.Digest
+	modified time.Time
+	// stored is the name that the content has in the file: with any top folder, or that of a hard link's target.
+	stored    string
+	hardLink  bool
+	transient bool
+	// defect is a reason why the member cannot be used, or "".
+	defect string
+	// text is the content of a member that says what else is needed, such as a registry.
+	text []byte
+	// scope is that of a journal of remembered instructions.
+	scope *Scope
 }
 
-// each streams the members of a tar.gz to visit. It refuses unsafe names and types, and a file
-// that expands beyond its limit.
-func (f *File) each(ctx context.Context, in io.Reader, visit func(name string, h *tar.Header, content io.Reader) error) error {
-	unzipped, err := gzip.NewReader(cancellable{ctx, in})
-	if err != nil {
-		return broken(ctx, err)
+func (m *member) isFile() bool { return m != nil && m.kind == tar.TypeReg }
+
+func (m *member) isLink() bool { return m.kind != tar.TypeReg && m.kind != tar.TypeDir }
+
+// scanner records the members of a backup.
+type scanner struct {
+	members      map[string]*member
+	names, small int64 // bytes in memory
+	in           *bufio.Reader
+	manifestAt   string // the manifest.json that is nearest to the top
+	manifest     []byte
+	rival        string // another one at the same depth
+}
+
+// scan records every member, and compares them with the manifest, which usually comes last.
+func (f *File) scan(each func(visitor) error) error {
+	s := scanner{members: map[string]*member{}, in: bufio.NewReaderSize(nil, bufferSize)}
+	switch err := each(s.add); {
+	case err != nil:
+		return err
+	case s.manifestAt == "":
+		return s.noManifest()
+	case s.rival != "":
+		return wrongForm("the file has several backups, such as %q and %q; unpack it, and give one of these folders", clip(path.Dir(s.manifestAt)), clip(path.Dir(s.rival)))
+	case s.members[s.manifestAt].defect != "":
+		return s.members[s.manifestAt].refusal(manifestName)
 	}
-	stream := &io.LimitedReader{R: unzipped, N: slack + ratio*f.size}
-	tooLarge := func() error { return invalid("it expands to more than %d times its size", ratio) }
-	for members := tar.NewReader(stream); ; {
-		h, err := members.Next()
-		if errors.Is(err, io.EOF) {
-			_, err = io.Copy(io.Discard, stream) // gzip's checksum comes last
-			if stream.N > 0 {
-				return broken(ctx, err)
-			}
+	top := strings.TrimSuffix(s.manifestAt, manifestName)
+	f.members = make(map[string]*member, len(s.members))
+	for name, m := range s.members {
+		if name, inside := strings.CutPrefix(name, top); inside {
+			f.members[name] = m
 		}
-		switch {
-		case stream.N == 0:
-			return tooLarge()
-		case err != nil && !errors.Is(err, tar.ErrInsecurePath): // checkMember names those
-			return broken(ctx, err)
-		case h.Size > stream.N:
-			return tooLarge()
+	}
+	var err error
+	if f.manifest, err = parseManifest(s.manifest); err != nil {
+		return err
+	}
+	f.compareChecksums()
+	f.names = slices.Sorted(maps.Keys(f.members))
+	return f.findGoals()
+}
+
+func (s *scanner) noManifest() error {
+	for _, name := range slices.Sorted(maps.Keys(s.members)) {
+		if strings.HasSuffix(name, ".tar.gz") && !isLitter(name) {
+			return wrongForm("the file has no %s, but it contains %q; unpack it, and give that file", manifestName, clip(name))
 		}
-		if err := checkMember(h); err != nil {
+	}
+	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is not a LoopX backup: it has no %s", manifestName)
+}
+
+func (s *scanner) add(h *tar.Header, content io.Reader) error {
+	name, safe := normalize(h.Name)
+	if s.names += int64(len(name)) + 1; len(s.members) == maxMembers || s.names > maxNames {
+		return invalid("it has more than %d members, or their names exceed %s", maxMembers, system.MiB(maxNames))
+	}
+	m := &member{kind: h.Typeflag, size: h.Size, modified: h.ModTime, stored: name}
+	switch {
+	case !safe:
+		m.defect = unsafeName
+	case isSparse(h):
+		m.defect = sparseFile
+	case h.Typeflag == tar.TypeReg:
+		if err := s.read(m, content); err != nil {
 			return err
 		}
-		if err := visit(path.Clean(h.Name), h, content{ctx, members}); err != nil {
-			return err
+	case h.Typeflag == tar.TypeLink: // tar stores the second name of a file so; it is extracted as a copy
+		if target, _ := normalize(h.Linkname); s.members[target].isFile() {
+			*m = *s.members[target]
+			m.hardLink = true
 		}
+	case !slices.Contains([]byte{tar.TypeDir, tar.TypeSymlink, tar.TypeFifo}, h.Typeflag):
+		m.defect = otherType
 	}
-}
-
-// content tells the errors of reading a member from those of writing it somewhere.
-type content struct {
-	ctx context.Context
-	io.Reader
-}
-
-// Read reports a short or corrupt stream as a damaged backup.
-func (c content) Read(p []byte) (int, error) {
-	n, err := c.Reader.Read(p)
-	if errors.Is(err, io.EOF) {
-		return n, io.EOF
-	}
-	return n, broken(c.ctx, err)
-}
-
-func broken(ctx context.Context, err error) error {
-	_, fromDisk := errors.AsType[*fs.PathError](err)
-	switch {
-	case err == nil:
-		return nil
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case fromDisk:
-		return unreadable(err)
-	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
-		return invalid("it is cut short")
-	}
-	return invalid("%s", hold.FirstLine(err))
-}
-
-func checkMember(h *tar.Header) error {
-	name := h.Name
-	sparse := h.Typeflag == tar.TypeGNUSparse
-	for key := range h.PAXRecords {
-		sparse = sparse || strings.HasPrefix(key, "GNU.sparse.")
-	}
-	switch {
-	case name == "" || tooLong(name) || name[0] == '/' || strings.ContainsAny(name, "\\\x00") || slices.Contains(strings.Split(name, "/"), ".."):
-		return invalid("the name of its member %q is absolute, too long, or has .. or a backslash", clip(name))
-	case sparse:
-		return invalid("its member %q is a sparse file", clip(name))
-	case !slices.Contains([]byte{tar.TypeReg, tar.TypeDir, tar.TypeSymlink, tar.TypeLink, tar.TypeFifo}, h.Typeflag):
-		return invalid("its member %q is a device or of an unknown type", clip(name))
+	if first := s.members[name]; first == nil {
+		s.members[name] = m
+	} else if first.kind != m.kind || first.sha256 != m.sha256 || m.defect != "" {
+		first.defect = cmp.Or(first.defect, m.defect, repeated)
 	}
 	return nil
+}
+
+// normalize removes the empty and "." elements of a name, and so a leading slash, as tar does. An
+// unsafe name keeps its "..", so that it is never taken for the name that it would resolve to.
+func normalize(name string) (normal string, safe bool) {
+	safe = !tooLong(name) && !strings.Contains(name, "\x00")
+	elements := strings.Split(name[:min(len(name), maxName)], "/")
+	elements = slices.DeleteFunc(elements, func(element string) bool { return element == "" || element == "." })
+	return strings.Clone(strings.Join(elements[:min(len(elements), maxDepth+1)], "/")), safe && !slices.Contains(elements, "..")
 }
 
 func tooLong(name string) bool {
 	return len(name) > maxName || strings.Count(name, "/")+strings.Count(name, `\`) > maxDepth
 }
 
-// local reports whether a name with slashes stays below a folder on this system.
-func local(name string) bool { return filepath.IsLocal(filepath.FromSlash(name)) }
+func isSparse(h *tar.Header) bool {
+	for key := range h.PAXRecords {
+		if strings.HasPrefix(key, "GNU.sparse.") {
+			return true
+		}
+	}
+	return h.Typeflag == tar.TypeGNUSparse
+}
 
-// scan records every member, and compares them with the manifest, which comes last.
-func (f *File) scan(ctx context.Context, in io.Reader) error {
-	f.members, f.small = map[string]member{}, map[string][]byte{}
-	spellings, fold := map[[sha256.Size]byte]bool{}, cases.Fold()
-	names, small, buffer := 0, int64(0), make([]byte, 64<<10)
-	err := f.each(ctx, in, func(name string, h *tar.Header, content io.Reader) error {
-		spelling := sha256.Sum256([]byte(norm.NFD.String(fold.String(norm.NFD.String(name)))))
-		if names += len(name); len(spellings) == maxMembers || names > maxNames {
-			return invalid("it has more than %d members, or their names exceed %s", maxMembers, system.MiB(maxNames))
-		}
-		if spellings[spelling] {
-			return invalid("it has the member %q twice, perhaps in another case or Unicode form", clip(name))
-		}
-		spellings[spelling] = true
-		name = strings.Clone(name) // it may be part of a much longer PAX header
-		m, sum := member{kind: h.Typeflag, size: h.Size}, sha256.New()
-		var kept bytes.Buffer
-		out, limit := io.Writer(sum), keptUpTo(name)
-		if name == manifestName && h.Size > limit {
-			return invalid("its manifest exceeds %s", system.MiB(maxManifest))
-		}
-		if h.Size <= limit && (name == manifestName || small+h.Size <= maxSmall) {
-			out = io.MultiWriter(sum, &kept)
-		}
-		if _, err := io.CopyBuffer(out, content, buffer); err != nil {
-			return err
-		}
-		sum.Sum(m.sha256[:0])
-		if f.members[name] = m; kept.Len() > 0 {
-			f.small[name], small = kept.Bytes(), small+h.Size
-		}
-		return nil
+// read digests a regular member, and keeps what later decisions need of it.
+func (s *scanner) read(m *member, content io.Reader) error {
+	name, sum := m.stored, sha256.New()
+	s.in.Reset(io.TeeReader(content, sum))
+	m.transient = parts.Transient(path.Base(name), func() []byte {
+		head, _ := s.in.Peek(parts.MaxLock) // a stream that has failed fails again below
+		return head
 	})
-	if err != nil {
+	manifest := path.Base(name) == manifestName && (s.manifestAt == "" || depth(name) <= depth(s.manifestAt))
+	preferences := endsWith(name, parts.Preferences.Path("")+"/*/"+preferenceJournal)
+	small := m.size <= keptUpTo(name) && s.small+m.size <= maxSmall
+	if name == manifestName && m.size > maxManifest {
+		return invalid("its manifest exceeds %s", system.MiB(maxManifest))
+	}
+	var text bytes.Buffer
+	out := io.Discard
+	if small || manifest && m.size <= maxManifest || preferences && m.size <= maxRegistry {
+		out = &text
+	}
+	if _, err := s.in.WriteTo(out); err != nil {
 		return err
 	}
-	return f.readManifest()
+	sum.Sum(m.sha256[:0])
+	switch {
+	case manifest && (name == manifestName || bytes.Contains(text.Bytes(), []byte("loopx_state_backup_v"))):
+		if s.rival = ""; s.manifestAt != "" && s.manifestAt != name && depth(s.manifestAt) == depth(name) {
+			s.rival = s.manifestAt
+		}
+		s.manifestAt, s.manifest = name, text.Bytes()
+	case preferences:
+		m.scope = scopeOf(text.Bytes())
+	case small:
+		m.text, s.small = text.Bytes(), s.small+m.size
+	}
+	return nil
 }
+
+func depth(name string) int { return strings.Count(name, "/") }
 
 // keptUpTo is the size up to which a member stays in memory, or -1.
 func keptUpTo(name string) int64 {
-	switch selector, _ := path.Match("provider-*.json", path.Base(name)); {
-	case name == manifestName:
-		return maxManifest
-	case registryRank(name) >= 0:
+	matches := func(pattern string) bool { return endsWith(name, pattern) }
+	switch {
+	case slices.ContainsFunc(registryPatterns, matches):
 		return maxRegistry
-	case selector:
+	case matches("provider-*.json"), matches("loopx-migrate/*/manifest.json"), matches("automations/*/" + automationFile):
 		return system.MaxMarker
 	}
 	return -1
+}
+
+// endsWith matches the last elements of a name, since a top folder is known only at the end of the scan.
+func endsWith(name, pattern string) bool {
+	start := len(name)
+	for range depth(pattern) + 1 {
+		start = strings.LastIndexByte(name[:max(start, 0)], '/')
+	}
+	matches, _ := path.Match(pattern, name[start+1:])
+	return matches
+}
+
+// isLitter reports whether a name is one that macOS or Windows adds to the folders that it shows or packs.
+func isLitter(name string) bool {
+	base := path.Base(name)
+	return strings.HasPrefix(base, "._") || slices.Contains([]string{".DS_Store", "Thumbs.db", "desktop.ini"}, base)
+}
+
+func (m *member) refusal(name string) error { return invalid("its member %q %s", clip(name), m.defect) }
+
+// Damaged describes the members that are missing or differ from the manifest, whether or not a Goal needs them.
+func (f *File) Damaged() (found []string) {
+	for _, name := range f.names {
+		if defect := f.members[name].defect; defect == missing || defect == altered {
+			found = append(found, quote(name)+" "+defect)
+		}
+	}
+	return found
 }

@@ -7,6 +7,7 @@
 package parts
 
 import (
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,6 +49,8 @@ type File struct {
 	Commands bool
 	// Named marks a part that stays and may be missed, so the preview of a backup names it.
 	Named bool
+	// Shared marks a Named part that has the files of all Goals. Only those that name a Goal are its own.
+	Shared bool
 }
 
 // The parts that need treatment of their own.
@@ -75,14 +78,22 @@ var (
 	// Ledgers are written by LoopX's domain packs.
 	Ledgers = File{Name: "domain ledgers", Base: Project, pattern: ".loopx/domain-state/{id}", Reach: Travels}
 	// Requests are those between the agents of all Goals.
-	Requests = File{Name: "requests between agents", pattern: ".local/manager-context", Named: true}
+	Requests = File{Name: "requests between agents", pattern: ".local/manager-context", Named: true, Shared: true}
 	// Automations belong to a Goal if their prompt names it.
-	Automations = File{Name: "automations", Base: Home, pattern: ".codex/automations", Commands: true, Named: true}
+	Automations = File{Name: "automations", Base: Home, pattern: ".codex/automations", Commands: true, Named: true, Shared: true}
 )
+
+// formerNotes are where earlier releases of LoopX put the folder of the state file.
+var formerNotes = []File{
+	{Name: "notes", Base: Project, pattern: ".codex/goals/{id}", Reach: Travels, Commands: true},
+	{Name: "notes", Base: Project, pattern: ".claude/goals/{id}", Reach: Travels, Commands: true},
+	{Name: "notes", Base: Project, pattern: ".local/goals/{id}", Reach: Travels, Commands: true},
+}
 
 // files lists a part before any folder that contains it.
 var files = []File{
-	Runs, Declarations, Leases, GoalFolder, Cadence, Scheduler, Preferences, Retained, Notes, Ledgers, Requests, Automations,
+	Runs, Declarations, Leases, GoalFolder, Cadence, Scheduler, Preferences, Retained,
+	Notes, formerNotes[0], formerNotes[1], formerNotes[2], Ledgers, Requests, Automations,
 
 	// A backup has the history as a portable archive, and the Goal's entry; a restore rebuilds these.
 	{Name: "stores and selectors", pattern: "authority"},
@@ -93,8 +104,8 @@ var files = []File{
 	{Name: "private settings", Base: Project, pattern: ".loopx/config", Commands: true, Named: true},
 	{Name: "inbox", Base: Project, pattern: ".loopx/inbox", Commands: true, Named: true},
 	{Name: "chat bindings", Base: Project, pattern: ".loopx/goal-channel*.json", Commands: true, Named: true},
-	{Name: "lifecycle journals", Base: Project, pattern: ".loopx/.loopx/lifecycle", Named: true},
-	{Name: "chat state", pattern: "chat", Commands: true, Named: true},
+	{Name: "lifecycle journals", Base: Project, pattern: ".loopx/.loopx/lifecycle", Named: true, Shared: true},
+	{Name: "chat state", pattern: "chat", Commands: true, Named: true, Shared: true},
 	{Name: "machine defaults", pattern: "machine/configuration.json", Named: true},
 
 	{Name: "what this host's agents can do", pattern: "agent-runtime-capabilities"},
@@ -108,6 +119,9 @@ var files = []File{
 // Files returns the table.
 func Files() []File { return slices.Clone(files) }
 
+// Copied returns the folders that travel as they are. None of them contains another.
+func Copied() []File { return append([]File{GoalFolder, Scheduler, Notes, Ledgers}, formerNotes...) }
+
 // Classify finds the part of Goal id that a path belongs to. The path has slashes and is relative to base.
 func Classify(id string, base Base, path string) (part File, known bool) {
 	for _, f := range files {
@@ -120,6 +134,14 @@ func Classify(id string, base Base, path string) (part File, known bool) {
 
 // Path returns the path of the part below its base, with slashes. A few that stay have a * in it.
 func (f File) Path(id string) string { return expand(f.pattern, id) }
+
+// In returns the path on this host of a part in the runtime root or the project.
+func (f File) In(root, project, id string) string {
+	if f.Base == Project {
+		root = project
+	}
+	return filepath.Join(root, filepath.FromSlash(f.Path(id)))
+}
 
 // Contains reports whether a path below the part's base is the part of Goal id, or lies in it.
 func (f File) Contains(id, path string) bool {

@@ -50,7 +50,7 @@ func init() {
 			"Finish or abort that migration."),
 		failure("archive_exists", 5,
 			"A file exists at the archive's path.",
-			"Choose another path."),
+			"Choose another path.").final(),
 		failure("source_cannot_append store_cannot_reserve store_cannot_stand store_has_no_seals store_cannot_be_fenced store_cannot_be_led", 3,
 			"This kind of store lacks the requested feature.",
 			"Check which store the command names."),

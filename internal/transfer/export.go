@@ -1,9 +1,10 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -12,11 +13,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -31,11 +32,10 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		return cutover.Result{}, err
 	}
 	done := cutover.Result{Command: r.Command, Status: "done", OperationID: r.OperationID}
-	if r.Execute && pathname.Exists(r.Backup) {
-		if file, err := backup.Open(ctx, r.Backup); err == nil && file.OperationID == r.OperationID {
-			done.Status, done.Facts = "replayed", map[string]string{"backup_sha256": file.SHA256.String()}
-			return done, faultio.RemoveAll(workFolder(r.Backup, idOf("backup", f.Principal, r.OperationID)))
-		}
+	if file := writtenBefore(ctx, f, r); file != nil {
+		removeAbandonedWork(f, filepath.Dir(file.Path))
+		done.Status, done.Facts = "replayed", map[string]string{"backup_sha256": file.SHA256.String(), "file": filepath.Base(file.Path)}
+		return done, nil
 	}
 	if Pending(f) {
 		return exportAgain(ctx, f, r)
@@ -50,22 +50,65 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	if err := errors.Join(cutover.Held(plan), cutover.SamePlan(plan, r)); err != nil {
 		return cutover.Result{}, err
 	}
-	if done.Facts, err = writeAndPublish(ctx, f, r, source); err != nil {
+	written, err := writeAndPublish(ctx, f, r, source)
+	if err != nil {
 		return cutover.Result{}, err
 	}
+	done.Facts, done.Notes = written.Facts, written.Notes
 	return done, nil
 }
 
-func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, source record.Record) (map[string]string, error) {
-	source.ID, source.OperationID = idOf("backup", f.Principal, r.OperationID), r.OperationID
-	err := writeBackup(ctx, f, &source)
+// writtenBefore finds the file of an execution that is being repeated.
+func writtenBefore(ctx context.Context, f *cutover.Flow, r cutover.Request) *backup.File {
+	if !r.Execute || backup.IsPipe(r.Backup) {
+		return nil
+	}
+	candidates := []string{r.Backup}
+	if isFolder(r.Backup) {
+		candidates = nil
+		names, _ := fs.Glob(os.DirFS(r.Backup), "*"+datedSuffix(f, r)) // the pattern is well formed
+		for _, name := range names {
+			candidates = append(candidates, filepath.Join(r.Backup, name))
+		}
+	}
+	for _, path := range candidates {
+		if file, err := backup.Open(ctx, path); err == nil && file.OperationID == r.OperationID {
+			return file
+		}
+	}
+	return nil
+}
+
+// writeAndPublish writes a backup that no record has to precede.
+func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, source record.Record) (cutover.Result, error) {
+	source.ID, source.OperationID = exportID(f, r), r.OperationID
+	work := workFolder(source.File, source.ID)
+	removeAbandonedWork(f, filepath.Dir(work))
+	err := makeWorkFolder(work)
 	if err == nil {
-		err = publishBackup(&source)
+		release := holdWorkFolder(work)
+		if err = writeBackup(ctx, f, &source); err == nil {
+			err = publishBackup(ctx, &source)
+		}
+		release()
 	}
+	left := faultio.RemoveAll(work)
 	if err != nil {
-		return nil, errors.Join(err, faultio.RemoveAll(workFolder(source.File, source.ID)))
+		return cutover.Result{}, ofDestination(source.File, err)
 	}
-	return facts(&source), nil
+	result := published(&source)
+	if left != nil {
+		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; the next export removes it"))
+	}
+	return result, nil
+}
+
+func published(r *record.Record) cutover.Result {
+	result := cutover.Result{Facts: facts(r)}
+	if !backup.IsPipe(r.File) {
+		result.Facts["file"] = filepath.Base(r.File)
+	}
+	return result
 }
 
 // exportAgain replaces the lost file of a hand-over. It is recorded, so that an abort removes it too.
@@ -79,11 +122,11 @@ func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutov
 		Do: func(ctx context.Context, _ cutover.Operation) (result cutover.Result, err error) {
 			away, err := record.Open(f.Folder)
 			if err == nil && away != nil { // else it was taken back meanwhile, and this is a plain backup
-				away.Again = append(away.Again, record.Export{ID: idOf("backup", f.Principal, r.OperationID), OperationID: r.OperationID, File: r.Backup})
+				away.Again = append(away.Again, record.Export{ID: exportID(f, r), OperationID: r.OperationID, File: source.File})
 				err = away.Save(f.Folder, record.HandedOver)
 			}
 			if err == nil {
-				result.Facts, err = writeAndPublish(ctx, f, r, source)
+				result, err = writeAndPublish(ctx, f, r, source)
 			}
 			return result, err
 		},
@@ -100,17 +143,25 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	if source, err = backupSource(ctx, f, r); err != nil {
 		return source, p, err
 	}
-	source.File, source.Command = r.Backup, r.Command
-	if err := checkDestination(f, r.Backup); err != nil {
+	source.Command = r.Command
+	if source.File, err = chooseFile(f, r, r.HandOver || source.State != ""); err != nil {
 		return source, p, err
 	}
 	p = newPlan(f, r)
 	p.Target = cutover.PlanSide{Kind: kindBackup, Elsewhere: true, Place: cutover.Target{Path: r.Backup}.Place()}
 	p.Source = cutover.PlanSide{Kind: source.Store.Kind, Tenant: source.Store.Tenant}
-	p.Notes = []cutover.Note{note("File", r.Backup)}
-	p.Effects = []string{"write the history, state file, run history and registry entry to the file, and read it back"}
+	if p.Notes, err = noteFiles(ctx, f, r, &source); err != nil {
+		return source, p, err
+	}
+	commits, to := "history", "to the file, and read it back"
 	if source.Store.Kind == authority.KindLegacy {
-		p.Effects = []string{"write the state file, leases, run history and registry entry to the file, and read it back"}
+		commits = "leases"
+	}
+	if backup.IsPipe(r.Backup) {
+		to = "to a temporary file, read it back, and send it through the pipe"
+	}
+	p.Effects = []string{"write the " + commits + ", state file, registry entry, run history, notes and remembered instructions " + to}
+	if source.Store.Kind == authority.KindLegacy {
 		return source, p, nil
 	}
 	g := f.Goal()
@@ -129,6 +180,34 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	source.Store.Identity, p.Source.Identity = lineage.Identity, lineage.Identity
 	p.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: lineage.Transactions, Bytes: lineage.Bytes, HeadBytes: int64(len(newest))}
 	return source, p, nil
+}
+
+// noteFiles tells a preview where the backup goes, and what of the Goal it leaves out.
+func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *record.Record) ([]cutover.Note, error) {
+	files, err := describeFiles(ctx, f, source)
+	if err != nil {
+		return nil, err
+	}
+	inventory, err := backup.TakeInventory(files)
+	if err != nil {
+		return nil, err
+	}
+	notes := []cutover.Note{note("File", source.File)}
+	switch {
+	case r.Backup == backup.Stdio:
+		notes = []cutover.Note{note("File", "standard output")}
+	case inventory.Covers(source.File):
+		return nil, hold.Refuse(hold.KindUsage, "flag_value", "the backup cannot be written into one of the Goal's own folders")
+	case source.File != r.Backup:
+		notes = []cutover.Note{note("Folder", r.Backup), note("File", "is named after the Goal and the time")}
+	}
+	if files.Retained != nil {
+		notes = append(notes, note("Receipts", "includes "+screen.Count(int(files.Retained.Cursor), "commit")+" from before the rollback"))
+	}
+	for _, sentence := range inventory.Omitted() {
+		notes = append(notes, note("Left out", sentence))
+	}
+	return notes, nil
 }
 
 // backupSource finds the authority and the project's registry entry. A Goal that was handed over
@@ -170,89 +249,27 @@ func backupSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (sour
 	return source, err
 }
 
-func checkDestination(f *cutover.Flow, path string) error {
-	if info, err := os.Stat(filepath.Dir(path)); err != nil || !info.IsDir() {
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: "folder_missing", Sentence: "the folder of the backup does not exist", Err: err}
+// describeFiles is what a backup needs to know of the Goal's files. An archive of a rollback that is
+// not as it was written is left out, so that it does not prevent a backup of the rest.
+func describeFiles(ctx context.Context, f *cutover.Flow, r *record.Record) (backup.Source, error) {
+	s := backup.Source{Place: f.Place, Project: r.Project, StateFile: r.StateFile, Entry: []byte(r.Entry),
+		OperationID: r.OperationID, HandOver: r.State != "", At: f.Now(), CodexHome: os.Getenv("CODEX_HOME")}
+	if home, err := os.UserHomeDir(); err == nil {
+		s.Home, s.CodexHome = pathname.Resolve(home, ""), cmp.Or(s.CodexHome, filepath.Join(home, ".codex"))
 	}
-	if pathname.Within(pathname.Resolve(path, ""), pathname.Resolve(backup.GoalFiles(f.Place), "")) {
-		return hold.Refuse(hold.KindUsage, "flag_value", "the backup cannot be written into the Goal's own folder")
+	if r.Store.Kind != authority.KindLegacy {
+		return s, nil
 	}
-	if there, err := side.Exists(path); err != nil || !there {
-		return err
+	snap, err := f.Folder.Load()
+	archive := snap.Manifest.BroughtBack()
+	if err != nil || archive == nil {
+		return s, err
 	}
-	return hold.Refuse(hold.KindConflict, "archive_exists", "%s exists already, and is never overwritten", filepath.Base(path))
-}
-
-// workFolder holds a backup until it has its name. It is beside the file, so that one rename publishes it.
-func workFolder(file, id string) string {
-	return filepath.Join(filepath.Dir(file), ".loopx-migrate-"+id)
-}
-
-func unpublished(r *record.Record) string { return filepath.Join(workFolder(r.File, r.ID), "partial") }
-
-// writeBackup writes the file in its work folder and reads it back as restore would. It fills in
-// the record's digest and head.
-func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record) (err error) {
-	g, work := f.Goal(), workFolder(r.File, r.ID)
-	if err := faultio.RemoveAll(work); err != nil {
-		return err
-	}
-	stage, err := backup.NewStage(filepath.Join(work, "check"), r.GoalID)
-	if err == nil {
-		err = atomicfile.MkdirAll(stage.Dir, 0o700)
-	}
-	if err != nil {
-		return err
-	}
-	source := backup.Source{Place: f.Place, Project: r.Project, StateFile: r.StateFile, Entry: []byte(r.Entry),
-		OperationID: r.OperationID, HandOver: r.State != "", At: f.Now()}
-	write := func() error {
-		return atomicfile.ReplaceFrom(unpublished(r), 0o600, func(out io.Writer) error { return backup.Write(ctx, out, source) })
-	}
-	if r.Store.Kind == authority.KindLegacy {
-		err = locked(ctx, f, r.StateFile, CommandExport, write)
+	path := filepath.Join(f.Place.Root(), filepath.FromSlash(archive.Where))
+	if seal, err := export.ProveArchive(ctx, path); err == nil && seal.SHA256 == archive.SHA256 {
+		s.Retained = archive
 	} else {
-		// The history comes first, so that the files have the validation command of each of its Todos.
-		source.Archive = filepath.Join(work, "history")
-		var seal export.Seal
-		seal, err = side.Patiently(ctx, g.Live(r.Store, side.AccessUntouched), func(ref side.Ref) (export.Seal, error) {
-			return side.Ask(ctx, f.Stores, ref, func(store side.History, ctx context.Context) (export.Seal, error) {
-				return export.WriteArchive(ctx, source.Archive, store)
-			})
-		})
-		if err == nil {
-			end := seal.Lineage.End
-			r.Store.Cursor, r.Store.Revision, r.Store.LogicalDigest = end.Cursor, end.Revision, seal.Lineage.Logical
-			err = errors.Join(write(), faultio.Remove(source.Archive))
-		}
+		s.Omitted = []string{path + " is missing or damaged, so the receipts from before the Goal's rollback are left out"}
 	}
-	if err != nil {
-		return err
-	}
-	r.SHA256, err = readBack(ctx, unpublished(r), stage)
-	return errors.Join(err, faultio.RemoveAll(stage.Dir))
-}
-
-func readBack(ctx context.Context, path string, stage backup.Stage) (authority.Digest, error) {
-	file, err := backup.Open(ctx, path)
-	if err != nil {
-		return authority.Digest{}, err
-	}
-	goal, err := file.Goal(stage.Place.GoalID())
-	if err == nil {
-		_, err = file.Extract(ctx, goal, stage)
-	}
-	return file.SHA256, err
-}
-
-// publishBackup gives the file its name, unless an earlier run did.
-func publishBackup(r *record.Record) error {
-	if there, err := side.Exists(unpublished(r)); err != nil {
-		return err
-	} else if there {
-		if err := atomicfile.Move(unpublished(r), r.File); err != nil {
-			return err
-		}
-	}
-	return faultio.RemoveAll(workFolder(r.File, r.ID))
+	return s, ctx.Err()
 }

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -100,18 +102,31 @@ func TestAFileThatDoesNotExtendTheFencedStore(t *testing.T) {
 	m.held(fork.export(true), "other_commits:5")
 }
 
+// whileFrozen runs do once, when the Goal next asks for the time behind a frozen selector.
+func (m *machine) whileFrozen(goal *migrate.Goal, do func()) {
+	var once sync.Once
+	goal.Flow.Clock = func() time.Time {
+		if fence.ReadSelector(m.place).Frozen != nil {
+			once.Do(do)
+		}
+		return time.Now()
+	}
+}
+
 func TestAFailedHandOverIsUndone(t *testing.T) {
 	t.Parallel()
-	m, dir := withShop(t), t.TempDir()
-	goal := m.goal()
-	plan, err := goal.Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: filepath.Join(dir, "goal.tar.gz"), HandOver: true})
-	must(t, err)
-	must(t, os.Truncate(m.stateFile(), 17<<20)) // no restore would take it
-	_, err = goal.Execute(t.Context(), plan)
-	refused(t, err, "backup_invalid")
-	must(t, m.commit("still-here"))
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("%v is left: %v", left, err)
+	m := withShop(t)
+	for want, spoil := range map[string]func(file string){
+		"backup_unwritable": func(file string) { must(t, os.RemoveAll(filepath.Dir(file))) }, // the drive is pulled
+		"archive_exists":    func(file string) { write(t, file, "mine") },                    // only the last rename fails
+	} {
+		goal, file := m.goal(), filepath.Join(t.TempDir(), "goal.tar.gz")
+		m.whileFrozen(goal, func() { spoil(file) })
+		refused(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), want)
+		must(t, m.commit("after-"+want))
+		if left, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(left) > 0 || !m.status().Position.Live() || want == "archive_exists" && read(t, file) != "mine" {
+			t.Errorf("%s: %v is left, and %s", want, left, m.status().Position.Means())
+		}
 	}
 }
 

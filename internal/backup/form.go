@@ -1,0 +1,186 @@
+package backup
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"regexp"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+const (
+	bufferSize = 64 << 10
+	// A file may expand to slack plus ratio times its size. Deflate cannot exceed 1,032.
+	slack, ratio = 256 << 20, 400
+	// maxLayers allows for a web server that compresses a tar.gz again.
+	maxLayers = 2
+)
+
+// peek returns as much of the beginning of a stream as shows its form.
+func peek(in *bufio.Reader) []byte {
+	head, _ := in.Peek(512) // the next read has the error
+	return head
+}
+
+func isGzip(head []byte) bool { return bytes.HasPrefix(head, []byte{0x1f, 0x8b}) }
+
+func isTar(head []byte) bool { return bytes.HasPrefix(head[min(len(head), 257):], []byte("ustar")) }
+
+// otherForms are what a backup becomes on its way, or is mistaken for. The patterns see each byte as one character.
+var otherForms = []struct {
+	begins *regexp.Regexp
+	is     string
+}{
+	{regexp.MustCompile(`^PK\x03\x04`), "a zip archive; unzip it, and give the folder or the tar.gz that comes out"},
+	{regexp.MustCompile(`^7z\xbc\xaf`), "a 7z archive; unpack it, and give the folder or the tar.gz that comes out"},
+	{regexp.MustCompile(`^\xfd7zXZ`), "compressed with xz; decompress it with xz -dk FILE"},
+	{regexp.MustCompile(`^BZh[1-9]`), "compressed with bzip2; decompress it with bzip2 -dk FILE"},
+	{regexp.MustCompile(`^\x28\xb5\x2f\xfd`), "compressed with zstd; decompress it with zstd -d FILE"},
+	{regexp.MustCompile(`^(-----BEGIN PGP MESSAGE|[\x8c\xc3].[\x04-\x06]|[\x84\xc1].[\x03\x06]|[\x85\xc1]..[\x03\x06])`), "encrypted with OpenPGP; decrypt it with gpg -d FILE"},
+	{regexp.MustCompile(`^(age-encryption\.org/|-----BEGIN AGE )`), "encrypted with age; decrypt it with age -d FILE"},
+	{regexp.MustCompile(`^Salted__`), "encrypted with OpenSSL; decrypt it with openssl enc -d"},
+	{regexp.MustCompile(`^H4sI`), "encoded in base64; decode it with base64 -d"},
+	{regexp.MustCompile(`^version https://git-lfs`), "a Git LFS pointer; fetch the backup with git lfs pull"},
+	{regexp.MustCompile(`(?i)^\s*<(!doctype )?html`), "a web page; download the backup itself"},
+	{regexp.MustCompile(`(?s)^\{.*"(archive_path|backup_id|` + manifestSchema + `)"`), "only the manifest of a backup; give the tar.gz, or the folder that it was unpacked into"},
+	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database; write it to an archive with export --from sqlite:FILE --to archive:ARCHIVE"},
+}
+
+// unknownForm refuses a file that begins with head, and names its form if it can.
+func unknownForm(head []byte) *hold.Refusal {
+	text := make([]rune, len(head))
+	for i, b := range head {
+		text[i] = rune(b)
+	}
+	for _, form := range otherForms {
+		if form.begins.MatchString(string(text)) {
+			return wrongForm("the file is %s", form.is)
+		}
+	}
+	if len(head) == 0 {
+		return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is empty, so it is neither a LoopX backup nor a portable archive")
+	}
+	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is neither a LoopX backup (tar.gz) nor a portable archive")
+}
+
+func wrongForm(format string, args ...any) *hold.Refusal {
+	return hold.Refuse(hold.KindRefused, "backup_form", format, args...)
+}
+
+// visitor is shown a member. It need not read the content.
+type visitor func(h *tar.Header, content io.Reader) error
+
+// eachInTar streams the members of a tar, compressed or not. It refuses a file that expands beyond its limit.
+func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit visitor) error {
+	limit := slack + ratio*f.size
+	for layer := 0; layer < maxLayers && isGzip(peek(in)); layer++ {
+		in = bufio.NewReaderSize(&gunzip{in: in, left: limit}, bufferSize)
+	}
+	if head, err := in.Peek(512); !isTar(head) {
+		if err != nil && !errors.Is(err, io.EOF) {
+			return broken(ctx, err)
+		} else if bytes.HasPrefix(head, []byte("{")) {
+			return wrongForm("the file is compressed JSON; if it is a portable archive, decompress it with gzip -dk FILE")
+		}
+		return unknownForm(head)
+	}
+	for members := tar.NewReader(in); ; {
+		h, err := members.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			_, err = io.Copy(io.Discard, in) // gzip's checksum comes last
+			return broken(ctx, err)
+		case err != nil && !errors.Is(err, tar.ErrInsecurePath): // the scan notes those
+			return broken(ctx, err)
+		case h.Size > limit && !isSparse(h):
+			return broken(ctx, errExpands)
+		}
+		if err := visit(h, content{ctx, members}); err != nil {
+			return err
+		}
+	}
+}
+
+var errExpands = errors.New("it expands to more than 400 times its size")
+
+// gunzip reads gzip streams that follow each other. Like gzip -d, it ignores what comes after the
+// last one: bsdtar pads its output with zeros.
+type gunzip struct {
+	in     *bufio.Reader
+	stream *gzip.Reader
+	open   bool
+	left   int64
+	err    error
+}
+
+// Read keeps its first error, since a bufio.Reader reports each one only once.
+func (g *gunzip) Read(p []byte) (n int, _ error) {
+	for n == 0 && len(p) > 0 && g.err == nil {
+		if !g.open {
+			g.err = g.nextStream()
+			continue
+		}
+		if n, g.err = g.stream.Read(p); errors.Is(g.err, io.EOF) {
+			g.open, g.err = false, nil
+		}
+		if g.left -= int64(n); g.left < 0 {
+			g.err = errExpands
+		}
+	}
+	return n, g.err
+}
+
+func (g *gunzip) nextStream() error {
+	if head, err := g.in.Peek(2); !isGzip(head) {
+		if err == nil {
+			_, err = io.Copy(io.Discard, g.in) // an outer layer has its checksum there
+		}
+		if err == nil {
+			err = io.EOF
+		}
+		return err
+	}
+	if g.stream == nil {
+		g.stream = new(gzip.Reader)
+	}
+	err := g.stream.Reset(g.in)
+	g.stream.Multistream(false)
+	g.open = err == nil
+	return err
+}
+
+// content tells the errors of reading a member from those of writing it somewhere.
+type content struct {
+	ctx context.Context
+	io.Reader
+}
+
+// Read reports a short or corrupt stream as a damaged backup.
+func (c content) Read(p []byte) (int, error) {
+	n, err := cancellable(c).Read(p)
+	if errors.Is(err, io.EOF) {
+		return n, io.EOF
+	}
+	return n, broken(c.ctx, err)
+}
+
+func broken(ctx context.Context, err error) error {
+	_, fromDisk := errors.AsType[*fs.PathError](err)
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case fromDisk:
+		return unreadable(err)
+	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
+		return invalid("it is cut short")
+	}
+	return invalid("%s", hold.FirstLine(err))
+}

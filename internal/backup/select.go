@@ -1,0 +1,314 @@
+package backup
+
+import (
+	"archive/tar"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// selection is the members that a Goal needs, and where they go.
+type selection struct {
+	f       *File
+	goal    Goal
+	stage   Stage
+	files   []staged
+	omitted omissions
+	Contents
+}
+
+// staged is a member and its place in the stage.
+type staged struct {
+	name string
+	// The file goes to rest below dir. Only rest, which has slashes, can come from the backup.
+	dir, rest string
+	// exact marks a file that LoopX would not find under another name.
+	exact bool
+}
+
+// selectMembers refuses the defects of the members that a Goal needs, and of no other.
+func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
+	s := &selection{f: f, goal: g, stage: stage, omitted: slices.Clone(omissions(f.manifest.own.Omitted))}
+	for _, choose := range []func() error{s.history, s.retained, s.stateFile, s.folders, s.preferences, s.nameWhatStays} {
+		if err := choose(); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (s *selection) add(name, to string) {
+	s.files = append(s.files, staged{name, filepath.Dir(to), filepath.Base(to), true})
+}
+
+// source is where a part was on the old machine.
+func (s *selection) source(part parts.File) string {
+	base := s.goal.Root
+	if part.Base == parts.Project {
+		base = s.project()
+	}
+	return path.Join(slashed(base), part.Path(s.goal.ID))
+}
+
+// project is the project's folder as LoopX's manifest spells it, which is with links resolved.
+func (s *selection) project() string {
+	state, relative := s.f.target("registry_active_state:"+s.goal.ID).Source, slashed(s.goal.Entry.Text("state_file"))
+	if project, is := strings.CutSuffix(slashed(state), "/"+relative); is && s.f.manifest.OwnText == nil {
+		return project
+	}
+	return s.goal.Project
+}
+
+// copiesOf lists the members that would hold a file of the staged runtime root.
+func (s *selection) copiesOf(staged string) []string {
+	return s.f.copiesOf(path.Join(slashed(s.goal.Root), s.stage.Place.Rel(staged)))
+}
+
+// history chooses by LoopX's rules where the Goal's commits are.
+func (s *selection) history() error {
+	place, capture := s.stage.Place, captures+"/"+authority.GoalHash(s.goal.ID)
+	archive, errArchive := s.f.required(capture + "/authority.jsonl")
+	captured, errFence := s.f.required(capture + "/writer-fence.json")
+	if err := errors.Join(errArchive, errFence); err != nil {
+		return err
+	}
+	if archive != "" && captured != "" { // without a fence the Markdown files count, whatever store there is
+		s.Archive = filepath.Join(s.stage.Dir, "authority.jsonl")
+		s.add(archive, s.Archive)
+		s.add(captured, place.WriterFence())
+		return nil
+	}
+	selected, frozen, err := s.selector()
+	if err != nil {
+		return err
+	}
+	fenced, err := s.f.required(s.copiesOf(place.WriterFence())...)
+	switch {
+	case err != nil:
+		return err
+	case fenced == "", frozen.From == authority.KindLegacy:
+		s.Kind = authority.KindLegacy
+		return nil
+	case selected == authority.KindPostgreSQL:
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "Goal %s was in PostgreSQL, which LoopX does not back up; "+
+			"restore a file from export --to backup:FILE, or continue in the server with adopt", s.goal.ID)
+	}
+	s.add(fenced, place.WriterFence())
+	return s.rawStore(selected, frozen.MigrationID)
+}
+
+// text returns a small file of the runtime root, or nil.
+func (s *selection) text(staged string) ([]byte, error) {
+	name, err := s.f.required(s.copiesOf(staged)...)
+	if name == "" {
+		return nil, err
+	}
+	return s.f.members[name].text, nil
+}
+
+// selector reads the kind of store that took writes, also before a freeze. It is empty if no selector says.
+func (s *selection) selector() (kind authority.Kind, frozen fence.Frozen, err error) {
+	text, err := s.text(s.stage.Place.Selector())
+	if json.Unmarshal(text, &frozen) == nil && frozen.SchemaVersion == fence.FrozenSchema {
+		text = []byte(frozen.Original.Text)
+	}
+	var selected fence.Selection
+	_ = json.Unmarshal(text, &selected) // the store that is there decides then
+	return selected.Provider, frozen, err
+}
+
+// rawStore selects the store's own files. A migration that froze the Goal may have moved them already.
+func (s *selection) rawStore(selected authority.Kind, migration string) error {
+	place := s.stage.Place
+	if selected == "" {
+		selected = authority.KindFile
+		if migration == "" && slices.ContainsFunc(s.copiesOf(place.Database()), func(name string) bool { return s.f.members[name] != nil }) {
+			selected = authority.KindSQLite
+		}
+	}
+	store, beside := place.Database(), place.Database()+"-wal"
+	if s.Kind = authority.KindSQLite; selected == authority.KindFile {
+		s.Kind, store, beside = selected, place.Journal(), place.StoreIdentity()
+	}
+	name, err := s.f.required(s.copiesOf(store)...)
+	for _, folder := range []string{manifest.Open(place).Retired(migration), manifest.Open(place).Quarantine(migration)} {
+		if name == "" && err == nil && migration != "" {
+			name, err = s.f.required(s.copiesOf(filepath.Join(folder, filepath.Base(store)))...)
+		}
+	}
+	if name == "" {
+		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has no store of Goal %s; use an earlier backup", s.goal.ID)))
+	}
+	s.add(name, store)
+	if name, err = s.f.required(s.copiesOf(beside)...); name != "" {
+		s.add(name, beside)
+	}
+	return err
+}
+
+// retained selects the commits that a rollback could not write into the Markdown files. In LoopX's
+// backups, the manifest of the last migration names their archive.
+func (s *selection) retained() error {
+	if s.Kind != authority.KindLegacy {
+		return nil
+	}
+	archive := s.f.manifest.own.Retained
+	if archive == nil {
+		var sealed struct{ Body *manifest.Manifest }
+		text, err := s.text(filepath.Join(s.stage.Place.Migration(), manifestName))
+		if err != nil || text != nil && json.Unmarshal(text, &sealed) != nil {
+			s.omitted.add("the record of the Goal's last migration cannot be read, so any receipts that a rollback kept are left out")
+			return nil //nolint:nilerr // the Markdown files are complete without it
+		}
+		archive = sealed.Body.BroughtBack()
+	}
+	if archive == nil {
+		return nil
+	}
+	if !fs.ValidPath(archive.Where) || strings.ContainsAny(archive.Where, `\:`) || !parts.Retained.Contains(s.goal.ID, archive.Where) {
+		return invalid("it names %q as the archive of a rollback", clip(archive.Where))
+	}
+	to := filepath.Join(s.stage.Place.Root(), filepath.FromSlash(archive.Where))
+	name, _, err := s.f.regular(s.copiesOf(to)...)
+	if name == "" {
+		s.omitted.add("the backup lacks %s, so the receipts from before the Goal's rollback are left out", quote(archive.Where))
+		return err
+	}
+	s.add(name, to)
+	s.Retained = archive
+	return nil
+}
+
+func (s *selection) stateFile() error {
+	copies := s.f.copiesOf(s.goal.StateFile)
+	if t := s.f.target("registry_active_state:" + s.goal.ID); t.Member != "" {
+		copies = append([]string{t.Member}, copies...)
+	}
+	name, link, err := s.f.regular(copies...)
+	switch {
+	case err != nil:
+		return err
+	case name == "" && s.Kind == authority.KindLegacy:
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has neither a store nor the state file of Goal %s; LoopX follows no link when it makes one", s.goal.ID)
+	case link != "":
+		s.omitted.add("the state file was a link, and the backup has only the link; the Goal's prose is missing from it")
+	case name != "" && s.f.members[name].size > system.MaxState:
+		return invalid("the Goal's state file exceeds %s", system.MiB(system.MaxState))
+	case name != "":
+		s.add(name, s.stage.StateFile())
+	}
+	if s.Kind != authority.KindLegacy {
+		return nil
+	}
+	// An event log overrides the Markdown, and cutover has a hold for it.
+	log, err := s.f.required(s.f.copiesOf(path.Join(path.Dir(slashed(s.goal.StateFile)), eventLog))...)
+	if log != "" {
+		s.add(log, filepath.Join(filepath.Dir(s.stage.StateFile()), eventLog))
+	}
+	return err
+}
+
+// folders selects the parts that travel as they are.
+func (s *selection) folders() error {
+	seen := map[string]bool{} // the notes of a project in the home folder are goals/ID
+	for _, part := range parts.Copied() {
+		if source := s.source(part); !seen[source] {
+			seen[source] = true
+			if err := s.folder(part, source, s.stage.Path(part)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// folder selects the files that were in a folder of the old machine.
+func (s *selection) folder(part parts.File, source, to string) error {
+	tree, err := s.f.tree(source)
+	if err != nil {
+		return err
+	}
+	if _, link, _ := s.f.regular(s.f.copiesOf(source)...); link != "" && len(tree) == 0 {
+		tree["."] = link
+	}
+	stateFiles := []string{slashed(s.goal.StateFile), slashed(s.f.target("registry_active_state:" + s.goal.ID).Source)}
+	for _, rest := range slices.Sorted(maps.Keys(tree)) {
+		name := tree[rest]
+		m, inRoot := s.f.members[name], path.Join(part.Path(s.goal.ID), rest)
+		inner, _ := parts.Classify(s.goal.ID, part.Base, inRoot)
+		switch {
+		case slices.Contains(stateFiles, source+"/"+rest), m.transient && (m.defect == "" || m.defect == unlisted), m.kind == tar.TypeDir && m.defect == "":
+		case m.defect != "":
+			return m.refusal(name)
+		case m.isLink() && s.Kind == authority.KindLegacy && (inner == parts.Leases || inner == parts.GoalFolder && rest == "."):
+			return linkRefusal(name)
+		case m.isLink():
+			s.Links++
+			s.omitted.add("%s (%s) was a link or a pipe, and the backup has nothing of what it led to", quote(path.Join(source, rest)), inner.Name)
+		case s.f.members[path.Dir(name)].isFile():
+			return invalid("its member %q lies below a file", clip(name))
+		default:
+			s.files = append(s.files, staged{name, to, rest, inner != part || part == parts.Scheduler || part == parts.Preferences})
+		}
+	}
+	return nil
+}
+
+// preferences selects the remembered instructions that were in force for the Goal.
+func (s *selection) preferences() error {
+	source := s.source(parts.Preferences)
+	tree, err := s.f.tree(source)
+	if err != nil {
+		return err
+	}
+	if _, link, _ := s.f.regular(s.f.copiesOf(source)...); link != "" {
+		s.omitted.add("%s (%s) was a link, and the backup has nothing of what it led to", quote(source), parts.Preferences.Name)
+	}
+	for _, rest := range slices.Sorted(maps.Keys(tree)) {
+		folder, file, _ := strings.Cut(rest, "/")
+		m := s.f.members[tree[rest]]
+		switch {
+		case file != preferenceJournal:
+		case m.scope != nil && s.inForce(*m.scope) && isHash(folder):
+			if err := s.folder(parts.Preferences, source+"/"+folder, filepath.Join(s.stage.Path(parts.Preferences), folder)); err != nil {
+				return err
+			}
+		case m.scope == nil, m.defect != "":
+			if s.f.manifest.OwnText != nil && m.defect != "" { // an export has only this Goal's
+				return m.refusal(tree[rest])
+			}
+			s.omitted.add("the remembered instructions in %s cannot be read, and may be this Goal's", quote(source+"/"+folder))
+		case m.scope.GoalID == s.goal.ID:
+			s.omitted.add("%s", outdatedPreferences(*m.scope))
+		}
+	}
+	return nil
+}
+
+// inForce reports whether LoopX on the old machine used the instructions of a scope. An export has no others.
+func (s *selection) inForce(scope Scope) bool {
+	stateFiles := []string{slashed(s.goal.StateFile), slashed(s.f.target("registry_active_state:" + s.goal.ID).Source)}
+	return scope.GoalID == s.goal.ID && (s.f.manifest.OwnText != nil ||
+		scope.GoalInstanceID == s.goal.Entry.Text("goal_instance_id") && slices.Contains(stateFiles, slashed(scope.StateRef)))
+}
+
+func outdatedPreferences(scope Scope) string {
+	return "the instructions that " + quote(scope.AgentID) + " remembered for an earlier Goal of this id, at " + quote(scope.StateRef) + ", are left out; LoopX no longer used them"
+}
+
+func isHash(name string) bool {
+	return len(name) == 64 && strings.Trim(name, "0123456789abcdef") == ""
+}

@@ -1,0 +1,63 @@
+package backup
+
+import (
+	"io"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// Stage is a private folder that holds the files of one Goal.
+type Stage struct {
+	Dir string
+	// Place is a runtime root in it, with the writer fence, the Goal's parts and any raw store.
+	Place authority.Place
+}
+
+// NewStage names the places in a folder, which must be absolute.
+func NewStage(dir, id string) (Stage, error) {
+	place, err := authority.NewPlace(filepath.Join(dir, "root"), id)
+	return Stage{dir, place}, err
+}
+
+// Base is the folder that stands for the runtime root or the project.
+func (s Stage) Base(base parts.Base) string {
+	if base == parts.Root {
+		return s.Place.Root()
+	}
+	return filepath.Join(s.Dir, "project-files")
+}
+
+// Path is where a part is staged.
+func (s Stage) Path(part parts.File) string {
+	return part.In(s.Base(parts.Root), s.Base(parts.Project), s.Place.GoalID())
+}
+
+// StateFile is the staged state file. It is not also among the notes.
+func (s Stage) StateFile() string { return filepath.Join(s.Dir, "project", "ACTIVE_GOAL_STATE.md") }
+
+// Files is the staged goals/ID.
+func (s Stage) Files() string { return GoalFiles(s.Place) }
+
+// GoalFiles is the folder of a Goal's run history, validation declarations and logs.
+func GoalFiles(place authority.Place) string {
+	return parts.GoalFolder.In(place.Root(), "", place.GoalID())
+}
+
+// Transient reports whether the file at a path is one of LoopX's locks or temporary files.
+func Transient(path string) bool {
+	return parts.Transient(filepath.Base(path), func() []byte { return beginningOf(path, parts.MaxLock) })
+}
+
+// beginningOf returns the first bytes of a file, or none if it cannot be read, as a lock that is held on Windows.
+func beginningOf(path string, most int64) []byte {
+	file, err := system.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	text, _ := io.ReadAll(io.LimitReader(file, most))
+	return text
+}

@@ -1,0 +1,271 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// chooseFile returns the path that a backup will have, and refuses a destination that cannot take it.
+func chooseFile(f *cutover.Flow, r cutover.Request, handOver bool) (string, error) {
+	file := r.Backup
+	switch {
+	case backup.IsPipe(file) && handOver:
+		return "", hold.Refuse(hold.KindUsage, "flag_value", "a hand-over needs a file, since what went through a pipe cannot be read back; write the file, then send it")
+	case backup.IsPipe(file):
+		return file, nil
+	case isFolder(file):
+		const longest = 100
+		goal := unportable.ReplaceAllString(f.Place.GoalID(), "_")
+		file = filepath.Join(file, goal[:min(len(goal), longest)]+f.Now().UTC().Format("-2006-01-02T150405Z")+datedSuffix(f, r))
+	}
+	dir := filepath.Dir(file)
+	if !isFolder(dir) {
+		return "", hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", dir)
+	}
+	if there, err := side.Exists(file); err != nil {
+		return "", ofDestination(file, err)
+	} else if there {
+		return "", hold.Refuse(hold.KindConflict, "archive_exists", "%s exists already, and is never overwritten; --to backup:FOLDER picks a new name each time", filepath.Base(file))
+	}
+	if err := system.Writable(dir, os.Geteuid()); err != nil {
+		return "", unwritable(file, err)
+	}
+	return file, nil
+}
+
+// unportable matches what some drives refuse in a name, and the dot that would hide a file.
+var unportable = regexp.MustCompile(`^[.-]|[^\pL\pN._-]`)
+
+// datedSuffix ends the name that export picks in a folder. A repeated execution finds its file by it.
+func datedSuffix(f *cutover.Flow, r cutover.Request) string {
+	return idOf("", f.Principal, r.OperationID)[:len("-123456")] + ".tar.gz"
+}
+
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// ofDestination words an error of the drive that a backup goes to, and passes on any other.
+func ofDestination(file string, err error) error {
+	var path string
+	var cause error
+	if failed, is := errors.AsType[*fs.PathError](err); is {
+		path, cause = failed.Path, failed
+	} else if failed, is := errors.AsType[*os.LinkError](err); is {
+		path, cause = failed.Old, failed
+	}
+	dir := filepath.Dir(workFolder(file, ""))
+	if cause == nil || path != file && path != dir && !strings.HasPrefix(path, filepath.Join(dir, workPrefix)) {
+		return err
+	}
+	return unwritable(file, cause)
+}
+
+func unwritable(file string, err error) error {
+	cause := errors.Unwrap(err)
+	sentence := "the backup cannot be written in " + filepath.Dir(workFolder(file, "")) + ": " + hold.FirstLine(cmp.Or(cause, err))
+	switch {
+	case system.DiskFull(err):
+		return &hold.Refusal{Kind: hold.KindUnreachable, Reason: "no_space", Sentence: sentence}
+	case errors.Is(err, fs.ErrExist):
+		return &hold.Refusal{Kind: hold.KindConflict, Reason: "archive_exists", Sentence: sentence}
+	}
+	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: "backup_unwritable", Sentence: sentence}
+}
+
+const workPrefix = ".loopx-migrate-"
+
+// workFolder holds a backup until it has its name. It is beside the file, so that one rename publishes it.
+func workFolder(file, id string) string {
+	if backup.IsPipe(file) {
+		return filepath.Join(os.TempDir(), workPrefix+id)
+	}
+	return filepath.Join(filepath.Dir(file), workPrefix+id)
+}
+
+func unpublished(r *record.Record) string { return filepath.Join(workFolder(r.File, r.ID), "partial") }
+
+// exportsOf begins the id of every backup that this host makes of the Goal, other than a hand-over.
+func exportsOf(f *cutover.Flow) string {
+	return idOf("backup", system.Host(), f.Place.Root()+"\n"+f.Place.GoalID())[:len("backup-12345678")]
+}
+
+func exportID(f *cutover.Flow, r cutover.Request) string {
+	return exportsOf(f) + idOf("", f.Principal, r.OperationID)[len("-12345678"):]
+}
+
+// makeWorkFolder makes an empty one. It does not take over a folder that another user has put there.
+func makeWorkFolder(work string) error {
+	if err := faultio.RemoveAll(work); err != nil {
+		return err
+	}
+	if err := faultio.Mkdir(work, 0o700); err != nil {
+		return err
+	}
+	return faultio.SyncDir(filepath.Dir(work))
+}
+
+// removeWorkFolder succeeds on a read-only drive if there is nothing to remove.
+func removeWorkFolder(work string) error {
+	if there, err := side.Exists(work); err == nil && !there {
+		return nil
+	}
+	return faultio.RemoveAll(work)
+}
+
+// holdWorkFolder shows other exports that a work folder is in use, where the drive has locks.
+func holdWorkFolder(work string) (release func()) {
+	dir, err := system.Open(work)
+	if err != nil {
+		return func() {}
+	}
+	_, _ = system.TryLock(dir.Fd()) // without locks, the folder's age decides
+	return func() { _ = dir.Close() }
+}
+
+// removeAbandonedWork removes what killed exports have left in a folder. A lock on a network drive may
+// not be seen by other hosts, so it decides only for this host's exports of this Goal.
+func removeAbandonedWork(f *cutover.Flow, dir string) {
+	const abandonedAfter = 24 * time.Hour
+	names, _ := fs.Glob(os.DirFS(dir), workPrefix+"backup-"+strings.Repeat("[0-9a-f]", 16)) // the pattern is well formed
+	for _, name := range names {
+		work := filepath.Join(dir, name)
+		info, err := os.Lstat(work)
+		if err != nil || !info.IsDir() {
+			continue
+		}
+		unused, known := isUnlocked(work)
+		if old := time.Since(info.ModTime()) > abandonedAfter; old && !known || unused && (old || strings.HasPrefix(name, workPrefix+exportsOf(f))) {
+			_ = faultio.RemoveAll(work) // it must not prevent a backup, and the next one tries again
+		}
+	}
+}
+
+func isUnlocked(work string) (unlocked, known bool) {
+	dir, err := system.Open(work)
+	if err != nil {
+		return false, false
+	}
+	defer dir.Close()
+	unlocked, err = system.TryLock(dir.Fd())
+	return unlocked, err == nil
+}
+
+// tryDestination does to a small file what a hand-over will do to its own, and leaves the work folder.
+func tryDestination(r *record.Record) error {
+	work := workFolder(r.File, r.ID)
+	if err := makeWorkFolder(work); err != nil {
+		return err
+	}
+	written, named := filepath.Join(work, "trial-of-"+r.ID), filepath.Join(work, filepath.Base(r.File))
+	if err := atomicfile.Replace(written, 0o600, []byte(r.ID)); err != nil {
+		return err
+	}
+	if err := atomicfile.Move(written, named); err != nil {
+		return err
+	}
+	return faultio.Remove(named)
+}
+
+// writeBackup writes the file in its work folder and reads it back as restore would. It fills in
+// the record's digest and head.
+func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record) error {
+	source, err := describeFiles(ctx, f, r)
+	if err != nil {
+		return err
+	}
+	write := func() error {
+		inventory, err := backup.TakeInventory(source)
+		if err != nil {
+			return err
+		}
+		return atomicfile.ReplaceFrom(unpublished(r), 0o600, func(out io.Writer) error { return backup.Write(ctx, out, inventory) })
+	}
+	if r.Store.Kind == authority.KindLegacy {
+		err = locked(ctx, f, r.StateFile, CommandExport, write)
+	} else {
+		// The history comes first, so that the files have the validation command of each of its Todos.
+		source.Archive = filepath.Join(workFolder(r.File, r.ID), "history")
+		if err = writeHistory(ctx, f, r, source.Archive); err == nil {
+			err = errors.Join(write(), faultio.Remove(source.Archive))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	r.SHA256, err = readBack(ctx, unpublished(r), r.GoalID)
+	return err
+}
+
+func writeHistory(ctx context.Context, f *cutover.Flow, r *record.Record, path string) error {
+	seal, err := side.Patiently(ctx, f.Goal().Live(r.Store, side.AccessUntouched), func(ref side.Ref) (export.Seal, error) {
+		return side.Ask(ctx, f.Stores, ref, func(store side.History, ctx context.Context) (export.Seal, error) {
+			return export.WriteArchive(ctx, path, store)
+		})
+	})
+	if end := seal.Lineage.End; err == nil {
+		r.Store.Cursor, r.Store.Revision, r.Store.LogicalDigest = end.Cursor, end.Revision, seal.Lineage.Logical
+	}
+	return err
+}
+
+// readBack checks a new file. The reader's refusals would advise copying it again, so they get another code.
+func readBack(ctx context.Context, path, id string) (authority.Digest, error) {
+	file, err := backup.Open(ctx, path)
+	if err == nil {
+		err = file.Check(id)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return authority.Digest{}, ctx.Err()
+	case err != nil:
+		return authority.Digest{}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the new file could not be restored, and is discarded: %s", hold.AsRefusal(err).Sentence)
+	}
+	return file.SHA256, nil
+}
+
+// publishBackup gives the file its name, or sends it through its pipe.
+func publishBackup(ctx context.Context, r *record.Record) error {
+	if backup.IsPipe(r.File) && r.State == "" {
+		err := backup.Send(ctx, unpublished(r), r.File)
+		if err != nil && ctx.Err() == nil {
+			return hold.Refuse(hold.KindUnreachable, "backup_unwritable", "the pipe did not take the whole backup: %s", hold.FirstLine(err))
+		}
+		return err
+	}
+	if there, err := side.Exists(unpublished(r)); err == nil && !there && r.State == record.Publishing {
+		return nil // an earlier run did
+	}
+	return atomicfile.Move(unpublished(r), r.File)
+}
+
+// neverPublished reports whether a hand-over's file is known to have had no name.
+func neverPublished(ctx context.Context, r *record.Record) bool {
+	info, err := os.Lstat(r.File)
+	if !pathname.Exists(unpublished(r)) || err != nil || !info.Mode().IsRegular() {
+		return pathname.Exists(unpublished(r)) && (err == nil || errors.Is(err, fs.ErrNotExist))
+	}
+	file, err := backup.Open(ctx, r.File) // after a power cut, a renamed file may have both names
+	return err == nil && file.SHA256 != r.SHA256 || err != nil && hold.AsRefusal(err).Reason == "backup_invalid"
+}

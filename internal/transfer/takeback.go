@@ -1,0 +1,180 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Abort previews or executes that a hand-over is undone, finished or not. A restore can be aborted only before its first change.
+func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	var open *record.Record
+	var accepted []manifest.Accepted
+	result, err := f.Once(ctx, r, cutover.Deed{
+		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
+			if open, err = record.Open(f.Folder); err != nil {
+				return p, err
+			}
+			p, err = planTakeBack(ctx, f, r, open)
+			accepted = p.Accepted
+			return p, err
+		},
+		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
+			if open.State == record.Restoring {
+				return cutover.Result{}, abandon(f, open)
+			}
+			open.Accepted = append(open.Accepted, accepted...)
+			return takeBack(ctx, f, open)
+		},
+	})
+	result.Idle = r.Execute && err == nil
+	return result, err
+}
+
+func planTakeBack(ctx context.Context, f *cutover.Flow, r cutover.Request, open *record.Record) (p cutover.Plan, err error) {
+	switch {
+	case open == nil:
+		return p, hold.Refuse(hold.KindRefused, "wrong_phase", "no hand-over of this Goal is open")
+	case open.State == record.Restoring:
+		if in := (installation{f: f, open: open}); in.frozen() || in.selected() {
+			return p, open.Refusal()
+		}
+		p = newPlan(f, r)
+		p.Effects = []string{"discard the interrupted restore, which has changed nothing"}
+		return p, nil
+	case open.State == record.TakingBack:
+		return planToFinish(f, r, open), nil
+	}
+	if err := stillFenced(ctx, f, open); err != nil && hold.AsRefusal(err).Reason != "goal_in_server" {
+		return p, err
+	}
+	p = newPlan(f, r)
+	p.Source = cutover.PlanSide{Kind: open.Store.Kind, Identity: open.Store.Identity, Tenant: open.Store.Tenant}
+	p.Effects = []string{"remove the unfinished file of the hand-over", "unfreeze the Goal in " + open.Store.Kind.Called()}
+	if open.State != record.Freezing {
+		g := f.Goal()
+		if err := g.Holds(ctx, g.Live(open.Store, side.AccessUntouched), open.Store); err != nil {
+			return p, err
+		}
+		p.Notes = []cutover.Note{note("File", open.File)}
+		p.Effects = []string{"remove the file of the hand-over, if it is still there", "register the Goal again", p.Effects[1]}
+		p.Holds = []hold.Hold{{Code: "handed_over", Record: open.Store.Cursor.String(), Acceptable: true,
+			Detail: "the file may have been restored on another machine; then two copies of the Goal take writes, and they cannot be merged"}}
+	}
+	p.Accepted, err = hold.Accept(p.Holds, r.Accept)
+	return p, err
+}
+
+// takeBack undoes a hand-over, finished or not.
+func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+	result := cutover.Result{Facts: map[string]string{"authority": string(open.Store.Kind)}}
+	if open.State == record.Freezing {
+		left, err := discardHandOver(ctx, f, open)
+		result.Notes = left
+		return result, err
+	}
+	if err := open.Save(f.Folder, record.TakingBack); err != nil {
+		return cutover.Result{}, unfinished(open, err)
+	}
+	// The files go first, so that none exists beside a live Goal. Whoever accepted the hold has also
+	// accepted that one may, so neither a drive nor a registry that cannot be written keeps the Goal frozen.
+	left := removeBackups(ctx, open)
+	if err := ctx.Err(); err != nil {
+		return cutover.Result{}, err
+	}
+	if err := errors.Join(register(ctx, f, open), unfreeze(ctx, f, open)); err != nil {
+		return cutover.Result{}, unfinished(open, err)
+	}
+	if len(left) > 0 {
+		left = removeBackups(ctx, open)
+	}
+	result.Notes = append(left, syncGlobal(ctx, f, open)...)
+	return result, unfinished(open, open.Close(f.Folder, record.TakenBack))
+}
+
+// undoHandOver returns the Goal after a failure that left its file without a name, and returns that failure.
+func undoHandOver(ctx context.Context, f *cutover.Flow, open *record.Record, failure error) error {
+	ctx, failure = context.WithoutCancel(ctx), ofDestination(open.File, failure)
+	if open.State != record.Freezing {
+		// If this fails too, handOver sees by the selector that the record is out of date.
+		_ = open.Save(f.Folder, record.Freezing)
+	}
+	left, err := discardHandOver(ctx, f, open)
+	if err != nil || len(left) == 0 {
+		return errors.Join(err, failure)
+	}
+	refusal := *hold.AsRefusal(failure)
+	refusal.Sentence += "; " + left[0].Text
+	return &refusal
+}
+
+// discardHandOver undoes a hand-over whose file never had its name. The unfreeze comes first, and
+// needs neither the destination nor the record.
+func discardHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (left []cutover.Note, err error) {
+	if err := unfreeze(ctx, f, open); err != nil {
+		return nil, unfinished(open, err)
+	}
+	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil && pathname.Exists(work) {
+		left = []cutover.Note{note("Warning", "the folder "+work+" could not be removed; delete it, and restore nothing from it")}
+	}
+	open.SHA256 = authority.Digest{}
+	return left, unfinished(open, open.Close(f.Folder, record.TakenBack))
+}
+
+// removeBackups removes each file of a hand-over that is still where it was written, and warns of those that stay.
+func removeBackups(ctx context.Context, r *record.Record) (left []cutover.Note) {
+	for _, written := range append([]record.Export{{ID: r.ID, OperationID: r.OperationID, File: r.File}}, r.Again...) {
+		work := workFolder(written.File, written.ID)
+		for path, err := range map[string]error{work: removeWorkFolder(work), written.File: removeBackup(ctx, written)} {
+			if err != nil && !errors.Is(err, fs.ErrNotExist) { // a drive may have been taken away
+				left = append(left, note("Warning", path+" could not be removed; delete it if it is there, and never restore it"))
+			}
+		}
+	}
+	slices.SortFunc(left, func(a, b cutover.Note) int { return strings.Compare(a.Text, b.Text) })
+	return left
+}
+
+func removeBackup(ctx context.Context, written record.Export) error {
+	if info, err := os.Stat(written.File); err == nil && !info.Mode().IsRegular() {
+		return nil
+	}
+	file, err := backup.Open(ctx, written.File) // it may be gone, or be another file by now
+	switch {
+	case err == nil && file.HandOver && file.OperationID == written.OperationID:
+		return atomicfile.Remove(written.File)
+	case errors.Is(err, fs.ErrNotExist):
+		return faultio.SyncDir(filepath.Dir(written.File)) // an earlier run may have removed it
+	case err != nil && hold.AsRefusal(err).Reason == "backup_unreadable":
+		return err
+	}
+	return ctx.Err()
+}
+
+// unfreeze restores the selector before it lifts the store's own fence, as a migration does.
+func unfreeze(ctx context.Context, f *cutover.Flow, open *record.Record) error {
+	return locked(ctx, f, open.StateFile, cutover.CommandAbort, func() error {
+		if now := fence.ReadSelector(f.Place); now.Selection == nil && (now.Frozen == nil || now.Frozen.MigrationID == open.ID) {
+			if err := fence.Restore(f.Place, open.Selector); err != nil {
+				return err
+			}
+		}
+		return asOwner(ctx, f, open, func(store side.Store) error { return store.Open(ctx, open.FenceID()) })
+	})
+}
