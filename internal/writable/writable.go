@@ -1,5 +1,6 @@
-// Package writable finds out whether an agent's write to a live store would succeed now. It
-// commits nothing, takes no lock and creates no file.
+// Package writable looks for what would stop an agent's write to a live store, without running LoopX. It
+// sees what LoopX's dry run cannot, since that stops before the commit: a full disk, a foreign trigger, a
+// missing privilege. It commits nothing and creates no file.
 package writable
 
 import (
@@ -56,7 +57,9 @@ func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head author
 		err = c.directory(filepath.Dir(path), "the store's directory", size+block, growth(size, head))
 	case authority.KindSQLite:
 		r.Evidence = "the database and its directory are writable and have room"
-		err = c.database(ctx, path, head)
+		if err = c.database(ctx, path, head); err == nil && r.Obstacle == nil {
+			err = c.triggers(ctx, live)
+		}
 	case authority.KindPostgreSQL:
 		err = c.server(ctx, live)
 	}
@@ -159,6 +162,25 @@ func (c checker) database(ctx context.Context, path string, head authority.Head)
 	return err
 }
 
+// triggers tries what somebody has added to the database's schema.
+func (c checker) triggers(ctx context.Context, live manifest.Binding) error {
+	obstacle, err := side.Patiently(ctx, side.Beside(c.goal, live), func(ref side.Ref) (string, error) {
+		return side.Ask(ctx, c.goal.Stores, ref, func(store side.History, ctx context.Context) (string, error) {
+			if s, able := store.(interface {
+				Obstacle(context.Context) (string, error)
+			}); able {
+				return s.Obstacle(ctx)
+			}
+			return "", nil
+		})
+	})
+	if obstacle != "" {
+		c.stop(string(authority.ReasonWriteUnavailable), "a trigger or constraint that was added to the database refuses commits: "+obstacle,
+			"drop it; sqlite3 lists it with .schema")
+	}
+	return err
+}
+
 // server is a store that knows the roles of its writers.
 type server interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
@@ -192,7 +214,7 @@ func (c checker) server(ctx context.Context, live manifest.Binding) error {
 		}
 		roles, obstacles, err := s.Writers(ctx, patience)
 		if err == nil && len(roles) == 0 {
-			c.stop(code, "PostgreSQL refuses writes: "+strings.Join(obstacles, "; "), "correct that in PostgreSQL (pg install restores the privileges)")
+			c.stop(code, "PostgreSQL refuses writes: "+strings.Join(obstacles, "; "), "correct that in PostgreSQL; pg install restores any missing privilege")
 			return nil
 		}
 		c.report.Evidence = "PostgreSQL lets these roles commit: " + strings.Join(roles, ", ")

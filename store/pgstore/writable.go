@@ -26,6 +26,7 @@ roles AS (SELECT r.*, r.rolname = session_user AS own,
 SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 	WHEN pg_is_in_recovery() THEN 'the server is a standby'
 	WHEN NOT r.rolcanlogin OR r.rolconnlimit = 0 AND NOT r.rolsuper THEN 'the role may not log in'
+	WHEN NOT r.own AND r.rolvaliduntil < now() THEN 'the role''s password has expired'
 	WHEN NOT has_database_privilege(r.oid, db, 'CONNECT') THEN 'the role lacks CONNECT on the database'
 	WHEN NOT has_schema_privilege(r.oid, schema, 'USAGE') THEN 'the role lacks USAGE on loopx_control_plane'
 	WHEN CASE WHEN r.own THEN current_setting('default_transaction_read_only') ELSE coalesce(
@@ -72,13 +73,14 @@ type blocker struct {
 
 // Writers names the roles of the agents that could commit to the Goal now, and says what stops the
 // others. They are the tenant's runtime roles, or this session's role if it is one of them or there
-// is none. A lock counts once one transaction has held it for the given time. Writers only reads.
+// is none. A lock counts once one transaction has held it for the given time. Writers commits nothing, and
+// takes a lock only to try a trigger or constraint that somebody has added.
 func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obstacles []string, err error) {
-	roles, first, err := s.writers(ctx)
+	roles, first, guards, err := s.writers(ctx)
 	held := first
 	for end := time.Now().Add(patience); err == nil && held == first && held.transaction != "" && time.Now().Before(end); {
 		if err = lockfile.Pause(ctx, settleStep); err == nil {
-			roles, held, err = s.writers(ctx)
+			roles, held, guards, err = s.writers(ctx)
 		}
 	}
 	if err != nil {
@@ -94,30 +96,43 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 			obstacles = append(obstacles, fmt.Sprintf("%s (role %q)", r.obstacle, r.name))
 		}
 	}
-	return able, obstacles, nil
+	if len(able) == 0 || len(guards) == 0 {
+		return able, obstacles, nil
+	}
+	obstacle, err := s.tryCommit(ctx, guards)
+	if obstacle != "" {
+		return nil, []string{obstacle}, nil
+	}
+	return able, obstacles, err
 }
 
-// writers reads the agents' roles and the blocking transaction in one round trip.
-func (s *Store) writers(ctx context.Context) (roles []writerRole, held blocker, err error) {
+// writers reads the agents' roles, the blocking transaction and any added triggers and constraints in one round trip.
+func (s *Store) writers(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
 	var foreign []string
 	read := false
 	err = s.link.reading(ctx, glancing, func(in *session) error {
-		roles, foreign = nil, nil
+		roles, foreign, guards = nil, nil, nil
 		in.queueEach(func(v [][]byte) error {
 			roles = append(roles, writerRole{string(v[0]), v[1][0] == 1, v[2][0] == 1, v[3][0] == 1, string(v[4])})
 			return nil
 		}, writersQuery)
 		in.queueScan([]any{&held.pid, &held.transaction}, blockerQuery, in.tenant, in.goal)
+		in.queueEach(func(v [][]byte) error {
+			if kind, name := string(v[0]), string(v[1]); !isLoopXs(kind, name) {
+				guards = append(guards, fmt.Sprintf("the %s %q", kind, name))
+			}
+			return nil
+		}, guardsQuery)
 		in.check(func() error { read = true; return nil })
 		in.queueEach(func(v [][]byte) error { foreign = append(foreign, string(v[0])); return nil }, otherTenantsQuery, in.tenant)
 		return nil
 	})
 	if code := codeOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) { // LoopX's own schema has no bindings
-		return nil, held, err
+		return nil, held, nil, err
 	}
 	agents := slices.DeleteFunc(slices.Clone(roles), func(r writerRole) bool { return !r.runtime || slices.Contains(foreign, r.name) })
 	if len(agents) == 0 || slices.ContainsFunc(agents, func(r writerRole) bool { return r.own }) {
 		agents = slices.DeleteFunc(roles, func(r writerRole) bool { return !r.own })
 	}
-	return agents, held, nil
+	return agents, held, guards, nil
 }

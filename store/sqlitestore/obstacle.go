@@ -1,0 +1,109 @@
+package sqlitestore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"regexp"
+	"strings"
+
+	"modernc.org/sqlite"
+)
+
+// object is a row of sqlite_master.
+type object struct{ kind, name, text string }
+
+// foreign reports whether the object can refuse a commit, and is neither LoopX's nor this program's.
+func (o object) foreign() bool {
+	switch o.kind {
+	case "trigger":
+		return !strings.HasPrefix(o.name, fencePrefix)
+	case "index":
+		return strings.HasPrefix(o.text, "CREATE UNIQUE")
+	}
+	return definition(o.name) != "" && plainNames(o.text) != definition(o.name)
+}
+
+// trialCommit repeats the last commit under another cursor, id and digests.
+var trialCommit = []string{
+	`INSERT INTO commits (` + commitColumns + `) SELECT cursor + 1, 'loopx-migrate:trial', lower(hex(randomblob(32))), lower(hex(randomblob(32))), state_digest,
+		delta, replace(events, operation_id, 'loopx-migrate:trial'), replace(receipts, operation_id, 'loopx-migrate:trial') FROM commits`,
+	`INSERT INTO head (singleton, cursor, projection, state_digest) SELECT 1, c.cursor, h.projection, c.state_digest FROM head AS h, commits AS c WHERE c.cursor > h.cursor
+		ON CONFLICT (singleton) DO UPDATE SET cursor = excluded.cursor, projection = excluded.projection, state_digest = excluded.state_digest`,
+}
+
+// Obstacle says how a trigger or constraint that somebody added would refuse the next commit, and is
+// empty if none would. It only reads: the commit is tried on a small copy in memory.
+func (s *Store) Obstacle(ctx context.Context) (string, error) {
+	return reply(ctx, s, "glance", s.read, func(in *session) (obstacle string, err error) {
+		if in == nil {
+			return "", missing()
+		}
+		var objects []object
+		suspect := false
+		err = in.each(func(rows *sql.Rows) error {
+			var o object
+			err := rows.Scan(&o.kind, &o.name, &o.text)
+			objects, suspect = append(objects, o), suspect || o.foreign()
+			return err
+		}, "SELECT type, name, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT GLOB 'sqlite_*' ORDER BY type <> 'table', rowid")
+		if err != nil || !suspect {
+			return "", err
+		}
+		return in.tryCommit(ctx, objects)
+	})
+}
+
+func (s *session) tryCommit(ctx context.Context, objects []object) (obstacle string, err error) {
+	memory, err := Memory()
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, memory.Close()) }()
+	memory.SetMaxOpenConns(1) // each connection would have a database of its own
+	for _, o := range objects {
+		_, err := memory.ExecContext(ctx, o.text)
+		if err == nil && o.kind == "table" {
+			err = s.copyRows(ctx, memory, o.name)
+		}
+		if err != nil && (o.foreign() || definition(o.name) != "") { // a virtual table has made its own tables already
+			return "", err
+		}
+	}
+	for _, statement := range trialCommit {
+		result, err := memory.ExecContext(ctx, statement)
+		if refused, is := errors.AsType[*sqlite.Error](err); is && ctx.Err() == nil {
+			return regexp.MustCompile(`^[^:]*: | \(\d+\)$`).ReplaceAllString(refused.Error(), ""), nil
+		}
+		if err != nil {
+			return "", err
+		}
+		if written, err := result.RowsAffected(); err != nil || written == 0 {
+			return "a trigger discards the commit", err
+		}
+	}
+	return "", nil
+}
+
+// copyRows copies the last row of a table of LoopX, and the first rows of another one, where a trigger may look something up.
+func (s *session) copyRows(ctx context.Context, to *sql.DB, table string) error {
+	quoted, which := `"`+strings.ReplaceAll(table, `"`, `""`)+`"`, " LIMIT 1000"
+	if definition(table) != "" {
+		which = " ORDER BY rowid DESC LIMIT 1"
+	}
+	return s.each(func(rows *sql.Rows) error {
+		columns, err := rows.Columns()
+		if err != nil {
+			return err
+		}
+		values, places := make([]any, len(columns)), make([]any, len(columns))
+		for i := range values {
+			places[i] = &values[i]
+		}
+		if err := rows.Scan(places...); err != nil {
+			return err
+		}
+		_, err = to.ExecContext(ctx, "INSERT INTO "+quoted+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...) //nolint:gosec // the name is quoted
+		return err
+	}, "SELECT * FROM "+quoted+which)
+}
