@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -25,13 +26,25 @@ func remarks(ctx context.Context, g *side.Goal, now Seen, head authority.Head) [
 			stray.Local = other.Err.Error()
 			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
 				"To keep them, give this Goal another id in its registry"
+		case malformed(g): // LoopX leaves such a file alone, and so does project
+			stray.Detail += ". To keep it, add it with loopx todo add"
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
-			stray.Detail += ". To keep it, run rollback: the store is as it was imported, so the newer files stay"
+			stray.Detail += ". LoopX's next write discards it. To keep it, run rollback: the store is as it was imported, so the newer files stay"
 		default:
-			stray.Detail += ". To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
+			stray.Detail += ". LoopX's next write discards it. To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
 		}
 	}
 	return append(found, rollbackBlocked(g, m)...)
+}
+
+// malformed reports whether the state file has a syntax that LoopX refuses.
+func malformed(g *side.Goal) bool {
+	state, err := legacy.ReadState(g.Registration.StateFile)
+	if err == nil {
+		_, err = legacy.Parse(state).Read(legacy.Later)
+	}
+	_, is := errors.AsType[*legacy.SyntaxError](err)
+	return is
 }
 
 // unshown is the display of a Goal whose state file is unknown or unreadable.

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
 // Observation is what was seen of a Goal, fresh.
@@ -125,7 +126,7 @@ func (o Observation) selected() Verdict {
 		if errors.Is(o.SelectedErr, authority.ErrMissing) {
 			reason = "selected_store_missing"
 		}
-		return blocked("fence engaged, selector names "+name, reason, o.SelectedErr.Error())
+		return blocked("fence engaged, selector names "+name, reason, diagnosis.Describe(o.SelectedErr))
 	}
 	if o.Selected != s.StoreIdentity {
 		return blocked("fence engaged, selector names "+name, "selected_store_mismatch",

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
@@ -145,7 +146,7 @@ func ofStore(err error) *Refusal {
 	if e.Kind == authority.KindNoKV && e.Detail == "workbench did not resolve to one incarnation identity" {
 		return Refuse(KindRefused, "nokv_workbench_missing", "the workbench was not found in NoKV")
 	}
-	r := &Refusal{Reason: string(e.Reason), Sentence: "a store refused the request", Err: err}
+	r := &Refusal{Reason: string(e.Reason), Sentence: diagnosis.Describe(err), Err: err}
 	switch e.Class {
 	case authority.ClassMissing:
 		r.Kind, r.Reason = KindRefused, "store_missing"
@@ -154,7 +155,7 @@ func ofStore(err error) *Refusal {
 	case authority.ClassAmbiguous:
 		r.Kind, r.Sentence = KindUnproved, "a store cannot tell whether it committed"
 	case authority.ClassUnavailable:
-		r.Kind, r.Sentence = KindUnreachable, "a store does not answer"
+		r.Kind = KindUnreachable
 	case authority.ClassFailed:
 		r.Kind = KindRefused
 		if e.Reason == authority.ReasonLockTimeout || e.Reason == authority.ReasonReadUnavailable {

@@ -47,6 +47,8 @@ type SyntaxError struct {
 	// region_mismatched, region_orphan or region_foreign_content.
 	Reason string
 	Line   int // counted from 1, as Python counts lines; 0 for the whole file
+
+	above int // a line that was typed between a heading and the marker in Line; 0 for none
 }
 
 var syntaxTexts = map[string]string{
@@ -60,6 +62,9 @@ var syntaxTexts = map[string]string{
 
 // Error says what and where.
 func (e *SyntaxError) Error() string {
+	if e.above != 0 {
+		return "line " + decimal(e.above) + " stands between a Todo heading and LoopX's marker; move it out of that section or delete it (" + e.Reason + ")"
+	}
 	if e.Line == 0 {
 		return syntaxTexts[e.Reason] + " (" + e.Reason + ")"
 	}

@@ -96,7 +96,7 @@ func (d *Document) regions() ([]section, error) {
 			continue
 		}
 		if strings.Contains(text, regionPrefix) {
-			return nil, &SyntaxError{Reason: "region_orphan", Line: i + 1}
+			return nil, &SyntaxError{Reason: "region_orphan", Line: i + 1, above: d.typedAbove(i)}
 		}
 		if !hasPrefix(text, "## ") {
 			continue
@@ -133,7 +133,7 @@ func (d *Document) region(start int, role Role) (section, error) {
 			return r, nil
 		}
 		if strings.Contains(text, regionPrefix) {
-			return r, &SyntaxError{Reason: "region_mismatched", Line: i + 1}
+			return r, &SyntaxError{Reason: "region_mismatched", Line: i + 1, above: d.typedAbove(i)}
 		}
 		if !d.generated(i, !r.marked && folding) {
 			break
@@ -153,6 +153,25 @@ func (d *Document) region(start int, role Role) (section, error) {
 	}
 	r.bodyEnd, r.end = i, i
 	return r, nil
+}
+
+// typedAbove is the number of the first line that separates the begin marker in line i from its heading,
+// preferring one that is not blank. It is 0 if line i is another marker, or stands in another section.
+func (d *Document) typedAbove(i int) (line int) {
+	for at := i - 1; at >= 0 && !strings.Contains(d.text(at), regionPrefix); at-- {
+		text := d.text(at)
+		if !hasPrefix(text, "## ") {
+			if line == 0 || strip(text) != "" {
+				line = at + 1
+			}
+			continue
+		}
+		if role, known := exactHeadings[lower(strip(text[3:]))]; known && d.text(i) == regionMarker(role, "begin") {
+			return line
+		}
+		break
+	}
+	return 0
 }
 
 // generated reports whether line i can be LoopX's own inside a region. folded: an

@@ -23,7 +23,7 @@ func recordRows() []Row {
 				return []Way{back.once("restore the migration folder from a backup")}
 			}},
 		{ID: "authority_unreachable", Name: "the authority is away",
-			Means: "the selected store is unreachable",
+			Means: "{unreachable}",
 			Ways:  "make it reachable, then `status` or `resume`",
 			when:  func(p Position) bool { return p.away },
 			ways: func(p Position) []Way {
@@ -31,7 +31,7 @@ func recordRows() []Row {
 				if p.died != "" {
 					next = p.resume()
 				}
-				return []Way{next.once(Spot{Kind: p.selected().Kind, How: HowAway}.mended())}
+				return []Way{next.once(Spot{Kind: p.selected().Kind, How: HowAway, why: p.why}.mended())}
 			}},
 		{ID: "third_store_selected", Name: "the selector names a third store, a step is open",
 			Means: "a third store was made the authority during the migration",

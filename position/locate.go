@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -86,6 +87,7 @@ func Locate(record Record, seen Sight) Position {
 		p.Fence = seen.B.fence()
 	}
 	p.away = errors.Is(seen.SelectedErr, authority.ErrUnavailable) && !p.selected().Damaged || p.leading().How == HowAway
+	p.why = cmp.Or(diagnosis.Of(seen.SelectedErr), p.leading().why)
 	if m != nil {
 		p.Phase, p.kept, p.found, p.final = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
 		p.walked(m)
@@ -252,6 +254,9 @@ func spot(b manifest.Binding, g Glance) Spot {
 		name: g.Name, lacks: g.Lacks, served: b.Tenant != "",
 		other: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, open: g.fence() == FenceNone && g.End.Cursor > 0, id: b.Identity, bound: b.Cursor != 0, end: g.End.Cursor,
 		mark: g.Mark, strange: g.Other, has: g.Identity, missing: g.Missing}
+	if s.How == HowAway {
+		s.why = diagnosis.Of(g.Err)
+	}
 	if s.Where == "" {
 		s.Where = WhereUnasked
 	}

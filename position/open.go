@@ -1,6 +1,10 @@
 package position
 
-import "github.com/loopx-project/loopx-migrate/hold"
+import (
+	"cmp"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+)
 
 // forwardRows: a leg forward that published nothing yet. A is live, or will be again.
 func forwardRows() []Row {
@@ -10,7 +14,7 @@ func forwardRows() []Row {
 	}
 	rows := []Row{
 		{ID: "source_unavailable", Name: "A cannot be given back",
-			Means: "{source} is unreachable or has lost data since the migration began",
+			Means: "{source lost}",
 			Ways:  "restore the source, then `abort`, `resume` or `status`; or `adopt`",
 			when:  func(p Position) bool { return p.A.lost() },
 			ways: func(p Position) []Way {
@@ -59,7 +63,7 @@ func targetRows() []Row {
 			when:  func(p Position) bool { return p.B.lacks != "" },
 			ways:  func(p Position) []Way { return []Way{p.on().once("grant it: " + p.B.lacks), p.abort()} }},
 		{ID: "target_unreachable", Name: "server away, B never selected",
-			Means: "{target} is unreachable, and the Goal has not moved",
+			Means: "{target unreachable}, and the Goal has not moved",
 			Ways:  "`abort` leaves the copy behind; or reconnect, then `import`, `compare`, `promote` or `resume`",
 			when:  func(p Position) bool { return p.B.How == HowAway },
 			ways:  func(p Position) []Way { return []Way{p.abort(), p.on().once(p.B.mended())} }},
@@ -265,7 +269,7 @@ func (s Spot) unharmed() bool {
 // mended is what a person does about a store that is away, or is not what it was.
 func (s Spot) mended() string {
 	if s.How == HowAway {
-		return "make " + s.Kind.Called() + " reachable"
+		return cmp.Or(s.why.Remedy, "make "+s.Kind.Called()+" reachable")
 	}
 	return "put " + s.Kind.Called() + " back as it was, from a backup"
 }

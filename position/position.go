@@ -4,6 +4,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -35,6 +36,7 @@ type Position struct {
 	begin Request          // what a migration that began now would ask for
 	holds []manifest.Hold  // the ones behind Holds
 	away  bool             // the authority did not answer
+	why   diagnosis.Cause  // it did not
 	given bool             // the step that died may lose commits
 	kept  bool             // the record knows what stood at the selector's place
 	final bool             // prune has given up the rollback
@@ -197,6 +199,7 @@ type Spot struct {
 	strange bool               // it has another commit than this host saw there
 	has     authority.Identity // as it answered
 	missing authority.Cursor   // see Glance.Missing
+	why     diagnosis.Cause    // it is away
 }
 
 // Where is where the files or rows of a store were found.

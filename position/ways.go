@@ -70,7 +70,10 @@ func (p Position) fill(template string) string {
 		command = "the " + Noun(p.died)
 	}
 	damaged := cmp.Or(p.damaged().Kind.Called(), "a store")
-	return strings.NewReplacer("{damaged}", damaged, "{source}", source, "{target}", target, "{command}", command).Replace(template)
+	return strings.NewReplacer("{damaged}", damaged, "{source}", source, "{target}", target, "{command}", command,
+		"{unreachable}", cmp.Or(p.why.What, "the selected store is unreachable"),
+		"{target unreachable}", cmp.Or(p.B.why.What, target+" is unreachable"),
+		"{source lost}", cmp.Or(p.A.why.What, source+" is unreachable or has lost data since the migration began")).Replace(template)
 }
 
 // Means describes the state, with the names of the stores and of the interrupted command.

@@ -23,7 +23,7 @@ func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authori
 		return nil
 	}
 	return []hold.Hold{{Code: WorkOutside, Record: "state_file", Acceptable: true, Local: g.Registration.StateFile,
-		Detail: "the Markdown files hold work that the store lacks, and LoopX's next write discards it: " + describeStray(stray)}}
+		Detail: "the Markdown files hold work that the store lacks: " + describeStray(stray)}}
 }
 
 func (g *Goal) strayWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
