@@ -24,7 +24,9 @@ type Health struct {
 	// Reason is the reason code of any answer but "yes".
 	Reason string `json:"reason_code,omitempty"`
 	// Summary is the answer and its cause, as a clause.
-	Summary  string   `json:"summary"`
+	Summary string `json:"summary"`
+	// Cause is the cause alone, for a list of Goals. It is empty for "yes".
+	Cause    string   `json:"-"`
 	Evidence []string `json:"evidence,omitempty"`
 	// Warnings need attention, but do not decide the answer.
 	Warnings []Warning `json:"warnings,omitempty"`
@@ -89,13 +91,16 @@ func HealthOf(goal string, p Position) Health {
 	case hold.CommitsMissing, "handed_over", "fence_lost", "record_missing", "record_unreadable", "record_outdated":
 		reason, found = state, p.Means()
 	}
+	if p.Row().ID == "authority_unreachable" {
+		found = p.Means()
+	}
 	if reason == "" && p.Row().ID == "store_damaged" {
 		reason, found = "store_damaged", p.Means()
 	}
 	if reason == "" {
 		reason, found = "authority_closed", p.Means()
 	}
-	h.Reason, h.err = reason, hold.Refuse(max(p.Exit(), hold.KindUnproved), reason, "%s", found)
+	h.Reason, h.Cause, h.err = reason, found, hold.Refuse(max(p.Exit(), hold.KindUnproved), reason, "%s", found)
 	return h
 }
 
@@ -113,9 +118,9 @@ func (h *Health) lower(answer, reason, cause string) (decides bool) {
 		return false
 	}
 	if h.Answer == unknown && h.Live {
-		h.warn(h.Reason, h.Summary)
+		h.warn(h.Reason, h.Cause)
 	}
-	h.Answer, h.Reason, h.Summary = answer, reason, "agents cannot work on "+h.goal+": "+cause
+	h.Answer, h.Reason, h.Cause, h.Summary = answer, reason, cause, "agents cannot work on "+h.goal+": "+cause
 	if answer == unknown {
 		h.Summary = "it is unknown whether agents can work on " + h.goal + ": " + cause
 	}
@@ -146,9 +151,13 @@ func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.
 	x, h := examination{s, f, now}, &s.Health
 	h.Running = lockfile.Running(f.Folder.OperatorLock())
 	if writable.ServerDown(now.Observation.SelectedErr) && h.Answer == unknown {
+		cause := h.Cause
 		h.lower(no, h.Reason, "its server is unreachable")
+		h.Cause = cause
 	}
-	x.service()
+	if x.service(); h.Joined && h.err != nil {
+		h.Cause = hold.AsRefusal(h.err).Sentence
+	}
 	x.locks()
 	x.retired()
 	var head authority.Head
@@ -256,7 +265,7 @@ func (x examination) rollbackRoom(ctx context.Context) {
 	h := &x.Health
 	var err error
 	if h.Rollback, err = side.BackRoom(ctx, x.f.Goal(), x.Manifest); err != nil {
-		h.warn(hold.AsRefusal(err).Reason, "the room for a rollback could not be measured")
+		h.warn(hold.AsRefusal(err).Reason, "the room for a rollback could not be measured: "+hold.AsRefusal(err).Sentence)
 	}
 	const nearlyFull = 75 // percent
 	if h.Rollback.Full < nearlyFull {

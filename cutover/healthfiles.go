@@ -33,8 +33,7 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 	case d.Missing:
 		x.blocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
 	case d.Elsewhere != "":
-		h.warn("state_file_shows_store", "the state file shows a store that this runtime root does not have ("+string(d.Elsewhere)+
-			"): an older backup was restored, or another runtime root has the Goal. Find that out before you migrate")
+		x.storeMissing()
 	case x.f.Registration.StateFile == "":
 	case inStore:
 		x.display(ctx, head, err)
@@ -50,6 +49,25 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
 		}
 	}
+}
+
+// storeMissing advises on a Goal that only seems to be in Markdown: its state file was rendered from a store.
+// A migration would start a second history, so it is offered last.
+func (x examination) storeMissing() {
+	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
+	h := &x.Health
+	if !h.lower(unknown, code, cause) {
+		return
+	}
+	h.Evidence = append(h.Evidence, "the state file shows the revision "+string(h.Display.Elsewhere))
+	h.err = hold.Refuse(hold.KindUnproved, code, "%s", cause)
+	anew := slices.DeleteFunc(x.Position.Ways(), func(w Way) bool { return w.Do.Command != CommandCutover })
+	for i := range anew {
+		anew[i].Need = "make sure that the store is gone for good, since this starts a new history"
+	}
+	back := x.Position.Remedy("mount the runtime root's disk, restore a backup, or name the right root with --runtime-root", Request{Command: "status"})
+	back.Ends = ""
+	x.Next, x.Idle = append([]Way{back}, anew...), false
 }
 
 // projectGone advises on a Goal that the registry still lists although its project is not there.
@@ -86,7 +104,7 @@ func (x examination) display(ctx context.Context, head authority.Head, unread er
 		return
 	}
 	if unread != nil {
-		stale(legacy.CodeStateUnreadable, "it cannot be read", "make the state file readable")
+		stale(legacy.CodeStateUnreadable, hold.AsRefusal(unread).Sentence, "make the state file readable")
 		return
 	}
 	if d.Committed != 0 && !d.Pending() {
@@ -104,12 +122,12 @@ func (x examination) display(ctx context.Context, head authority.Head, unread er
 	case r.Reason == validationMissing:
 		stale(r.Reason, r.Sentence, "get the command from the host that added the Todo")
 	case malformed:
-		stale(r.Reason, syntax.Error(), "repair the state file")
+		stale(r.Reason, syntax.Error(), "correct that in the state file")
 	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // only project is hindered
 	case r.Kind == hold.KindRefused:
 		stale(r.Reason, r.Sentence, "repair the state file, or restore it from version control")
 	case err != nil:
-		h.warn(r.Reason, "the state file could not be compared with the store")
+		h.warn(r.Reason, "the state file could not be compared with the store: "+r.Sentence)
 	case d.Pending():
 		next := "LoopX's next write shows them, or "
 		if d.Served {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -16,8 +17,14 @@ func (x examination) installation(ctx context.Context, checked *loopx.Report) {
 		return
 	}
 	known := x.f.knownLoopX(ctx, x.now)
+	if checked == nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal && h.Answer == yes && !misfit(known) {
+		checked = x.f.askLoopX(ctx, x.now)
+	}
+	if known != nil && known.Remedy != "" && checked != nil && checked.Status != loopx.NotChecked && !checked.Unusable() {
+		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
+	}
 	if h.LoopX = known; checked != nil {
-		if h.LoopX = checked; checked.Status != loopx.NotChecked {
+		if h.LoopX = checked; checked.Tells() {
 			known = checked
 		}
 	}
@@ -29,8 +36,14 @@ func (x examination) installation(ctx context.Context, checked *loopx.Report) {
 	case known.Status == loopx.Compatible || known.Status == loopx.Checked:
 		h.Evidence = append(h.Evidence, known.Summary)
 		return
+	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // only a symptom of the missing store
+		h.Answer = ""
+		h.lower(no, h.Reason, h.Cause)
 	case known.Status == loopx.NotChecked:
 		if known.Doubt != "" && h.lower(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
+			if known.Reason == legacy.CodeStateUnreadable {
+				recheck = Request{Command: "inspect"}
+			}
 			x.advise("", recheck)
 		}
 	case known.Status == loopx.Failed:
@@ -48,11 +61,18 @@ func (x examination) installation(ctx context.Context, checked *loopx.Report) {
 	}
 }
 
+// misfit reports whether the installed release is known not to fit the Goal, so that LoopX need not be asked.
+func misfit(known *loopx.Report) bool { return known.Unusable() && loopx.IsProblem(known.Reason) }
+
 // adviseLoopX names the next step for a LoopX that cannot work on the Goal.
 func (x examination) adviseLoopX(report *loopx.Report, recheck Request) {
 	ways := x.Position.Ways()
 	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
 		x.Next = ways // a migration is the remedy
+		return
+	}
+	if report.Remedy != "" { // a rollback would not help
+		x.advise(report.Remedy, Request{Command: "status"})
 		return
 	}
 	x.advise("repair or upgrade LoopX", recheck)

@@ -1,11 +1,15 @@
 package cutover
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"os"
+	"reflect"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -43,24 +47,29 @@ func (f *Flow) knownLoopX(ctx context.Context, now Seen) *loopx.Report {
 	}
 	problem, unread := c.Current(ctx, now.Authority(), now.Observation)
 	last, err := c.Recorded(ctx)
+	lacks, remedy := c.Installation.Lacks(ctx, c.Program)
 	var report *loopx.Report
 	switch here := last != nil && last.Store == now.Verdict.Kind && last.Node == c.Installation.Node(ctx).Version; {
 	case here && !last.Passed && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason):
 		report = c.Report(loopx.Failed, last.Reason, last.Summary)
 	case problem != nil:
 		return c.Report(loopx.Incompatible, problem.Code, problem.Detail)
+	case lacks != "":
+		report = c.Report(loopx.Incompatible, loopx.NotUsable, lacks)
+		report.Remedy = remedy
+		return report
 	case unread != nil:
-		return doubt(hold.AsRefusal(unread).Reason, "the store cannot be read")
+		return doubt(hold.AsRefusal(unread).Reason, hold.AsRefusal(unread).Sentence)
 	case err != nil:
-		return doubt("record_unreadable", "the record of the last check with LoopX cannot be read")
+		return doubt("record_unreadable", "the record of the last check with LoopX cannot be read: "+hold.AsRefusal(err).Sentence)
 	case last != nil && last.Reason == loopx.CheckFailed:
 		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, with another store or Node.js")
 	case here && last.Passed:
-		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind)+"; it was checked on "+last.At.Format("2006-01-02 15:04 MST"))
+		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind)+"; it last checked on "+last.At.Format("2006-01-02 15:04 MST"))
 	case !c.Release.Known():
 		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx asks it")
 	default:
-		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind))
+		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind)+", as far as its release tells; no check is on record")
 	}
 	report.CheckedAt = last.At
 	return report
@@ -113,7 +122,57 @@ func (f *Flow) runCheck(ctx context.Context, c check.Checker, now Seen) *loopx.R
 	case waived(m, c.Release, loopx.TrialFailed):
 		return c.NotChecked("the hold " + loopx.TrialFailed + " was accepted")
 	}
-	return c.List(ctx, now.Authority())
+	if f.locked() {
+		c.Installation = c.Installation.With(loopx.NoDryRun)
+	}
+	report := c.List(ctx, now.Authority())
+	if report.Unusable() && f.overtaken(ctx, now) {
+		return c.NotChecked("another command was changing the Goal meanwhile")
+	}
+	return report
+}
+
+// locked reports whether a dry run would wait for a lock, or take one from a holder that it cannot see.
+func (f *Flow) locked() bool {
+	return lockfile.Running(f.Folder.OperatorLock()).PID != 0 || len(f.StuckLocks()) > 0
+}
+
+// overtaken reports whether a command of this program has frozen or moved the Goal since it was seen, or is
+// about to. A refusal of LoopX is then that command's work.
+func (f *Flow) overtaken(ctx context.Context, before Seen) bool {
+	if lockfile.Running(f.Folder.OperatorLock()).PID != 0 {
+		return true
+	}
+	now, err := f.Look(ctx)
+	return err == nil && (!bytes.Equal(now.Observation.Selector.Text, before.Observation.Selector.Text) ||
+		!reflect.DeepEqual(now.Snapshot.Manifest, before.Snapshot.Manifest))
+}
+
+// askLoopX replaces what is known of the installed LoopX by its own answer. It returns nil if LoopX was not
+// asked. A failure is not recorded, since it may be that of this user's environment alone.
+func (f *Flow) askLoopX(ctx context.Context, now Seen) *loopx.Report {
+	c, err := f.checker(ctx)
+	if err != nil || c.Release == "" || f.locked() || waived(now.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
+		return nil
+	}
+	var report *loopx.Report
+	last, unread := c.Recorded(ctx)
+	if last != nil && !last.Passed { // it may have been the listing that failed
+		report = f.runCheck(ctx, c, now)
+	} else if report = c.DryRun(ctx, now.Verdict.Kind); report.Unusable() && f.overtaken(ctx, now) {
+		return nil
+	}
+	if report == nil || !report.Tells() {
+		return nil
+	}
+	if report.Status == loopx.NotChecked {
+		return report
+	}
+	report.CheckedAt = f.Now()
+	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() { // status creates no folder
+		_ = c.Save(ctx, now.Verdict.Kind, report) // status must work on a read-only disk
+	}
+	return report
 }
 
 // checkStopped marks a move that is done, and whose check was ended by a signal or a time-out.
@@ -205,7 +264,9 @@ func (f *Flow) plannedLoopX(ctx context.Context, p Plan) *loopx.Report {
 	if p.Command == CommandRollback {
 		to = p.Source.Kind
 	}
-	switch {
+	switch lacks, _ := c.Installation.Lacks(ctx, c.Program); {
+	case lacks != "":
+		return c.Report(loopx.Incompatible, loopx.NotUsable, lacks)
 	case c.Release.Known():
 		return c.Report(loopx.Compatible, "", c.Name()+" can use the Goal afterwards"+check.Through(to))
 	case c.Tries(to) && Held(p) == nil:

@@ -36,9 +36,12 @@ type Status struct {
 // Status examines the Goal and changes nothing. With an error, the answer of Health is "unknown".
 func (f *Flow) Status(ctx context.Context) (Status, error) { return f.status(ctx, nil) }
 
-// Check is Status after [Flow.CheckLoopX]. A check that fails is reported by Health, and is no error.
+// Check is Status after [Flow.CheckLoopX] with LoopX's dry run of a write. A check that fails is reported by
+// Health, and is no error.
 func (f *Flow) Check(ctx context.Context) (Status, error) {
-	checked, err := f.CheckLoopX(ctx)
+	asking := *f
+	asking.LoopX = f.LoopX.With(loopx.DryRunEachGoal)
+	checked, err := asking.CheckLoopX(ctx)
 	if checked == nil && err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
@@ -82,7 +85,7 @@ func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error
 
 func notFound() error {
 	return hold.Refuse(hold.KindRefused, "goal_not_found",
-		"nothing of a goal with this id is below the runtime root; the state file of one in the Markdown files is named by --registry or --state-file")
+		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")
 }
 
 // locate says where the Goal stands now.

@@ -148,7 +148,7 @@ func TestLongAllInterruptedInTwoChecks(t *testing.T) {
 func TestLongAllBlamesNoGoalForASharedProcess(t *testing.T) {
 	t.Parallel()
 	m := newManyGoals(t, 2)
-	m.wrap(`mkdir "$TMPDIR/used" || { touch failed-once; exit 1; }`)
+	m.wrap(`case "$*" in *--dry-run*) exec "$real" "$@";; esac; mkdir "$TMPDIR/used" || { touch failed-once; exit 1; }`)
 	a := command(t, m.env, m.cutover("sqlite")...).done(t)
 	if _, err := os.Stat(filepath.Join(m.home, "failed-once")); err != nil || statusesOf(a) != "done:checked done:checked" {
 		t.Errorf("%v: %s", err, a.text)

@@ -49,7 +49,7 @@ func TestFailedCheckIsNotDone(t *testing.T) {
 	// A retry checks again. This time an agent commits before the listing and after it.
 	d.install("1.2.0")
 	add := "'" + strings.Join(d.lineBy(d.path, "todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text"), "' '") + "' "
-	d.wrap(posesAs("1.2.0") + add + `Before >&2 && "$real" "$@" && ` + add + "After >&2")
+	d.wrap(posesAs("1.2.0") + `case "$*" in *--dry-run*) exec "$real" "$@";; esac; ` + add + `Before >&2 && "$real" "$@" && ` + add + "After >&2")
 	d.run(cutover...).done(t).saysOfLoopX(t, "checked", "1.2.0")
 	d.execute("--no-loopx-check", "rollback").done(t).saysOfLoopX(t, "not_checked", "--no-loopx-check")
 	if got := len(d.journalRows().transactions); got != commits+2 {

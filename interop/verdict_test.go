@@ -5,7 +5,9 @@ package interop
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -19,8 +21,11 @@ type condition struct {
 	exit        int    // of status
 	code        string // of the answer, or else of a warning
 	short       bool   // also runs without LOOPX_MIGRATE_LONG
-	// hidden is a condition that only running LoopX shows.
+	// hidden is a condition that only running LoopX shows. Lists know it once --check-loopx has recorded it.
 	hidden bool
+	// listed is the code that lists give, with exit status 0, where they see that LoopX lacks a program.
+	listed string
+	says   string // on the screen of status
 	// writes is whether LoopX's write succeeds, where the answer is unknown.
 	writes bool
 }
@@ -67,18 +72,47 @@ var conditions = []condition{
 		s.wrap("[ -e " + broken + ` ] || exec "$real" "$@"; ` + failsOnTodos)
 		s.tool("status", "--check-loopx")
 		s.removeAll(broken)
-		s.tool("status", "--check-loopx").done(s.t)
+		s.tool("status").done(s.t)
 	}},
 	{store: "sqlite", name: "old LoopX", answer: "no", code: "loopx_too_old", cause: func(s *scene) { s.install("1.2.0") }},
-	{store: "sqlite", name: "broken Node.js", answer: "no", code: "node_cannot_open_sqlite", cause: func(s *scene) {
-		dir := s.t.TempDir()
-		must(s.t, os.WriteFile(filepath.Join(dir, "node"), []byte("#!/bin/sh\nexit 1\n"), 0o700))
-		s.search = dir + ":" + s.search
-		s.env = append(s.env, "TMPDIR="+publicDir(s.t)) // without the running background process
-	}},
+	{store: "sqlite", name: "broken Node.js", answer: "no", code: "node_cannot_open_sqlite", cause: node("exit 1")},
 	{store: "sqlite", name: "no LoopX", answer: "unknown", code: "loopx_unreachable", cause: func(s *scene) { s.path, s.search = "/nowhere/loopx", "/usr/bin:/bin" }},
 	{store: "sqlite", name: "unknown release", hidden: true, answer: "yes", cause: func(s *scene) { s.wrap(posesAs("9.0.0") + `exec "$real" "$@"`) }},
 
+	{store: "sqlite", name: "removed Python", short: true, answer: "no", exit: 6, code: checkFailed, listed: notUsable, says: "was installed with is gone", cause: (*scene).removePython},
+	{store: "sqlite", name: "stopped background process", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "kill -CONT", cause: signalRuntime(syscall.SIGSTOP)},
+	{store: "sqlite", name: "killed background process", answer: "yes", cause: signalRuntime(syscall.SIGKILL)},
+	{store: "sqlite", name: "read-only runtime directory", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: func(s *scene) { s.readOnly(s.ownRuntime()) }},
+	{store: "sqlite", name: "exclusive connection", hidden: true, answer: "no", exit: 6, code: checkFailed,
+		cause: keptOpen("PRAGMA locking_mode = exclusive; BEGIN EXCLUSIVE; COMMIT")},
+	{store: "sqlite", name: "open reader", answer: "yes", cause: keptOpen("BEGIN; SELECT count(*) FROM commits")},
+	{store: "sqlite", name: "torn record of LoopX", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "shadow_management_state_invalid",
+		cause: func(s *scene) { s.write(filepath.Join(filepath.Dir(s.maintenance()), "state.json"), `{"schema_ver`) }},
+	{store: "sqlite", name: "shadowed Python module", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "not the standard library", cause: func(s *scene) {
+		dir := s.t.TempDir()
+		s.write(filepath.Join(dir, "secrets.py"), "raise ImportError('not the standard library')")
+		s.env = append(s.env, "PYTHONPATH="+dir)
+	}},
+	{store: "sqlite", name: "invalid setting of LoopX", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "LOOPX_EFFECT_RUNTIME_IDLE_MS", cause: func(s *scene) {
+		s.ownRuntime()
+		s.env = append(s.env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=5m")
+	}},
+	{store: "sqlite", name: "paused Goal", answer: "yes", cause: func(s *scene) { s.rewrite(s.registry(), `"status": "active"`, `"status": "paused"`) }},
+	{store: "sqlite", name: "refusing trigger", short: true, answer: "no", exit: 6, code: refusesWrites, says: "closed for the audit",
+		cause: inSQLite("CREATE TRIGGER closed BEFORE INSERT ON commits BEGIN SELECT RAISE(ABORT, 'closed for the audit'); END")},
+	{store: "sqlite", name: "trigger without its table", answer: "no", exit: 6, code: refusesWrites, says: "no such table", cause: inSQLite(auditTrigger + "; DROP TABLE audit")},
+	{store: "sqlite", name: "audit trigger", answer: "yes", cause: inSQLite(auditTrigger)},
+	{store: "sqlite", name: "append-only trigger", answer: "yes", cause: inSQLite("CREATE TRIGGER kept BEFORE DELETE ON commits BEGIN SELECT RAISE(ABORT, 'append only'); END")},
+	{store: "sqlite", name: "row above the marker", answer: "yes", exit: 6, code: "work_outside_authority", says: "stands between a Todo heading and LoopX's marker",
+		cause: func(s *scene) { s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n- [ ] call the bank\n") }},
+	{store: "sqlite", name: "unmounted runtime root", short: true, answer: "no", exit: 6, code: "state_file_shows_store", says: "its store is missing", cause: func(s *scene) {
+		must(s.t, os.Rename(s.runtime(), s.runtime()+"-unmounted"))
+		must(s.t, os.Mkdir(s.runtime(), 0o700))
+	}},
+
+	{store: "file", name: "Node.js 20", answer: "no", exit: 6, code: checkFailed, listed: notUsable, says: "the one on PATH is 20.19.0",
+		cause: node(`[ "$1" = --version ] && echo v20.19.0 || echo v20.19.0 none "$0"`)},
+	{store: "file", name: "broken Node.js", answer: "no", exit: 6, code: checkFailed, listed: notUsable, cause: node("exit 1")},
 	{store: "file", name: "healthy", cause: nothing, answer: "yes"},
 	{store: "file", name: "read-only directory", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.journal())) }},
 	{store: "file", name: "full disk", answer: "no", exit: 6, code: "no_space", cause: func(s *scene) { s.leaveFree(0) }},
@@ -87,6 +121,10 @@ var conditions = []condition{
 
 	{store: "legacy", name: "healthy", cause: nothing, answer: "yes"},
 	{store: "legacy", name: "upgraded LoopX", short: true, answer: "no", code: "legacy_read_only_in_loopx_2_1", cause: func(s *scene) { s.install(newest) }},
+	{store: "legacy", name: "broken Node.js", answer: "no", exit: 6, code: checkFailed, listed: notUsable, cause: node("exit 1")},
+	{store: "legacy", name: "row typed twice", answer: "yes", cause: func(s *scene) {
+		s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] call the bank\n- [ ] call the bank\n")
+	}},
 	{store: "legacy", name: "read-only project", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.stateFile())) }},
 	{store: "legacy", name: "mounted state file", answer: "no", exit: 6, code: "state_file_mounted", cause: func(s *scene) { s.mount(s.stateFile(), 0) }},
 	{store: "legacy", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *scene) { s.removeAll(s.stateFile()) }},
@@ -101,10 +139,27 @@ var conditions = []condition{
 	{store: "postgresql", name: "no login", answer: "no", exit: 6, code: refusesWrites, cause: sql("ALTER ROLE AGENTS NOLOGIN")},
 	{store: "postgresql", name: "locked table", answer: "no", exit: 6, code: refusesWrites, cause: holding("LOCK loopx_control_plane.authority_commits IN SHARE MODE")},
 	{store: "postgresql", name: "locked head", answer: "no", exit: 6, code: refusesWrites, cause: holding("SELECT FROM loopx_control_plane.authority_heads FOR UPDATE")},
-	{store: "postgresql", name: "operator's password changed", answer: "unknown", writes: true, exit: 7, code: "selected_store_unreadable", cause: sql("ALTER ROLE OPERATOR PASSWORD 'another'")},
+	{store: "postgresql", name: "expired role", answer: "no", exit: 6, code: refusesWrites, says: "password has expired", cause: sql("ALTER ROLE AGENTS VALID UNTIL '2020-01-01'")},
+	{store: "postgresql", name: "role that will expire", answer: "yes", cause: sql("ALTER ROLE AGENTS VALID UNTIL '2999-01-01'")},
+	{store: "postgresql", name: "refusing trigger", answer: "no", exit: 6, code: refusesWrites, says: `the trigger "added"`, cause: sql(triggerThat("RAISE EXCEPTION 'closed'"))},
+	{store: "postgresql", name: "notifying trigger", answer: "yes", cause: sql(triggerThat("PERFORM pg_notify('commits', NEW.operation_id)"))},
+	{store: "postgresql", name: "refusing constraint", answer: "no", exit: 6, code: refusesWrites, says: "authority_receipts_check",
+		cause: sql("ALTER TABLE loopx_control_plane.authority_receipts ADD CHECK (false) NOT VALID")},
+	{store: "postgresql", name: "harmless constraint", answer: "yes", cause: sql("ALTER TABLE loopx_control_plane.authority_commits ADD CHECK (operation_id <> '')")},
+	{store: "postgresql", name: "operator's password changed", answer: "unknown", writes: true, exit: 7, code: "selected_store_unreadable", says: "password is missing or wrong", cause: sql("ALTER ROLE OPERATOR PASSWORD 'another'")},
 }
 
-const refusesWrites = "provider_write_unavailable"
+const (
+	refusesWrites = "provider_write_unavailable"
+	checkFailed   = "loopx_check_failed"
+	notUsable     = "loopx_not_usable"
+	auditTrigger  = "CREATE TABLE audit (id UNIQUE); CREATE TRIGGER log AFTER INSERT ON commits BEGIN INSERT INTO audit VALUES (new.operation_id); END"
+)
+
+func triggerThat(statement string) string {
+	return "CREATE FUNCTION public.added() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN " + statement + "; RETURN NEW; END $$; " +
+		"CREATE TRIGGER added BEFORE INSERT ON loopx_control_plane.authority_commits FOR EACH ROW EXECUTE FUNCTION public.added()"
+}
 
 // Every reporter is asked about every condition. The judge is LoopX, adding a Todo as an agent would.
 func TestVerdict(t *testing.T) {
@@ -117,12 +172,20 @@ func TestVerdict(t *testing.T) {
 			t.Parallel()
 			s := newScene(t, c)
 			c.cause(s)
+			before := s.besideStores()
+			screen := s.screen("--goal-id", goalID, "status")
+			if screen.want(t, "the screen of status", c, c.exit); !strings.Contains(strings.Join(strings.Fields(screen.text), " "), c.says) {
+				t.Errorf("status does not say %q:\n%s", c.says, screen.text)
+			}
 			if c.hidden {
 				afterCheck(s).want(t, "status --check-loopx", c, c.exit)
 			}
-			before := s.besideStores()
 			for _, r := range reporters {
-				r.ask(s).want(t, r.name, c, r.exit(c))
+				seen := c
+				if c.listed != "" && r.name != "status" {
+					seen.code, seen.exit = c.listed, 0
+				}
+				r.ask(s).want(t, r.name, seen, r.exit(seen))
 			}
 			if after := s.besideStores(); after != before {
 				t.Errorf("the reporters changed the stores' directory:\n%s\nwas\n%s", after, before)
@@ -139,6 +202,54 @@ func TestVerdict(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Agents write all the while. Each of their commands succeeds, and the store gains their commits and no other.
+func TestStatusDisturbsNoAgent(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t, newest)
+	cursor := func() int {
+		n, err := strconv.Atoi(d.ask("todo", "list").done(t).is("authority_read", "cursor"))
+		must(t, err)
+		return n
+	}
+	before, rounds := cursor(), fixture.Scale(2, 20)
+	for range rounds {
+		status := start(t, nil, program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--output=json", "status")
+		d.addTodo().done(t)
+		status.wait(t).done(t).saysOfLoopX(t, "compatible", "dry run")
+	}
+	if after := cursor(); after != before+rounds {
+		t.Errorf("cursor %d after %d writes, and %d before", after, rounds, before)
+	}
+}
+
+// LoopX writes to files with a repeated id, and neither lists them nor lets them be migrated.
+func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
+	t.Parallel()
+	s := &scene{desk: newDesk(t, "1.2.0"), search: os.Getenv("PATH")}
+	s.pasteRow()
+	for _, words := range [][]string{{"status"}, {"status", "--check-loopx"}} {
+		if a := s.tool(words...).done(t); a.is("facts", "health", "agents_can_work") != "unknown" || !strings.HasSuffix(a.is("next", "shell"), " inspect") {
+			t.Error(a.text)
+		}
+	}
+	if a := s.tool("--no-loopx-check", "status").done(t); a.at("facts", "loopx", "checked_at") != nil {
+		t.Error("it was recorded:", a.text)
+	}
+	if a := s.tool("inspect"); a.exit != 3 || !strings.Contains(a.text, "todo_id_twice") {
+		t.Error(a.text)
+	}
+	s.addTodo().done(t)
+}
+
+// The lock of the state file records its last holder, which is the evidence for loopx_0_5_1_seen.
+func TestStatusLeavesMarkdownUntouched(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t, "1.2.0")
+	before := fixture.TreeHash(t, d.root)
+	d.tool("status").done(t).saysOfLoopX(t, "compatible", "has just listed")
+	fixture.Unchanged(t, d.root, before)
 }
 
 // Ctrl-C and --timeout during the check leave a finished move, and say so.

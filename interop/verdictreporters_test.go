@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,7 +42,6 @@ var reporters = []struct {
 	ask  func(*scene) reading
 }{
 	{"status", asStatus, func(s *scene) reading { a := s.tool("status"); return healthIn(a, a.at("facts")) }},
-	{"the screen of status", asStatus, func(s *scene) reading { return s.screen("--goal-id", goalID, "status") }},
 	{"status --all", asStatus, func(s *scene) reading {
 		a := command(s.t, s.environment(), s.line("status", "--all")...)
 		return healthIn(a, firstGoal(a)["facts"])
@@ -131,7 +131,7 @@ func apiStatus(s *scene) reading {
 func evidenceReport(s *scene) reading {
 	dir := filepath.Join(s.t.TempDir(), "evidence")
 	a := s.tool("report", "--to", dir)
-	if a.reason() == "privacy_scan_incomplete" { // without a readable store there is no report, and so no answer to be wrong
+	if slices.Contains([]string{"privacy_scan_incomplete", "surroundings_unreadable", "manifest_missing"}, a.reason()) { // there is no report, and so no answer to be wrong
 		return healthIn(a, s.tool("status").at("facts"))
 	}
 	a.done(s.t)

@@ -5,13 +5,17 @@ package interop
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -179,15 +183,89 @@ func (s *scene) useUpInodes() {
 }
 
 // beginInSQLite is a person who has typed BEGIN IMMEDIATE into a shell and gone to lunch.
-func (s *scene) beginInSQLite() {
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(filepath.Dir(installed.loopx), "python"), "-uc",
-		"import sqlite3, sys, time; db = sqlite3.connect(sys.argv[1]); db.execute('BEGIN IMMEDIATE'); print(); time.sleep(600)", s.database())
-	out, err := cmd.StdoutPipe()
+func (s *scene) beginInSQLite() { keptOpen("BEGIN IMMEDIATE")(s) }
+
+const runsSQL = "import sqlite3, sys, time; db = sqlite3.connect(sys.argv[1], timeout=60); db.executescript(sys.argv[2])"
+
+func python() string { return filepath.Join(filepath.Dir(installed.loopx), "python") }
+
+// keptOpen runs statements on a connection that stays open.
+func keptOpen(statements string) func(*scene) {
+	return func(s *scene) {
+		cmd := exec.CommandContext(s.t.Context(), python(), "-uc", runsSQL+"; print(); time.sleep(600)", s.database(), statements)
+		out, err := cmd.StdoutPipe()
+		must(s.t, err)
+		must(s.t, cmd.Start())
+		s.t.Cleanup(func() { _ = cmd.Wait() }) // the test's context kills it
+		_, err = bufio.NewReader(out).ReadString('\n')
+		must(s.t, err)
+	}
+}
+
+func inSQLite(statements string) func(*scene) {
+	return func(s *scene) {
+		if text, exit := s.output([]string{python(), "-c", runsSQL, s.database(), statements}); exit != 0 {
+			s.t.Fatal(text)
+		}
+	}
+}
+
+// ownRuntime parts the scene from the background process that the tests share. It returns the directory of its own.
+func (s *scene) ownRuntime() string {
+	tmp := publicDir(s.t)
+	s.env = append(s.env, "TMPDIR="+tmp)
+	dir := filepath.Join(tmp, "loopx-effect-runtime-"+fixture.SHA256([]byte(strconv.Itoa(os.Geteuid())))[:12])
+	must(s.t, os.Mkdir(dir, 0o700))
+	return dir
+}
+
+// node puts a script in the place of Node.js.
+func node(script string) func(*scene) {
+	return func(s *scene) {
+		dir := s.t.TempDir()
+		must(s.t, os.WriteFile(filepath.Join(dir, "node"), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
+		s.search = dir + ":" + s.search
+		s.ownRuntime()
+	}
+}
+
+// signalRuntime has an agent start a background process, and sends that a signal.
+func signalRuntime(signal syscall.Signal) func(*scene) {
+	return func(s *scene) {
+		dir := s.ownRuntime()
+		s.output(s.lineBy(s.path, "todo", "list"))
+		pid := func() int {
+			var locator struct{ PID int }
+			paths, _ := filepath.Glob(filepath.Join(dir, "runtime-*.json"))
+			text, err := os.ReadFile(strings.Join(paths, ""))
+			must(s.t, errors.Join(err, json.Unmarshal(text, &locator)))
+			return locator.PID
+		}
+		must(s.t, syscall.Kill(pid(), signal))
+		s.t.Cleanup(func() { _ = syscall.Kill(pid(), syscall.SIGKILL) })
+	}
+}
+
+// removePython leaves a virtual environment as an upgrade of the system's Python does: with a link to nothing.
+func (s *scene) removePython() {
+	env := s.t.TempDir()
+	script, err := os.ReadFile(s.path)
+	must(s.t, errors.Join(err, os.Mkdir(filepath.Join(env, "bin"), 0o700), os.Symlink(filepath.Join(s.path, "..", "..", "lib"), filepath.Join(env, "lib")),
+		os.Symlink("/usr/bin/python3.0", filepath.Join(env, "bin", "python"))))
+	_, body, _ := strings.Cut(string(script), "import ")
+	s.path = filepath.Join(env, "bin", "loopx")
+	must(s.t, os.WriteFile(s.path, []byte("#!"+env+"/bin/python\nimport "+body), 0o700))
+}
+
+// pasteRow repeats a Todo with its id, which LoopX tolerates and no store does.
+func (s *scene) pasteRow() {
+	text, err := os.ReadFile(s.stateFile())
 	must(s.t, err)
-	must(s.t, cmd.Start())
-	s.t.Cleanup(func() { _ = cmd.Wait() }) // the test's context kills it
-	_, err = bufio.NewReader(out).ReadString('\n')
-	must(s.t, err)
+	row := regexp.MustCompile(`(?m)^- \[ \] .*\n +<!-- loopx:todo .*\n`).FindString(string(text))
+	if row == "" {
+		s.t.Fatal("no row in", string(text))
+	}
+	s.rewrite(s.stateFile(), row, row+row)
 }
 
 // sql runs a statement as the administrator. AGENTS and OPERATOR stand for those roles.

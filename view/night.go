@@ -49,7 +49,7 @@ func Tonight(goal string, s cutover.Status) Night {
 		n.word = wordFrozen
 	case h.Answer == "no":
 		n.word = wordBlocked
-	case h.Live:
+	case h.Live && h.Display.Elsewhere == "":
 		n.word = wordLive
 	}
 	if h.Live || n.word == wordFrozen {
@@ -130,7 +130,7 @@ func (n Night) Facts(now time.Time) []any {
 func (n Night) headline(now time.Time) (word, rest string) {
 	if store := n.p.Leading().Kind; n.health.Joined && n.health.Live {
 		rest = " on another host"
-	} else if store != "" && n.health.Live {
+	} else if store != "" && n.health.Live && n.health.Display.Elsewhere == "" {
 		rest = " on " + store.Called()
 	}
 	if !n.since.IsZero() && n.word != wordBlocked {
@@ -179,6 +179,8 @@ func (n Night) lines(commands []string) []string {
 		found = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", command(running), running.PID)
 	} else if n.health.Joined {
 		found = "Another host serves the Goal, and only that host can move it or back it up."
+	} else if n.health.Display.Elsewhere != "" {
+		found = "The Markdown files may be only a display, and older than that store."
 	} else if n.p.Live() && !n.health.Live && n.word == wordBlocked && n.p.Walk == position.WalkStanding {
 		found = "The Goal is in " + n.p.Leading().Kind.Called() + "."
 	}
@@ -240,7 +242,7 @@ func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] 
 func (n Night) label(w position.Way) string {
 	ends := ""
 	switch {
-	case w.Do.Command == "status" || w.Do.Command == cutover.CommandProject:
+	case w.Do.Command == "status" || w.Do.Command == "inspect" || w.Do.Command == cutover.CommandProject:
 	case w.Ends != "":
 		ends = ", ends on " + w.Ends.Called()
 	case w.Do.Command != position.CommandAdopt:
@@ -253,6 +255,8 @@ func (n Night) does(r position.Request) string {
 	switch r.Command {
 	case "status":
 		return "check again"
+	case "inspect":
+		return "find the defect"
 	case cutover.CommandProject:
 		return "update the state file"
 	case position.CommandFreeze:

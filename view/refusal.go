@@ -96,5 +96,5 @@ func Unfit(seen cutover.Inspection) error {
 // GoalNotFound is how status and inspect end when there is nothing to speak of.
 func GoalNotFound() *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, "goal_not_found",
-		"nothing of a goal with this id is below the runtime root; the state file of one in the Markdown files is named by --registry or --state-file")
+		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")
 }

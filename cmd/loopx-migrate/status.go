@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -20,7 +21,7 @@ func (e *env) statusCommand() *cli.Command {
 		Usage: "show whether agents can work, and what to do next",
 		Flags: []cli.Flag{
 			allFlag(),
-			&cli.BoolFlag{Name: "check-loopx", Usage: "have the installed LoopX list the Goal, and compare its answer"},
+			&cli.BoolFlag{Name: "check-loopx", Usage: "also compare LoopX's listing with the store, and record the result"},
 			&cli.BoolFlag{Name: "details", Usage: "also show stores, fences, and what each step verified"},
 			&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"},
 			&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "with --watch: look again after this `TIME`"},
@@ -33,6 +34,9 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if !c.Bool("watch") {
 		if c.IsSet("every") {
 			return nil, usage("flag_without_effect", "--every goes with --watch only")
+		}
+		if g.set == nil { // a list of Goals stays cheap
+			g.installation = g.installation.With(loopx.DryRunEachGoal)
 		}
 		return e.statusOnce(ctx, g)
 	}

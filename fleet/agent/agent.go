@@ -98,7 +98,7 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 // password, which is none of the commands' business. PGPASSWORD is theirs only where there is a server for Goals. What
 // names another Goal than their flags do, or its place, would have them refused.
 func environment(s Settings) []string {
-	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
+	return slices.DeleteFunc(append(os.Environ(), coprocess.FleetVariable+"=1"), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		switch name {
 		case "PGPASSWORD":

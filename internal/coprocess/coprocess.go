@@ -14,6 +14,10 @@ import (
 // Args start a coprocess. They begin as all commands of a fleet do, for the sake of wrappers.
 var Args = []string{"--output=json", "__coprocess"}
 
+// FleetVariable is set for every command of a fleet's agent. Those make no dry run with LoopX: they are many, and
+// their environment is not that of the Goal's agents.
+const FleetVariable = "LOOPX_MIGRATE_FLEET_AGENT"
+
 // Result is how a command ended.
 type Result struct {
 	Status int    `json:"exit"`

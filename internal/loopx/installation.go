@@ -20,6 +20,16 @@ const DefaultTimeout = time.Minute
 // None is the Program that makes a command ignore any installed LoopX.
 const None = "none"
 
+// DryRuns says when LoopX is asked whether it would take a write.
+type DryRuns int
+
+// The policies.
+const (
+	DryRunAfterMove DryRuns = iota // with the listing of the first Goal that a command has moved to a kind of store
+	DryRunEachGoal                 // with every listing, and in every status
+	NoDryRun
+)
+
 // Installation is the LoopX that has to work on a Goal. Version managers choose a release by the
 // working directory, so it is looked up in the Goal's project (see In), and not before it is needed.
 type Installation struct {
@@ -27,6 +37,7 @@ type Installation struct {
 	Program string
 	// SkipCheck keeps LoopX from being run on a Goal. The table still applies.
 	SkipCheck bool
+	DryRuns   DryRuns
 	// Timeout limits each command of LoopX; zero means DefaultTimeout.
 	Timeout time.Duration
 	// AdmitsSQLite reports whether LoopX accepts that version of the SQLite
@@ -58,9 +69,11 @@ type Program struct {
 	Release Release // "" if none was found
 	Missing string  // why none was found
 
-	launcher string          // what agents type
-	python   *python         // what the launcher started; nil if it is LoopX's script itself, or hides it
-	as       *system.Account // who asked the launcher, if not this process's user
+	launcher    string          // what agents type
+	entryPoint  bool            // the launcher is the script that pip writes
+	interpreter string          // the Python that this script names
+	python      *python         // what the launcher started; nil if it is LoopX's script itself, or hides it
+	as          *system.Account // who asked the launcher, if not this process's user
 }
 
 // In is the installation as it resolves in a project. An empty project changes nothing.
@@ -80,6 +93,16 @@ func (i *Installation) ByTable() *Installation {
 	return unchecked
 }
 
+// With is the same installation with another policy of dry runs. NoDryRun is never replaced.
+func (i *Installation) With(policy DryRuns) *Installation {
+	if i == nil || i.DryRuns == NoDryRun {
+		return i
+	}
+	with := i.clone()
+	with.DryRuns = policy
+	return with
+}
+
 // Knowing is the same installation with the answers of another, if that names the same program.
 func (i *Installation) Knowing(other *Installation) *Installation {
 	knowing := i.clone()
@@ -90,7 +113,7 @@ func (i *Installation) Knowing(other *Installation) *Installation {
 }
 
 func (i *Installation) clone() *Installation {
-	return &Installation{Program: i.Program, SkipCheck: i.SkipCheck, Timeout: i.Timeout, AdmitsSQLite: i.AdmitsSQLite, Search: i.Search,
+	return &Installation{Program: i.Program, SkipCheck: i.SkipCheck, DryRuns: i.DryRuns, Timeout: i.Timeout, AdmitsSQLite: i.AdmitsSQLite, Search: i.Search,
 		project: i.project, shared: i.lookups()}
 }
 
@@ -153,6 +176,17 @@ func (i *Installation) lookPath(name, search string) (string, error) {
 		}
 	}
 	return "", &exec.Error{Name: name, Err: exec.ErrNotFound}
+}
+
+// locate finds what starts LoopX.
+func (i *Installation) locate() (string, error) {
+	path, err := i.lookPath(cmp.Or(i.Program, "loopx"), i.search())
+	if err != nil && i.Program == "" && i.Search == "" {
+		if path := userInstall(); path != "" {
+			return path, nil
+		}
+	}
+	return path, err
 }
 
 // Find locates the program and learns its release. Only a program that was

@@ -18,16 +18,21 @@ type Report struct {
 	CheckedAt time.Time `json:"checked_at,omitzero"`
 	// Doubt says why nothing is known of an installation that is not deliberately ignored.
 	Doubt string `json:"-"`
+	// Remedy is what a person does first about an unusable installation, if that is known.
+	Remedy string `json:"-"`
 }
 
 // Values of Report.Status.
 const (
-	Compatible   = "compatible"   // by the table, or by a trial on a copy
-	Incompatible = "incompatible" // likewise
+	Compatible   = "compatible"   // by the table, a trial on a copy or a dry run
+	Incompatible = "incompatible" // by the table or a trial
 	Checked      = "checked"      // LoopX listed the Goal as it is stored
-	Failed       = "failed"       // it did not
+	Failed       = "failed"       // it did not, or it failed a dry run
 	NotChecked   = "not_checked"
 )
 
 // Unusable reports whether the installed LoopX is known not to work on the Goal.
 func (r *Report) Unusable() bool { return r != nil && (r.Status == Incompatible || r.Status == Failed) }
+
+// Tells reports whether a check has found anything, if only a reason for doubt.
+func (r *Report) Tells() bool { return r.Status != NotChecked || r.Doubt != "" }

@@ -26,15 +26,12 @@ type python struct {
 
 // resolve finds what `loopx` is in the project. Its Path is empty only if there is no such program.
 func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
-	name := i.Program
-	if name == "" {
-		name = "loopx"
-	}
-	if p.launcher, err = i.lookPath(name, i.search()); err != nil {
+	if p.launcher, err = i.locate(); err != nil {
 		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
 	p.Path = p.launcher
-	if isEntryPoint(p.launcher) {
+	if script := entryPoint(p.launcher); script != nil {
+		p.entryPoint, p.interpreter = true, interpreterOf(script)
 		if p.Release = Packaged(p.launcher); p.Release != "" {
 			return p, nil
 		}
@@ -52,23 +49,26 @@ func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
 	return p, err
 }
 
-// isEntryPoint reports whether a program is the script that pip writes, with a fixed interpreter.
-// Anything else can start another release than the one installed beside it.
-func isEntryPoint(path string) bool {
+// entryPoint returns the beginning of the script that pip writes, with a fixed interpreter, and nil for
+// any other program: that can start another release than the one installed beside it.
+func entryPoint(path string) []byte {
 	file, err := system.Open(path)
 	if err != nil {
-		return false
+		return nil
 	}
 	defer func() { _ = file.Close() }() // it was only read
 	script := make([]byte, 4096)        // a shim may be a large executable
 	n, _ := file.Read(script)
 	interpreter, _, _ := bytes.Cut(script[:n], []byte("\n"))
-	return bytes.Contains(script[:n], []byte("\nfrom loopx")) && !bytes.Contains(interpreter, []byte("/env "))
+	if !bytes.Contains(script[:n], []byte("\nfrom loopx")) || bytes.Contains(interpreter, []byte("/env ")) {
+		return nil
+	}
+	return script[:n]
 }
 
 // Wrapped reports whether the program is neither LoopX's own script nor a version manager's shim, and
 // so may do more than start LoopX.
-func (p Program) Wrapped() bool { return !p.shim() && !isEntryPoint(p.launcher) }
+func (p Program) Wrapped() bool { return !p.shim() && !p.entryPoint }
 
 func (p Program) shim() bool { return filepath.Base(filepath.Dir(p.launcher)) == "shims" }
 
@@ -158,7 +158,11 @@ func (i *Installation) Isolated(ctx context.Context) (_ *Session, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.isolate(i.pathOf(p), p.python, node)
+	seen := p.python
+	if seen == nil && p.entryPoint { // only its Python knows where pip install --user keeps packages
+		_, seen, _ = s.identify(ctx) // a LoopX that does not start fails its first command, with the cause
+	}
+	s.isolate(i.pathOf(p), seen, node)
 	if err := s.chooseCommand(ctx, p); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -178,7 +182,7 @@ func (s *Session) isolate(path string, seen *python, node Node) {
 		path = filepath.Dir(node.behindShim) + string(os.PathListSeparator) + path
 	}
 	env := append(s.settings(), "HOME="+s.home, "USERPROFILE="+s.home, "LANG=C.UTF-8")
-	if home := getenv(s.Env, "HOME"); home != "" {
+	if home := getenv(s.Env, "HOME"); home != "" && seen == nil { // a wrapper hides its Python, so this is a guess
 		env = append(env, "PYTHONUSERBASE="+filepath.Join(home, ".local"))
 	}
 	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", compileCache, "SYSTEMROOT", "APPDATA", "PATHEXT"} {
@@ -197,7 +201,7 @@ func (s *Session) isolate(path string, seen *python, node Node) {
 // chooseCommand bypasses a launcher that needs the project or the user's home to find LoopX. Any
 // other wrapper stays, because it may do more than that.
 func (s *Session) chooseCommand(ctx context.Context, p Program) error {
-	if isEntryPoint(p.launcher) && p.python == nil {
+	if p.entryPoint && p.python == nil {
 		return nil
 	}
 	if p.python == nil || !p.shim() {

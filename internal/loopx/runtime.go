@@ -32,7 +32,7 @@ func (i *Installation) RuntimeKey(ctx context.Context, p Program, as *system.Acc
 	key := []string{p.launcher, p.Path, string(p.Release), node.Path, node.behindShim, node.Version, fmt.Sprint(cmp.Or(as, p.as))}
 	if p.python != nil {
 		key = append(key, p.python.Command...)
-	} else if !isEntryPoint(p.launcher) { // it hides what it starts
+	} else if !p.entryPoint { // it hides what it starts
 		key = append(key, i.project)
 	}
 	return strings.Join(key, "\x00")
@@ -41,13 +41,9 @@ func (i *Installation) RuntimeKey(ctx context.Context, p Program, as *system.Acc
 // BorrowCompileCache gives Node.js the cache that LoopX keeps for the agents' background process.
 // Compiling LoopX's TypeScript is two thirds of a start. Node.js validates each entry against its source.
 func (s *Session) BorrowCompileCache() {
-	uid := os.Geteuid()
-	if s.as != nil {
-		uid = s.as.UID
-	}
-	dir := filepath.Join(os.TempDir(), "loopx-effect-runtime-"+authority.DigestOf([]byte(strconv.Itoa(uid))).String()[:12])
-	cache := filepath.Join(dir, "compile-cache")
-	if getenv(s.Env, compileCache) == "" && filepath.IsAbs(dir) && privateTo(uid, dir) && privateTo(uid, cache) { // it holds code
+	agents := RuntimeOf(s.as)
+	cache := filepath.Join(agents.dir, "compile-cache")
+	if getenv(s.Env, compileCache) == "" && filepath.IsAbs(cache) && privateTo(agents.uid, agents.dir) && privateTo(agents.uid, cache) { // it holds code
 		s.Env = append(s.Env, compileCache+"="+cache)
 	}
 }

@@ -2,8 +2,10 @@ package check
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -15,7 +17,7 @@ import (
 const listings = 3
 
 // List has LoopX list the Goal, and compares the answer with the head at the
-// revision that LoopX read. It commits nothing.
+// revision that LoopX read. A dry run goes with it as the installation's policy says. It commits nothing.
 func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report {
 	if c.Goal.Registration.Path == "" {
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
@@ -25,7 +27,7 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	if err == nil {
 		return report
 	}
-	return c.Report(loopx.Failed, loopx.CheckFailed, "the check with "+c.Name()+" failed: "+loopx.Explain(err))
+	return c.failure(ctx, live.Kind, err)
 }
 
 // list uses the background process that the command's Goals share. A failure there may be the work of
@@ -41,11 +43,30 @@ func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx
 	if routine, is := ctx.Value(routineKey{}).(func()); is && passed {
 		routine()
 	}
+	var refused error
+	var dryRun sync.WaitGroup
+	if run := c.dryRunner(ctx, r.lister, live.Kind); run != nil && (!passed || c.Installation.DryRuns == loopx.DryRunEachGoal) {
+		dryRun.Go(func() { refused = c.dryRun(ctx, run, live.Kind) })
+	}
 	report, err = c.listIn(ctx, r.lister, live)
+	dryRun.Wait()
 	if alone := p.give(r, live.Kind, report); err == nil || alone || ctx.Err() != nil {
-		return report, err
+		return report, cmp.Or(err, refused)
 	}
 	return c.list(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
+}
+
+// dryRunner is what makes the dry run beside a listing, or nil if none is made.
+func (c Checker) dryRunner(ctx context.Context, l *lister, kind authority.Kind) runner {
+	switch {
+	case l.unable != "" || !c.canDryRun(kind):
+		return nil
+	case c.asUser(ctx):
+		return c.runAsUser
+	case kind == authority.KindLegacy: // it would be the same listing
+		return nil
+	}
+	return l.session.For(c.Installation).Run
 }
 
 type routineKey struct{}
@@ -66,6 +87,9 @@ func (c Checker) listIn(ctx context.Context, r *lister, live manifest.Binding) (
 		if errors.Is(err, errChanged) {
 			continue
 		}
+		if errors.Is(err, errNoHead) {
+			return c.Report(loopx.Compatible, "", c.Name()+" lists this Goal, but "+err.Error()), nil
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -84,22 +108,28 @@ func (c Checker) listIn(ctx context.Context, r *lister, live manifest.Binding) (
 // errChanged: legacy files have no revisions, so they must be equal before and after a listing.
 var errChanged = errors.New("the files changed")
 
+// errNoHead: Markdown files that LoopX works on can have a hold against their import. That is no failure of LoopX.
+var errNoHead = errors.New("its answer was not compared: the Markdown files cannot be migrated as they are; inspect says why")
+
 // listing returns LoopX's answer and the head that it has to agree with.
 func (c Checker) listing(ctx context.Context, s *loopx.Session, live manifest.Binding) (loopx.Reply, authority.Head, error) {
-	at, err := read(ctx, c.Goal, live, side.History.Load)
-	if err != nil {
-		return loopx.Reply{}, at, err
+	at, unread := read(ctx, c.Goal, live, side.History.Load)
+	if unread != nil && live.Kind != authority.KindLegacy {
+		return loopx.Reply{}, at, unread
 	}
 	reply, err := s.Run(ctx, loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}, "todo", "list")
 	if err != nil {
 		return reply, at, err
 	}
 	if refusal := reply.Refusal(); refusal != "" {
-		return reply, at, errors.New("todo list answered " + refusal)
+		return reply, at, refusalError("todo list answered " + refusal)
+	}
+	if unread != nil {
+		return reply, at, errNoHead
 	}
 	if live.Kind == authority.KindLegacy {
 		after, err := read(ctx, c.Goal, live, side.History.Load)
-		if err == nil && !bytes.Equal(after.Projection, at.Projection) {
+		if err != nil || !bytes.Equal(after.Projection, at.Projection) {
 			err = errChanged
 		}
 		return reply, at, err

@@ -1,0 +1,148 @@
+package cutover_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+)
+
+const (
+	acceptsAll = `echo '{"ok":true}'`
+	refusesAll = `echo '{"ok":false,"error":"No module named yaml"}'; exit 1`
+)
+
+// registeredRig is a journal with the registry through which LoopX finds it.
+func registeredRig(t *testing.T) *rig {
+	r := wholeRig(t, "promoted-1.2.4")
+	r.flow.Registration.Path = filepath.Join(r.flow.Place.Root(), "..", "project", ".loopx", "registry.json")
+	return r
+}
+
+// askingLoopX installs a LoopX that status asks. It returns what reads the commands that it was given.
+func (r *rig) askingLoopX(release, body string) (commands func() string) {
+	log := filepath.Join(r.TempDir(), "log")
+	r.installLoopX(release, `echo "$*" >>'`+log+"'\n"+body)
+	r.flow.LoopX.DryRuns = loopx.DryRunEachGoal
+	return func() string {
+		text, _ := os.ReadFile(log) // it is missing if LoopX was not run
+		return string(text)
+	}
+}
+
+func (r *rig) health() cutover.Health {
+	r.Helper()
+	s, err := r.flow.Status(r.Context())
+	if err != nil {
+		r.Fatal(err)
+	}
+	return s.Health
+}
+
+func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
+	t.Parallel()
+	for body, want := range map[string]string{
+		acceptsAll: "yes",
+		refusesAll: "no",
+		"exit 1":   "no",
+		`echo '{"ok":false,"error_code":"goal_acceptance_unbound"}'; exit 1`:                                              "yes",
+		`echo '{"ok":false,"error_code":"owner_only","code":"owner_only"}'; exit 1`:                                       "yes",
+		`echo '{"ok":false,"error_code":"provider_read_unavailable"}'; exit 1`:                                            "no",
+		`mkdir "$0.once" || exec echo '{"ok":true}'; echo '{"ok":false,"error_code":"authority_source_changed"}'; exit 1`: "yes",
+	} {
+		r := registeredRig(t)
+		commands := r.askingLoopX("2.1.1", body)
+		h := r.health()
+		if h.Answer != want || (h.Err() == nil) != (want == "yes") || !strings.Contains(commands(), "todo add --dry-run") {
+			t.Errorf("%s: %s, %v, after %q", body, h.Summary, h.Err(), commands())
+		}
+		if want == "no" && hold.AsRefusal(h.Err()).Kind != hold.KindUnproved || body == refusesAll && !strings.Contains(h.Summary, "No module named yaml") {
+			t.Errorf("%s: %s, %v", body, h.Summary, h.Err())
+		}
+		if _, err := os.Stat(r.flow.Folder.Dir()); err == nil {
+			t.Errorf("%s: status made the migration folder", body)
+		}
+	}
+}
+
+func TestStatusRecordsAPassAndNoFailure(t *testing.T) {
+	t.Parallel()
+	r := registeredRig(t)
+	r.do(cutoverAccepting())
+	r.askingLoopX("2.1.1", `[ -e "$0.mended" ] && exec `+acceptsAll+"\n"+refusesAll)
+	listed := func() cutover.Health {
+		defer func() { r.flow.LoopX.DryRuns = loopx.DryRunEachGoal }()
+		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
+		return r.health()
+	}
+	if asked, then := r.health(), listed(); asked.Answer != "no" || then.Answer != "yes" || !then.LoopX.CheckedAt.IsZero() {
+		t.Errorf("after a failure: %s; then %s, %+v", asked.Summary, then.Summary, then.LoopX)
+	}
+	if err := os.WriteFile(r.flow.LoopX.Program+".mended", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if asked, then := r.health(), listed(); asked.Answer != "yes" || then.LoopX.CheckedAt.IsZero() {
+		t.Errorf("after a pass: %s; then %+v", asked.Summary, then.LoopX)
+	}
+	// This LoopX passes a dry run, and lists nothing. Only a listing can clear that failure.
+	if s, err := r.flow.Check(t.Context()); err != nil || s.Health.Answer != "no" || r.health().Answer != "no" || listed().Answer != "no" {
+		t.Errorf("a failed listing was forgotten: %v", err)
+	}
+}
+
+func TestStatusMakesNoDryRunWhereItTellsNothing(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		release, answer string
+		prepare         func(*rig)
+	}{
+		"the API":           {"2.1.1", "yes", func(r *rig) { r.flow.LoopX.DryRuns = loopx.DryRunAfterMove }},
+		"the fleet":         {"2.1.1", "yes", func(r *rig) { r.flow.LoopX = r.flow.LoopX.With(loopx.NoDryRun).With(loopx.DryRunEachGoal) }},
+		"--no-loopx-check":  {"2.1.1", "yes", func(r *rig) { r.flow.LoopX.SkipCheck = true }},
+		"a release too old": {"1.2.0", "no", func(*rig) {}},
+		"a frozen Goal":     {"2.1.1", "no", func(r *rig) { r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutoverAccepting().To}) }},
+	} {
+		r := registeredRig(t)
+		commands := r.askingLoopX(c.release, refusesAll)
+		c.prepare(r)
+		if h := r.health(); h.Answer != c.answer || commands() != "" {
+			t.Errorf("%s: %s, after %q", name, h.Summary, commands())
+		}
+	}
+}
+
+// A dry run would record itself as the last holder of the Markdown file's lock.
+func TestStatusListsAGoalInMarkdown(t *testing.T) {
+	t.Parallel()
+	r := newFilesRig(t)
+	commands := r.askingLoopX("1.2.0", refusesAll)
+	if h := r.health(); h.Answer != "no" || !strings.Contains(commands(), "todo list") || strings.Contains(commands(), "todo add") {
+		t.Errorf("%s, after %q", h.Summary, commands())
+	}
+}
+
+func TestRefusalBehindOurFreezeIsNoFailure(t *testing.T) {
+	t.Parallel()
+	r := registeredRig(t)
+	selector := r.flow.Place.Selector()
+	r.askingLoopX("2.1.1", `echo '{}' >'`+selector+"'\n"+refusesAll)
+	if h := r.health(); h.Reason == loopx.CheckFailed {
+		t.Error(h.Summary)
+	}
+}
+
+func TestMoveIsFollowedByADryRun(t *testing.T) {
+	t.Parallel()
+	for policy, want := range map[loopx.DryRuns]bool{loopx.DryRunAfterMove: true, loopx.NoDryRun: false} {
+		r := registeredRig(t)
+		commands := r.askingLoopX("2.1.1", refusesAll)
+		r.flow.LoopX.DryRuns = policy
+		if _, err := r.try(cutoverAccepting()); err == nil || strings.Contains(commands(), "--dry-run") != want {
+			t.Errorf("policy %d: %v, after %q", policy, err, commands())
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package loopx
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// AgentsRuntime is the directory in which LoopX keeps the background process of one user's agents.
+type AgentsRuntime struct {
+	uid int
+	dir string
+}
+
+// RuntimeOf is the runtime of an account, or of this process's user if that is nil.
+func RuntimeOf(as *system.Account) AgentsRuntime {
+	uid := os.Geteuid()
+	if as != nil {
+		uid = as.UID
+	}
+	return AgentsRuntime{uid, filepath.Join(os.TempDir(), "loopx-effect-runtime-"+authority.DigestOf([]byte(strconv.Itoa(uid))).String()[:12])}
+}
+
+// Idle reports whether the next command of LoopX would start a new background process.
+func (r AgentsRuntime) Idle() bool { return !r.foreign() && len(r.processes()) == 0 }
+
+// Fault explains a failure of LoopX that its own message does not. Both texts are empty if nothing is wrong here.
+func (r AgentsRuntime) Fault() (cause, remedy string) {
+	if r.foreign() {
+		return "the directory of its background process belongs to another user", "remove " + r.dir
+	}
+	for _, pid := range r.processes() {
+		if system.Stopped(pid) {
+			return fmt.Sprintf("its background process %d is stopped", pid), fmt.Sprintf("run `kill -CONT %d`", pid)
+		}
+	}
+	return "", ""
+}
+
+func (r AgentsRuntime) foreign() bool {
+	info, err := os.Stat(r.dir)
+	if err != nil || r.uid == 0 {
+		return false
+	}
+	file, known := system.Of(info)
+	return known && file.UID != r.uid
+}
+
+// processes has one for each installation of LoopX that is in use.
+func (r AgentsRuntime) processes() (pids []int) {
+	for _, path := range glob(r.dir, "runtime-*.json") {
+		var l locator
+		if text, err := system.ReadFile(path); err == nil && json.Unmarshal(text, &l) == nil && l.PID > 0 && system.Alive(l.PID) {
+			pids = append(pids, l.PID)
+		}
+	}
+	return pids
+}
