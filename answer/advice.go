@@ -27,7 +27,7 @@ func (l Lines) advice(argv []string) []string {
 	begins := command == cutover.CommandCutover && !l.typed(command)
 	confirming := l.typed("--confirm") && (l.typed(command) || slices.Contains(confirmable, command))
 	if !attests && !begins && !confirming {
-		return argv
+		return l.asTyped(command, argv)
 	}
 	var kept, ownership []string
 	accepts := false
@@ -56,6 +56,29 @@ func (l Lines) advice(argv []string) []string {
 		kept = append(kept, ownership...)
 	}
 	return slices.Insert(kept, slices.Index(append(slices.Clone(kept), "--"), "--"), "--confirm")
+}
+
+// asTyped gives a repeated command the --yes that it had, unless the advice guesses a target or gives
+// something up, which has to be read in a preview. It also names a kind of store as people type it.
+func (l Lines) asTyped(command string, argv []string) []string {
+	argv = slices.Clone(argv)
+	yes := l.typed("--yes") && l.typed(command) && (l.typed("--to") || !slices.Contains(argv, "--to")) &&
+		!slices.ContainsFunc(argv, func(word string) bool { return word == "--yes" || word == "--" || word == "--without-record" })
+	for i := 1; i < len(argv); i++ {
+		flag, value, attached := strings.Cut(argv[i], "=")
+		if !attached {
+			flag, value = argv[i-1], argv[i]
+		}
+		first, _, _ := strings.Cut(value, ":")
+		if flag == "--to" && (value == "sqlite:" || value == "file:") && command != "export" {
+			argv[i] = strings.TrimSuffix(argv[i], ":")
+		}
+		yes = yes && (flag != "--accept" || !hold.ByRecord(first))
+	}
+	if yes {
+		return append(argv, "--yes")
+	}
+	return argv
 }
 
 // typed reports whether the command had a word, or a flag of that name.

@@ -1,6 +1,7 @@
 package answer
 
 import (
+	"io"
 	"slices"
 	"strings"
 
@@ -49,9 +50,9 @@ func (l Lines) next(a *Answer, arguments []string) []string {
 	return l.Line(arguments)
 }
 
-// all are the lines that lead on, as people read them: what has to be done first stands
+// all are the lines that lead on, as people read them on a stream: what has to be done first stands
 // before its line.
-func (l Lines) all(a *Answer) []string {
+func (l Lines) all(a *Answer, to io.Writer) []string {
 	if len(a.Ways) == 0 {
 		return []string{screen.Shell(l.next(a, l.advice(a.Next)))}
 	}
@@ -61,7 +62,11 @@ func (l Lines) all(a *Answer) []string {
 			continue
 		}
 		if w.Need != "" {
-			lines = append(lines, "first "+screen.Clean(w.Need)+", then:")
+			need := "first " + screen.Clean(w.Need) + ", then:"
+			if screen.Terminal(to) {
+				need = screen.Wrap(need, screen.Width-2)
+			}
+			lines = append(lines, strings.Split(need, "\n")...)
 		}
 		lines = append(lines, screen.Shell(l.next(a, l.advice(w.Argv))))
 	}

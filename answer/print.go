@@ -3,14 +3,17 @@ package answer
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -75,24 +78,20 @@ func (p Printer) tables(out *bytes.Buffer, a *Answer) error {
 			out.WriteByte('\n')
 		}
 	}
-	speaks := a.Refusal == nil && a.Night == nil
+	speaks := (a.Refusal == nil || a.listsHealth()) && a.Night == nil
 	if a.Headline != "" {
 		fmt.Fprintln(out, screen.Wrap(a.Headline, screen.Width))
 	} else if speaks && a.headline {
-		fmt.Fprintln(out, screen.CleanLines(a.Sentence, "  "))
+		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
 	}
 	if err := screen.Tables(out, a.Tables, fancy, screen.WantColor(a.Color, fancy)); err != nil || !speaks {
 		return err
 	}
 	if a.Sentence != "" && !a.headline && a.Headline == "" {
-		text := screen.CleanLines(a.Sentence, "  ")
-		if fancy && !strings.Contains(text, "\n") {
-			text = screen.Wrap(text, screen.Width)
-		}
 		if out.Len() > 0 {
 			out.WriteByte('\n')
 		}
-		fmt.Fprintln(out, text)
+		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
 	}
 	if verdict := a.verdict(); verdict != "" {
 		fmt.Fprintln(out, screen.Wrap(verdict, screen.Width))
@@ -104,12 +103,18 @@ func (p Printer) tables(out *bytes.Buffer, a *Answer) error {
 	return nil
 }
 
+// listsHealth reports whether the answer is the status of several Goals. Like that of one Goal, it is no
+// failure of the command, whatever its exit status.
+func (a *Answer) listsHealth() bool {
+	return a.Headline != "" && a.Facts["goals"] != nil && slices.Contains([]string{"", "status", "goals"}, a.Command)
+}
+
 // nextSteps ends a successful answer. A Goal at rest needs none; a migration says how to revert it.
 func (p Printer) nextSteps(out *bytes.Buffer, a *Answer) {
 	switch {
 	case len(a.Next) == 0:
 	case !a.Idle:
-		fmt.Fprintf(out, "\nnext:\n  %s\n", strings.Join(p.Lines.all(a), "\n  "))
+		fmt.Fprintf(out, "\nnext:\n  %s\n", strings.Join(p.Lines.all(a, p.Stdout), "\n  "))
 	case a.moved && a.Next[0] == cutover.CommandRollback:
 		fmt.Fprintf(out, "\nTo roll back:\n  %s --confirm\n", screen.Shell(p.Lines.Line(a.Next)))
 	}
@@ -119,7 +124,7 @@ func (p Printer) nextSteps(out *bytes.Buffer, a *Answer) {
 // The cause may name a path: this is the operator's own terminal.
 func (p Printer) complain(a *Answer) error {
 	r := a.Refusal
-	if r == nil || a.Night != nil {
+	if r == nil || a.Night != nil || a.listsHealth() {
 		return nil
 	}
 	if r.Kind == hold.KindInterrupted {
@@ -138,9 +143,7 @@ func (p Printer) complain(a *Answer) error {
 	case a.moved, r.Reason == "loopx_check_failed" && wording.Moves(a.Command):
 		problem.Action = "Moved " + a.Goal + ", but a check failed"
 	}
-	if r.Err != nil && !strings.Contains(r.Sentence, r.Err.Error()) {
-		problem.Details = append(problem.Details, r.Err.Error())
-	}
+	problem.Details = slices.DeleteFunc(underlying(r.Err), func(text string) bool { return strings.Contains(r.Sentence, text) })
 	if where := whereLine(a); where != "" {
 		problem.Details = append(problem.Details, "at "+screen.Clean(where))
 	}
@@ -150,7 +153,7 @@ func (p Printer) complain(a *Answer) error {
 		}
 	}
 	if len(a.Next) > 0 {
-		problem.Next = p.Lines.all(a)
+		problem.Next = p.Lines.all(a, p.Stderr)
 	}
 	text := problem.Text(screen.WantColor(a.Color, problem.Wrap))
 	if len(a.Tables) > 0 {
@@ -158,6 +161,22 @@ func (p Printer) complain(a *Answer) error {
 	}
 	_, err := io.WriteString(p.Stderr, text)
 	return err
+}
+
+// underlying are the messages below a refusal. A store's error is taken apart, since its own text is
+// for logs: the problem has its code and its place already.
+func underlying(err error) []string {
+	if err == nil {
+		return nil
+	}
+	store, is := errors.AsType[*authority.Error](err)
+	if !is || store.Error() != err.Error() {
+		return []string{err.Error()}
+	}
+	if diagnosis.Of(err).What != "" {
+		return underlying(store.Err)
+	}
+	return append([]string{store.Detail}, underlying(store.Err)...)
 }
 
 // verdict is the sentence that says whether agents can work, if that was examined.
@@ -187,7 +206,7 @@ func (p Printer) goOn(a *Answer) string {
 	if len(a.Next) == 0 {
 		return ""
 	}
-	return "to continue:\n  " + strings.Join(p.Lines.all(a), "\n  ") + "\n"
+	return "to continue:\n  " + strings.Join(p.Lines.all(a, p.Stderr), "\n  ") + "\n"
 }
 
 func whereLine(a *Answer) string {

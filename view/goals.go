@@ -2,31 +2,40 @@ package view
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
-// Goals lists Goals with their health.
+// Goals lists Goals with their health. A list does not run LoopX, so it says when LoopX last checked each.
 func Goals(found []goals.State) screen.Table {
-	b := screen.Table{Head: []string{"goal", "store", "agents can work", "reason"}}
+	b := screen.Table{Head: []string{"goal", "store", "agents can work", "LoopX checked"}}
+	if !slices.ContainsFunc(found, func(one goals.State) bool { return one.Health != nil && lastChecked(one.Health) != "" }) {
+		b.Head = b.Head[:3]
+	}
 	for _, one := range found {
 		h := cmp.Or(one.Health, &cutover.Health{})
-		reason := h.Reason
-		if err := h.Err(); err != nil {
-			reason = cmp.Or(reason, hold.AsRefusal(err).Reason)
-		} else if len(h.Warnings) > 0 {
-			reason = cmp.Or(reason, h.Warnings[0].Reason)
-		}
 		store := wording.Store(authority.Kind(one.Authority))
 		if h.Joined { // its selector names PostgreSQL, whatever the serving host has
 			store = "another host"
 		}
-		b.Mark(h.Err() != nil || h.Answer == "no", one.Goal, store, h.Answer, reason)
+		b.Mark(h.Err() != nil || h.Answer == "no", []string{one.Goal, store, h.Answer, lastChecked(h)}[:len(b.Head)]...)
 	}
 	return b
+}
+
+// lastChecked is empty without a LoopX that could check.
+func lastChecked(h *cutover.Health) string {
+	switch r := h.LoopX; {
+	case r == nil || r.Version == "":
+		return ""
+	case r.CheckedAt.IsZero():
+		return "not on record"
+	default:
+		return r.CheckedAt.Local().Format("2006-01-02 15:04")
+	}
 }

@@ -108,7 +108,6 @@ func (e *env) rowsOf(set *goals.Set) []*goalRow {
 
 // surveyAll runs status or inspect for each Goal, and ends with the highest exit status.
 func (e *env) surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
-	table := screen.Table{Head: []string{"goal", "store", "state"}}
 	var failing, stopped []*goalRow
 	for _, row := range rows {
 		a := row.command.run(ctx)
@@ -116,38 +115,69 @@ func (e *env) surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, e
 			return nil, ctx.Err()
 		}
 		row.record(a.Status, a)
-		state, health := "no holds", healthOf(a)
-		if a.Refusal != nil {
-			state, failing = row.reasons(), append(failing, row)
-		}
-		if health.Answer == "no" {
-			stopped = append(stopped, row)
-		}
-		if health.Answer != "" {
-			table.Head[2] = "agents can work"
-			state = strings.TrimSuffix(health.Answer+": "+cmp.Or(health.Reason, row.Reason, remark(a.Status, health)), ": ")
-		}
 		found, _ := a.Facts["authority"].(map[string]any)
 		row.store, _ = found["kind"].(authority.Kind)
-		store := wording.Store(row.store)
-		if health.Joined {
-			store = "another host"
+		if a.Refusal != nil {
+			failing = append(failing, row)
 		}
-		table.Mark(a.Refusal != nil || health.Answer == "no", row.Goal, store, state)
+		if healthOf(a).Answer == "no" {
+			stopped = append(stopped, row)
+		}
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(rows), "Goal") + "."}
 	a.Fact("goals", rows)
-	a.Show(table)
-	if len(failing) > 0 {
-		worst := slices.MaxFunc(failing, func(a, b *goalRow) int { return a.answer.Exit() - b.answer.Exit() })
-		a.Next = worst.alone(worst.command.words...)
-		return a, hold.Refuse(worst.answer.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
+	if e.words[0] == "inspect" {
+		showInspections(a, rows)
+	} else {
+		showStatuses(a, rows)
 	}
-	if len(stopped) > 0 {
+	byExit := func(a, b *goalRow) int { return b.answer.Exit() - a.answer.Exit() }
+	slices.SortStableFunc(failing, byExit)
+	slices.SortStableFunc(stopped, byExit)
+	switch {
+	case len(stopped) > 0 && stopped[0].answer.Refusal == nil:
 		a.Sentence += " " + view.Sentence(healthOf(stopped[0].answer).Summary)
 		a.Next = e.remedy(stopped, rows)
+	case len(failing) > 0:
+		first := slices.Concat(stopped, failing)[0]
+		a.Next = first.alone(first.command.words...)
 	}
-	return a, nil
+	if len(failing) == 0 {
+		return a, nil
+	}
+	worst := failing[0]
+	return a, hold.Refuse(worst.answer.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
+}
+
+func showStatuses(a *answer.Answer, rows []*goalRow) {
+	found := make([]goals.State, len(rows))
+	for i, row := range rows {
+		health := healthOf(row.answer)
+		if health.Answer == "" {
+			health = cutover.Unexamined(row.Goal, row.answer.Refusal)
+		}
+		found[i] = goals.State{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &health}
+	}
+	a.Headline = workingGoals(found)
+	showGoals(a, found)
+}
+
+func showInspections(a *answer.Answer, rows []*goalRow) {
+	table := screen.Table{Head: []string{"goal", "store", "state"}}
+	var problems findings
+	for _, row := range rows {
+		state, groups := "no holds", hold.ByKind(holdsOf(row.answer))
+		for _, group := range groups {
+			state = screen.Count(len(groups), "hold")
+			problems.add(row.Goal, group.Code, group.Means())
+		}
+		if row.answer.Refusal != nil && len(groups) == 0 {
+			state = "cannot move"
+			problems.add(row.Goal, row.Reason, row.Sentence)
+		}
+		table.Mark(row.answer.Refusal != nil, row.Goal, wording.Store(row.store), state)
+	}
+	a.Show(table, problems.table("Needs attention"))
 }
 
 // remedy is the command for the first of the Goals that agents cannot work on. It is one
@@ -174,15 +204,4 @@ func (e *env) remedy(stopped, all []*goalRow) []string {
 func healthOf(a *answer.Answer) cutover.Health {
 	health, _ := a.Facts["health"].(cutover.Health)
 	return health
-}
-
-// remark names what is worth a look in a Goal that agents can work on.
-func remark(state string, health cutover.Health) string {
-	if state == "unfinished" {
-		return "step_unfinished"
-	}
-	if len(health.Warnings) > 0 {
-		return health.Warnings[0].Reason
-	}
-	return ""
 }

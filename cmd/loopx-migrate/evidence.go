@@ -57,7 +57,7 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		return nil, err
 	}
 	a := &answer.Answer{Status: answer.Done, Next: []string{"evidence", "verify", dir, "--seal", index.Seal.String()},
-		Sentence: "The bundle is written and was checked to the byte. Keep its checksum elsewhere: it tells this bundle from one made anew."}
+		Sentence: "The bundle was written and verified. Keep its seal elsewhere: evidence verify --seal then detects any replacement."}
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
 	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "files", fmt.Sprint(len(index.Entries)+1), "page", evidence.FilePage, "seal", index.Seal.String()))
 	return a, nil

@@ -14,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) surroundings() (fence.Surroundings, error) {
@@ -54,10 +53,10 @@ func (e *env) which(ctx context.Context, g globals, several *goals.Several) (*an
 	}
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)
-	a.Show(view.Goals(found))
-	sentence := fmt.Sprintf("which of the %d goals? --goal-id names it", len(several.IDs))
+	showGoals(a, found)
+	sentence := fmt.Sprintf("there are %d Goals; choose one with --goal-id", len(several.IDs))
 	if len(several.IDs) > len(found) {
-		sentence += "; goals lists them all"
+		sentence += ", from the list that loopx-migrate goals prints"
 	}
 	return a, usage(goals.GoalOpen, "%s", sentence)
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) goalsCommand() *cli.Command {
@@ -33,14 +32,14 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(found), "Goal") + "."}
 	a.Fact("goals", found)
-	a.Show(view.Goals(found))
+	showGoals(a, found)
 	if len(found) == 0 {
 		return a, nil
 	}
-	working := slices.DeleteFunc(slices.Clone(found), func(s goals.State) bool { return s.Health.Answer != "yes" })
-	a.Headline = fmt.Sprintf("Agents can work on %d of %s.", len(working), screen.Count(len(found), "Goal"))
+	a.Headline = workingGoals(found)
 	first := found[0]
-	a.Next = []string{"--goal-id=" + first.Goal, "status"}
+	stopped := slices.IndexFunc(found, func(s goals.State) bool { return s.Health.Answer == "no" })
+	a.Next = []string{"--goal-id=" + found[max(stopped, 0)].Goal, "status"}
 	switch {
 	case first.Closed():
 		return a, hold.Refuse(hold.KindUnproved, "goals_not_live", "%s", first.Health.Summary)

@@ -74,6 +74,9 @@ func named(m *testing.M, names ...string) int {
 	if err := os.Setenv("PATH", pathWithoutLoopX(dir)); err != nil {
 		panic(err)
 	}
+	if err := os.Setenv("PYTHONUSERBASE", dir); err != nil { // nor one from pip install --user
+		panic(err)
+	}
 	if err := os.Setenv(config.Variable("config"), config.Off); err != nil { // those of whoever runs the tests
 		panic(err)
 	}

@@ -3,12 +3,16 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -34,7 +38,7 @@ func (e *env) open(g globals) (goal *migrate.Goal, err error) {
 	if err != nil {
 		return nil, unplaced(g.Choice, err)
 	}
-	e.sayTaken(g, goal.Found)
+	e.sayTaken(g, goal.Found, goal.Flow.Registration.Project)
 	g.Choice, e.globals.Choice = goal.Found, goal.Found
 	e.goal = e.equip(g, goal)
 	return e.goal, nil
@@ -52,7 +56,7 @@ func (e *env) openSet(g globals) (*goals.Set, error) {
 		}
 		return nil, err
 	}
-	e.sayTaken(g, set.Choice)
+	e.sayTaken(g, set.Choice, "")
 	return set, nil
 }
 
@@ -64,23 +68,23 @@ func unplaced(c goals.Choice, err error) error {
 	return err
 }
 
-// sayTaken tells which default was used for what the flags left open.
-func (e *env) sayTaken(g globals, found goals.Choice) {
-	var said string
-	switch place := cmp.Or(found.Registry, found.RuntimeRoot); {
-	case g.output == outputJSON || e.installed.located:
-		return
-	case found.GoalID != g.GoalID:
-		said = fmt.Sprintf("goal %q, the only one of %q", found.GoalID, place)
-	case found.Registry != g.Registry:
-		said = fmt.Sprintf("taking the goals of %q", place)
-	case found.RuntimeRoot != g.RuntimeRoot:
-		said = fmt.Sprintf("taking the goals of %q", found.RuntimeRoot)
-	default:
+// sayTaken tells where the Goal was found, unless the flags or the working directory make that obvious.
+func (e *env) sayTaken(g globals, found goals.Choice, project string) {
+	around, err := e.surroundings()
+	if err != nil || g.output == outputJSON || e.installed.located || g.GoalID != "" || g.Registry != "" || g.RuntimeRoot != "" {
 		return
 	}
+	if inside, err := filepath.Rel(project, around.Folder); err == nil && filepath.IsLocal(inside) ||
+		found.Registry != "" && found.Registry == registry.Enclosing(around.Folder) {
+		return
+	}
+	place := e.shortened(cmp.Or(found.Registry, found.RuntimeRoot))
+	said := "Using the Goals of " + place + "."
+	if found.GoalID != "" {
+		said = "Using the Goal " + found.GoalID + " of " + place + "."
+	}
 	e.installed.located = true
-	_, _ = fmt.Fprintln(e.stderr, screen.Clean(said)) // the command goes on whoever listens
+	_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, screen.Clean(said))) // the command goes on whoever listens
 }
 
 // flow is the engine of the Goal that the flags mean.
@@ -121,6 +125,9 @@ func (e *env) equip(g globals, goal *migrate.Goal) *migrate.Goal {
 	g.GoalID = h.Place.GoalID()
 	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.storesOf(h.Place), e.probes(g, h), e.now, e.watchGoal(h.Place)
 	flow.Principal, flow.LoopX = g.who, g.installation.In(h.Registration.Project)
+	if e.getenv(coprocess.FleetVariable) != "" {
+		flow.LoopX = flow.LoopX.With(loopx.NoDryRun)
+	}
 	goal.OnWait, goal.OnFollow = e.progress.Say, func(s follow.Stand) { e.progress.Watch(view.Following(s)) }
 	return goal
 }

@@ -28,7 +28,7 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 	}
 	e.words = []string{"status"}
 	a, err := e.surveyAll(ctx, e.rowsOf(set))
-	if a != nil {
+	if a != nil && len(a.Tables) > 0 {
 		a.Tables[0].Title = fmt.Sprint("Goals of ", e.shortened(cmp.Or(set.Choice.Registry, set.Root)))
 	}
 	return a, err

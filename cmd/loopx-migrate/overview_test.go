@@ -56,23 +56,23 @@ func TestProjectIsFoundFromASubfolder(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
 	inside := l.subfolder(1, "g01")
-	l.saysIn(inside, 0, "status", `goal "g01", the only one of ".*project1/.loopx/registry.json"`, "agents can work on g01")
+	l.saysIn(inside, 0, "status", "^LIVE", "agents can work on g01")
 	l.saysIn(inside, 0, "status --goal-id g02", "agents can work on g02")
 	l.saysIn(inside, 0, "status --all", "3 Goals")
-	l.saysIn(l.home, 2, "status", "which of the 3 goals")
+	l.saysIn(l.home, 2, "status", "there are 3 Goals")
 
 	if os.Geteuid() == 0 { // only root can give a file away
 		if err := os.Chown(filepath.Join(inside, "..", "..", ".loopx", "registry.json"), 4242, 4242); err != nil {
 			t.Fatal(err)
 		}
-		l.saysIn(inside, 2, "status", "which of the 3 goals")
+		l.saysIn(inside, 2, "status", "there are 3 Goals")
 	}
 
 	// Where LoopX's rules name one Goal, they stand.
 	one := newLaptop(t, 1)
 	one.write(1, "legacy", "Unregistered on this machine")
 	inside = one.subfolder(1, "g01")
-	one.saysIn(inside, 0, "status", "agents can work on g00")
+	one.saysIn(inside, 0, "status", "^Using the Goal g00 of ~/.loopx/registry.global.json", "agents can work on g00")
 	one.saysIn(inside, 0, "status --goal-id g01", "agents can work on g01")
 
 	if err := os.Remove(filepath.Join(one.home, ".loopx", "registry.global.json")); err != nil {
@@ -85,10 +85,11 @@ func TestAdviceNeverAttests(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	for command, want := range map[string]string{
-		"cutover --to sqlite":                             "cutover --to sqlite --confirm",
-		"cutover --to sqlite --yes":                       "cutover --to sqlite --confirm",
-		"freeze --to sqlite --handoff-mode hard_lease":    "freeze --to sqlite --handoff-mode hard_lease --confirm",
-		"cutover --to sqlite --writers-stopped --details": "cutover --to sqlite: --writers-stopped --handoff-mode soft_claim",
+		"cutover --to sqlite":                                        "cutover --to sqlite --confirm",
+		"cutover --to sqlite --yes":                                  "cutover --to sqlite --confirm",
+		"freeze --to sqlite --handoff-mode hard_lease":               "freeze --to sqlite --handoff-mode hard_lease --confirm",
+		"cutover --to sqlite --writers-stopped --details":            "cutover --to sqlite --writers-stopped --handoff-mode soft_claim",
+		"cutover --to sqlite --writers-stopped --max-stall 5m --yes": "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes",
 	} {
 		l.saysIn(l.home, 3, command, "\n  loopx-migrate "+want+"\n$")
 	}

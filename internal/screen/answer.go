@@ -2,6 +2,7 @@ package screen
 
 import (
 	"bytes"
+	"io"
 	"strings"
 )
 
@@ -21,6 +22,26 @@ func Tables(out *bytes.Buffer, tables []Table, fancy, color bool) error {
 	return nil
 }
 
+// Prose prepares a text for a stream. A terminal gets lines of at most Width columns. A pipe or a log
+// gets each paragraph on one line, where it can be searched.
+func Prose(to io.Writer, text string) string { return prose(text, "", Terminal(to)) }
+
+// prose indents each line. Text of several lines is laid out already, and may hold commands.
+func prose(text, indent string, wrap bool) string {
+	if wrap && !strings.Contains(text, "\n") {
+		return indent + strings.ReplaceAll(Wrap(text, Width-len(indent)), "\n", "\n"+indent)
+	}
+	return indent + CleanLines(text, indent+"  ")
+}
+
+// Coded ends a sentence with its reason code, if it has one. A code never stands alone.
+func Coded(sentence, code string) string {
+	if sentence = strings.TrimSuffix(sentence, "."); code == "" {
+		return sentence + "."
+	}
+	return sentence + " (" + code + ")."
+}
+
 // Problem is an error as both programs show it.
 type Problem struct {
 	Action  string   // what failed: "Cannot migrate shop"
@@ -34,21 +55,15 @@ type Problem struct {
 
 // Text renders the problem. Commands come last and are never wrapped.
 func (p Problem) Text(color bool) string {
-	prose := func(text, indent string) string {
-		if p.Wrap && !strings.Contains(text, "\n") {
-			return indent + strings.ReplaceAll(Wrap(text, Width-len(indent)), "\n", "\n"+indent) + "\n"
-		}
-		return indent + CleanLines(text, "    ") + "\n"
-	}
-	text := prose(p.Action+": "+p.Cause+" ("+p.Code+").", "")
+	text := prose(Coded(p.Action+": "+p.Cause, p.Code), "", p.Wrap) + "\n"
 	if rest, ok := strings.CutPrefix(text, p.Action); ok {
 		text = Paint(Red, p.Action, color) + rest
 	}
 	for _, detail := range p.Details {
-		text += prose(detail, "  ")
+		text += prose(detail, "  ", p.Wrap) + "\n"
 	}
 	if p.State != "" {
-		text += prose(p.State, "")
+		text += prose(p.State, "", p.Wrap) + "\n"
 	}
 	if len(p.Next) > 0 {
 		text += "\nnext:\n  " + strings.Join(p.Next, "\n  ") + "\n"

@@ -189,7 +189,12 @@ func (m *Meter) Warn(text string) {
 
 func (m *Meter) print(text string) {
 	_ = m.line.Clear() // see show
-	_, _ = io.WriteString(m.out, CleanLines(text, "")+"\n")
+	if strings.Contains(text, "\n") {
+		text = CleanLines(text, "")
+	} else {
+		text = Prose(m.out, text)
+	}
+	_, _ = io.WriteString(m.out, text+"\n")
 }
 
 // Done ends the display before an answer is printed.

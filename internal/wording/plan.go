@@ -115,7 +115,7 @@ func Rollback(p cutover.Plan) string {
 	case p.Summary.Supersedes != "":
 		return "to " + p.Source.Kind.Called() + " only: migration " + p.Summary.Supersedes + " can never be rolled back again"
 	case p.Source.Kind == authority.KindLegacy:
-		return "keeps later work; LoopX 2 cannot write Markdown, nor 2.2 read it"
+		return "keeps later work, but agents then need LoopX 1.4.2 or earlier"
 	}
 	return "available, and keeps later commits"
 }

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// showGoals lists Goals, and explains below the list whatever needs attention, first what stops agents.
+func showGoals(a *answer.Answer, found []goals.State) {
+	var stopping, other findings
+	for _, one := range found {
+		h := one.Health
+		if h.Answer == "no" {
+			stopping.add(one.Goal, h.Reason, h.Cause)
+		} else if h.Answer != "yes" {
+			other.add(one.Goal, h.Reason, h.Cause)
+		} else if one.State == "unfinished" {
+			other.add(one.Goal, "step_unfinished", "a command was begun and did not finish")
+		}
+		for _, w := range h.Warnings {
+			other.add(one.Goal, w.Reason, w.Summary)
+		}
+	}
+	a.Show(view.Goals(found), stopping.table("Agents are stopped"), other.table("Needs attention"))
+}
+
+// workingGoals is the verdict on a list.
+func workingGoals(found []goals.State) string {
+	count := map[string]int{}
+	for _, one := range found {
+		count[one.Health.Answer]++
+	}
+	verdict := fmt.Sprintf("Agents can work on %d of %s", count["yes"], screen.Count(len(found), "Goal"))
+	if count["unknown"] > 0 {
+		verdict += fmt.Sprintf("; for %d it is unknown", count["unknown"])
+	}
+	return verdict + "."
+}
+
+// findings are sentences about Goals, one for each reason code.
+type findings []finding
+
+type finding struct {
+	code, sentence string
+	goals          []string
+	varies         bool // the other Goals have other sentences
+}
+
+func (f *findings) add(goal, code, sentence string) {
+	i := slices.IndexFunc(*f, func(known finding) bool { return known.code == code && (code != "" || known.sentence == sentence) })
+	if i < 0 {
+		*f = append(*f, finding{code: code, sentence: sentence, goals: []string{goal}})
+	} else if known := &(*f)[i]; !slices.Contains(known.goals, goal) {
+		known.goals, known.varies = append(known.goals, goal), known.varies || known.sentence != sentence
+	}
+}
+
+func (f findings) table(title string) screen.Table {
+	const named = 3
+	t := screen.Table{Title: title}
+	for _, one := range f {
+		text := strings.Join(one.goals[:min(named, len(one.goals))], ", ")
+		if more := len(one.goals) - named; more > 0 {
+			text += fmt.Sprintf(" and %d more", more)
+		}
+		if one.varies {
+			text += "; in " + one.goals[0]
+		}
+		t.Add(text + ": " + screen.Coded(one.sentence, one.code))
+	}
+	return t
+}
