@@ -93,7 +93,7 @@ func TestAllContinuesAfterAKill(t *testing.T) {
 		if got := fault(t, l.environment(fmt.Sprint("LM_FAULT=kill:", first+5*each+each/2)), args...); got.exit != -1 {
 			t.Fatalf("it was not killed: %+v", got)
 		}
-		l.says(6, "status --all", `g07 .* step_unfinished`)
+		l.says(6, "status --all", `g07: .* \(step_unfinished\)`)
 		if command == migrateAll {
 			l.says(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 blocked, 6 skipped`)
 			l.says(0, "status --all", `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
@@ -101,7 +101,7 @@ func TestAllContinuesAfterAKill(t *testing.T) {
 		}
 	}
 	l.says(0, revertAll+" --since 1d --yes", `8 done, 7 skipped`)
-	l.says(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03 .* text_over_500`)
+	l.says(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(text_over_500\)`)
 	if text, err := os.ReadFile(l.stateFile(4)); err != nil || !bytes.Contains(text, []byte("hard_lease")) || !bytes.Contains(text, []byte("Keep the mode")) {
 		t.Errorf("%v\n%s", err, text)
 	}

@@ -58,7 +58,7 @@ func (l laptop) screen(command string) string {
 	if err := c.cmd.Wait(); err != nil {
 		l.t.Fatalf("%s: %v\n%s", command, err, out)
 	}
-	text := regexp.MustCompile(`(?m)\r|^(goal "|taking the goals ).*\n`).ReplaceAllString(string(out), "")
+	text := regexp.MustCompile(`(?m)\r|^Using the Goals? .*\n`).ReplaceAllString(string(out), "")
 	plainWords(l.t, command, text)
 	return text
 }

@@ -30,7 +30,7 @@ func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
 	if i.Program == None {
 		return Reply{}, &RunError{Why: "--loopx none keeps it from being run"}
 	}
-	launcher, err := i.lookPath(cmp.Or(i.Program, "loopx"), i.search())
+	launcher, err := i.locate()
 	if err != nil {
 		return Reply{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
