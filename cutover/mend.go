@@ -157,34 +157,46 @@ func (w *walk) unfence(ctx context.Context) error {
 	return nil
 }
 
-// withoutRecord gives a frozen Goal back whose record is gone or cannot be trusted: the frozen
-// selector holds what stood there before. It works while the store that this names stands in
-// place and verifies, and it touches no server.
-func (f *Flow) withoutRecord(ctx context.Context) (authority.Kind, error) {
+// verifyFrozenSource finds the store that a frozen selector replaced, without the manifest, and verifies it
+// at its default location. It touches no server.
+func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.Binding, error) {
 	g := f.Goal()
 	o, err := g.Observe(ctx)
 	if err != nil {
+		return nil, manifest.Binding{}, err
+	}
+	source, _ := position.Record{}.Stores(o)
+	refusal := hold.Refuse(hold.KindRefused, "record_missing", "--without-record gives a frozen goal back to the store "+
+		"from before the freeze, and that store is not at its default location, or is in PostgreSQL")
+	if o.Selector.State != fence.SelectorFrozen || source.Kind == "" || source.Tenant != "" {
+		return nil, source, refusal
+	}
+	if !g.Store(&manifest.Manifest{Source: source}, side.Source).Traits().Follows {
+		return o.Selector.Frozen, source, nil
+	}
+	found, err := g.Prove(ctx, g.Live(manifest.Binding{Kind: source.Kind}, side.AccessUntouched), nil, authority.Bookmark{})
+	// A missing store verifies as an empty one.
+	if err == nil && (found.End.Cursor == 0 || source.Identity != "" && found.Identity != source.Identity) {
+		err = refusal
+	}
+	return o.Selector.Frozen, source, err
+}
+
+// withoutRecord unfreezes a Goal whose manifest is missing or damaged: the frozen selector holds the one
+// that it replaced.
+func (f *Flow) withoutRecord(ctx context.Context) (authority.Kind, error) {
+	frozen, source, err := f.verifyFrozenSource(ctx)
+	if err != nil {
 		return "", err
 	}
-	before, _ := position.Record{}.Stores(o)
-	if o.Selector.State != fence.SelectorFrozen || before.Kind == "" || before.Tenant != "" {
-		return "", hold.Refuse(hold.KindRefused, "record_missing", "--without-record gives a frozen goal back to the store "+
-			"from before the freeze, and that store is not at its default location, or is in PostgreSQL")
-	}
-	store := g.Store(&manifest.Manifest{Source: before}, side.Source)
-	if store.Traits().Follows {
-		before.Identity = ""
-		if _, err := g.Prove(ctx, g.Live(before, side.AccessUntouched), nil, authority.Bookmark{}); err != nil {
-			return "", err
-		}
-	}
-	if err := fence.Restore(f.Place, o.Selector.Frozen.Original); err != nil {
+	if err := fence.Restore(f.Place, frozen.Original); err != nil {
 		return "", err
 	}
+	store := f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source)
 	if writers, standing := fence.StandingImport(f.Place); standing && store.Traits().Files {
-		return before.Kind, writers.Lift(f.Place)
+		return source.Kind, writers.Lift(f.Place)
 	}
-	return before.Kind, store.Open(ctx, o.Selector.Frozen.FenceID)
+	return source.Kind, store.Open(ctx, frozen.FenceID)
 }
 
 // besideRecord is an abort that no record speaks of: of a Goal that is frozen without one, or of
@@ -199,11 +211,15 @@ func (f *Flow) besideRecord(ctx context.Context, r Request) (*Deed, error) {
 	}
 	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // there is no record that names one Goal
-	d := &Deed{}
+	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:
 		plan.Effects = []string{"prove the store that took writes before the freeze", "put back the selector that the frozen one holds",
 			"lift this tool's fence from it", "no other store is touched, and what the record knew stays unknown"}
+		d.Plan = func(ctx context.Context) (Plan, error) {
+			_, _, err := f.verifyFrozenSource(ctx)
+			return plan, err
+		}
 		d.Do = func(ctx context.Context, _ Operation) (Result, error) {
 			kind, err := f.withoutRecord(ctx)
 			return Result{Facts: map[string]string{"authority": string(kind)}}, err
@@ -217,6 +233,5 @@ func (f *Flow) besideRecord(ctx context.Context, r Request) (*Deed, error) {
 	default:
 		return nil, nil
 	}
-	d.Plan = func(context.Context) (Plan, error) { return plan, nil }
 	return d, nil
 }
