@@ -1,0 +1,113 @@
+//go:build faultinject
+
+package cutover_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+)
+
+// These tests cover the read-backs: a change is reported as done, and is not there afterwards.
+
+// loseNextChange makes the next replacement or removal of a file succeed without an effect on it.
+func (r *rig) loseNextChange(path string) {
+	lost := false
+	faultio.Interpose(func(e faultio.Effect) error {
+		from, replaces := strings.CutSuffix(e.Label, " -> "+path)
+		switch {
+		case lost:
+		case e.Kind == "rename" && replaces:
+			lost = true
+			return os.Remove(from)
+		case e.Kind == "remove" && e.Label == path:
+			lost = true
+			return nil
+		}
+		return e.Do()
+	})
+	r.Cleanup(func() {
+		if faultio.Interpose(nil); !lost {
+			r.Errorf("%s was never changed", path)
+		}
+	})
+}
+
+func (r *rig) failsWith(request cutover.Request, text string) {
+	r.Helper()
+	if _, err := r.try(request); err == nil || !strings.Contains(err.Error(), text) {
+		r.Fatalf("%s: got %v, want %q", request.Command, err, text)
+	}
+}
+
+func TestFreezeIsUndoneWhenTheFrozenSelectorIsLost(t *testing.T) {
+	r := tinyRig(t)
+	commits := r.commitsOf(authority.KindFile)
+	r.loseNextChange(r.flow.Place.Selector())
+	r.failsWith(freezeToSQLite(), "publish selector")
+	r.writableWith(authority.KindFile, commits)
+}
+
+func TestFreezeIsUndoneWhenTheWriterFenceIsLost(t *testing.T) {
+	r := newFilesRig(t)
+	r.loseNextChange(r.flow.Place.WriterFence())
+	r.failsWith(freezeFiles(), "engage the writer fence")
+	r.filesAreTheAuthority()
+}
+
+// Without the writer fence, a LoopX that ignores the selector would write to a Goal that is still frozen.
+func TestAbortKeepsTheWriterFenceWhileTheFrozenSelectorIsStillThere(t *testing.T) {
+	r := newFilesRig(t)
+	r.do(freezeFiles())
+	writerFence := r.text(r.flow.Place.WriterFence())
+	r.loseNextChange(r.flow.Place.Selector())
+	r.failsWith(cutover.Request{Command: cutover.CommandAbort}, "remove selector")
+	r.selectorIs(fence.SelectorFrozen)
+	r.stands(r.flow.Place.WriterFence(), writerFence)
+	r.do(cutover.Request{Command: cutover.CommandResume})
+	r.filesAreTheAuthority()
+}
+
+func TestRollbackIsUndoneWhenTheNewStateFileIsLost(t *testing.T) {
+	r := movedAndChanged(t)
+	commits := r.commitsOf(authority.KindSQLite)
+	r.loseNextChange(r.state())
+	r.refused(backToFiles(), hold.KindUnproved, "read_back_differs")
+	r.writableWith(authority.KindSQLite, commits)
+}
+
+func TestProjectFailsWhenTheNewStateFileIsLost(t *testing.T) {
+	r := movedAndChanged(t)
+	execute, err := r.projectRequest()
+	must(t, err)
+	r.loseNextChange(r.state())
+	if _, err := beside.Project(t.Context(), r.flow, execute); hold.AsRefusal(err).Reason != "read_back_differs" {
+		t.Errorf("got %v, want read_back_differs", err)
+	}
+}
+
+func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
+	r, folder := tinyRig(t), t.TempDir()
+	_, err := r.exportArchive(folder + "/older")
+	must(t, err)
+	r.commits(authority.KindFile, "later", 1)
+	faultio.Interpose(func(e faultio.Effect) error {
+		err := e.Do()
+		if _, to, _ := strings.Cut(e.Label, " -> "); err == nil && strings.HasPrefix(to, folder+"/newer.partial-") {
+			return os.Rename(folder+"/older", to)
+		}
+		return err
+	})
+	defer faultio.Interpose(nil)
+	if _, err := r.exportArchive(folder + "/newer"); err == nil || !strings.Contains(err.Error(), "read back") {
+		t.Errorf("got %v, want a failed read-back", err)
+	}
+	r.lacksFile(folder + "/newer")
+}

@@ -1,0 +1,99 @@
+package cutover_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damagetest"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// These tests give a proof a store that verifies by itself and is not the recorded one.
+
+func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
+	for want, replace := range map[string]func(r *rig, older func()){
+		"before the recorded cursor 5":        func(_ *rig, older func()) { older() },
+		"are not the ones that were recorded": func(r *rig, _ func()) { r.spoil(damagetest.Rewrite, r.home(authority.KindFile), 2) },
+		"another incarnation": func(r *rig, _ func()) {
+			must(r.T, os.Remove(r.flow.Place.Journal()))
+			put(r.T, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
+			journal := r.open(authority.KindFile, side.AccessCreate)
+			defer journal.Close()
+			_, err := journal.Commit(r.Context(), authority.CommitRequest{OperationID: "first", Events: []byte("[]"), Projection: []byte("{}"), Receipts: []byte("[]")})
+			must(r.T, err)
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			r := tinyRig(t)
+			older := r.backup(r.flow.Place.Journal())
+			r.commits(authority.KindFile, "later", 1)
+			r.do(freezeToSQLite())
+			replace(r, older)
+			proof, err := r.flow.Goal().ProveRecord(t.Context())
+			if err != nil || len(proof.Sides) != 1 || !strings.Contains(proof.Sides[0].Problem, want) {
+				t.Errorf("got %+v, %v", proof.Sides, err)
+			}
+		})
+	}
+}
+
+// A journal that this process has audited is recognised and not audited again.
+func TestRecognisedJournalMustStillBeTheBoundOne(t *testing.T) {
+	r := tinyRig(t)
+	g, ref := r.flow.Goal(), r.home(authority.KindFile)
+	proof, err := g.Prove(t.Context(), ref, nil, authority.Bookmark{})
+	must(t, err)
+	bound, ignore := proof.Bound(manifest.Binding{Kind: authority.KindFile}), func(authority.Cursor, authority.Revision) error { return nil }
+	_, err = g.Carries(t.Context(), ref, bound, bound.Cursor, bound.LogicalDigest)
+	must(t, err)
+	must(t, g.Revisions(t.Context(), ref, bound, ignore))
+
+	if _, err := g.Carries(t.Context(), ref, bound, bound.Cursor+1, bound.LogicalDigest); err == nil {
+		t.Error("a journal passed for a longer one")
+	}
+	bound.Revision = authority.Revision(fmt.Sprintf("file:%d:%024d", bound.Cursor, 0))
+	if _, err := g.Carries(t.Context(), ref, bound, bound.Cursor, bound.LogicalDigest); err == nil {
+		t.Error("a journal passed for one with another revision")
+	}
+	if g.Revisions(t.Context(), ref, bound, ignore) == nil {
+		t.Error("the revisions of another journal were listed")
+	}
+}
+
+// A mistyped anchor must not be taken for none, which every store would pass.
+func TestMalformedAnchorIsRefused(t *testing.T) {
+	for _, text := range []string{"4", "4:", "four:" + strings.Repeat("a", 64), "4:" + strings.Repeat("a", 63)} {
+		if _, err := side.ParseAnchor(text); hold.AsRefusal(err).Reason != "flag_value" {
+			t.Errorf("%q: got %v, want flag_value", text, err)
+		}
+	}
+}
+
+func TestAbortLeavesRowsInPostgreSQLThatAnotherMigrationHasFenced(t *testing.T) {
+	r := tinyRig(t)
+	commits := r.commitsOf(authority.KindFile)
+	r.onServer()
+	r.verifiedOnServer()
+	m := r.manifest()
+	ref, err := r.flow.Goal().Store(m, side.Target).Ref(side.OwnPlace, side.AccessWrite)
+	must(t, err)
+	must(t, r.flow.Goal().With(t.Context(), ref, func(store side.History) error {
+		fencer, head := store.(side.Fencer), authority.Applied{Cursor: m.Target.Cursor, Revision: m.Target.Revision}
+		return errors.Join(fencer.LiftFence(t.Context(), ref.CandidateID), fencer.EngageFence(t.Context(), "loopx-migrate:another", head))
+	}))
+	r.do(cutover.Request{Command: cutover.CommandAbort})
+	if found := r.manifest().Incidents; len(found) != 1 || found[0].Detail != "postgresql: fence_held" {
+		t.Errorf("incidents %+v", found)
+	}
+	if left := r.commitsOf(authority.KindPostgreSQL); len(left) != len(commits) {
+		t.Errorf("PostgreSQL holds %d of the %d commits", len(left), len(commits))
+	}
+	r.writableWith(authority.KindFile, commits)
+}
