@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -328,8 +329,8 @@ func (a *adoption) choose(ctx context.Context) error {
 
 // unsealed audits the Goal: rows that LoopX wrote where no trigger of this tool stood have no seal.
 func (a *adoption) unsealed(ctx context.Context) error {
-	if a.heads == reconciles || a.standing.End.Cursor == 0 {
-		return nil // it was audited, or has no row
+	if a.heads == reconciles || a.standing.End.Cursor == 0 || a.ref.Tenant == storename.ServiceTenant {
+		return nil // it was audited, has no row, or is the serving host's to audit
 	}
 	_, err := side.Ask(ctx, a.f.Stores, a.ref, func(store side.History, ctx context.Context) (authority.Lineage, error) {
 		return a.f.Goal().Audit(ctx, store, nil, nil)

@@ -223,7 +223,7 @@ func (a *adoption) missing(ctx context.Context, ref side.Ref) error {
 	return nil
 }
 
-const withoutThem = "continue without the missing commits; only PostgreSQL can refuse their retries, and only of operations that this host saw"
+const withoutThem = "continue without the missing commits; an agent that repeats one may have it applied again"
 
 func gone(n, through authority.Cursor) string {
 	return fmt.Sprintf("at least %s commit(s) up to cursor %s are missing; agents may hold receipts for them", n, through)

@@ -22,6 +22,11 @@ func (x examination) service() {
 		return
 	}
 	if x.now.Observation.SelectedErr == nil {
+		if x.State == hold.CommitsMissing {
+			h.Summary = "the service has lost commits of " + h.goal + " that this host has seen; agents may hold receipts or leases from them"
+			x.advise("have the newer store put back on the serving host", Request{Command: "status"})
+			x.Next = append(x.Next, x.Position.Remedy("", Request{Command: CommandAdopt}))
+		}
 		return
 	}
 	if errors.Is(x.now.Observation.SelectedErr, fs.ErrPermission) { // the agents' user may well have the token
@@ -49,7 +54,7 @@ func (x examination) service() {
 	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
 	x.advise(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow it"), Request{Command: "status"})
 	if refusal.Reason != "goal_frozen" {
-		x.Next = append(x.Next, x.Position.Remedy("decide that this host is done with the Goal", Request{Command: "leave"}))
+		x.Next = append(x.Next, x.Position.Remedy("", Request{Command: "leave"}))
 	}
 }
 

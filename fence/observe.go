@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
 // Observation is what was seen of a Goal, fresh.
@@ -117,6 +118,9 @@ func (o Observation) legacy() Verdict {
 func (o Observation) selected() Verdict {
 	s := o.Selector.Selection
 	name := string(s.Provider)
+	if s.TenantID == storename.ServiceTenant {
+		name = "a service"
+	}
 	if s.Provider == authority.KindFile && !o.Journal || s.Provider == authority.KindSQLite && !o.Database {
 		return blocked("fence engaged, selector names "+name, "selected_store_missing",
 			"the selector names a "+name+" store that is not there")

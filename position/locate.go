@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -251,7 +252,7 @@ func heldBy(seen Sight) Held {
 
 func spot(b manifest.Binding, g Glance) Spot {
 	s := Spot{Kind: b.Kind, Where: g.Where, How: g.how(b), Damaged: g.Damaged, sound: g.Verified,
-		name: g.Name, lacks: g.Lacks, served: b.Tenant != "",
+		name: g.Name, lacks: g.Lacks, served: b.Tenant != "", joined: b.Tenant == storename.ServiceTenant,
 		other: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, open: g.fence() == FenceNone && g.End.Cursor > 0, id: b.Identity, bound: b.Cursor != 0, end: g.End.Cursor,
 		mark: g.Mark, strange: g.Other, has: g.Identity, missing: g.Missing}
 	if s.How == HowAway {

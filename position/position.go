@@ -190,6 +190,7 @@ type Spot struct {
 	name    string             // where it is, as a hold names it
 	lacks   string             // a right that its server refused
 	served  bool               // it is in a server
+	joined  bool               // it is another host's service
 	open    bool               // no fence is inside it, and it has rows
 	other   bool               // it has another identity than the one that was bound
 	id      authority.Identity // as it was bound

@@ -114,6 +114,11 @@ func (p Position) Ways() []Way {
 	if ways == nil {
 		ways = p.Row().ways(p)
 	}
+	if p.A.joined { // nothing can be moved or repaired from here, and status names what stands in the way
+		if ways = slices.DeleteFunc(ways, func(w Way) bool { return len(w.Do.Accept) == 0 && (w.Do.Command != CommandAdopt || !p.blind) }); len(ways) == 0 {
+			return []Way{way(commandStatus, p.leading().Kind)}
+		}
+	}
 	if p.final {
 		if ways = slices.DeleteFunc(ways, func(w Way) bool { return w.Do.Command == CommandRollback }); len(ways) == 0 {
 			return []Way{way(commandStatus, p.leading().Kind)}

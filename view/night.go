@@ -242,6 +242,10 @@ func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] 
 func (n Night) label(w position.Way) string {
 	ends := ""
 	switch {
+	case w.Do.Command == "leave":
+		return "leave the Goal:"
+	case n.health.Joined && w.Do.Command == position.CommandAdopt:
+		return "accept the loss:"
 	case w.Do.Command == "status" || w.Do.Command == "inspect" || w.Do.Command == cutover.CommandProject:
 	case w.Ends != "":
 		ends = ", ends on " + w.Ends.Called()

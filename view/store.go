@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
@@ -29,6 +30,9 @@ func AuthorityFacts(v fence.Verdict) map[string]any {
 // Authority shows who has the Goal, and why.
 func Authority(root string, v fence.Verdict, o fence.Observation) screen.Table {
 	who := string(v.Kind)
+	if s := o.Selector.Selection; s != nil && s.TenantID == storename.ServiceTenant {
+		who = "the service of another host"
+	}
 	if v.Blocked {
 		who = "nobody: " + v.Detail + " (" + v.Reason + ")"
 	}

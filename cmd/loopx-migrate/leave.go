@@ -5,8 +5,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing"
 )
 
@@ -22,7 +26,11 @@ func (e *env) leaveCommand() *cli.Command {
 func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	flow, err := e.flow(g)
 	if err != nil {
-		return nil, err
+		place, joined := e.joinedPlace(g)
+		if !joined {
+			return nil, err
+		}
+		flow = e.equip(g, migrate.At(goals.Home{Place: place}, g.options())).Flow
 	}
 	result, err := sharing.Leave(ctx, flow, r)
 	a := e.resultAnswer(r, result)
@@ -30,4 +38,10 @@ func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 		a.Sentence = "This host has left " + flow.Place.GoalID() + "."
 	}
 	return a, err
+}
+
+// joinedPlace finds a joined Goal that no registry lists any more, as after an interrupted leave.
+func (e *env) joinedPlace(g globals) (authority.Place, bool) {
+	place, err := authority.NewPlace(e.defaultRoot(g), g.GoalID)
+	return place, err == nil && gateway.Joined(place)
 }

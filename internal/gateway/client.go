@@ -73,6 +73,9 @@ func (c *client) ask(ctx context.Context, request object, expected string) (cano
 	}
 	failure := &authority.Error{Verb: "read", Kind: c.Kind(), Goal: c.GoalID(), Class: authority.ClassUnavailable, Reason: "gateway_unreachable",
 		Detail: "the gateway does not answer", Err: err}
+	if c.tenant == ServiceTenant {
+		failure.Kind = "shared" // of whichever kind the service has
+	}
 	if _, is := errors.AsType[*hold.Refusal](err); is {
 		return nil, err
 	}

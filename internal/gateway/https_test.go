@@ -18,6 +18,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -152,13 +153,18 @@ func next(todo fields, leases ...any) fields {
 	return fields{"next_projection": fields{"todos": []any{todo}, "leases": append([]any{}, leases...)}}
 }
 
-func (r *serviceRig) post(path, secret string, skew time.Duration, body io.Reader) (answer fields) {
+func (r *serviceRig) post(path, secret string, skew time.Duration, body io.Reader) fields {
+	r.Helper()
+	return r.postOver(r.transport(), path, secret, skew, body)
+}
+
+func (r *serviceRig) postOver(transport *http.Transport, path, secret string, skew time.Duration, body io.Reader) (answer fields) {
 	r.Helper()
 	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, "https://"+r.Address+path, body)
 	must(r.T, err)
 	request.Header.Set("Authorization", "Bearer "+secret)
 	request.Header.Set(timeHeader, strconv.FormatInt(time.Now().Add(skew).UnixMilli(), 10))
-	response, err := r.transport().RoundTrip(request)
+	response, err := transport.RoundTrip(request)
 	must(r.T, err)
 	defer response.Body.Close()
 	must(r.T, json.NewDecoder(response.Body).Decode(&answer))
@@ -432,7 +438,15 @@ func TestMalformedInvitations(t *testing.T) {
 	if got, err := ParseInvitation(" \"" + word + "\"\r\n"); err != nil || got != good {
 		t.Errorf("read back as %+v, %v", got, err)
 	}
-	bad := []string{"", "hello", word[:len(word)-5], word[len(invitationPrefix):]}
+	wrapped := regexp.MustCompile(`.{1,72}`).FindAllString(word, -1)
+	for _, pasted := range []string{strings.Join(wrapped, "\r\n"), "> " + strings.Join(wrapped, "\n> ") + "\n>\n> Best wishes", "Here it is: " + word + ". Have fun",
+		"```\n" + word + "\n```", word + "\u00a0x", word + " ab", word + " abc", "loopx-\n" + word[6:], word[:90] + "\nOnce more:\n" + word,
+		"\xff\xfe" + strings.Join(strings.Split(word+"\r\n", ""), "\x00")} {
+		if got, err := ParseInvitation(pasted); err != nil || got != good {
+			t.Errorf("%q is read as %+v, %v", pasted, got, err)
+		}
+	}
+	bad := []string{"", "hello", word[:len(word)-1], word[:len(word)-5], word[len(invitationPrefix):]}
 	for _, address := range []string{"", "desk", "desk:0", "desk:65536", ":7420", "0.0.0.0:1", "[::]:1", "a/b:1", "a@b:1", "a b:1"} {
 		bad = append(bad, encoded(t, Invitation{Endpoint{address, good.Pin}, "shop", "SECRET"}))
 	}

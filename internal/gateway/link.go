@@ -22,13 +22,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// ServiceTenant marks the selector of a joined host. LoopX calls the hook only for PostgreSQL, so
-// that selector names this tenant and the service's alias, whichever store holds the Goal.
-const ServiceTenant = "loopx-migrate-service"
+// ServiceTenant marks the selector of a joined host.
+const ServiceTenant = storename.ServiceTenant
 
 const (
 	linkSchema     = "loopx_migrate_service_link_v1"
@@ -95,7 +96,7 @@ func RemoveLink(place authority.Place) error {
 
 // ForgetFollowed removes the record of what this host has installed from its service, so that Follow starts afresh.
 func ForgetFollowed(place authority.Place) error {
-	return removeRecords(place, "followed.json", "agents.json") // the second is of release 0.4.0
+	return removeRecords(place, decisions.RecordName, agentsName)
 }
 
 func removeRecords(place authority.Place, names ...string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -134,10 +135,20 @@ func rememberCommit(ctx context.Context, place authority.Place, c *client, newes
 			return
 		}
 	}
-	if newest.Epochs == nil {
-		newest.Epochs = seen.Epochs
+	if seen.Identity != newest.Identity {
+		seen = manifest.Seen{}
 	}
-	_ = folder.Remember(newest)
+	// Follow can record an agent's commit before the relay does, which alone knows its epochs.
+	epochs := map[string]int64{}
+	maps.Copy(epochs, seen.Epochs)
+	for todo, epoch := range newest.Epochs {
+		epochs[todo] = max(epochs[todo], epoch)
+	}
+	if seen.Covers(newest) {
+		newest = seen
+	}
+	newest.Epochs = epochs
+	_ = folder.Forget(newest)
 }
 
 // linkedStores read a joined Goal from its service.

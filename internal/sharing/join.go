@@ -234,9 +234,6 @@ func (j *joining) install(ctx context.Context, t template) (err error) {
 			return err
 		}
 	}
-	if err := j.LoopX.register(ctx, f.Place, at.Path, j.described.Agents); err != nil {
-		return err
-	}
 	return gateway.EndJoin(f.Place)
 }
 

@@ -7,6 +7,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
+// ServiceTenant marks the selector of a joined host. LoopX calls the hook only for PostgreSQL, so
+// that selector names this tenant and the service's alias, whichever store holds the Goal.
+const ServiceTenant = "loopx-migrate-service"
+
 var kinds = map[string]authority.Kind{
 	"file":       authority.KindFile,
 	"sqlite":     authority.KindSQLite,

@@ -1,0 +1,140 @@
+//go:build unix
+
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
+	s := newServer(Config{Timeout: time.Hour})
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, host := range []string{"one", "two"} {
+		for range maxHostCalls {
+			_, err := s.admit(t.Context(), host)
+			must(t, err)
+		}
+		_, err := s.admit(ended, host)
+		refusedAs(t, "gateway_busy", err)
+	}
+	s.Timeout = time.Millisecond
+	_, err := s.admit(t.Context(), "three")
+	refusedAs(t, "gateway_busy", err)
+}
+
+func TestAHostGetsOnlyItsShareOfConnections(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	for n := 1; n <= maxHostConnections+1; n++ {
+		own := r.transport().Clone() // each keeps one connection open
+		t.Cleanup(own.CloseIdleConnections)
+		want := fields{"status": "available"}
+		if n > maxHostConnections {
+			want = failed("gateway_busy")
+		}
+		r.expect(r.postOver(own, shopCall, r.token, 0, r.body("identity")), want)
+	}
+}
+
+func TestABodyWithoutALengthIsBounded(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	r.expect(r.post(shopCall, r.token, 0, io.MultiReader(r.body("commit"), strings.NewReader(strings.Repeat(" ", maxRequest)))), failed("gateway_request_too_large"))
+	r.unchanged()
+}
+
+func TestACommitGivesUpBehindOtherWriters(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	g, _ := r.direct(nil)
+	waits := func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		_, _, err := g.lock(ctx)
+		refusedAs(t, "gateway_busy", err)
+	}
+	g.turn <- struct{}{}
+	waits()
+	<-g.turn
+	must(t, os.MkdirAll(r.place.ShadowManagement(), 0o700))
+	lock, err := lockfile.AcquireMarker(t.Context(), r.place.MaintenanceLock(), 0)
+	must(t, err)
+	waits()
+	if must(t, lock.Release()); len(g.turn) != 0 {
+		t.Error("a commit that gave up keeps the others out")
+	}
+}
+
+func TestWhatWasReadDuringAMoveIsNotAnswered(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	g, _ := r.direct(nil)
+	freeze := func() error { return fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}) }
+	refusedAs(t, "goal_frozen", g.with(t.Context(), "load", func(side.Ref, authority.Store) error { return freeze() }))
+	must(t, r.selects(sqliteIdentity))
+
+	// The selector changes while a commit waits for another call's store to close.
+	g.files.Lock()
+	ended := make(chan error)
+	go func() {
+		ended <- g.with(t.Context(), "commit", func(side.Ref, authority.Store) error { return nil })
+	}()
+	time.Sleep(100 * time.Millisecond) // a slower call meets the frozen selector earlier
+	must(t, freeze())
+	g.files.Unlock()
+	refusedAs(t, "goal_frozen", <-ended)
+}
+
+func TestTheNameOfAJoinedHostIsNotGivenAway(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	refusedAs(t, "already_granted", UpdateHosts(t.Context(), r.place, time.Minute, func(h *Hosts) error {
+		_, err := h.Invite(Host{Name: "laptop"}, time.Hour)
+		return err
+	}))
+	r.unchanged()
+}
+
+func TestAHostEndsOnlyItsOwnAccess(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	leaving := Link{header: header{GoalID: "shop"}, Endpoint: r.Endpoint, Token: r.invite("shop", "guest", time.Hour).Secret}
+	refusedAs(t, "token_refused", leaving.Leave(t.Context()))
+	leaving.Token = r.join("shop", "desk")
+	must(t, leaving.Leave(t.Context()))
+	r.expect(r.post(shopCall, leaving.Token, 0, r.body("commit")), failed("token_refused"))
+	r.unchanged()
+	r.expectTrail("laptop joined", "desk joined", "desk left", "desk refused token_refused", "laptop commit second")
+}
+
+func TestAnInvitedHostLearnsWhatTheServiceLacks(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	i := r.invite("shop", "desk", time.Hour)
+	foreign := []Mark{{1, OperationMark("another")}, {2, OperationMark("first")}, {0, ""}}
+	work := Work{Todos: []string{"t", "own"}, Commits: append([]Mark{{1, OperationMark("first")}}, foreign...)}
+	byInvitation, err := i.Lacks(t.Context(), work)
+	byToken, err2 := Link{header: header{GoalID: "shop"}, Endpoint: r.Endpoint, Alias: r.alias(), Token: r.token}.Lacks(t.Context(), work)
+	must(t, errors.Join(err, err2))
+	for _, lacked := range []Work{byInvitation, byToken} {
+		if !slices.Equal(lacked.Todos, []string{"own"}) || !slices.Equal(lacked.Commits, foreign) {
+			t.Errorf("the service lacks %+v", lacked)
+		}
+	}
+	r.expect(r.post("/v1/goals/shop/compare", i.Secret, 0, strings.NewReader(`{"work":{"commits":[{},{},{},{},{}]}}`)), failed("gateway_request_invalid"))
+	r.expect(r.post("/v1/goals/shop/compare", r.token, 0, strings.NewReader(`{}`)), failed("invitation_invalid"))
+	must(t, i.Redeem(t.Context(), "token"))
+}

@@ -1,0 +1,173 @@
+package sharing
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func put(path, text string) error {
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600))
+}
+
+func reasonOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return hold.AsRefusal(err).Reason
+}
+
+func TestAClonesPathsAreNotTrusted(t *testing.T) {
+	const usual = "home/shop/.loopx/goals/shop/ACTIVE_GOAL_STATE.md"
+	registry := func(root, repo, state string) string {
+		return `{"common_runtime_root": "@/` + root + `", "goals": [{"id": "shop", "repo": "@/` + repo + `", "state_file": "` + state + `"}]}`
+	}
+	for name, c := range map[string]struct {
+		files               map[string]string
+		given, from         string
+		root, state, reason string
+	}{
+		"no registry":            {root: "home/.loopx", state: usual},
+		"another machine":        {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "@/ana/shop/docs/goal.md")}, root: "home/.loopx", state: "home/shop/docs/goal.md"},
+		"the same project path":  {files: map[string]string{"": registry("ana/.loopx", "home/shop", "goal.md")}, root: "home/.loopx", state: "home/shop/goal.md"},
+		"a root not made yet":    {files: map[string]string{"": registry("home/root", "home/shop", "goal.md")}, root: "home/root", state: "home/shop/goal.md"},
+		"a project that moved":   {files: map[string]string{"": registry("disk", "old", "goal.md"), "disk/x": ""}, root: "disk", state: "home/shop/goal.md"},
+		"from a folder below":    {files: map[string]string{"": registry("disk", "home/shop", "goal.md"), "disk/x": ""}, from: "src", root: "disk", state: "home/shop/goal.md"},
+		"a given root":           {files: map[string]string{"": registry("disk", "old", "goal.md"), "disk/x": ""}, given: "given", root: "given", state: "home/shop/goal.md"},
+		"two roots":              {files: map[string]string{"": registry("disk", "home/shop", "goal.md"), "disk/x": ""}, given: "given", reason: "two_runtime_roots"},
+		"a state file elsewhere": {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "../.profile")}, reason: hold.StateOutside},
+		"the owner's root on this machine": {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "goal.md"), "ana/shop/goal.md": "",
+			"ana/.loopx/registry.global.json": registry("ana/.loopx", "ana/shop", "goal.md")}, root: "home/.loopx", state: "home/shop/goal.md"},
+	} {
+		dir := pathname.Resolve(t.TempDir(), "")
+		must(t, os.MkdirAll(filepath.Join(dir, "home", "shop", "src"), 0o700))
+		for path, text := range c.files {
+			if path == "" {
+				path = "home/shop/.loopx/registry.json"
+			}
+			must(t, put(filepath.Join(dir, path), strings.ReplaceAll(text, "@", filepath.ToSlash(dir))))
+		}
+		var choice goals.Choice
+		if c.given != "" {
+			choice.RuntimeRoot = filepath.Join(dir, c.given)
+		}
+		p, err := findProject("shop", choice, fence.Surroundings{Folder: filepath.Join(dir, "home", "shop", c.from), Home: filepath.Join(dir, "home")})
+		if reasonOf(err) != c.reason || err == nil && (p.Place.Root() != filepath.Join(dir, c.root) || p.Registration.StateFile != filepath.Join(dir, c.state)) {
+			t.Errorf("%s: root %s, state file %s, %v", name, p.Place.Root(), p.Registration.StateFile, err)
+		}
+	}
+}
+
+func emptyFlow(t *testing.T) *cutover.Flow {
+	place, err := authority.NewPlace(pathname.Resolve(t.TempDir(), ""), "shop")
+	must(t, err)
+	must(t, errors.Join(os.MkdirAll(filepath.Dir(place.Selector()), 0o700), os.MkdirAll(place.Transition(), 0o700)))
+	return &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: store.Opener{}, Clock: time.Now, LockWait: time.Minute, Principal: manifest.Principal()}
+}
+
+const alias = "postgresql:0123456789abcdef0123456789abcdef"
+
+func selects(f *cutover.Flow, tenant string) error {
+	return fence.Select(f.Place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: tenant, StoreIdentity: alias})
+}
+
+func TestJoinReplacesNoAuthorityThatItCannotCompare(t *testing.T) {
+	hosts := func(f *cutover.Flow, change func(*gateway.Hosts)) error {
+		return gateway.UpdateHosts(t.Context(), f.Place, time.Minute, func(h *gateway.Hosts) error { change(h); return nil })
+	}
+	freeze := func(f *cutover.Flow) error {
+		return fence.Freeze(f.Place, fence.Frozen{MigrationID: "m", FenceID: "f"})
+	}
+	for name, c := range map[string]struct {
+		reason string
+		has    func(*cutover.Flow) error
+	}{
+		"nothing": {"", func(*cutover.Flow) error { return nil }},
+		"a link":  {"", func(f *cutover.Flow) error { return selects(f, gateway.ServiceTenant) }},
+		"a hand-over": {"", func(f *cutover.Flow) error {
+			return errors.Join(freeze(f), (&record.Record{ID: "m"}).Save(f.Folder, record.HandedOver))
+		}},
+		"an open restore": {"step_unfinished", func(f *cutover.Flow) error { return (&record.Record{ID: "m"}).Save(f.Folder, record.Restoring) }},
+		"that service":    {"goal_is_here", func(f *cutover.Flow) error { return hosts(f, func(h *gateway.Hosts) { h.Alias = alias }) }},
+		"hosts of its own": {"goal_is_here", func(f *cutover.Flow) error {
+			return hosts(f, func(h *gateway.Hosts) { h.Hosts = []gateway.Host{{Name: "laptop", JoinedAt: time.Now()}} })
+		}},
+		"a freeze":   {"goal_is_here", freeze},
+		"PostgreSQL": {"goal_is_here", func(f *cutover.Flow) error { return selects(f, "acme") }},
+		"a lost store": {"goal_is_here", func(f *cutover.Flow) error {
+			return fence.Select(f.Place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: "sqlite:0123456789abcdef0123456789abcdef"})
+		}},
+	} {
+		f := emptyFlow(t)
+		must(t, c.has(f))
+		if err := checkReplaceable(f, alias); reasonOf(err) != c.reason {
+			t.Errorf("a host with %s: %v", name, err)
+		}
+	}
+}
+
+func TestWorkThatArrivesDuringAJoinIsKept(t *testing.T) {
+	j := &joining{f: emptyFlow(t)}
+	j.project.Registration.StateFile, j.project.state = filepath.Join(t.TempDir(), "goal.md"), []byte("before")
+	must(t, put(j.project.Registration.StateFile, "before"))
+	must(t, j.checkUnchanged(t.Context(), false))
+	j.stored = []gateway.Mark{{Cursor: 1}}
+	changedStore := j.checkUnchanged(t.Context(), false)
+	j.stored = nil
+	must(t, put(j.project.Registration.StateFile, "after"))
+	if changedFile := j.checkUnchanged(t.Context(), false); reasonOf(changedStore) != "plan_changed" || reasonOf(changedFile) != "plan_changed" {
+		t.Errorf("a changed store: %v; a changed state file: %v", changedStore, changedFile)
+	}
+}
+
+func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
+	run := func(f *cutover.Flow) error {
+		r := cutover.Request{Command: "leave", OperationID: "op"}
+		preview, err := Leave(t.Context(), f, r)
+		if err == nil {
+			r.Execute, r.PlanDigest = true, preview.PlanDigest
+			_, err = Leave(t.Context(), f, r)
+		}
+		return err
+	}
+	f := emptyFlow(t)
+	must(t, selects(f, "acme"))
+	if err := run(f); reasonOf(err) != "wrong_phase" {
+		t.Errorf("a Goal in PostgreSQL: %v", err)
+	}
+	must(t, errors.Join(selects(f, gateway.ServiceTenant), put(f.Place.Journal(), "{}")))
+	if err := run(f); reasonOf(err) != "place_taken" || !gateway.Joined(f.Place) {
+		t.Errorf("beside a local store: %v", err)
+	}
+
+	// This host has lost its token, and its project now has another Goal of that name.
+	global, other := filepath.Join(f.Place.Root(), "registry.global.json"), filepath.Join(t.TempDir(), "registry.json")
+	f.Registration.Path = other
+	must(t, errors.Join(os.Remove(f.Place.Journal()), fence.ColdImport{OperationID: "join"}.Engage(f.Place),
+		put(global, `{"goals": [{"id": "shop"}, {"id": "blog"}]}`), put(other, `{"common_runtime_root": "elsewhere", "goals": [{"id": "shop"}]}`)))
+	must(t, run(f))
+	if lists(global, "shop") || !lists(global, "blog") || !lists(other, "shop") || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
+		t.Error("leave removed too little or too much")
+	}
+}
