@@ -132,6 +132,28 @@ func TestRollbackKeepsProseThatIsTypedAfterTheFilesWereRendered(t *testing.T) {
 	r.stateFileHas("Implement the parser, part 1")
 }
 
+func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T) {
+	for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
+		t.Run(command, func(t *testing.T) {
+			r := movedAndChanged(t)
+			before := r.text(r.state())
+			r.diesAsSoonAs(func() bool { return r.text(r.state()) != before }, backToFiles())
+			r.typeProse()
+			typed := r.text(r.state())
+			r.do(cutover.Request{Command: command})
+			found := r.manifest().Incidents
+			if len(found) != 1 || found[0].Code != "state_file_edited" {
+				t.Fatalf("incidents %+v", found)
+			}
+			_, where, _ := strings.Cut(found[0].Detail, " is in ")
+			saved, err := legacy.DecodeKept(r.read(filepath.Join(r.flow.Place.Root(), filepath.FromSlash(where))))
+			if err != nil || string(saved.Files.State) != typed {
+				t.Errorf("%v; the saved state file is\n%s", err, saved.Files.State)
+			}
+		})
+	}
+}
+
 // projectRequest is the command line that a preview of project prints.
 func (r *filesRig) projectRequest() (cutover.Request, error) {
 	preview, err := beside.Project(r.Context(), r.flow, cutover.Request{OperationID: "show"})

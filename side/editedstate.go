@@ -1,0 +1,41 @@
+package side
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// saveEditedState saves a state file that is neither the one that a rollback found nor the one that it
+// rendered. An editor can write it between a kill and the resume or abort that replaces it again.
+func (s files) saveEditedState() error {
+	live, err := system.ReadFile(s.g.Registration.StateFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, path := range []string{s.before(), s.staged()} {
+		if known, err := readKept(path, authority.Digest{}); err != nil || bytes.Equal(known.Files.State, live) {
+			return err
+		}
+	}
+	path := strings.TrimSuffix(s.before(), ".json") + "-" + authority.DigestOf(live).String()[:16] + ".json"
+	edited := legacy.Kept{Files: legacy.Files{Goal: s.g.Place.GoalID(), State: live}, OperationID: s.m.Rollback.OperationID}
+	if _, err := s.g.WriteKept(path, edited); err != nil {
+		return err
+	}
+	detail := "the state file was edited during the rollback and then replaced; the edited one is in " + s.g.Place.Rel(path)
+	if !slices.ContainsFunc(s.m.Incidents, func(i manifest.Incident) bool { return i.Detail == detail }) {
+		s.m.Incidents = append(s.m.Incidents, manifest.Incident{Code: stateFileEdited, Detail: detail, At: s.g.now()})
+	}
+	return nil
+}
