@@ -251,6 +251,9 @@ func (s files) Enter(context.Context) error {
 // put writes the state file and the named lease files as they are in files; one that files
 // do not have is taken away. What stands there already is no write.
 func (s files) put(as legacy.Files, leases []string) error {
+	if err := s.saveEditedState(); err != nil {
+		return err
+	}
 	entries := leasesByName(as)
 	for _, name := range leases {
 		path := filepath.Join(s.g.Place.LeaseDir(), name)
