@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/validation"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 const (
@@ -28,7 +29,14 @@ func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgo
 		return Result{}, err
 	}
 	if !r.Execute {
-		return f.PreviewCopy(r, plan)
+		result, err := f.PreviewCopy(r, plan)
+		if len(plan.Accepted) == 0 { // the next command names each one, so that it accepts none unseen
+			for _, h := range plan.Holds {
+				r.Accept = append(r.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record})
+			}
+			result.Next = []Way{{Do: r}}
+		}
+		return result, err
 	}
 	if err := errors.Join(Held(plan), SamePlan(plan, r)); err != nil {
 		return Result{}, err
@@ -56,7 +64,7 @@ func (f *Flow) planCommands(r Request, offers []sharedgoal.Offer) (plan Plan, ch
 	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
 	for _, offer := range offers {
 		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: offerRecord(offer), Acceptable: true,
-			Detail: "LoopX would run a command from another host; the preview lists it"})
+			Detail: "LoopX would run this command when an agent here completes its Todo"})
 	}
 	if plan.Accepted, err = hold.Accept(plan.Holds, r.Accept); err != nil {
 		return plan, nil, err
@@ -68,8 +76,7 @@ func (f *Flow) planCommands(r Request, offers []sharedgoal.Offer) (plan Plan, ch
 			continue
 		}
 		chosen = append(chosen, offer)
-		plan.Notes = append(plan.Notes, Note{"Command", offer.Command.String() + " for " + todos + " (" + offerRecord(offer) + ")"})
-		plan.Effects = append(plan.Effects, "install the validation command "+offer.Command.String()+", which LoopX runs when an agent here completes its Todo")
+		plan.Effects = append(plan.Effects, "install the validation command "+offerRecord(offer)+" of "+todos+": "+offer.Command.String())
 	}
 	if len(plan.Accepted) > 0 {
 		plan.Holds = slices.DeleteFunc(plan.Holds, func(h hold.Hold) bool { return !h.Accepted })

@@ -72,10 +72,11 @@ func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.
 	switch a.Status {
 	case answer.Done:
 		a.Sentence = "The state file shows the head, and was read back."
-		if a.Facts["validation_installed"] != nil && a.Facts["display"] == "stale" {
-			a.Sentence = "The validation commands are installed. The state file is not updated yet; run loopx-migrate project again."
-		} else if a.Facts["validation_installed"] != nil {
-			a.Sentence = "The validation commands are installed. " + a.Sentence
+		if facts, _ := a.Facts["result"].(map[string]string); facts["validation_installed"] != "" {
+			if facts["display"] != "current" {
+				a.Sentence = "The state file is not updated yet; loopx-migrate project says why."
+			}
+			a.Sentence = "The accepted commands are installed. " + a.Sentence
 		}
 	case "nothing_to_do", "replayed":
 		a.Sentence = "The state file shows the head already. Nothing was changed."

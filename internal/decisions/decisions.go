@@ -8,11 +8,14 @@ package decisions
 
 import (
 	"encoding/json"
+	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -65,6 +68,8 @@ func (s *Set) withholdUnreadable(part string, err error) {
 	s.withhold(part, "it cannot be read on the serving host: "+hold.AsRefusal(err).Reason)
 }
 
+var defaultProbe = regexp.MustCompile(`^loopx --registry \S+ check --scan-root `)
+
 // Read gathers the decisions on the serving host. A part that cannot be read is withheld, so that it
 // does not keep a stop from arriving.
 func Read(place authority.Place, registration fence.Registration) Set {
@@ -73,6 +78,13 @@ func Read(place authority.Place, registration fence.Registration) Set {
 		s.withholdUnreadable(partPolicy, err)
 	} else if entry := r.Entry(place.GoalID()); entry != nil {
 		s.Policy = string(entry.JSON())
+		// Every host has a probe, and the one that loopx bootstrap writes differs only in its paths.
+		if probe := entry.Text("next_probe"); probe != "" && !defaultProbe.MatchString(probe) {
+			s.withhold("next_probe", reasonPrivate)
+		}
+	}
+	if pathname.Exists(filepath.Join(place.Root(), "machine", "configuration.json")) {
+		s.withhold("LoopX's machine configuration", "it applies to all Goals of its host")
 	}
 	s.readHistory(place)
 	s.readCadence(place)

@@ -109,16 +109,20 @@ func (s *Set) proseOf(state string, withLocalSections bool) string {
 		s.withhold(partProse, reasonTooLarge)
 		return ""
 	}
-	lines := slices.Collect(strings.Lines(prose.String()))
-	for _, row := range todoRows(prose.String()) {
+	filtered := withoutTodos(prose.String())
+	if len(filtered) < prose.Len() {
+		s.withhold("Todo rows outside the Todo sections", "each host renders its Todos from the store")
+	}
+	return filtered
+}
+
+// withoutTodos takes a text with LF line ends. The metadata goes first, since an open comment would hide rows.
+func withoutTodos(text string) string {
+	lines := slices.DeleteFunc(slices.Collect(strings.Lines(text)), todoMetadata.MatchString)
+	for _, row := range todoRows(strings.Join(lines, "")) {
 		lines[row.Line-1] = ""
 	}
-	lines = slices.DeleteFunc(lines, todoMetadata.MatchString)
-	if filtered := strings.Join(lines, ""); len(filtered) < prose.Len() {
-		s.withhold("Todo rows outside the Todo sections", "each host renders its Todos from the store")
-		return filtered
-	}
-	return prose.String()
+	return strings.Join(lines, "")
 }
 
 // todoRows are the Todos that any release of LoopX finds in a text.

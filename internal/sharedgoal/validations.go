@@ -89,7 +89,6 @@ func (v Validations) todos() (todos []string) {
 
 // warnings take the folder of the declarations, relative to the runtime root.
 func (v Validations) warnings(directory string) (warnings []string) {
-	const effect = ", so LoopX can neither complete such a Todo here nor update the state file. "
 	if len(v.Offered) > 0 {
 		var commands []string
 		for _, offer := range v.Offered {
@@ -97,17 +96,18 @@ func (v Validations) warnings(directory string) (warnings []string) {
 			if longest := 200; len(command) > longest {
 				command = append(command[:longest], []rune("...")...)
 			}
-			commands = append(commands, string(command)+" for "+someOf(offer.Todos))
+			commands = append(commands, someOf(offer.Todos)+" runs "+string(command))
 		}
-		warnings = append(warnings, "This host has not accepted the validation command "+someOf(commands)+effect+
-			"Review and accept it with `loopx-migrate project --confirm`.")
+		warnings = append(warnings, "Other hosts offer validation commands: "+someOf(commands)+". Until you accept them with "+
+			"`loopx-migrate project --confirm`, LoopX can neither complete these Todos here nor update the state file.")
 	}
 	if len(v.Unavailable) > 0 {
 		remedy := "Review the commands in " + directory + " under the other host's runtime root, then copy them here."
 		if v.carried {
 			remedy = "The host that has it offers it when it next runs loopx-migrate exec, in release 0.5 or later."
 		}
-		warnings = append(warnings, "This host lacks the validation command of "+someOf(Validations{Unavailable: v.Unavailable}.todos())+effect+remedy)
+		warnings = append(warnings, "This host lacks the validation command of "+someOf(Validations{Unavailable: v.Unavailable}.todos())+
+			", so LoopX can neither complete such a Todo here nor update the state file. "+remedy)
 	}
 	return warnings
 }
