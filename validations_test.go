@@ -1,0 +1,67 @@
+package migrate_test
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/validation"
+)
+
+// servedWithOffers is a served Goal that has neither of its two validation commands, and whose service was offered some.
+func servedWithOffers(t *testing.T, offered ...string) bakery {
+	const empty = "---\nhandoff_mode: hard_lease\n---\n# Bakery\n\n## User Todo\n\n## Agent Todo\n\n"
+	b := newBakery(t, empty+"- [ ] Bake\n  <!-- loopx:todo todo_id=todo_bake status=open validation_command=taste -->\n"+
+		"- [ ] Sell\n  <!-- loopx:todo todo_id=todo_sell status=open validation_command=count -->\n")
+	b.run(leaveFiles)
+	place := b.goal.Flow.Place
+	var commands []validation.Command
+	for _, line := range offered {
+		commands = append(commands, validation.Command{Line: &line})
+	}
+	text, err := json.Marshal(map[string]any{"schema_version": "loopx_migrate_service_offered_v1", "goal_id": place.GoalID(), "commands": commands})
+	b.check(errors.Join(err, os.RemoveAll(validation.Dir(place)), os.WriteFile(b.StateFile, []byte(empty), 0o600),
+		gateway.UpdateHosts(t.Context(), place, time.Minute, func(hosts *gateway.Hosts) error {
+			_, err := hosts.Invite(gateway.Host{Name: "laptop"}, time.Hour)
+			return err
+		})))
+	b.check(os.WriteFile(filepath.Join(place.Migration(), "service", "offered.json"), text, 0o600))
+	return b
+}
+
+func (b bakery) installedCommands() int {
+	installed, err := validation.Installed(b.goal.Flow.Place, b.StateFile)
+	b.check(err)
+	return len(installed)
+}
+
+func TestProjectInstallsOnlyAcceptedCommands(t *testing.T) {
+	b := servedWithOffers(t, "taste", "count")
+	preview, _ := b.goal.Run(t.Context(), project)
+	holds := b.refuses(project, "validation_offered").Holds
+	if effects := strings.Join(preview.Plan.Effects, "\n"); len(holds) != 2 || !strings.Contains(effects, `todo_bake: "taste"`) || !strings.Contains(effects, `todo_sell: "count"`) {
+		t.Fatalf("the preview has %v and\n%s", holds, effects)
+	}
+	unaccepted := project
+	unaccepted.Execute, unaccepted.OperationID, unaccepted.PlanDigest = true, preview.OperationID, preview.PlanDigest
+	if _, err := b.goal.Run(t.Context(), unaccepted); err == nil || b.installedCommands() != 0 {
+		t.Fatalf("without consent: %v", err)
+	}
+	for i, h := range holds {
+		accepting := project
+		accepting.Accept = []migrate.Acceptance{{Hold: h.Code, Record: h.Record, Reason: "test"}}
+		if b.run(accepting); b.installedCommands() != i+1 || strings.Contains(b.state(), "todo_bake") != (i == 1) {
+			t.Errorf("after %d acceptances there are %d commands, and\n%s", i+1, b.installedCommands(), b.state())
+		}
+	}
+}
+
+func TestProjectOffersNoCommandThatTheGoalLacks(t *testing.T) {
+	servedWithOffers(t, "taste; rm -r flour").refuses(project, "validation_missing")
+}
