@@ -91,6 +91,7 @@ func Travelling(entry registry.Object) (kept registry.Object, external []string)
 
 var (
 	commandKey = regexp.MustCompile(`(?i)(^|_)(commands?|argv|probe)$`)
+	secretKey  = regexp.MustCompile(`(?i)(^|_)(secret|password|token|api_key|credentials?)$`)
 	hostPath   = regexp.MustCompile(`(?i)^\s*(/|\\|~[^\s/\\]*[/\\]|[a-z]:[/\\]|file:)|\.loopx[/\\]+(\.[/\\]+)*config\b`)
 )
 
@@ -103,7 +104,7 @@ func IsHostPath(text string) bool { return hostPath.MatchString(text) }
 // maxDepth bounds the work on an entry from another host. What lies deeper is withheld.
 const maxDepth = 32
 
-// PolicyOf returns the part of an entry that follows. At any depth it withholds commands, absolute
+// PolicyOf returns the part of an entry that follows. At any depth it withholds commands, secrets, absolute
 // paths and pointers into .loopx/config. withheld has the paths of these and of the bindings, such
 // as "guards[2]" or "adapter.command". It serves both the sender and the receiver of a policy.
 func PolicyOf(entry registry.Object) (policy registry.Object, withheld []string) {
@@ -121,7 +122,7 @@ func (f *policyFilter) object(o registry.Object, path []string, label string) re
 		path, label := append(slices.Clip(path), field.Key), strings.TrimPrefix(label+"."+field.Key, ".")
 		switch group, _ := GroupOf(path...); {
 		case group == Identity, group == Derived, group == Command: // every host has its own
-		case group != Policy, IsHostPath(field.Key), IsCommandKey(field.Key) && !isSwitch(field.Value):
+		case group != Policy, IsHostPath(field.Key), (IsCommandKey(field.Key) || secretKey.MatchString(field.Key)) && !isSwitch(field.Value):
 			f.withheld = append(f.withheld, label)
 		default:
 			if value := f.value(field.Value, path, label); value != nil {

@@ -11,7 +11,7 @@ func init() {
 			"Correct or restore the file that the message names. A host that lost its token joins again."),
 		failure("loopx_command_failed", 3, "LoopX could not create the Goal or register its agents.", "Correct what its message names; `loopx doctor` checks the installation."),
 		acceptable("validation_offered", "Another host offers a Todo's validation command, which LoopX would run on this machine.",
-			"Read it in the preview of `loopx-migrate project`. Accept it only if you would run it yourself."),
+			"The preview of `project` shows it. Accept it only if you would run it yourself."),
 		note("agent_not_listed", "A commit would give a lease or a claim to an agent that is not registered for the shared Goal.",
 			"Register the agent with `loopx register-agent`, on the serving host if there is one."),
 		note("lease_epoch_fell", "The service refused a commit that would lower a lease's epoch or version.", "LoopX never does this. Find the host with `loopx-migrate grants`."),
