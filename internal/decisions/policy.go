@@ -19,6 +19,8 @@ import (
 const (
 	maxPolicy     = 256 << 10
 	maxPolicyKeys = 200
+	// maxActivationText is room for the 600 characters that LoopX allows a reason, all escaped.
+	maxActivationText = 8 << 10
 	// maxOwnerStops covers old stops that come back when git checks out a tracked registry.
 	maxOwnerStops = 100
 	// installedStop is the key in record.Installed for the owner's stop that is in force here.
@@ -38,10 +40,23 @@ func (s *Set) filterPolicy(text string) {
 		return
 	}
 	policy, private := parts.PolicyOf(entry)
-	// The smallest keys go first, so that one large value does not displace a stop.
+	if activation, err := registry.ParseObject(policy.Get("activation")); err == nil {
+		// A stop arrives without a text that cannot follow.
+		activation = slices.DeleteFunc(activation, func(f registry.Field) bool {
+			return len(f.Value) > maxActivationText || !safeForPython(registry.Object{f}.JSON())
+		})
+		policy.Set("activation", activation.JSON())
+	}
+	// The stop goes first, and then the smallest keys, so that one large value displaces no other.
 	left := maxPolicy
 	size := func(f registry.Field) int { return len(f.Key) + len(f.Value) }
-	for i, field := range slices.SortedStableFunc(slices.Values(policy), func(a, b registry.Field) int { return cmp.Compare(size(a), size(b)) }) {
+	rank := func(f registry.Field) int {
+		if slices.Contains(activationKeys, f.Key) {
+			return 0
+		}
+		return size(f)
+	}
+	for i, field := range slices.SortedStableFunc(slices.Values(policy), func(a, b registry.Field) int { return cmp.Compare(rank(a), rank(b)) }) {
 		switch left -= size(field); {
 		case left < 0 || i >= maxPolicyKeys:
 			s.withhold(field.Key, reasonTooLarge)
@@ -66,7 +81,8 @@ func safeForPython(text json.RawMessage) bool {
 		return false
 	}
 	again, _ := json.Marshal(value)
-	return bytes.Count(again, []byte("\ufffd")) == bytes.Count(text, []byte("\ufffd"))
+	// Decoding turns a lone surrogate into the replacement character.
+	return bytes.Count(again, []byte("\ufffd")) <= bytes.Count(text, []byte("\ufffd"))+bytes.Count(bytes.ToLower(text), []byte(`\ufffd`))
 }
 
 // stopOf identifies the stop in an entry. It is empty for an active Goal.
@@ -89,6 +105,11 @@ func withKeysOf(o, other registry.Object, keys ...string) registry.Object {
 		}
 	}
 	return o
+}
+
+// withPolicy replaces the activation as a whole. With a local text left in it, the owner's stop would pass for this host's own.
+func withPolicy(local, wanted registry.Object) registry.Object {
+	return withKeysOf(parts.WithPolicy(local, wanted), wanted, activationKeys...)
 }
 
 // valueDigest ignores the order of keys and the spelling, which change whenever LoopX rewrites a registry.
@@ -133,7 +154,7 @@ func (r *round) followPolicy(ctx context.Context) (differs bool, err error) {
 	}
 	var installed registry.Object
 	differs, err = r.editEntries(ctx, r.registration, r.write, func(local registry.Object) registry.Object {
-		installed = parts.WithPolicy(local, r.wantedPolicy(owners, local))
+		installed = withPolicy(local, r.wantedPolicy(owners, local))
 		return installed
 	}, func(local, changed registry.Object) error {
 		if stop != "" && stopOf(local) == "" && r.Installed[installedStop] == stop {
@@ -218,7 +239,7 @@ func (h Host) editEntries(ctx context.Context, registration fence.Registration, 
 				summarized = append(summarized, field.Key)
 			}
 		}
-		return parts.WithPolicy(entry, withKeysOf(source, entry, summarized...))
+		return withPolicy(entry, withKeysOf(source, entry, summarized...))
 	}, nil)
 	return differs || globalDiffers, err
 }

@@ -84,6 +84,22 @@ func TestStops(t *testing.T) {
 	ownerSets(calm, calm)
 }
 
+func TestNoReasonKeepsAStopFromArrivingOrEnding(t *testing.T) {
+	for name, reason := range map[string]string{"path": "/tmp is full", "surrogate": `\ud800`, "replacement": `\uFFFD`, "oversized": strings.Repeat("x", maxPolicy)} {
+		t.Run(name, func(t *testing.T) {
+			desk, laptop := newTeam(t)
+			laptop.set("activation", activation("active", "/home is back"))
+			desk.set("activation", activation("stopped", reason))
+			if laptop.follow(desk); !strings.Contains(laptop.read(laptop.Registry), "stopped") || !strings.Contains(laptop.read(laptop.global), "stopped") {
+				t.Errorf("the stop did not arrive: %s", laptop.read(laptop.Registry))
+			}
+			desk.set("activation", "")
+			laptop.follow(desk)
+			laptop.expect("activation", "")
+		})
+	}
+}
+
 // Release 0.4.0 left no record of what it installed.
 func TestAStopFromBeforeTheFirstRoundStays(t *testing.T) {
 	desk, laptop := newHost(t, "desk"), newHost(t, "laptop")
