@@ -170,7 +170,7 @@ func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.
 		}
 	}
 	x.stateFile(ctx, head)
-	x.installation(ctx, checked)
+	x.installation(ctx, head, checked)
 	if h.Answer == yes && now.Authority().Tenant != "" {
 		h.Summary += " through loopx-migrate exec or gateway"
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -11,12 +12,12 @@ import (
 )
 
 // installation examines the project's LoopX. A check that was just made replaces what is on record.
-func (x examination) installation(ctx context.Context, checked *loopx.Report) {
+func (x examination) installation(ctx context.Context, head authority.Head, checked *loopx.Report) {
 	h := &x.Health
 	if x.f.LoopX == nil {
 		return
 	}
-	known := x.f.knownLoopX(ctx, x.now)
+	known := x.f.knownLoopX(ctx, x.now, head.Projection)
 	if checked == nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal && h.Answer == yes && !misfit(known) {
 		checked = x.f.askLoopX(ctx, x.now)
 	}

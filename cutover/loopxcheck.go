@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -25,11 +26,13 @@ func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
 	if err != nil || f.LoopX == nil {
 		return nil, ctx.Err() // Status reports a damaged manifest
 	}
-	return f.knownLoopX(ctx, now), ctx.Err()
+	return f.knownLoopX(ctx, now, nil), ctx.Err()
 }
 
-func (f *Flow) knownLoopX(ctx context.Context, now Seen) *loopx.Report {
+// knownLoopX judges without running LoopX. head is the live store's, or nil if it has not been read.
+func (f *Flow) knownLoopX(ctx context.Context, now Seen, head authority.Canonical) *loopx.Report {
 	c, err := f.checker(ctx)
+	c.Head = head
 	doubt := func(reason, why string) *loopx.Report {
 		report := c.NotChecked(why)
 		report.Reason, report.Doubt = reason, why

@@ -1,12 +1,17 @@
 package loopx
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 // minimumNode is the oldest Node.js that LoopX starts its background process with, newest release first.
@@ -27,15 +32,48 @@ func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy stri
 			continue
 		}
 		found := "there is no working node on PATH"
-		if node := i.Node(ctx); node.Version != "" {
-			if !Release(node.Version).before(needs.node) {
+		if version := i.nodeVersion(ctx, p); version != "" {
+			if !Release(version).before(needs.node) {
 				break
 			}
-			found = "the one on PATH is " + node.Version
+			found = "the one on PATH is " + version
 		}
 		return fmt.Sprintf("%s needs Node.js %s or later, and %s", name, needs.node, found), "put a current Node.js 24 first on PATH"
 	}
 	return "", ""
+}
+
+// nodeVersion is the Version of Node. An executable answers --version without starting its engine, in a
+// tenth of the time, and alike in every project.
+func (i *Installation) nodeVersion(ctx context.Context, p Program) string {
+	path, err := i.lookPath("node", i.pathOf(p))
+	if err != nil {
+		return ""
+	}
+	if version, is := i.lookups().nodeVersions.Load(path); is {
+		return version.(string)
+	}
+	if Owner(i.dir()) != nil || !isNodeItself(path) {
+		return i.Node(ctx).Version
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
+	defer cancel()
+	out, err := exec.CommandContext(ctx, path, "--version").Output()
+	if err != nil {
+		return ""
+	}
+	version := strings.TrimPrefix(strings.TrimSpace(string(out)), "v")
+	i.lookups().nodeVersions.Store(path, version)
+	return version
+}
+
+// isNodeItself tells Node.js from a shim, which is a script or a link to its version manager.
+func isNodeItself(path string) bool {
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil || !strings.HasPrefix(filepath.Base(real), "node") || filepath.Base(filepath.Dir(path)) == "shims" {
+		return false
+	}
+	return !bytes.HasPrefix(beginning(real), []byte("#!"))
 }
 
 // interpreterOf is the Python that the script which pip writes names. A path that does not fit into

@@ -30,9 +30,13 @@ func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
 		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
 	p.Path = p.launcher
-	if script := entryPoint(p.launcher); script != nil {
+	if known, is := i.lookups().entryPoints.Load(p.launcher); is {
+		return known.(Program), nil
+	}
+	if script := beginning(p.launcher); isEntryPoint(script) {
 		p.entryPoint, p.interpreter = true, interpreterOf(script)
 		if p.Release = Packaged(p.launcher); p.Release != "" {
+			i.lookups().entryPoints.Store(p.launcher, p)
 			return p, nil
 		}
 	}
@@ -49,21 +53,23 @@ func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
 	return p, err
 }
 
-// entryPoint returns the beginning of the script that pip writes, with a fixed interpreter, and nil for
-// any other program: that can start another release than the one installed beside it.
-func entryPoint(path string) []byte {
+// beginning is the start of a program, which may be a large executable. It is empty if that cannot be read.
+func beginning(path string) []byte {
 	file, err := system.Open(path)
 	if err != nil {
 		return nil
 	}
 	defer func() { _ = file.Close() }() // it was only read
-	script := make([]byte, 4096)        // a shim may be a large executable
+	script := make([]byte, 4096)
 	n, _ := file.Read(script)
-	interpreter, _, _ := bytes.Cut(script[:n], []byte("\n"))
-	if !bytes.Contains(script[:n], []byte("\nfrom loopx")) || bytes.Contains(interpreter, []byte("/env ")) {
-		return nil
-	}
 	return script[:n]
+}
+
+// isEntryPoint reports whether a program is the script that pip writes, with a fixed interpreter.
+// Anything else can start another release than the one installed beside it.
+func isEntryPoint(script []byte) bool {
+	interpreter, _, _ := bytes.Cut(script, []byte("\n"))
+	return bytes.Contains(script, []byte("\nfrom loopx")) && !bytes.Contains(interpreter, []byte("/env "))
 }
 
 // Wrapped reports whether the program is neither LoopX's own script nor a version manager's shim, and

@@ -20,6 +20,8 @@ type Checker struct {
 	loopx.Program
 	Installation *loopx.Installation
 	Goal         *side.Goal
+	// Head is the projection of a live database, if it has just been read. Current then reads none.
+	Head authority.Canonical
 }
 
 // Report is a report on this LoopX.
@@ -76,14 +78,17 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 	if live.Kind == authority.KindLegacy {
 		return c.problem(l), nil
 	}
-	projection, err := read(ctx, c.Goal, live, func(store side.History, ctx context.Context) (projection authority.Canonical, err error) {
-		if journal, is := store.(peeker); is {
-			l.Format, projection, err = journal.Peek(ctx)
-			return projection, err
-		}
-		h, err := store.Load(ctx)
-		return h.Projection, err
-	})
+	projection, err := c.Head, error(nil)
+	if projection == nil || live.Kind == authority.KindFile { // a journal has a format too
+		projection, err = read(ctx, c.Goal, live, func(store side.History, ctx context.Context) (projection authority.Canonical, err error) {
+			if journal, is := store.(peeker); is {
+				l.Format, projection, err = journal.Peek(ctx)
+				return projection, err
+			}
+			h, err := store.Load(ctx)
+			return h.Projection, err
+		})
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -116,4 +116,3 @@ func byPolicy(reply loopx.Reply) bool {
 	_ = json.Unmarshal(reply.Text, &decision) // members of another type stay empty
 	return decision.Code == reply.Code() || decision.FailureKind == "decision_rejection" || strings.HasPrefix(reply.Code(), "goal_acceptance_")
 }
-

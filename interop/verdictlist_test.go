@@ -1,0 +1,44 @@
+//go:build interop && compat
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/compat/released"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// BenchmarkInteropList has this program and release 0.4.0 list 100 Goals, each in a project of its own.
+// "x" is how many times as long this program takes.
+func BenchmarkInteropList(b *testing.B) {
+	m, before := newManyGoals(b, 0), released.Program(b, "cdcd3163", "loopx-migrate")
+	var entries []any
+	for i := range 100 {
+		id := fmt.Sprint("g", i)
+		project := filepath.Join(m.home, id)
+		must(b, os.Mkdir(project, 0o700))
+		must(b, os.WriteFile(filepath.Join(project, "state.md"), []byte("---\ngoal_id: "+id+"\n---\n\n## User Todo\n\n## Agent Todo\n\n"+
+			"- [ ] Ship it\n  <!-- loopx:todo todo_id=todo_000000000001 status=open task_class=advancement_task -->\n"), 0o600))
+		entries = append(entries, map[string]any{"id": id, "status": "active", "repo": project, "state_file": "state.md"})
+	}
+	must(b, os.Mkdir(m.runtime(), 0o700))
+	must(b, os.WriteFile(m.registry(), fixture.Canonical(map[string]any{"schema_version": "0.1", "common_runtime_root": m.runtime(), "goals": entries}), 0o600))
+	list := m.line("status", "--all")
+	compare := func(b *testing.B) {
+		var now, then spent
+		for b.Loop() {
+			now.on(b, func() { command(b, m.env, list...).done(b) })
+			then.on(b, func() { command(b, m.env, append([]string{before}, list[1:]...)...).done(b) })
+		}
+		now.report(b, "now")
+		then.report(b, "0.4.0")
+		b.ReportMetric(now.clock.Seconds()/then.clock.Seconds(), "x")
+	}
+	b.Run("markdown", compare)
+	command(b, m.env, append([]string{before}, m.cutover("sqlite", "--no-loopx-check")[1:]...)...).done(b)
+	b.Run("sqlite", compare)
+}
