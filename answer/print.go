@@ -106,7 +106,7 @@ func (p Printer) tables(out *bytes.Buffer, a *Answer) error {
 // listsHealth reports whether the answer is the status of several Goals. Like that of one Goal, it is no
 // failure of the command, whatever its exit status.
 func (a *Answer) listsHealth() bool {
-	return a.Headline != "" && a.Facts["goals"] != nil && slices.Contains([]string{"", "status", "goals"}, a.Command)
+	return a.Headline != "" && a.Facts["goals"] != nil && slices.Contains([]string{"loopx-migrate", "status", "goals"}, a.Command)
 }
 
 // nextSteps ends a successful answer. A Goal at rest needs none; a migration says how to revert it.

@@ -77,7 +77,7 @@ func (o Observation) Authority() Verdict {
 		return blocked("fence unreadable", "fence_unreadable", "the writer fence: "+o.WriterFence.Problem)
 	case o.Selector.State == SelectorFrozen:
 		v := blocked("selector frozen by loopx-migrate", "migration_frozen",
-			"migration "+o.Selector.Frozen.MigrationID+" holds the goal frozen")
+			"the Goal is frozen by "+o.Selector.Frozen.MigrationID)
 		v.Migration = o.Selector.Frozen.MigrationID
 		return v
 	case o.Selector.State == SelectorUnreadable:

@@ -23,7 +23,7 @@ func Goals(found []goals.State) screen.Table {
 		if h.Joined { // its selector names PostgreSQL, whatever the serving host has
 			store = "another host"
 		}
-		b.Mark(h.Err() != nil || h.Answer == "no", []string{one.Goal, store, h.Answer, lastChecked(h)}[:len(b.Head)]...)
+		b.Mark(h.Answer == "no", []string{one.Goal, store, h.Answer, lastChecked(h)}[:len(b.Head)]...)
 	}
 	return b
 }

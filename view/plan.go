@@ -65,7 +65,7 @@ func planOverview(p cutover.Plan) screen.Table {
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {
 		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // both are the attestation
-			accepted = append(accepted, group.Code+" ("+group.Examples()+")")
+			accepted = append(accepted, explained(group.Code)+" ("+group.Examples()+")")
 		}
 	}
 	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Handoff", wording.Handoff(p), "Changes", wording.Changes(p),

@@ -11,9 +11,9 @@ import (
 
 // Accepted shows which holds were accepted, by whom and why.
 func Accepted(m *manifest.Manifest) screen.Table {
-	b := screen.Table{Title: "accepted holds", Head: []string{"hold", "record", "owner", "reason"}}
+	b := screen.Table{Title: "accepted holds"}
 	for _, h := range m.Accepted {
-		b.Add(h.Hold, h.Record, h.Owner, h.Reason)
+		b.Add(fmt.Sprintf("%s (%s). Accepted by %s: %s", explained(h.Hold), h.Record, h.Owner, h.Reason))
 	}
 	return b
 }

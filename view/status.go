@@ -99,7 +99,7 @@ func (s Seen) Details() []screen.Table {
 	default:
 		migration := Migration(s.Status)
 		if room := s.Health.Rollback; room != (side.Room{}) {
-			migration.Add("rollback", fmt.Sprintf("possible for about %d more commits; the journal would be %d%% full", room.Commits, room.Full))
+			migration.Add("rollback", fmt.Sprintf("possible for about %d more commits (journal %d%% full)", room.Commits, room.Full))
 		}
 		tables = append(tables, migration, Proved(s.Manifest))
 	}

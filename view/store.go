@@ -2,12 +2,14 @@ package view
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
@@ -39,7 +41,7 @@ func Authority(root string, v fence.Verdict, o fence.Observation) screen.Table {
 	b := screen.Pairs("AUTHORITY", "authority", who, "because", v.Row, "identity", string(v.Identity), "runtime root", root,
 		"writer fence", string(o.WriterFence.State)+" "+o.WriterFence.ID, "selector", string(o.Selector.State))
 	for _, finding := range v.Findings {
-		b.Add("finding", finding)
+		b.Add("finding", explained(finding))
 	}
 	return b
 }
@@ -116,7 +118,7 @@ func Lineage(title, where string, l authority.Lineage) screen.Table {
 }
 
 func findingText(f authority.Finding) string {
-	text := f.Code
+	text := explained(f.Code)
 	if f.Cursor != 0 {
 		text += " at cursor " + f.Cursor.String()
 	}
@@ -129,11 +131,16 @@ func findingText(f authority.Finding) string {
 	return text
 }
 
-// defectText says cursor and field first, for that is what one looks for.
+// explained is a reason code with what the catalogue says of it.
+func explained(code string) string {
+	return strings.TrimSuffix(code+": "+strings.TrimSuffix(reason.Of(code).Meaning, "."), ": ")
+}
+
+// defectText says what is wrong with a store, and where.
 func defectText(err error) string {
 	where := Where(err)
-	text := Refusal(err).Reason
-	for _, key := range []string{"cursor", "operation_id", "field", "detail"} {
+	text := Refusal(err).Sentence + " (" + Refusal(err).Reason + ")"
+	for _, key := range []string{"cursor", "operation_id", "field"} {
 		if value, there := where[key]; there {
 			text += fmt.Sprintf(", %s %v", key, value)
 		}

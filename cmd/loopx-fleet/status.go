@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/board"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -90,10 +92,12 @@ func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) err
 	}
 	if len(s.Trouble) > 0 {
 		trouble := screen.Table{Head: []string{"problem", "state", "Goals", "one of them"}}
+		var meanings screen.Table
 		for _, t := range s.Trouble {
 			trouble.Add(t.Code, fleet.Word(t.State), strconv.Itoa(t.Goals), t.Goal.String())
+			meanings.Add(t.Goal.String() + ": " + screen.Coded(cmp.Or(t.Sentence, reason.Of(t.Code).Meaning), t.Code))
 		}
-		a.tables = append(a.tables, trouble)
+		a.tables = append(a.tables, trouble, meanings)
 	}
 	if n := s.Stalls.Total(); n > 0 {
 		a.sentence = fmt.Sprintf("Write stalls: %d. Median %d ms, 95th percentile %d ms, longest %d ms.", n, s.Stalls.Median, s.Stalls.P95, s.Stalls.Longest)

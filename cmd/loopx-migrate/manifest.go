@@ -60,7 +60,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "The manifest is valid: its steps are chained and the stores match it. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "The manifest is valid, and the stores match it. Nothing was changed."}
 	sides, table, problem := view.RecordSides(proof)
 	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps, "sides", sides)
 	a.Show(table)

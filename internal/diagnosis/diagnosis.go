@@ -64,14 +64,15 @@ func Of(err error) Cause {
 }
 
 func ofFile(store *authority.Error) Cause {
-	const busy, locked, readOnly, cannotOpen = 5, 6, 8, 14
+	const otherUser = "switch to the user that agents run as, or correct the permissions"
+	const busy, locked, readOnly, corrupt, cannotOpen, notADatabase = 5, 6, 8, 11, 14, 26
 	name := store.Kind.Called()
 	if store.Kind == authority.KindSQLite {
 		name = "the SQLite database"
 	}
 	switch {
 	case errors.Is(store, fs.ErrPermission):
-		return Cause{"this user has no permission for " + name, "switch to the user that agents run as, or correct the permissions"}
+		return Cause{"this user has no permission for " + name, otherUser}
 	case errors.Is(store, syscall.ENOSPC):
 		return Cause{"the disk of " + name + " is full", "free some space on that disk"}
 	}
@@ -79,8 +80,10 @@ func ofFile(store *authority.Error) Cause {
 		switch said.Code() & 0xff {
 		case busy, locked:
 			return Cause{"another process keeps " + name + " locked", "end the process that has the database open"}
+		case corrupt, notADatabase:
+			return Cause{name + " is damaged", "restore the database from a backup"}
 		case readOnly, cannotOpen:
-			return Cause{"this user cannot open " + name + " or the files beside it", "switch to the user that agents run as, or correct the permissions"}
+			return Cause{"this user cannot open " + name + " or the files beside it", otherUser}
 		}
 	}
 	if errno, is := errors.AsType[syscall.Errno](store); is {

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"golang.org/x/tools/txtar"
+
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+)
+
+var (
+	// A command is never wrapped, so that it can be pasted. Nor is a path, an identity or a digest.
+	printedCommand = regexp.MustCompile(`^(\$ | +|.*: +)(loopx-migrate|loopx) `)
+	unbreakable    = regexp.MustCompile(`\S*/\S{20,}|\S*[0-9a-f]{32}\S*`)
+	holdAndRecord  = regexp.MustCompile(`^:\S`) // the value of --accept
+	snakeCase      = regexp.MustCompile(`[a-z][a-z0-9]*(_[a-z0-9]+)+`)
+	// Words of prose are separated by single spaces, and the cells of a table by more.
+	proseWords = regexp.MustCompile(`(^|\s)[A-Za-z'’-]+[,:;]?( [A-Za-z0-9.'’-]+[,:;]?){2,}`)
+)
+
+// screenFaults returns the lines of a screen that are wider than 80 columns or have a reason code without a sentence.
+func screenFaults(text string) (faults []string) {
+	lines := strings.Split(strings.ReplaceAll(text, "\r", ""), "\n")
+	for i, line := range lines {
+		if printedCommand.MatchString(line) {
+			continue
+		}
+		if utf8.RuneCountInString(line) > 80 && (!unbreakable.MatchString(line) || utf8.RuneCountInString(unbreakable.ReplaceAllString(line, "")) > 60) {
+			faults = append(faults, "too wide: "+line)
+		}
+		for _, at := range snakeCase.FindAllStringIndex(line, -1) {
+			if _, listed := reason.Lookup(line[at[0]:at[1]]); !listed || holdAndRecord.MatchString(line[at[1]:]) {
+				continue
+			}
+			around := line
+			if strings.HasSuffix(line[:at[0]], "(") && i > 0 { // it ends a sentence, which may be wrapped
+				around = lines[i-1] + "\n" + line
+			} else if len(strings.Fields(line)) <= 2 { // a title, or one field of a record whose others follow
+				around, _, _ = strings.Cut(strings.Join(lines[i:], "\n"), "\n\n")
+			}
+			if !proseWords.MatchString(around) {
+				faults = append(faults, "bare reason code: "+line)
+			}
+		}
+	}
+	return faults
+}
+
+func TestScreenRules(t *testing.T) {
+	for text, faulty := range map[string]bool{
+		"shop  SQLite  yes: work_outside_authority":                    true,
+		"│ shop │ Markdown files │ blocked: lock_stuck │":              true,
+		"Cannot migrate shop: a process holds a lock\n(lock_timeout).": false,
+		"  lock_timeout  another process holds a lock":                 false,
+		strings.Repeat("word ", 17):                                    true,
+		strings.Repeat("word ", 15) + "/srv/loopx/authority/sqlite-v0": true,
+		"  Original  /srv" + strings.Repeat("/folder", 12):             false,
+		"  loopx-migrate cutover" + strings.Repeat(" --flag", 12):      false,
+	} {
+		if faults := screenFaults(text); (len(faults) > 0) != faulty {
+			t.Errorf("%q: %q", text, faults)
+		}
+	}
+}
+
+func TestGoldenScreensFitAndExplainTheirCodes(t *testing.T) {
+	states, err := os.ReadFile(filepath.Join("..", "..", "position", "testdata", "screens.txt"))
+	scripts, unlisted := filepath.Glob(filepath.Join("testdata", "script", "*.txtar"))
+	if err != nil || unlisted != nil {
+		t.Fatal(err, unlisted)
+	}
+	screens := map[string]string{"screens.txt": regexp.MustCompile(`(?m)^# .*`).ReplaceAllString(string(states), "")}
+	for _, path := range scripts {
+		script, err := txtar.ParseFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range script.Files {
+			if strings.Contains(string(script.Comment), "shown\ncmp stdout "+file.Name+"\n") && filepath.Ext(file.Name) != ".json" {
+				screens[path+" "+file.Name] = string(file.Data)
+			}
+		}
+	}
+	if len(screens) < 15 {
+		t.Errorf("only %d golden screens were found", len(screens))
+	}
+	for name, text := range screens {
+		for _, fault := range screenFaults(text) {
+			t.Errorf("%s: %s", name, fault)
+		}
+	}
+}
