@@ -53,8 +53,8 @@ type Options struct {
 	Postgres, Tenant string
 	// Actor is a label that the manifest records beside the system user.
 	Actor string
-	// LoopX is the path of the LoopX that must be able to use the Goal. Empty means loopx on PATH,
-	// and "none" ignores any. SkipLoopXCheck consults its version but never runs it on the Goal.
+	// LoopX is the path of the LoopX that must be able to use the Goal. Empty means loopx on PATH or
+	// from pip install --user, and "none" ignores any. SkipLoopXCheck consults its version but never runs it on the Goal.
 	LoopX          string
 	SkipLoopXCheck bool
 	// LockTimeout limits the wait for each lock. The default is 30 seconds.
@@ -167,13 +167,14 @@ func At(home goals.Home, o Options) *Goal {
 }
 
 // Status examines the Goal. A frozen or blocked Goal is not an error: see its Health.
+// It does not run LoopX on the Goal; [Goal.Check] does.
 // It records the newest commit that it sees, so that a later loss of commits is noticed.
 func (g *Goal) Status(ctx context.Context) (Status, error) {
 	return g.status(ctx, (*cutover.Flow).Status)
 }
 
-// Check is Status after LoopX has listed the Goal. Later calls of Status follow the result, until
-// another check replaces it or the installation changes.
+// Check is Status after LoopX has listed the Goal and made a dry run of a write. Later calls of Status
+// follow the result, until another check replaces it or the installation changes.
 func (g *Goal) Check(ctx context.Context) (Status, error) {
 	return g.status(ctx, (*cutover.Flow).Check)
 }

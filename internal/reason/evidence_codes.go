@@ -22,7 +22,7 @@ func init() {
 			"Put the agents' LoopX and Node.js on PATH, or give its path.").or(7).help(),
 		failure("loopx_not_usable", 3,
 			"The installed LoopX cannot be run on this Goal.",
-			"Check its path, release and Node.js.").or(7).help(),
+			"Check its path, release, Python and Node.js.").or(7).help(),
 		failure("rehearsal_failed", 4,
 			"The rehearsal found a difference.",
 			"Do not migrate; read the result."),
