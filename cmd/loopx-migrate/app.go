@@ -169,7 +169,7 @@ func globalFlags() []cli.Flag {
 		text("actor", "", "a `NAME` that the manifest records beside the system user"),
 		text("principal", principalUser, "who runs the command: the user, or the role that --postgres knows `os|role`"),
 		text("loopx", "", "the `PATH` of the LoopX that checks the Goal and tests the fence; none ignores the installed one"),
-		&cli.BoolFlag{Name: "no-loopx-check", Usage: "do not run LoopX to check the Goal after a move"},
+		&cli.BoolFlag{Name: "no-loopx-check", Usage: "do not run LoopX on the Goal, in status or after a move"},
 		&cli.DurationFlag{Name: "loopx-timeout", Value: loopx.DefaultTimeout, Usage: "wait this `TIME` for each LoopX command of the check"},
 		text("output", "table", "for people, or one object for programs `table|json`"),
 		text("color", "auto", "colours; auto is on a terminal `auto|always|never`"),
