@@ -239,7 +239,10 @@ func (s Spot) stands() bool {
 
 // Live reports whether a write that follows LoopX's rules would succeed now: the authority was
 // asked, holds what was bound of it and has no fence.
-func (p Position) Live() bool {
+func (p Position) Live() bool { return p.takesWrites() && p.transfer != "handed_over" }
+
+// takesWrites is Live, also for a Goal that should not be.
+func (p Position) takesWrites() bool {
 	s := p.leading()
 	asked := s.How == HowBound || s.How == HowLonger
 	return asked && !s.Damaged && p.Fence == FenceNone && !p.nobody() && p.lacks == 0 && !p.restored() && !p.blind

@@ -125,6 +125,7 @@ var screens = []struct {
 	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "restoring" }},
 	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handing_over" }},
 	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handed_over" }},
+	{onB, func(_ *position.Record, s *position.Sight) { s.Transfer = "handed_over" }},
 	{onB, served(elsewhere)},
 	{onB, served(func(_ *position.Record, s *position.Sight) { s.B.Lead = "" })},
 

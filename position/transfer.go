@@ -12,6 +12,13 @@ func transferRows() []Row {
 			Ways:  "`resume`",
 			when:  func(p Position) bool { return p.transfer == "restoring" },
 			ways:  func(Position) []Way { return []Way{way(CommandResume, authority.KindSQLite)} }},
+		{ID: "hand_over_revived", Name: "handed over, and writable again",
+			Means: "the Goal was handed over in a backup, but its store takes writes again; if the file was restored, there are two copies",
+			Ways:  "`abort`, accepting the hold",
+			when:  func(p Position) bool { return p.transfer == "handed_over" && p.takesWrites() },
+			ways: func(p Position) []Way {
+				return []Way{way(CommandAbort, p.A.Kind).once("stop the agents here, and make sure that no other machine has the Goal")}
+			}},
 		{ID: "handed_over", Name: "handed over",
 			Means: "the Goal was handed over in a backup, and no longer runs here",
 			Ways:  "`restore` the file that hands it back; or `abort`, accepting the hold",

@@ -22,7 +22,7 @@ import (
 )
 
 // takesAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
-var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune"}
+var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune", migrate.Export}
 
 func allFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "all", Usage: "every Goal of this machine, or of the registry that --registry names"}
@@ -91,6 +91,9 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 	}
 	if c.Command.Name == "prune" {
 		return e.pruneAll(ctx, c, g, e.rowsOf(set))
+	}
+	if c.Command.Name == migrate.Export {
+		return e.exportAll(ctx, c, g, e.rowsOf(set))
 	}
 	return e.surveyAll(ctx, e.rowsOf(set))
 }

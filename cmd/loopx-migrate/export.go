@@ -36,6 +36,7 @@ func (e *env) exportCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "backup:FILE, archive:FILE, a folder or a store's `URL`"},
 			&cli.BoolFlag{Name: "hand-over", Usage: "with backup:FILE: also retire the Goal here, to move it to another machine"},
+			allFlag(),
 			&cli.StringFlag{Name: "from", Usage: "the `STORE`; by default the authority"},
 			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview recorded"},
 		}, executeFlags()...),

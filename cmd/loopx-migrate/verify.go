@@ -20,8 +20,9 @@ import (
 
 func (e *env) verifyCommand() *cli.Command {
 	return &cli.Command{
-		Name: "verify", Usage: "audit one store in full, every row and every link", ArgsUsage: "STORE",
-		Description: "STORE is a URL: file or sqlite for the default location, file:DIR, file:FILE.json,\nsqlite:DIR, sqlite:FILE, nokv:WORKBENCH, archive:FILE.",
+		Name: "verify", Usage: "audit a store or a backup in full, every row and every link", ArgsUsage: "STORE",
+		Description: "STORE is a URL: file or sqlite for the default location, file:DIR, file:FILE.json,\nsqlite:DIR, sqlite:FILE, nokv:WORKBENCH, archive:FILE.\n" +
+			"Or it is the path of a backup, or - for standard input; verify then also lists its Goals.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "anchor", Usage: "what an earlier verify printed as its anchor, `CURSOR:DIGEST`: the rows through that cursor must still be those"},
 		},
@@ -32,6 +33,9 @@ func (e *env) verifyCommand() *cli.Command {
 func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if path, named := strings.CutPrefix(c.Args().First(), archiveScheme); named {
 		return e.verifyArchive(ctx, path, g.tenant)
+	}
+	if namesBackup(c.Args().First()) {
+		return e.verifyBackup(ctx, c)
 	}
 	ref, err := e.named(g, c.Args().First())
 	if err != nil {

@@ -42,13 +42,20 @@ func TakeInventory(s Source) (*Inventory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the Goal's registry entry: %w", err)
 	}
+	if checkID(id) != nil {
+		return nil, hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
+			"a restore would refuse the Goal id %q: it must be a folder's name of at most 255 bytes, without control characters or outer spaces", clip(id))
+	}
+	if len(s.Entry) > system.MaxMarker {
+		return nil, system.TooLarge("the Goal's registry entry", system.MiB(system.MaxMarker))
+	}
 	if err := inv.addStateFile(); err != nil {
 		return nil, err
 	}
 	for _, part := range parts.Copied() {
 		dir, member := part.In(root, s.Project, id), path.Join(rootMember, part.Path(id))
 		if part.Base == parts.Project {
-			if _, err := os.Lstat(dir); err != nil || slices.Contains(inv.folders, pathname.Resolve(dir, "")) { // as in a project in the home folder
+			if _, err := os.Lstat(dir); err != nil || s.Project == "" || slices.Contains(inv.folders, pathname.Resolve(dir, "")) { // as in a project in the home folder
 				continue
 			}
 			member = path.Join("project", part.Path(id))
@@ -67,6 +74,9 @@ func TakeInventory(s Source) (*Inventory, error) {
 	if _, external := parts.Travelling(entry); len(external) > 0 {
 		inv.omitted.add("a restore will not install these keys of the registry entry: %s", strings.Join(external, ", "))
 	}
+	if most := maxMembers - 4; len(inv.files) > most { // the entry, the history, the fence and the manifest are members too
+		return nil, hold.Refuse(hold.KindRefused, "file_too_large", "the Goal has %d files, and a backup takes %d", len(inv.files), most)
+	}
 	inv.nameWhatStays()
 	return inv, nil
 }
@@ -84,11 +94,15 @@ func (inv *Inventory) Covers(file string) bool {
 // addStateFile adds the state file, and an event log beside it, wherever in the project they are.
 func (inv *Inventory) addStateFile() error {
 	id, file := inv.source.Place.GoalID(), inv.source.StateFile
-	if !pathname.Exists(file) {
-		inv.omitted.add("the state file %s does not exist, so the backup has no prose", quote(file))
+	switch info, err := os.Stat(file); {
+	case errors.Is(err, fs.ErrNotExist):
+		inv.omitted.add("the backup has no prose, since the state file %q does not exist", file)
 		return nil
-	}
-	if info, err := os.Stat(file); err == nil && info.Size() > system.MaxState {
+	case err != nil:
+		return cannotRead(file, err)
+	case info.IsDir():
+		return cannotRead(file, syscall.EISDIR)
+	case info.Size() > system.MaxState:
 		return system.TooLarge(file, system.MiB(system.MaxState))
 	}
 	state := target{"registry_active_state:" + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}

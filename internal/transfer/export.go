@@ -22,6 +22,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
+// LeftOut labels the notes of a preview that name what a backup lacks.
+const LeftOut = "Left out"
+
 // Export previews or executes a backup of the Flow's Goal, or with r.HandOver its hand-over.
 func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	if r.HandOver {
@@ -160,7 +163,7 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	if backup.IsPipe(r.Backup) {
 		to = "to a temporary file, read it back, and send it through the pipe"
 	}
-	p.Effects = []string{"write the " + commits + ", state file, registry entry, run history, notes and remembered instructions " + to}
+	p.Effects = []string{"write the Goal's " + commits + ", files and settings " + to}
 	if source.Store.Kind == authority.KindLegacy {
 		return source, p, nil
 	}
@@ -188,6 +191,9 @@ func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *
 	if err != nil {
 		return nil, err
 	}
+	if source.Store.Kind == authority.KindLegacy && !pathname.Exists(source.StateFile) {
+		return nil, hold.Refuse(hold.KindRefused, "state_file_missing", "the Goal is in Markdown files, and its state file %q does not exist", source.StateFile)
+	}
 	inventory, err := backup.TakeInventory(files)
 	if err != nil {
 		return nil, err
@@ -205,7 +211,7 @@ func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *
 		notes = append(notes, note("Receipts", "includes "+screen.Count(int(files.Retained.Cursor), "commit")+" from before the rollback"))
 	}
 	for _, sentence := range inventory.Omitted() {
-		notes = append(notes, note("Left out", sentence))
+		notes = append(notes, note(LeftOut, sentence))
 	}
 	return notes, nil
 }
@@ -216,7 +222,8 @@ func backupSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (sour
 	switch open, err := record.Open(f.Folder); {
 	case err != nil:
 		return source, err
-	case open != nil && open.State == record.HandedOver && !r.HandOver:
+	// A nightly export into a folder must not go on writing hand-overs of a Goal that lives elsewhere.
+	case open != nil && open.State == record.HandedOver && !r.HandOver && !isFolder(r.Backup):
 		return *open, stillFenced(ctx, f, open)
 	case open != nil:
 		return source, open.Refusal()
