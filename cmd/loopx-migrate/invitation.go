@@ -8,9 +8,8 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/term"
-
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
 const (
@@ -24,13 +23,11 @@ func (e *env) readInvitation(ctx context.Context) (gateway.Invitation, error) {
 	if e.terminal == nil {
 		return readPasted(ctx, os.Stdin, nil)
 	}
-	if file, is := e.terminal.(*os.File); is {
-		before, err := term.MakeRaw(int(file.Fd())) // no echo, and no limit on a line's length
-		if err != nil {
-			return gateway.Invitation{}, err
-		}
-		defer func() { _ = term.Restore(int(file.Fd()), before) }() // it fails only if the terminal is gone
+	restore, err := screen.Raw(e.terminal)
+	if err != nil {
+		return gateway.Invitation{}, err
 	}
+	defer restore()
 	say := func(text string) { _, _ = fmt.Fprint(e.stderr, text) }
 	say("Paste the invitation (it is not shown): ")
 	defer say("\r\n")

@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -166,7 +165,7 @@ func (p *project) bootstrap(ctx context.Context, l LoopX, objective string) (t t
 	if err != nil {
 		return t, err
 	}
-	defer func() { _ = faultio.RemoveAll(scratch) }() // on Windows, LoopX's background process may still have the store open
+	defer func() { _ = os.RemoveAll(scratch) }() // on Windows, LoopX's background process may still have the store open
 	scratch = pathname.Resolve(scratch, "")
 	path, goal := filepath.Join(scratch, ".loopx", "registry.json"), p.Place.GoalID()
 	words := []string{"bootstrap", "--project=" + scratch, "--goal-id=" + goal, "--no-global-sync"}
