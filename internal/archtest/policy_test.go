@@ -190,6 +190,7 @@ var exceptions = []exception{
 	{"internal/demogoal", "", "os.MkdirTemp", "a disposable copy, which no crash can hurt"},
 	{"internal/perf", "", "os.Open os.ReadFile", "reads /proc"},
 	{"witness", "", "os.ReadFile", "shares no code with the program, which has opened the same files before it"},
+	{"internal/sharing", "project.go", "os.MkdirTemp os.RemoveAll", "a disposable project in which LoopX shows its defaults"},
 	{"rehearsal", "", "os.MkdirTemp os.RemoveAll", "disposable copies, which no crash can hurt"},
 	{"store/sqlitestore", "snapshot.go", "os.MkdirTemp os.RemoveAll", "a private copy to read from: a crash leaves litter in the temporary folder, never state"},
 	{"scripts/notices", "", "os.ReadFile log.Fatal", "prints a file of a release"},
