@@ -21,12 +21,12 @@ func (l laptop) withLoopX2(command string, environment ...string) (screen string
 	return got.stdout + got.stderr, got.exit, string(log)
 }
 
-const toJournal = "cutover --to file --max-stall 5m --writers-stopped --handoff-mode soft_claim --yes"
+const cutoverToJournal = "cutover --to file --max-stall 5m --writers-stopped --handoff-mode soft_claim --yes"
 
 func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
-	l.says(0, "--goal-id g00 "+toJournal)
+	l.says(0, "--goal-id g00 "+cutoverToJournal)
 	l.write(0, "soft_claim", "Ship it", "Typed later")
 	screen, exit, _ := l.withLoopX2("")
 	for _, want := range []string{"Agents can work on 1 of 3 Goals.", "g01, g02: LoopX 2.1.1 only reads", "g00: the Markdown files hold work", " cutover --to sqlite --confirm\n"} {
@@ -39,7 +39,7 @@ func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 func TestListSaysThatAStoreIsMissing(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, toJournal)
+	l.says(0, cutoverToJournal)
 	l.says(0, "project --yes")
 	for _, dir := range []string{"authority", "authority-transition"} {
 		if err := os.RemoveAll(filepath.Join(l.home, ".loopx", dir)); err != nil {
@@ -55,7 +55,7 @@ func TestListSaysThatAStoreIsMissing(t *testing.T) {
 func TestOnlyTheStatusOfOneGoalAsksLoopX(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, toJournal)
+	l.says(0, cutoverToJournal)
 	for command, want := range map[string]bool{"status": true, "status --no-loopx-check": false, "status --all": false, "goals": false, "": false,
 		"status --watch --timeout 1s": false} {
 		if screen, _, asked := l.withLoopX2(command); strings.Contains(asked, "--dry-run") != want || !want && asked != "" {
