@@ -52,8 +52,12 @@ func (w *workstation) file() string { return w.path("drive", "shop.tar.gz") }
 
 func (w *workstation) tool(words ...string) reply {
 	w.t.Helper()
-	return w.exec(nil, append([]string{w.program, "--registry", w.path("project", ".loopx", "registry.json"), "--runtime-root", w.place.Root(),
-		"--goal-id", "shop", "--loopx", "none", "--output", "json", "--lock-timeout", "100ms"}, words...))
+	return w.exec(nil, w.typed(words...))
+}
+
+func (w *workstation) typed(words ...string) []string {
+	return append([]string{w.program, "--registry=" + w.path("project", ".loopx", "registry.json"), "--runtime-root=" + w.place.Root(),
+		"--goal-id=shop", "--loopx=none", "--output=json", "--lock-timeout=100ms"}, words...)
 }
 
 // planned previews a command, accepts its holds, and returns the command that executes it.
@@ -139,13 +143,12 @@ func (w *workstation) settled() {
 	other.works()
 }
 
-// Each effect of a restore, a hand-over and its abort is broken in a real process. An agent then
-// tries to write, and the operator goes on by the same command, a new one, resume or abort.
-func TestEveryEffectOfABackupBroken(t *testing.T) {
+// transfers each prepare a workstation, and return the command that is to be broken there.
+func transfers() map[string]func(w *workstation) []string {
 	restore := func(w *workstation) []string { return []string{"restore", w.path("loopx.tar.gz")} }
 	handOver := func(w *workstation) []string { return []string{"export", "--to", "backup:" + w.file(), "--hand-over"} }
 	away := func(w *workstation) { w.perform(restore(w)...); w.perform(handOver(w)...) }
-	for name, prepare := range map[string]func(w *workstation) []string{
+	return map[string]func(w *workstation) []string{
 		"restore": restore,
 		"restore a damaged store": func(w *workstation) []string {
 			w.perform(restore(w)...)
@@ -167,7 +170,13 @@ func TestEveryEffectOfABackupBroken(t *testing.T) {
 			w.check(os.Remove(w.file()))
 			return []string{"restore", other.file()}
 		},
-	} {
+	}
+}
+
+// Each effect of a restore, a hand-over and its abort is broken in a real process. An agent then
+// tries to write, and the operator goes on by the same command, a new one, resume or abort.
+func TestEveryEffectOfABackupBroken(t *testing.T) {
+	for name, prepare := range transfers() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorkstation(t)

@@ -3,8 +3,10 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -136,6 +138,38 @@ func (d *brokenDisk) printed(status []string, after func(command string)) {
 // excuses reports whether the fault prevents one of the effects without which nobody can write again.
 func (d *brokenDisk) excuses(needed []effect) bool {
 	return slices.ContainsFunc(needed, d.fault.covers)
+}
+
+// neededForSelector lists what it takes to put the selector back, as the frozen one describes it.
+func neededForSelector(path string) (needed []effect, frozen bool) {
+	var selector struct {
+		Original *struct{ Present bool } `json:"original_selector"`
+	}
+	text, err := os.ReadFile(path)
+	frozen = err == nil && json.Unmarshal(text, &selector) == nil && selector.Original != nil
+	kinds := []string{"syncdir"}
+	switch {
+	case frozen && selector.Original.Present:
+		kinds = append(kinds, "create", "write", "sync", "rename")
+	case frozen:
+		kinds = append(kinds, "remove")
+	}
+	for _, kind := range kinds {
+		needed = append(needed, effectOn(kind, path))
+	}
+	return needed, frozen
+}
+
+// neededForLocks lists what it takes to get LoopX's locks in a runtime root, and those in further folders that exist.
+func neededForLocks(root string, more ...string) (needed []effect) {
+	folders, _ := filepath.Glob(filepath.Join(root, "authority-transition", "file-v0", "shadow-management-*"))
+	folders = append(folders, filepath.Join(root, "authority-transition", "file-v0"), filepath.Join(root, "authority", "file-v0"))
+	for _, folder := range append(folders, slices.DeleteFunc(more, func(folder string) bool { return !isThere(folder) })...) {
+		for _, kind := range []string{"create", "write", "rename", "remove"} {
+			needed = append(needed, effectOn(kind, filepath.Join(folder, "lock")))
+		}
+	}
+	return needed
 }
 
 // eachLastingFault runs try for both modes from each effect of a trace on. A short run takes every stride-th

@@ -4,7 +4,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -246,7 +245,7 @@ func (m *faultedMove) requireWrites(command string, hadLocks bool) {
 	}
 	needed := m.neededForWrites()
 	if !hadLocks {
-		needed = append(needed, m.neededForLocks()...)
+		needed = append(needed, neededForLocks(m.world.root, filepath.Dir(m.world.state()), m.world.leases())...)
 	}
 	if !m.disk.excuses(needed) {
 		m.t.Errorf("nobody can write after %s, although the fault %+v prevents none of %v", command, m.disk.fault, needed)
@@ -279,26 +278,6 @@ func (m *faultedMove) commit(kind string) {
 	}
 }
 
-// neededForSelector lists what it takes to put the selector back, as the frozen one describes it.
-func neededForSelector(path string) (needed []effect, frozen bool) {
-	var selector struct {
-		Original *struct{ Present bool } `json:"original_selector"`
-	}
-	text, err := os.ReadFile(path)
-	frozen = err == nil && json.Unmarshal(text, &selector) == nil && selector.Original != nil
-	kinds := []string{"syncdir"}
-	switch {
-	case frozen && selector.Original.Present:
-		kinds = append(kinds, "create", "write", "sync", "rename")
-	case frozen:
-		kinds = append(kinds, "remove")
-	}
-	for _, kind := range kinds {
-		needed = append(needed, effectOn(kind, path))
-	}
-	return needed, frozen
-}
-
 // neededForWrites lists the effects on the selector, the writer fence and the stores that are left until
 // the Goal is as it was, or is finished if the new store has been published.
 func (m *faultedMove) neededForWrites() []effect {
@@ -323,20 +302,6 @@ func (m *faultedMove) neededForWrites() []effect {
 		needed = append(needed, effectOn("rename", w.journal()))
 	case old == "file" && isThere(w.sqlite()):
 		needed = append(needed, effectOn("rename", w.selector()))
-	}
-	return needed
-}
-
-func (m *faultedMove) neededForLocks() (needed []effect) {
-	folders := []string{filepath.Join(m.world.root, "authority-transition", "file-v0"), filepath.Dir(m.world.journal())}
-	managed, _ := filepath.Glob(filepath.Join(folders[0], "shadow-management-*"))
-	if folders = append(folders, managed...); m.world.files {
-		folders = append(folders, filepath.Dir(m.world.state()), m.world.leases())
-	}
-	for _, folder := range folders {
-		for _, kind := range []string{"create", "write", "rename", "remove"} {
-			needed = append(needed, effectOn(kind, filepath.Join(folder, "lock")))
-		}
 	}
 	return needed
 }

@@ -1,0 +1,106 @@
+//go:build faultinject
+
+package main
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+// From each effect of a restore, a hand-over or its abort on, a fault lasts through the printed commands.
+func TestLastingFaultsInTransfers(t *testing.T) {
+	for name, prepare := range transfers() {
+		t.Run(name, func(t *testing.T) {
+			start := newWorkstation(t)
+			words, before := prepare(start), filepath.Join(t.TempDir(), "before")
+			start.check(os.CopyFS(before, os.DirFS(start.world.root)))
+			line := start.planned(words...)
+			sound := &brokenDisk{t: t, world: start.world}
+			if answer := sound.run(line); answer.Exit != 0 {
+				t.Fatalf("without a fault: %s: %s", answer.ReasonCode, answer.Sentence)
+			}
+			eachLastingFault(t, sound.trace, 7, func(t *testing.T, mode faultMode, n int) {
+				w := &workstation{site: newSite(t, start.world.root, nil), place: start.place, operations: start.operations}
+				w.check(errors.Join(os.RemoveAll(w.world.root), os.CopyFS(w.world.root, os.DirFS(before))))
+				disk := &brokenDisk{t: t, world: w.world, mode: mode, from: n}
+				disk.run(line)
+				disk.printed(w.typed("status"), func(string) {})
+				w.requireSettled(disk)
+				w.finishTransfer(words)
+			})
+		})
+	}
+}
+
+// requireSettled fails if the Goal is frozen halfway, unless the fault excuses the wait.
+func (w *workstation) requireSettled(disk *brokenDisk) {
+	w.t.Helper()
+	published := slices.Contains(w.onDrive(), "shop.tar.gz")
+	needed, frozen := neededForSelector(w.place.Selector())
+	if !frozen {
+		if w.tool("status").Exit == 0 && w.writes("meanwhile") && published {
+			w.t.Error("the Goal takes writes beside the file that hands it over")
+		}
+		return
+	}
+	if published || w.tool("status").Facts.State == "handed_over" {
+		return // the file has the Goal
+	}
+	needed = append(needed, effectOn("commit"), effectOn("rename", w.place.Database()), effectOn("remove", w.place.WriterFence()))
+	needed = append(needed, neededForLocks(w.place.Root(), w.path("project", ".loopx", "goals", "shop"), w.place.LeaseDir())...)
+	if !disk.excuses(needed) {
+		w.t.Errorf("the Goal stays frozen, although the fault %+v prevents none of %v", disk.fault, needed)
+	}
+}
+
+// finishTransfer runs the first printed command after the fault has ended, and the broken one again if it was undone.
+func (w *workstation) finishTransfer(words []string) {
+	w.t.Helper()
+	sound := &brokenDisk{t: w.t, world: w.world}
+	if status := sound.run(w.typed("status")); status.Facts.State == "unfinished" {
+		if answer := sound.execute(status.Next.Argv); w.tool("status").Facts.State == "unfinished" {
+			w.t.Fatalf("the printed %s did not finish: %s: %s", commandIn(status.Next.Argv), answer.ReasonCode, answer.Sentence)
+		}
+	}
+	switch {
+	case words[0] == "export" && slices.Contains(w.onDrive(), "shop.tar.gz"):
+		w.settled()
+		return
+	case words[0] != "export" && w.tool("status").Exit != 0:
+		w.perform(words...)
+	}
+	w.works()
+}
+
+// A prune never keeps agents from writing, and leaves a record that verifies once it has been finished.
+func TestLastingFaultsInAPrune(t *testing.T) {
+	accept := []string{"--accept", "rollback_given_up", "--owner", "ops", "--reason", "known"}
+	for name, c := range map[string]crossing{
+		"retired":    {setup: [][]string{toSQLite}, run: append([]string{"prune"}, accept...), ends: "sqlite"},
+		"quarantine": {setup: [][]string{toSQLite, {"rollback"}}, run: []string{"prune"}, ends: "file"},
+		"markdown":   {files: true, setup: [][]string{filesCutover}, run: append([]string{"prune"}, accept...), ends: "sqlite"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			from := smallSituation(t, c)
+			eachLastingFault(t, traceOf(t, c, from), 3, func(t *testing.T, mode faultMode, n int) {
+				m := newFaultedMove(t, c, from)
+				m.disk.mode, m.disk.from = mode, n
+				m.disk.execute(m.line(c.run...))
+				m.commit(c.ends)
+				m.disk.printed(m.line("status"), func(string) {})
+				if m.world.check(m.acknowledged) != c.ends {
+					t.Errorf("%q takes writes", m.world.accepts())
+				}
+				m.disk.fault = lastingFault{}
+				m.finish()
+				m.disk.execute(m.line(c.run...))
+				if answer := m.disk.run(m.line("manifest", "verify")); answer.Exit != 0 {
+					t.Errorf("manifest verify: %s: %s", answer.ReasonCode, answer.Sentence)
+				}
+			})
+		})
+	}
+}
