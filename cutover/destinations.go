@@ -75,8 +75,8 @@ func (a asked) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) []ho
 		}
 	}
 	l := a.f.walk(manifest.Snapshot{Manifest: m}, a.r).leg()
-	folders := []string{a.f.Folder.Dir(), filepath.Dir(a.f.Place.Selector())}
-	for _, target := range l.lockTargets() {
+	folders := []string{filepath.Join(a.f.Folder.Dir(), "outcomes"), filepath.Dir(a.f.Place.Selector())}
+	for _, target := range append(l.lockTargets(), a.f.Folder.OperatorLock()) {
 		folders = append(folders, filepath.Dir(target))
 		if file := lockfile.Unusable(target); file != "" {
 			add("place_taken", file, "this lock file is a link or a folder, or has a second name: remove it while no agent works")

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -54,6 +55,9 @@ func supported(now Seen, p Plan) error {
 	switch {
 	case now.Verdict.Blocked:
 		return hold.Refuse(hold.KindUnproved, now.Verdict.Reason, "no store is the authority now: %s", now.Verdict.Detail)
+	case !canonical.ValidID(p.GoalID):
+		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
+			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
 	case p.Target.Kind == "":
 		return hold.Refuse(hold.KindUsage, "target_required", "%s needs --to (for example --to sqlite:)", p.Command)
 	case now.Verdict.Kind == p.Target.Kind:

@@ -49,6 +49,10 @@ func (a asked) promote(ctx context.Context) (Plan, error) {
 	if err := frozenAs(a.now, m); err != nil {
 		return p, err
 	}
+	if state := a.now.Observation.WriterFence.State; state != fence.WriterFenceEngaged {
+		return p, hold.Refuse(hold.KindUnproved, "fence_lost", "LoopX's writer fence is %s, so it would not use the promoted store", state)
+	}
+	p.Holds = a.addDestinationHolds(p.Holds, m)
 	source, target := g.Store(m, side.Source), g.Store(m, side.Target)
 	taken, err := target.Taken(ctx)
 	if err != nil {

@@ -87,6 +87,9 @@ func (l leg) takeBack(ctx context.Context) error {
 	if err := side.Return(ctx, w.g, w.m, l.from, bound); err != nil || bound.Cursor == 0 || w.m.Phase == manifest.PhasePlanned {
 		return err
 	}
+	if l.from.Traits().Files { // they never moved, and a proof would only read their copy, which may be what failed
+		return nil
+	}
 	// This run proved the history a moment ago. To read it again would make the stall as long as the history.
 	if t := l.from.Traits(); t.Follows && w.timer.expired() || t.Fixed && w.timer != nil {
 		inPlace, err := l.from.Ref(side.OwnPlace, side.AccessUntouched)

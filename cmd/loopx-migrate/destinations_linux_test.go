@@ -61,7 +61,12 @@ func makeReadOnly(t *testing.T, dir string) error {
 func TestThePreviewNamesAnUnusableDestination(t *testing.T) {
 	own := "authority-transition/loopx-migrate/" + goalHash16
 	lock := "authority-transition/file-v0/legacy-todo-writer-" + goalHash16 + ".lock"
-	file := func(t *testing.T, path string) error { t.Helper(); writeFile(t, path, nil); return nil }
+	file := func(t *testing.T, path string) error {
+		t.Helper()
+		err := os.RemoveAll(path)
+		writeFile(t, path, nil)
+		return err
+	}
 	link := func(to string) func(*testing.T, string) error {
 		return func(_ *testing.T, path string) error {
 			return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.Symlink(to, path))
@@ -82,6 +87,8 @@ func TestThePreviewNamesAnUnusableDestination(t *testing.T) {
 		{"cutover", lock, "place_taken", secondName},
 		{"files-freeze", own + "/frozen", "no_permission", makeReadOnly},
 		{"files-cutover", "project", "no_permission", makeReadOnly},
+		{"cutover", own + "/outcomes", "place_taken", file},
+		{"promote", own + "/retired", "place_taken", file},
 		{"rollback", own + "/quarantine", "place_taken", file},
 		{"files-rollback", own + "/retained", "no_permission", makeReadOnly},
 	} {

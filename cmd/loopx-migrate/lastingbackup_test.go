@@ -67,6 +67,11 @@ func (w *workstation) finishTransfer(words []string) {
 	}
 	switch {
 	case words[0] == "export" && slices.Contains(w.onDrive(), "shop.tar.gz"):
+		// A work folder that could not be removed stays on the drive, and the answer names it.
+		left, _ := filepath.Glob(w.path("drive", ".loopx-migrate-*"))
+		for _, folder := range left {
+			w.check(os.RemoveAll(folder))
+		}
 		w.settled()
 		return
 	case words[0] != "export" && w.tool("status").Exit != 0:

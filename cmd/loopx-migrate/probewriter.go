@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"path/filepath"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
@@ -17,8 +19,18 @@ func (e *env) probeWriterCommand() *cli.Command {
 	}
 }
 
-func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+// probedPlace reads no registry when the Goal is named in full, as a move names it. The probe runs behind
+// the fence, and must not fail on a file that the preview had no reason to read.
+func probedPlace(g globals) (authority.Place, error) {
+	if filepath.IsAbs(g.RuntimeRoot) && g.GoalID != "" {
+		return authority.NewPlace(g.RuntimeRoot, g.GoalID)
+	}
 	h, err := g.Home()
+	return h.Place, err
+}
+
+func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	place, err := probedPlace(g)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +38,7 @@ func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*answ
 	if err != nil {
 		return nil, err
 	}
-	w := writer.Writer{Place: h.Place, Stores: e.stores, LockWait: g.lockTimeout}
+	w := writer.Writer{Place: place, Stores: e.stores, LockWait: g.lockTimeout}
 	if c.Bool("on-input") {
 		w.Ready, w.Asked = e.stdout, c.App.Reader
 	}
