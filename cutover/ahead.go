@@ -60,6 +60,27 @@ func (w *walk) ahead(ctx context.Context) error {
 	return w.predict(ctx, 3, tail, trips)
 }
 
+// prepareFromFiles does before the freeze what costs a cutover from Markdown most of its flushes: it copies the
+// files, and creates a local target without rows. The manifest that binds the copy is saved with the fence.
+func (l leg) prepareFromFiles(ctx context.Context) error {
+	files, is := l.from.(interface{ KeepAhead() error })
+	if !is || l.w.m.Fence != nil { // a resumed run may have fenced the files already
+		return nil
+	}
+	if err := files.KeepAhead(); err != nil || l.to.Traits().Fixed {
+		return err
+	}
+	staged, err := l.to.Ref(side.Staged, side.AccessUntouched)
+	if err != nil {
+		return err
+	}
+	candidate, err := l.w.g.Stores.Candidate(ctx, staged)
+	if err != nil {
+		return err
+	}
+	return candidate.Close()
+}
+
 // connect leaves a connection to the leg's server open for the stall. It refuses a server that does not answer,
 // takes no writes or is locked, while writers still work.
 func (w *walk) connect(ctx context.Context) error {

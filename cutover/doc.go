@@ -11,7 +11,7 @@
 // leaves the old store and goes to the new one. The steps are the same, whichever way.
 //
 // A step is one row of [Line]. What it does to a store or the selector is durable when the next one
-// begins. A move that compared before the fence saves the bound end later, with the verdict.
+// begins. A cutover or a rollback may save the bound end later, with the verdict.
 //
 // A position is all that decides what can be done next: the record, the selector, both stores. A way is
 // a command that leads on from there.

@@ -97,10 +97,11 @@ func (a asked) cutover(ctx context.Context) (Plan, error) {
 	begun := time.Now()
 	p, err := a.liveForLoopX(ctx)
 	if p.stall = a.r.MaxStall; p.stall == 0 {
-		p.stall = time.Second
 		if p.proved == nil { // legacy files have no tail: behind the fence they are read as a whole, and more than once
-			p.stall += (10 * time.Since(begun)).Truncate(time.Second)
+			p.stall = (10 * time.Since(begun)).Truncate(time.Second)
 		}
+		p.Summary.Flushes = a.f.flushCost()
+		p.stall += defaultStall(p.Summary.Flushes)
 	}
 	p.Limits = a.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stall.Milliseconds(), 10)})
 	p.Effects = slices.Concat(a.effects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))

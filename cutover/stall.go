@@ -9,6 +9,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 const (
@@ -22,7 +24,21 @@ const (
 	stallTrips = 7
 	// filesTrips is the same from legacy files, which are loaded and compared in the stall.
 	filesTrips = 10
+	// stallFlushes is about how many flushes a move has between taking LoopX's locks and giving them back.
+	stallFlushes = 18
+	// longestDefault keeps a limit that follows from the disk below the 8 s for which readers are made to wait.
+	longestDefault = 7 * time.Second
 )
+
+// flushCost measures how long the flushes of a stall take on the Goal's disk.
+func (f *Flow) flushCost() time.Duration {
+	return stallFlushes * faultio.FlushTime(side.Nearest(f.Folder.Dir()))
+}
+
+// defaultStall is the limit of a cutover that was given none. It is in whole seconds, so that previews agree.
+func defaultStall(flushes time.Duration) time.Duration {
+	return min(time.Second+(3*flushes).Truncate(time.Second), longestDefault)
+}
 
 var errStall = errors.New("the stall limit was reached")
 

@@ -96,7 +96,8 @@ func (l leg) bind(ctx context.Context) error {
 		l.w.m.Fence.Consumers = side.Consumers(l.w.g, l.w.m, behind.Newest())
 	}
 	l.w.old = &behind
-	if l.w.unsaved = l.w.joins && !l.intoServer(); l.w.unsaved {
+	local := l.w.timer != nil && !l.to.Traits().Fixed // until prove, such a run writes only in the migration's folder
+	if l.w.unsaved = local || l.w.joins && !l.intoServer(); l.w.unsaved {
 		return nil // prove saves it before a store moves; a run that dies earlier binds again
 	}
 	return l.w.save()

@@ -23,6 +23,8 @@ type Summary struct {
 	HeadBytes int64 `json:"head_bytes"`
 	// MaxStall is the downtime after which the move is undone, zero for no limit.
 	MaxStall time.Duration `json:"-"`
+	// Flushes is how long the flushes during the downtime take on the Goal's disk, zero if that was not measured.
+	Flushes time.Duration `json:"-"`
 	// Supersedes names an earlier migration that cannot be rolled back after this one.
 	Supersedes string `json:"supersedes,omitempty"`
 }
@@ -39,7 +41,10 @@ func (a asked) notes() (notes []Note) {
 }
 
 func (a asked) summary(p Plan) Summary {
-	s := Summary{MaxStall: cmp.Or(p.stall, a.r.MaxStall)}
+	s := Summary{MaxStall: cmp.Or(p.stall, a.r.MaxStall), Flushes: p.Summary.Flushes}
+	if s.Flushes == 0 && (p.Command == CommandCutover || p.Command == CommandRollback) {
+		s.Flushes = a.f.flushCost()
+	}
 	if read := cmp.Or(p.proved, p.files); read != nil && len(read.Head) > 0 {
 		state := head.Of(read.Head)
 		s.Todos, s.Leases, s.Commits = len(state.Todos), len(state.Leases), uint64(read.End.Cursor)

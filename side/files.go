@@ -1,10 +1,12 @@
 package side
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -98,10 +100,7 @@ func (s files) Close(_ context.Context, _ string, save func() error) error {
 		return err
 	}
 	if !standing {
-		if err := s.keep(writers); err != nil {
-			return err
-		}
-		if err := save(); err != nil {
+		if err := s.keep(writers, save); err != nil {
 			return err
 		}
 		engage := writers.Engage
@@ -125,8 +124,33 @@ func (s files) Close(_ context.Context, _ string, save func() error) error {
 
 func (s files) oldestFormats() bool { return s.m.Intent != nil && s.m.Intent.OldestFormats }
 
-// keep writes the document of kept files and binds it.
-func (s files) keep(writers fence.ColdImport) error {
+// KeepAhead copies the files before the freeze. Close then writes nothing unless they have changed.
+func (s files) KeepAhead() error {
+	live, err := s.g.LoadFiles()
+	if err != nil {
+		return err
+	}
+	live.Mode = modeOf(s.m)
+	return s.writeKept(s.toKeep(live, fence.ColdImport{OperationID: s.m.Intent.OperationID, Plan: s.m.Intent.PlanDigest}))
+}
+
+func (s files) toKeep(live legacy.Files, writers fence.ColdImport) legacy.Kept {
+	return legacy.Kept{Files: live, OperationID: writers.OperationID, Plan: writers.Plan, OldestContract: s.oldestFormats()}
+}
+
+// isKept reports whether the manifest binds a document with this content. Lock files may differ.
+func (s files) isKept(want legacy.Kept) bool {
+	if s.m.Kept == nil || s.m.Kept.Files != want.Files.Digest() {
+		return false
+	}
+	have, err := readKept(s.kept(), s.m.Kept.SHA256)
+	same := func(a, b legacy.LeaseEntry) bool { return a.Name == b.Name && bytes.Equal(a.Bytes, b.Bytes) }
+	return err == nil && have.OperationID == want.OperationID && have.Plan == want.Plan && have.OldestContract == want.OldestContract &&
+		have.Files.Mode == want.Files.Mode && slices.EqualFunc(have.Files.Validations, want.Files.Validations, same)
+}
+
+// keep binds a document of the files as they are under the locks, and saves the manifest if that is a new one.
+func (s files) keep(writers fence.ColdImport, save func() error) error {
 	live, err := FilesStill(s.g, s.m)
 	if found := hold.AsRefusal(err); err != nil && len(found.Holds) > 0 {
 		refusal := hold.Refuse(hold.KindUnproved, found.Reason, "the Markdown files were written behind the frozen selector, "+
@@ -137,7 +161,18 @@ func (s files) keep(writers fence.ColdImport) error {
 	if err != nil {
 		return err
 	}
-	s.m.Kept, err = s.g.WriteKept(s.kept(), legacy.Kept{Files: live, OperationID: writers.OperationID, Plan: writers.Plan, OldestContract: s.oldestFormats()})
+	kept := s.toKeep(live, writers)
+	if s.isKept(kept) {
+		return nil
+	}
+	if err := s.writeKept(kept); err != nil {
+		return err
+	}
+	return save()
+}
+
+func (s files) writeKept(kept legacy.Kept) (err error) {
+	s.m.Kept, err = s.g.WriteKept(s.kept(), kept)
 	if err == nil { // kept by this release: no need to find that out while writers wait
 		lastRuling.Store(&ruling{kept: s.m.Kept.SHA256})
 	}

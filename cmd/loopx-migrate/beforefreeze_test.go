@@ -5,8 +5,13 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // No writer fence can carry such an id.
@@ -56,4 +61,43 @@ func TestAnAbortNeedsNoCopyOfTheMarkdownFiles(t *testing.T) {
 		t.Errorf("%q takes writes", s.world.writable())
 	}
 	s.world.check(s.acknowledged)
+}
+
+func TestTheDefaultStallLimitFollowsTheDisk(t *testing.T) {
+	s := smallSituation(t, crossingNamed("cutover"))
+	before := fixture.TreeHash(t, s.world.root)
+	for _, c := range []struct {
+		flush       string
+		given       []string
+		least, most time.Duration
+	}{
+		{"40ms", nil, 3 * time.Second, 7 * time.Second},
+		{"2s", nil, 7 * time.Second, 7 * time.Second}, // readers wait for 8 s
+		{"40ms", []string{"--max-stall", "2s"}, 2 * time.Second, 2 * time.Second},
+	} {
+		line := s.run([]string{"LM_SLOW_FLUSH=" + c.flush}, append([]string{"cutover", "--to", "sqlite:"}, c.given...)...).Next.Argv
+		limit, err := time.ParseDuration(line[slices.Index(line, "--max-stall")+1])
+		if err != nil || limit < c.least || limit > c.most {
+			t.Errorf("with flushes of %s and %q, the command is %q", c.flush, c.given, line)
+		}
+	}
+	fixture.Unchanged(t, s.world.root, before)
+}
+
+// The files are copied before the freeze. What is written until the locks are taken must be imported all the same.
+func TestAWriteAfterTheEarlyCopyIsImported(t *testing.T) {
+	s := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
+	o, written := operator{t: t, world: s.world}, false
+	line := o.paste(append(o.line("cutover"), filesCutover[1:]...)).Next.Argv
+	faultio.Interpose(func(e faultio.Effect) error {
+		if !written && strings.HasSuffix(e.Label, "maintenance.ts-effect.lock") {
+			written = true
+			s.world.addTodo("todo_zz_late")
+		}
+		return e.Do()
+	})
+	defer faultio.Interpose(nil)
+	if answer := o.paste(line); answer.Exit != 0 || !written || s.world.check(append(s.acknowledged, "todo_zz_late")) != "sqlite" {
+		t.Errorf("%s: %s", answer.ReasonCode, answer.Sentence)
+	}
 }

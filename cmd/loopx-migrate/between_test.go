@@ -34,8 +34,11 @@ var between = []crossing{
 }
 
 // turns reports whether an effect changes what a store, the selector or the record says:
-// a COMMIT, or a file that gets its name or loses it. Locks, outcomes and what was seen are not among them.
+// a COMMIT, or a file that gets its name or loses it. Locks, trials, outcomes and what was seen are not among them.
 func turns(effect string) bool {
+	if strings.Contains(effect, ".tmp-tried") {
+		return false
+	}
 	if strings.Contains(effect, ".lock") || strings.Contains(effect, "/outcomes/") || strings.Contains(effect, "/seen.json") || strings.Contains(effect, " commit keep outcomes") {
 		return false
 	}

@@ -338,6 +338,10 @@ func TestEveryEffectBroken(t *testing.T) {
 					published.left = append(published.left, remains{untried: true})
 					continue
 				}
+				if *update && !c.sampled && i > 0 && !turns(names[i-1]) { // a full run checks that nothing else changes the state
+					published.left = append(published.left, published.left[len(published.left)-1])
+					continue
+				}
 				if *update {
 					faults = faults[:1] // the golden file records the kill alone
 				} else if testing.Short() {

@@ -88,7 +88,7 @@ func TestThePreviewNamesAnUnusableDestination(t *testing.T) {
 		{"files-freeze", own + "/frozen", "no_permission", makeReadOnly},
 		{"files-cutover", "project", "no_permission", makeReadOnly},
 		{"cutover", own + "/outcomes", "place_taken", file},
-		{"promote", own + "/retired", "place_taken", file},
+		{"promote", "authority/sqlite-v0", "no_permission", makeReadOnly},
 		{"rollback", own + "/quarantine", "place_taken", file},
 		{"files-rollback", own + "/retained", "no_permission", makeReadOnly},
 	} {

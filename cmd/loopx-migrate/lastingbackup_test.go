@@ -82,11 +82,11 @@ func (w *workstation) finishTransfer(words []string) {
 
 // A prune never keeps agents from writing, and leaves a record that verifies once it has been finished.
 func TestLastingFaultsInAPrune(t *testing.T) {
-	accept := []string{"--accept", "rollback_given_up", "--owner", "ops", "--reason", "known"}
+	prune := []string{"prune"}
 	for name, c := range map[string]crossing{
-		"retired":    {setup: [][]string{toSQLite}, run: append([]string{"prune"}, accept...), ends: "sqlite"},
-		"quarantine": {setup: [][]string{toSQLite, {"rollback"}}, run: []string{"prune"}, ends: "file"},
-		"markdown":   {files: true, setup: [][]string{filesCutover}, run: append([]string{"prune"}, accept...), ends: "sqlite"},
+		"retired":    {setup: [][]string{toSQLite}, run: prune, ends: "sqlite"},
+		"quarantine": {setup: [][]string{toSQLite, {"rollback"}}, run: prune, ends: "file"},
+		"markdown":   {files: true, setup: [][]string{filesFreeze, {"import"}, {"abort"}}, run: prune, ends: "legacy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			from := smallSituation(t, c)

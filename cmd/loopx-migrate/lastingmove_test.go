@@ -159,7 +159,7 @@ func TestEverythingIsTriedBeforeTheFreeze(t *testing.T) {
 func traceOf(t *testing.T, c crossing, from *site) []string {
 	t.Helper()
 	m := newFaultedMove(t, c, from)
-	if answer := m.disk.execute(m.line(c.run...)); answer.Exit != 0 {
+	if answer := m.disk.execute(m.line(c.run...)); answer.Exit != 0 || len(m.disk.trace) == 0 {
 		t.Fatalf("without a fault: %s: %s", answer.ReasonCode, answer.Sentence)
 	}
 	return m.disk.trace

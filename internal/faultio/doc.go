@@ -19,7 +19,7 @@
 //	LM_FAULT_ROOT=DIR        labels are relative to DIR; process ids, UUIDs and runs of
 //	                         16 or more hexadecimal digits are written as *
 //	LM_PAUSE=N:FILE          create FILE.reached and wait before effect N until FILE exists
-//	LM_SLOW_FLUSH=100ms      delay each counted sync, syncdir and commit
+//	LM_SLOW_FLUSH=100ms      delay each counted sync, syncdir and commit; FlushTime includes it
 //	LM_TEST_FSTYPE=0x6969    the type of file system that Network sees
 //
 // The operations are create, truncate, write, sync, rename, remove, mkdir,

@@ -2,6 +2,8 @@
 
 package faultio
 
+import "time"
+
 // Enabled reports whether this build obeys LM_FAULT. A build for use never does.
 const Enabled = false
 
@@ -10,6 +12,8 @@ func perform(_ op, _ string, effect func() error) error { return effect() }
 func performWrite(_ string, data []byte, write func([]byte) (int, error)) (int, error) {
 	return write(data)
 }
+
+func addedToFlush() time.Duration { return 0 }
 
 func interposing() bool { return false }
 

@@ -136,6 +136,8 @@ func waitFor(path string) {
 	}
 }
 
+func addedToFlush() time.Duration { return mustPlan(os.Getenv).flush }
+
 func interposing() bool { return interposed.Load() != nil }
 
 func fakeFSType() (uint64, bool) {
