@@ -39,10 +39,10 @@ func Data(p cutover.Plan) string {
 	return strings.Join(append(parts, screen.Size(cmp.Or(s.Bytes, s.HeadBytes))), ", ")
 }
 
-// The model of the downtime, from measurements on a local SSD. A preview may not write, so it cannot
-// measure this disk. The execution measures, and enforces --max-stall.
+// The model of the downtime, from measurements on a local SSD. The preview adds what flushes cost on the
+// Goal's disk. The execution measures, and enforces --max-stall.
 const (
-	switchTime      = 60 * time.Millisecond // the synced writes of a move
+	switchTime      = 60 * time.Millisecond // the locks, the test write and the flushes of a fast disk
 	perHeadByte     = 100 * time.Nanosecond
 	perMarkdownByte = 500 * time.Nanosecond // of the head: the files are parsed behind the fence
 	perHistoryByte  = 100 * time.Nanosecond // where a rollback reads the history behind the fence
@@ -53,7 +53,7 @@ func estimate(p cutover.Plan) time.Duration {
 	if p.Source.Kind == authority.KindLegacy {
 		perByte = perMarkdownByte
 	}
-	total := switchTime + time.Duration(p.Summary.HeadBytes)*perByte
+	total := max(switchTime, switchTime/2+p.Summary.Flushes) + time.Duration(p.Summary.HeadBytes)*perByte
 	if p.Command == cutover.CommandRollback && !copiesAhead(p.Source.Kind) {
 		total += time.Duration(p.Summary.Bytes) * perHistoryByte
 	}
