@@ -23,7 +23,7 @@ import (
 //	Accept          the holds that are accepted
 //	MaxStall        the downtime after which a move is undone; the preview chooses one if it is zero
 //	WritersStopped  for Markdown files: you have stopped every writer that ignores the fence
-//	HandoffMode     for Markdown files: "soft_claim" or "hard_lease"
+//	HandoffMode     for Markdown files: "soft_claim", "hard_lease", or "auto" for the suggested one
 //	Wait            for Markdown files: how long to wait for active leases
 //	Demand.File     the result of a rehearsal, which a move to PostgreSQL asks for
 type Request = cutover.Request

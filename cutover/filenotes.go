@@ -1,16 +1,28 @@
 package cutover
 
 import (
+	"slices"
+
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
+
+// findingNotes name no record, so that a preview of many Goals shows each once. inspect lists the records.
+var findingNotes = map[string]Note{
+	legacy.CodeTextOver500:   {"Texts", "long ones move whole; LoopX shows 500 characters"},
+	legacy.CodeTodoIDMissing: {"Todo ids", "typed rows keep the ids that LoopX derives"},
+	legacy.CodeLeaseExpired:  {"Leases", "some expired unreleased; stop their agents too"},
+}
 
 // fileNotes are what a preview says of legacy files beside their holds.
 func fileNotes(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, f := range goal.Findings {
 		if f.Code == legacy.CodeRowsUnlisted {
 			notes = append(notes, Note{"Not migrated", f.Detail})
+		}
+		if note, worth := findingNotes[f.Code]; worth && !slices.Contains(notes, note) {
+			notes = append(notes, note)
 		}
 	}
 	for _, h := range side.Irreplaceable(g) {

@@ -120,11 +120,8 @@ func TestModeRules(t *testing.T) {
 	}
 	r.flow.Registration.Agents = agents
 	r.edit(r.lease("todo_fce99541009e"), `"status": "released"`, `"status": "active"`)
-	expired := manifest.Accepted{Hold: "lease_expired_still_active", Record: "todo_fce99541009e", Owner: "ops", Reason: "known"}
-	soft, hard := in("soft_claim"), in("hard_lease")
-	soft.Accept, hard.Accept = []manifest.Accepted{expired}, []manifest.Accepted{expired}
-	r.refused(soft, hold.KindRefused, "lease_in_soft_claim")
-	r.do(hard)
+	r.refused(in("soft_claim"), hold.KindRefused, "lease_in_soft_claim")
+	r.do(in("hard_lease"))
 	r.do(cutover.Request{Command: cutover.CommandAbort})
 	store := newRig(t, "goal-file-v1")
 	request := freezeToSQLite()

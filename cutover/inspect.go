@@ -156,7 +156,8 @@ func (f *Flow) inspectFiles(now Seen, found *Inspection) error {
 	if err != nil {
 		return err
 	}
-	found.Holds = append(found.Holds, holds...)
+	asked{f: f, now: now}.renewAcceptances(found.Legacy, holds)
+	found.Holds = append(found.Holds, hold.Standing(holds)...)
 	if head, err := found.Legacy.Projection(); err == nil {
 		found.Holds = hold.OncePerRecord(append(found.Holds, hold.Head(head, f.Place.GoalID(), "")...))
 	}

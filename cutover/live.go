@@ -184,13 +184,16 @@ func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 	if p.retained, err = a.retained(ctx, a.now.Snapshot.Manifest); err != nil {
 		return p, err
 	}
-	live.Mode = a.r.HandoffMode
+	if live.Mode = a.r.HandoffMode; live.Mode == autoMode {
+		live.Mode = hold.SuggestMode(live)
+	}
 	goal := legacy.Inspect(live, a.f.Now())
 	p.Mode, p.Notes = hold.ChangeOfMode(goal), fileNotes(a.f.Goal(), goal)
 	holds, err := a.fileHolds(goal)
 	if err != nil {
 		return p, err
 	}
+	p.Accepted = a.renewAcceptances(goal, holds)
 	holds = append(holds, a.besideFiles()...)
 	// Another project may have a Goal of the same name, and files have no other identity.
 	p.Source = PlanSide{Kind: a.now.Verdict.Kind, Place: Target{Path: a.f.Place.Root() + "\n" + a.f.Registration.StateFile}.Place()}
@@ -214,7 +217,7 @@ func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
 		Detail: "LoopX 0.5, editors and scripts ignore fences"}
 	if a.r.WritersStopped {
 		attested.Accepted, attested.Detail = true, "attested with --writers-stopped"
-		p.Accepted = []manifest.Accepted{{Hold: attested.Code, Record: attested.Record, Owner: a.f.Principal, Reason: attested.Detail}}
+		p.Accepted = append(p.Accepted, manifest.Accepted{Hold: attested.Code, Record: attested.Record, Owner: a.f.Principal, Reason: attested.Detail})
 	}
 	p.Holds = append(hold.OncePerRecord(append(holds, others...)), attested)
 	hold.Sort(p.Holds)

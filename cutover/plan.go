@@ -92,7 +92,13 @@ func Held(p Plan) error {
 	if len(left) == 0 {
 		return nil
 	}
-	r := hold.Refuse(hold.KindRefused, left[0].Code, "the plan is blocked by %s", screen.Count(len(left), "hold"))
+	sentence := "the plan needs an answer to %s"
+	if slices.ContainsFunc(left, func(h hold.Hold) bool {
+		return !h.Acceptable && h.Code != hold.WritersRunning && h.Code != hold.ModeUnsaid
+	}) {
+		sentence = "the plan is blocked by %s"
+	}
+	r := hold.Refuse(hold.KindRefused, left[0].Code, sentence, screen.Count(len(left), "hold"))
 	r.Holds = left
 	return r
 }

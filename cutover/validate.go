@@ -17,14 +17,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
+// autoMode asks for the handoff mode that a preview suggests. A Goal that has chosen one keeps it.
+const autoMode = "auto"
+
 // Validate refuses a request that no state of the Goal could make valid. It reads no file.
 // [Flow.Run], [Flow.Resume] and [Flow.Once] call it before their first effect.
 func (f *Flow) Validate(r Request) error {
 	switch {
 	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0 || r.Demand.MaxAge < 0:
 		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
-	case r.HandoffMode != "" && !hold.TakesMode(r.HandoffMode):
-		return hold.Refuse(hold.KindUsage, "flag_value", "--handoff-mode is %q and must be soft_claim or hard_lease", r.HandoffMode)
+	case r.HandoffMode != "" && r.HandoffMode != autoMode && !hold.TakesMode(r.HandoffMode):
+		return hold.Refuse(hold.KindUsage, "flag_value", "--handoff-mode is %q and must be soft_claim, hard_lease or auto", r.HandoffMode)
 	case r.Detach && r.TakeLead:
 		return hold.Refuse(hold.KindUsage, "flags_exclude", "--detach and --take-the-lead exclude each other")
 	case r.Follow && r.Command != CommandImport, r.For != 0 && !r.Follow:

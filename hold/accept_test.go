@@ -27,7 +27,7 @@ func TestAcceptByKind(t *testing.T) {
 	holds := found()
 	accepted, err := hold.Accept(holds, []manifest.Accepted{
 		{Hold: "text_over_500", Record: "todo_b", Owner: "ada", Reason: "seen"}, {Hold: "text_over_500", Owner: "bob", Reason: "all known"}})
-	const said = "LoopX's views cut a text at 500 characters, and a later one may refuse to project it"
+	const said = "the text moves whole; LoopX's views cut it at 500 characters"
 	want := []manifest.Accepted{{Hold: "text_over_500", Record: "todo_b", Owner: "ada", Reason: "seen", Detail: said},
 		{Hold: "text_over_500", Record: "todo_a", Owner: "bob", Reason: "all known", Detail: said}}
 	if err != nil || !slices.Equal(accepted, want) {
@@ -58,7 +58,7 @@ func TestAcceptRefuses(t *testing.T) {
 	}
 	for asked, reason := range map[manifest.Accepted]string{
 		{Hold: "all"}:                               "acceptance_without_hold",
-		{Hold: "text_over_500", Record: "*"}:        "acceptance_without_hold",
+		{Hold: "lease_expired", Record: "*"}:        "acceptance_without_hold",
 		{Hold: "text_over_500", Record: "todo_c"}:   "hold_not_acceptable",
 		{Hold: hold.RetiredWritten}:                 "hold_accepted_by_record",
 		{Hold: hold.RetiredWritten, Record: "else"}: "acceptance_without_hold",

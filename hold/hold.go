@@ -93,9 +93,9 @@ func Head(projection authority.Canonical, goal string, store authority.Identity)
 	return ofHead(coordination.Findings(projection, goal, store))
 }
 
-// OpenWork are the leases of a head that stand in the way back to the legacy files.
+// OpenWork are the running leases of a head, which block a rollback to Markdown files. Expired ones go with it.
 func OpenWork(projection authority.Canonical, now time.Time) []Hold {
-	return ofHead(coordination.OpenWork(projection, now))
+	return slices.DeleteFunc(ofHead(coordination.OpenWork(projection, now)), func(h Hold) bool { return h.Code != LeaseActive })
 }
 
 func ofHead(found []head.Finding) []Hold {

@@ -59,7 +59,7 @@ func mode(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
 	for _, lease := range goal.Leases {
 		if change.To == softClaim && lease.Status() == "active" {
 			holds = append(holds, Hold{Code: "lease_in_soft_claim", Record: lease.TodoID,
-				Detail: "soft_claim has no leases, and this one is still marked active: release it, or choose hard_lease"})
+				Detail: "the lease was never released, so under soft_claim nobody could update its Todo"})
 		}
 	}
 	if goal.Listing == nil || registered.Path == "" {

@@ -3,9 +3,12 @@
 package interop
 
 import (
+	"bytes"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -36,74 +39,180 @@ func (term terminal) tmux(words ...string) string {
 // await returns the screen once its last line ends with a text.
 func (term terminal) await(end string) string {
 	term.t.Helper()
+	return term.awaitMatch(strings.HasSuffix, end)
+}
+
+func (term terminal) awaitText(text string) {
+	term.t.Helper()
+	term.awaitMatch(strings.Contains, text)
+}
+
+func (term terminal) awaitMatch(matches func(screen, text string) bool, text string) string {
+	term.t.Helper()
 	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
 		screen := strings.TrimSpace(term.tmux("capture-pane", "-p"))
-		if strings.HasSuffix(screen, end) {
+		if matches(screen, text) {
 			return screen
 		}
 		if time.Now().After(deadline) {
-			term.t.Fatalf("waiting for %q:\n%s", end, screen)
+			term.t.Fatalf("waiting for %q:\n%s", text, screen)
 		}
 	}
 }
 
-// Three projects of old releases meet the newest LoopX. README's error is LoopX's, its one command
-// repairs all three, and its screen is the terminal's.
-func TestREADMEOpening(t *testing.T) {
-	t.Parallel()
-	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
-	must(t, err)
-	blocks := strings.Split(string(readme), "```")
-	loopxError, shown := strings.TrimSpace(strings.TrimPrefix(blocks[1], "text")), ""
-	for _, block := range blocks {
-		if text, is := strings.CutPrefix(block, "console"); is && shown == "" {
-			shown = strings.TrimSpace(text)
-		}
+// oldProjects is a home whose Goals old releases of LoopX have worked on for an afternoon.
+type oldProjects struct {
+	t    *testing.T
+	home string
+	env  []string
+	// leased is the Todo of shop whose lease is still running.
+	leased string
+}
+
+var (
+	projects = []string{"blog", "shop", "thesis"}
+	longText = "[P1] " + strings.Repeat("Describe every step. ", 30) + "The end."
+)
+
+func (o oldProjects) try(path, project string, words ...string) (string, error) {
+	cmd := exec.Command(path, words...)
+	cmd.Dir, cmd.Env = filepath.Join(o.home, project), append(os.Environ(), o.env...)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func (o oldProjects) loopx(path, project string, words ...string) string {
+	o.t.Helper()
+	out, err := o.try(path, project, append(words, "--goal-id", project)...)
+	if err != nil {
+		o.t.Fatalf("%v: %v\n%s", words, err, out)
+	}
+	return out
+}
+
+func todoAddWords(text string) []string {
+	return []string{"todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", text}
+}
+
+func (o oldProjects) stateFile(project string) string {
+	return filepath.Join(o.home, project, ".codex", "goals", project, "ACTIVE_GOAL_STATE.md")
+}
+
+func (o oldProjects) edit(path, pattern, replacement string) {
+	o.t.Helper()
+	text, err := os.ReadFile(path)
+	must(o.t, err)
+	must(o.t, os.WriteFile(path, regexp.MustCompile(pattern).ReplaceAll(text, []byte(replacement)), 0o600))
+}
+
+func workForAnAfternoon(t *testing.T) oldProjects {
+	o := oldProjects{t: t, home: t.TempDir()}
+	o.env = []string{"HOME=" + o.home, "TMPDIR=" + filepath.Join(installed.home, "tmp"), "PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH")}
+	releases := map[string]string{"blog": earlier("0.5.2"), "shop": earlier("1.2.0"), "thesis": earlier("1.2.0")}
+	run := func(project string, words ...string) string { return o.loopx(releases[project], project, words...) }
+	add := func(project, text string) string {
+		return regexp.MustCompile(`todo_[0-9a-f]{12}`).FindString(run(project, todoAddWords(text)...))
+	}
+	begin := func(project string) {
+		must(t, os.Mkdir(filepath.Join(o.home, project), 0o700))
+		run(project, "bootstrap", "--project", ".", "--objective", "Ship it")
 	}
 
-	home := t.TempDir()
-	env := []string{"HOME=" + home, "TMPDIR=" + filepath.Join(installed.home, "tmp"), "PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH")}
-	loopx := func(path, project string, words ...string) (string, error) {
-		cmd := exec.Command(path, append(words, "--goal-id", project)...)
-		cmd.Dir, cmd.Env = filepath.Join(home, project), append(os.Environ(), env...)
-		out, err := cmd.CombinedOutput()
-		return string(out), err
-	}
-	add := func(text string) []string {
-		return []string{"todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", text}
-	}
-	projects := []string{"blog", "shop", "thesis"}
-	for i, project := range projects {
-		must(t, os.Mkdir(filepath.Join(home, project), 0o700))
-		for _, words := range [][]string{{"bootstrap", "--project", ".", "--objective", "Ship it"}, add("Write the outline")} {
-			if out, err := loopx(earlier([]string{"1.2.0", "0.5.2", "1.2.0"}[i]), project, words...); err != nil {
-				t.Fatalf("%v: %v\n%s", words, err, out)
-			}
-		}
-	}
-	if out, err := loopx(installed.loopx, "shop", add("Too early")...); err == nil || !strings.Contains(out, loopxError) {
-		t.Fatalf("README shows the error %q, and LoopX says (%v)\n%s", loopxError, err, out)
-	}
+	begin("blog")
+	run("blog", "todo", "complete", "--todo-id", add("blog", "Write the outline"), "--evidence", "done", "--no-follow-up", "--note", "Nothing follows.")
+	run("blog", "todo", "archive-completed", "--max-active-done", "0", "--execute")
 
+	begin("shop")
+	run("shop", "configure-goal", "--registered-agent", "ana", "--execute")
+	run("shop", "task-lease", "acquire", "--todo-id", add("shop", longText), "--owner", "ana", "--idempotency-key", "forgotten", "--ttl-seconds", "1")
+	o.leased = add("shop", "Write the outline")
+	run("shop", "task-lease", "acquire", "--todo-id", o.leased, "--owner", "ana", "--idempotency-key", "running")
+
+	begin("thesis")
+	add("thesis", "Write the outline")
+	o.edit(o.stateFile("thesis"), "## Agent Todo\n\n", "$0- [ ] Call the library\n")
+	return o
+}
+
+// snapshot returns a function that puts the home back as it is now.
+func (o oldProjects) snapshot() (restore func()) {
+	saved := o.t.TempDir()
+	must(o.t, os.CopyFS(saved, os.DirFS(o.home)))
+	return func() { must(o.t, errors.Join(os.RemoveAll(o.home), os.CopyFS(o.home, os.DirFS(saved)))) }
+}
+
+// expireLease lets the running lease end at a time, unreleased.
+func (o oldProjects) expireLease(at time.Time) {
+	o.edit(filepath.Join(o.home, ".codex", "loopx", "goals", "shop", "task-leases", o.leased+".json"),
+		`"expires_at": "[^"]*"`, `"expires_at": "`+at.UTC().Format(time.RFC3339)+`"`)
+}
+
+// answerTwice types a command, Enter at its first question and y at its second, and returns the last screen.
+func (o oldProjects) answerTwice(command string, afterwards func(terminal)) string {
 	// On a busy machine the default limit of the downtime would undo a move now and then.
 	const limit = " --max-stall 5m"
-	term := openTerminal(t, home, env)
+	term := openTerminal(o.t, o.home, o.env)
 	term.await("$")
-	typed, _, _ := strings.Cut(strings.TrimPrefix(shown, "$ "), "\n")
-	term.tmux("send", typed+limit, "Enter")
-	term.await("Enter: soft_claim]")
+	term.tmux("send", command+limit, "Enter")
+	term.await("Enter: as listed]")
 	term.tmux("send", "Enter")
 	term.await("[y/N]")
 	term.tmux("send", "y", "Enter")
-	if screen := strings.Replace(term.await("\n$"), limit, "", 1); screen != shown+"\n$" {
+	afterwards(term)
+	return strings.Replace(term.await("\n$"), limit, "", 1)
+}
+
+// firstBlock is the first code block of a language in a page that contains a text.
+func firstBlock(t *testing.T, page, language, containing string) string {
+	text, err := os.ReadFile(filepath.Join("..", page))
+	must(t, err)
+	for block := range strings.SplitSeq(string(text), "```") {
+		if body, is := strings.CutPrefix(block, language+"\n"); is && strings.Contains(body, containing) {
+			return strings.TrimSpace(body)
+		}
+	}
+	t.Fatalf("%s has no such block", page)
+	return ""
+}
+
+// Three projects of old releases meet the newest LoopX. README's error is LoopX's, its one command
+// repairs all three with two questions, and its screen is the terminal's. The manual's script does the same.
+func TestREADMEOpening(t *testing.T) {
+	t.Parallel()
+	o := workForAnAfternoon(t)
+	loopxError, shown := firstBlock(t, "README.md", "text", ""), firstBlock(t, "README.md", "console", "")
+	if out, err := o.try(installed.loopx, "shop", append(todoAddWords("Too early"), "--goal-id", "shop")...); err == nil || !strings.Contains(out, loopxError) {
+		t.Fatalf("README shows the error %q, and LoopX says (%v)\n%s", loopxError, err, out)
+	}
+	typed, _, _ := strings.Cut(strings.TrimPrefix(shown, "$ "), "\n")
+	restore := o.snapshot()
+
+	screen := o.answerTwice(typed, func(term terminal) {
+		term.awaitText("waiting for leases")
+		o.expireLease(time.Now())
+	})
+	if strings.Count(screen, "? [") != 2 || strings.Contains(screen, "blocked") || !strings.HasSuffix(screen, "3 Goals: 3 done.\n$") {
+		t.Errorf("beside a running lease the terminal shows\n%s", screen)
+	}
+
+	restore()
+	for _, project := range projects {
+		o.expireLease(time.Now().Add(2 * time.Second))
+		if out, err := o.try("/bin/sh", project, "-c", firstBlock(t, "docs/migrate-legacy.md", "sh", "--yes")+" --max-stall 5m"); err != nil {
+			t.Errorf("the manual's script in %s: %v\n%s", project, err, out)
+		}
+	}
+
+	restore()
+	o.expireLease(time.Now().Add(-time.Minute))
+	if screen := o.answerTwice(typed, func(terminal) {}); screen != shown+"\n$" {
 		t.Errorf("README shows\n%s\nand the terminal\n%s", shown, screen)
 	}
-	for _, project := range projects {
-		if out, err := loopx(installed.loopx, project, add("Go on")...); err != nil {
-			t.Errorf("%s: %v\n%s", project, err, out)
-		}
-		if out, err := loopx(installed.loopx, project, "todo", "list"); err != nil || !strings.Contains(out, "Write the outline") || !strings.Contains(out, "Go on") {
-			t.Errorf("%s: %v\n%s", project, err, out)
+	for project, kept := range map[string]string{"blog": "Write the outline", "shop": longText, "thesis": "Call the library"} {
+		o.loopx(installed.loopx, project, todoAddWords("Go on")...)
+		if state, err := os.ReadFile(o.stateFile(project)); err != nil || !bytes.Contains(state, []byte(kept)) || !bytes.Contains(state, []byte("Go on")) {
+			t.Errorf("LoopX shows this of %s: %v\n%s", project, err, state)
 		}
 	}
+	o.loopx(installed.loopx, "shop", "task-lease", "acquire", "--todo-id", o.leased, "--owner", "ana", "--idempotency-key", "again")
 }

@@ -135,7 +135,7 @@ func (g *Goal) inspectIdentities() {
 		case row.TodoID != "" && len(places[row.TodoID]) > 1:
 			f.Code, f.Weight, f.Detail = CodeTodoIDTwice, Blocking, "one id stands in lines "+strings.Join(places[row.TodoID], " and ")+": remove all but one of these Todos, or give them other ids"
 		case row.Derived:
-			f.Code, f.Weight, f.Detail = CodeTodoIDMissing, Acceptable, "this Todo has no written id; accepted, it keeps the one that LoopX derives from its place and text"
+			f.Code, f.Detail = CodeTodoIDMissing, "this Todo has no written id, and keeps the one that LoopX derives from its place and text"
 		case row.TodoID == "":
 			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id is not copied, and LoopX's next write erases it from the state file; only the saved copy keeps it"
 		case !known && row.Fields["decision_outcome"] != nil:
@@ -158,7 +158,7 @@ func (g *Goal) inspectRow(row *Row) {
 		add(CodeTextEmpty, Blocking, "a Todo without text, which LoopX refuses to project")
 	}
 	if n := utf8.RuneCountInString(row.Text); n > textLimit {
-		add(CodeTextOver500, Acceptable, "the text has "+decimal(n)+" characters; LoopX's views cut it at 500 and a later one may refuse to project it")
+		add(CodeTextOver500, Note, "the text has "+decimal(n)+" characters and moves whole; LoopX's views cut it at 500")
 	}
 	if label, _ := Priority(Release051, row.Text); len(label) != utf8.RuneCountInString(label) {
 		add(CodeLabelUnusual, Acceptable, "the priority label has capitals that Python and Go may spell apart")
@@ -167,10 +167,10 @@ func (g *Goal) inspectRow(row *Row) {
 		add(CodeClassUnstated, Note, "no task class is given; LoopX assumes "+row.record().Text("task_class")+", and so does the head")
 	}
 	if role := row.Fields.Text("role"); !row.Archived && role != "" && role != string(row.Role) {
-		add(CodeRoleContradicts, Acceptable, "the line says "+role+"; the section counts")
+		add(CodeRoleContradicts, Note, "the line says "+role+"; the section counts")
 	}
 	for _, line := range row.joined {
-		g.note(Finding{Code: CodeMetadataIsText, Weight: Acceptable, TodoID: row.TodoID, Line: line, Detail: "no key of this metadata has a value, so LoopX reads the comment as text"})
+		g.note(Finding{Code: CodeMetadataIsText, TodoID: row.TodoID, Line: line, Detail: "no key of this metadata has a value, so LoopX reads the comment as text"})
 	}
 	for _, t := range row.Tokens {
 		if f, found := judgeToken(t); found {

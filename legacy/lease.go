@@ -149,8 +149,8 @@ func unsafeNumber(value []byte) bool {
 	return false
 }
 
-// judgeLease says why a lease holds a migration, nil when it does not. Expiry is never
-// written by LoopX, and an expired worker may still run.
+// judgeLease describes a lease that is marked active, and is nil for any other. LoopX never writes an
+// expiry. An expired lease moves as it is: the confirmation that writers are stopped covers its agent.
 func judgeLease(l Lease, now time.Time) *Finding {
 	if l.Status() != "active" {
 		return nil
@@ -159,14 +159,14 @@ func judgeLease(l Lease, now time.Time) *Finding {
 	key := l.text("idempotency_key")
 	f := &Finding{Code: CodeLeaseActive, Weight: Blocking, File: l.File, TodoID: l.TodoID, Value: key}
 	who := "owner " + l.Owner() + ", key sha256:" + authority.DigestOf([]byte(key)).String()[:12] + ", expires " + l.text("expires_at")
-	clock := ", clock " + now.UTC().Format(time.RFC3339) // never in an acceptable finding: it would change the plan's digest
+	clock := ", clock " + now.UTC().Format(time.RFC3339)
 	at, ok := l.Expires()
 	f.Detail = "runs for another " + at.Sub(now).Round(time.Second).String() + ": " + who + clock
 	switch {
 	case !ok:
 		f.Code, f.Detail = CodeLeaseExpiry, "active, and its end cannot be read: "+who+clock
 	case !at.After(now):
-		f.Code, f.Weight, f.Detail = CodeLeaseExpired, Acceptable, "expired and still marked active: "+who
+		f.Code, f.Weight, f.Detail = CodeLeaseExpired, Note, "expired and still marked active: "+who
 	}
 	return f
 }

@@ -161,9 +161,6 @@ func judgeRecord(m canonical.Map) []Finding {
 	if !head.Absent(m["completion_validation_revision_history"]) {
 		lost("completion_validation_revision_history")
 	}
-	if n := len([]rune(m.Text("text"))); n > textLimit {
-		findings = append(findings, Finding{Code: CodeTextOver500, Weight: Acceptable, TodoID: m.Text("todo_id"), Key: "text", Detail: "the text has " + decimal(n) + " characters; LoopX's views cut it at 500"})
-	}
 	return findings
 }
 
@@ -178,7 +175,7 @@ func (e *editor) judgeLeases() []Finding {
 	present := map[string]bool{}
 	for _, lease := range e.headLeases() {
 		present[lease.TodoID] = true
-		if f := judgeLease(lease, e.now); f != nil {
+		if f := judgeLease(lease, e.now); f != nil && f.Weight != Note {
 			findings = append(findings, *f)
 		}
 		if old, had := before[lease.TodoID]; had && (lease.Version() < old.Version() || lease.Epoch() < old.Epoch()) {

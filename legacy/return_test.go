@@ -316,7 +316,7 @@ func TestReturnOfANativeHead(t *testing.T) {
 	model["schema_version"] = literal(DomainReadRecord)
 	native["todo_read_model"] = object(model)
 	back, err := Return(kept, object(native), nil, caseClock)
-	if err != nil || !bytes.Equal(back.State, kept.State) || back.Findings == nil {
-		t.Errorf("%v: the file changed, or the long text is not named: %v", err, back.Findings)
+	if err != nil || !bytes.Equal(back.State, kept.State) || back.Findings != nil {
+		t.Errorf("%v: the file changed, or there is a hold: %v", err, back.Findings)
 	}
 }

@@ -136,7 +136,7 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	open = append(open, hold.OpenWork(head.Projection, g.now())...)
 	holds := append(append(open, way.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
-	if head.Cursor > 1 {
+	if head.Cursor > m.Target.Cursor { // an earlier rollback has asked about the receipts before the import
 		holds = append(holds, hold.Hold{Code: "receipts_not_replayable", Record: g.Place.GoalID(), Acceptable: true,
 			Detail: "Markdown holds no receipts: they go to an archive that LoopX does not replay from; a later migration begins with it"})
 	}

@@ -70,17 +70,17 @@ const (
 	revertAll  = "rollback --all --accept legacy_read_only_in_loopx_2_1 --reason test"
 )
 
-// overlong is a Todo that raises a hold which can be accepted.
-var overlong = strings.Repeat("long ", 120) + "text"
+// unknownKey is a Todo that raises a hold which can be accepted.
+const unknownKey = "Paint it\n  <!-- loopx:todo status=open colour=red -->"
 
 func TestAllContinuesAfterAKill(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 15)
-	l.write(3, "legacy", overlong)
+	l.write(3, "legacy", unknownKey)
 	l.write(4, "hard_lease", "Keep the mode")
 	before := fixture.TreeHash(t, l.home)
-	l.says(3, migrateAll, `g03 .* blocked: text_over_500`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 blocked`)
-	l.says(3, "cutover --all --to sqlite --yes", `15 blocked`)
+	l.says(3, migrateAll, `g03 .* as soft_claim, if confirmed`, `g03: LoopX ignores this key.*metadata_key_unknown`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
+	l.says(3, "cutover --all --to sqlite --yes", `15 unconfirmed`)
 	fixture.Unchanged(t, l.home, before)
 
 	// Two smaller machines tell how many effects the first move has, and how many each later one.
@@ -95,13 +95,13 @@ func TestAllContinuesAfterAKill(t *testing.T) {
 		}
 		l.says(6, "status --all", `g07: .* \(step_unfinished\)`)
 		if command == migrateAll {
-			l.says(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 blocked, 6 skipped`)
+			l.says(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 unconfirmed, 6 skipped`)
 			l.says(0, "status --all", `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
 			l.says(0, "rollback --all --since 2999-01-01 --yes", `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
 		}
 	}
 	l.says(0, revertAll+" --since 1d --yes", `8 done, 7 skipped`)
-	l.says(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(text_over_500\)`)
+	l.says(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(metadata_key_unknown\)`)
 	if text, err := os.ReadFile(l.stateFile(4)); err != nil || !bytes.Contains(text, []byte("hard_lease")) || !bytes.Contains(text, []byte("Keep the mode")) {
 		t.Errorf("%v\n%s", err, text)
 	}

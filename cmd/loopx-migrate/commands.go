@@ -56,7 +56,7 @@ func writersStoppedFlag() cli.Flag {
 
 // handoffModeFlag says how agents hand work over in a store, where the files have a mode that no store takes.
 func handoffModeFlag() cli.Flag {
-	return &cli.StringFlag{Name: "handoff-mode", Usage: "for Markdown files: how agents hand work over from then on `soft_claim|hard_lease`"}
+	return &cli.StringFlag{Name: "handoff-mode", Usage: "for Markdown files: how agents hand work over from then on `soft_claim|hard_lease|auto`"}
 }
 
 func (e *env) rollbackCommand() *cli.Command {

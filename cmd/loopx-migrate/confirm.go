@@ -42,6 +42,8 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 		return nil, usage("flags_exclude", "--execute runs an earlier preview and cannot be combined with --confirm, --yes or --all")
 	case accepting && c.String("reason") == "":
 		return nil, usage(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
+	case c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill:
+		return nil, unfilledPlaceholders()
 	case !accepting && !c.Bool("confirm") && (c.IsSet("owner") || c.IsSet("reason")):
 		return nil, usage("flag_without_effect", "--owner and --reason go with --accept or --confirm only")
 	case c.Bool("confirm") && e.terminal == nil:
@@ -166,10 +168,15 @@ func (d *dialog) agree(ctx context.Context, question string) error {
 		return nil
 	}
 	defer d.say("")
-	if yes, err := d.prompt.Confirm(ctx, question); !yes {
+	if yes, err := d.prompt.Confirm(ctx, screen.Wrap(question, screen.Width-len(" [y/N] y"))); !yes {
 		return cmp.Or(err, notConfirmed())
 	}
 	return nil
+}
+
+func unfilledPlaceholders() error {
+	return usage(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, and why in place of %s",
+		answer.OwnerToFill, answer.ReasonToFill)
 }
 
 func notConfirmed() error {

@@ -90,12 +90,12 @@ const (
 func TestConfirmThereAndBack(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.write(0, "legacy", "One", "Two", overlong)
+	l.write(0, "legacy", "One", "Two", unknownKey)
 	l.atTerminal(confirmOne).on("Migrate g00: Markdown files -> SQLite", "").on("3 Todos", "").
 		on("Handoff mode?", "7\n").on("type a number", "2\n").on("legacy -> hard_lease", "").
-		on("text_over_500", "y\n").on("Confirm that they are stopped, and migrate?", "Yes\n").ends(0, "Migrated g00 to SQLite.")
-	l.says(0, "manifest export", `"hold": ?"text_over_500"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
-	l.atTerminal("rollback --confirm").on("legacy_read_only_in_loopx_2_1", "y\n").on("text_over_500", "y\n").
+		on("metadata_key_unknown", "y\n").on("Confirm that they are stopped, and migrate?", "Yes\n").ends(0, "Migrated g00 to SQLite.")
+	l.says(0, "manifest export", `"hold": ?"metadata_key_unknown"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
+	l.atTerminal("rollback --confirm").on("legacy_read_only_in_loopx_2_1", "y\n").
 		on("Roll back now?", "y\n").ends(0, "Rolled g00 back")
 }
 
@@ -133,8 +133,7 @@ func TestConfirmAsksAndThenWaitsForLeases(t *testing.T) {
 			t.Parallel()
 			l, dir, registry := inProject(t, "legacy/complex")
 			fixture.Leased(t, dir)
-			const accepted = " --accept lease_expired_still_active --accept text_over_500 --reason seen"
-			c := l.atTerminal(confirmOne+registry+accepted+flags+" --progress plain").on("runs for another", "").on(question, "").on("[y/N]", "y\n")
+			c := l.atTerminal(confirmOne+registry+flags+" --progress plain").on("runs for another", "").on(question, "").on("[y/N]", "y\n")
 			c.on("waiting for leases to end", "")
 			released(t, dir)
 			c.ends(0, "Migrated demo-complex to SQLite")
@@ -177,9 +176,9 @@ func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {
 func TestConfirmAllAsksOncePerKind(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
-	l.write(1, "legacy", overlong)
+	l.write(1, "legacy", unknownKey)
 	l.atTerminal(confirmOne+" --all").on("migrate, as soft_claim", "").on("edits there are erased", "").on("Handoff mode?", "2\n").
-		on("For g01:", "n\n").on("migrate, as hard_lease", "").on("they are stopped, and migrate 2 Goals?", "y\n").ends(3, "2 done, 1 blocked")
+		on("For g01:", "n\n").on("migrate, as hard_lease", "").on("they are stopped, and migrate 2 Goals?", "y\n").ends(3, "2 done, 1 unconfirmed")
 }
 
 func TestConfirmOffersInstallAndRehearsal(t *testing.T) {

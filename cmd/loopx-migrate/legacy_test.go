@@ -85,8 +85,8 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 	}
 }
 
-// A hold on each of many Todos is one row, on one screen, and is accepted by one flag: on the way there
-// and on the way back. What goes on record is each Todo.
+// A hold on each of many Todos is one row, on one screen, and is accepted by one flag.
+// What goes on record is each Todo.
 func TestHoldsOfManyTodos(t *testing.T) {
 	const todos = 300
 	g, state := legacyGoal(t)
@@ -96,23 +96,22 @@ func TestHoldsOfManyTodos(t *testing.T) {
 	}
 	var long strings.Builder
 	for i := range todos {
-		fmt.Fprintf(&long, "\n- [ ] %s\n  <!-- loopx:todo todo_id=todo_%012x status=open task_class=advancement_task -->", strings.Repeat("x", 501), i)
+		fmt.Fprintf(&long, "\n- [ ] Paint it\n  <!-- loopx:todo todo_id=todo_%012x status=open task_class=advancement_task colour=red -->", i)
 	}
 	at := bytes.Index(text, []byte("\n- [ ] [P0] Implement the parser"))
 	writeFile(t, state, slices.Concat(text[:at], []byte(long.String()), text[at:]))
 
-	for _, command := range [][]string{{"cutover", "--to", "sqlite:", "--writers-stopped", "--max-stall", "5m"}, {"rollback"}} {
-		shown := run(t, with(g, command...)...)
-		if lines := strings.Count(shown.stdout+shown.stderr, "\n"); shown.exit != 3 || lines > 40 || strings.Count(shown.stderr, "--accept text_over_500 ") != 1 {
-			t.Errorf("%s: exit %d, %d lines\n%s%s", command[0], shown.exit, lines, shown.stdout, shown.stderr)
-		}
-		if all := run(t, with(g, append(command, "--details")...)...).stdout; strings.Count(all, "\ntext_over_500 ") != todos {
-			t.Errorf("%s --details lists %d Todos", command[0], strings.Count(all, "\ntext_over_500 "))
-		}
-		execute(t, 0, ask(t, 3, with(g, command...)...).Next.Argv[2:]...)
+	command := with(g, "cutover", "--to", "sqlite:", "--writers-stopped", "--max-stall", "5m")
+	shown := run(t, command...)
+	if lines := strings.Count(shown.stdout+shown.stderr, "\n"); shown.exit != 3 || lines > 40 || strings.Count(shown.stderr, "--accept metadata_key_unknown ") != 1 {
+		t.Errorf("exit %d, %d lines\n%s%s", shown.exit, lines, shown.stdout, shown.stderr)
 	}
+	if listed := strings.Count(run(t, append(command, "--details")...).stdout, "\nmetadata_key_unknown "); listed != todos {
+		t.Errorf("--details lists %d Todos", listed)
+	}
+	execute(t, 0, ask(t, 3, command...).Next.Argv[2:]...)
 	record := run(t, with(g, "manifest", "show", "--output", "json")...).stdout
-	if accepted := strings.Count(record, `"text_over_500"`); accepted != 2*todos {
+	if accepted := strings.Count(record, `"metadata_key_unknown"`); accepted != todos {
 		t.Errorf("%d acceptances are on record", accepted)
 	}
 }

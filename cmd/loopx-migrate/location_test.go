@@ -213,7 +213,7 @@ func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
 func TestLocationTodoTypedByHand(t *testing.T) {
 	s := newWorkspace(t, "85-one-todo-typed-by-hand")
 	before := s.read("project" + bakeryState)
-	s.follow(moveFiles, "todo_id_missing")
+	s.follow(moveFiles)
 	s.says(0, "status")
 	s.follow("project")
 	if shown := s.read("project" + bakeryState); strings.Count(shown, "todo_id=") != 4 || !strings.Contains(shown, "todo_id=todo_75198af37e0e") {

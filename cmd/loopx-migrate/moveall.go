@@ -30,6 +30,22 @@ const (
 	goalFailed  = "failed"
 )
 
+// What the screen calls a blocked Goal that only needs an answer, or time. JSON says "blocked".
+const (
+	goalUnconfirmed = "unconfirmed"
+	goalWaiting     = "waiting for leases"
+)
+
+func (r *goalRow) shownStatus() string {
+	if r.Status != goalBlocked || !askable(holdsOf(r.answer)) {
+		return r.Status
+	}
+	if slices.ContainsFunc(holdsOf(r.answer), func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
+		return goalUnconfirmed
+	}
+	return goalWaiting
+}
+
 // batch moves many Goals, one at a time. It stores nothing of its own: each Goal's manifest says
 // what is left to do, so the same command continues after any interruption.
 type batch struct {
@@ -40,6 +56,7 @@ type batch struct {
 	rows    []*goalRow
 	last    *goalRow // the Goal whose error ended the batch
 
+	flows     func(row *goalRow) (*cutover.Flow, error)
 	shortened func(path string) string
 }
 
@@ -49,8 +66,9 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 		return nil, err
 	}
 	b.rows, b.shortened = rows, e.shortened
+	b.flows = func(row *goalRow) (*cutover.Flow, error) { return e.flows(g, row.command.set)(row.Goal) }
 	for _, row := range rows {
-		if b.include(ctx, e, g, row) {
+		if b.include(ctx, row) {
 			b.postponeWait(row.command)
 			b.preview(ctx, row)
 		}
@@ -62,7 +80,7 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	a.Fact("goals", rows)
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
-		a.Show(b.table(), b.notes(b.movable()))
+		a.Show(b.overview()...)
 		if len(b.having(goalReady)) > 0 || slices.ContainsFunc(b.having(goalBlocked), func(r *goalRow) bool { return askable(holdsOf(r.answer)) }) {
 			a.Next = append(withoutFlags(e.words, "confirm", "yes"), "--confirm")
 		}
@@ -145,8 +163,8 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 
 // include reports whether there is something to preview for a Goal. An interrupted move of the
 // requested kind is resumed.
-func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bool {
-	flow, err := e.flows(g, row.command.set)(row.Goal)
+func (b *batch) include(ctx context.Context, row *goalRow) bool {
+	flow, err := b.flows(row)
 	if err != nil {
 		return true // the preview reports it
 	}
@@ -157,7 +175,7 @@ func (b *batch) include(ctx context.Context, e *env, g globals, row *goalRow) bo
 	row.store = s.Verdict.Kind
 	m, to, back := s.Manifest, b.request.To, b.request.Command == cutover.CommandRollback
 	if back && m != nil && m.Promotion != nil {
-		row.MigratedAt = m.Promotion.PublishedAt.In(e.now().Location())
+		row.MigratedAt = m.Promotion.PublishedAt.In(flow.Clock().Location())
 	}
 	switch {
 	case !row.MigratedAt.IsZero() && row.MigratedAt.Before(b.since):
@@ -213,6 +231,10 @@ func (b *batch) having(status string) []*goalRow {
 	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.Status != status })
 }
 
+func (b *batch) shownAs(status string) []*goalRow {
+	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.shownStatus() != status })
+}
+
 // takeSharedIdentity puts the identity that the journals have by now into a confirmed plan. All journals
 // of a runtime root share one, which the first move creates. The execution checks the rest of the plan,
 // and reports whatever fails here.
@@ -236,8 +258,11 @@ func (r *goalRow) takeSharedIdentity(ctx context.Context) {
 func (b *batch) summarize(a *answer.Answer) error {
 	counts, parts := map[string]int{}, []string{}
 	for _, status := range []string{goalMoved, goalFailed, goalReady, goalBlocked, goalSkipped} {
-		if counts[status] = len(b.having(status)); counts[status] > 0 {
-			parts = append(parts, fmt.Sprint(counts[status], " ", status))
+		counts[status] = len(b.having(status))
+	}
+	for _, status := range []string{goalMoved, goalFailed, goalReady, goalUnconfirmed, goalWaiting, goalBlocked, goalSkipped} {
+		if n := len(b.shownAs(status)); n > 0 {
+			parts = append(parts, fmt.Sprint(n, " ", status))
 		}
 	}
 	a.Fact("counts", counts)
@@ -249,15 +274,60 @@ func (b *batch) summarize(a *answer.Answer) error {
 	if b.last != nil {
 		return b.ended(a)
 	}
-	blocked := b.having(goalBlocked)
-	if len(blocked) == 0 {
+	return b.refuseTheRest(a)
+}
+
+// refuseTheRest is the error for the Goals that did not move, or nil.
+func (b *batch) refuseTheRest(a *answer.Answer) error {
+	if blocked := b.shownAs(goalBlocked); len(blocked) > 0 {
+		first := blocked[0]
+		cause := first.Sentence
+		if holds := slices.DeleteFunc(holdsOf(first.answer), func(h hold.Hold) bool { return askable([]hold.Hold{h}) }); len(holds) > 0 {
+			cause = hold.ByKind(holds)[0].Means()
+		}
+		if a.Next == nil {
+			a.Next = first.alone(withoutFlags(first.command.words, "accept", "owner", "reason")...)
+		}
+		return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", screen.Count(len(blocked), "Goal"), first.Goal, cause)
+	}
+	rest := b.having(goalBlocked)
+	if len(rest) == 0 {
 		return nil
 	}
 	if a.Next == nil {
-		a.Next = blocked[0].alone(withoutFlags(blocked[0].command.words, "accept", "owner", "reason")...)
+		a.Follow(b.answeredCommand(rest))
 	}
-	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s",
-		screen.Count(len(blocked), "Goal"), blocked[0].Goal, blocked[0].reasons())
+	need := "an answer is needed for"
+	if len(b.shownAs(goalUnconfirmed)) == 0 {
+		need = "leases are still running in"
+	}
+	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s %s", need, screen.Count(len(rest), "Goal"))
+}
+
+// answeredCommand is the typed command with the flags that answer the holds of some Goals. --confirm asks instead.
+func (b *batch) answeredCommand(rows []*goalRow) (way answer.Way) {
+	command := subcommand{words: withoutFlags(b.words, "yes")} // a program that follows it only previews
+	for _, row := range rows {
+		for _, h := range holdsOf(row.answer) {
+			switch {
+			case b.prompt != nil:
+			case h.Code == hold.ModeUnsaid:
+				command.add("--handoff-mode=auto")
+			case h.Code == hold.WritersRunning:
+				way.Need = "stop every writer of the Markdown files"
+				command.add("--writers-stopped")
+			case h.Acceptable:
+				command.add("--accept=" + h.Code)
+			case b.wait == 0:
+				command.add("--wait=10m")
+			}
+		}
+	}
+	if len(withoutFlags(command.words, "accept")) < len(command.words) && len(withoutFlags(command.words, "reason")) == len(command.words) {
+		command.add("--reason=" + answer.ReasonToFill)
+	}
+	way.Argv = command.words
+	return way
 }
 
 // ended words the error of the Goal at which the batch stopped.
@@ -265,7 +335,7 @@ func (b *batch) ended(a *answer.Answer) error {
 	row, refusal := b.last, *b.last.answer.Refusal
 	a.Goal, a.Next = row.Goal, row.alone("status")
 	a.Fact("health", row.Facts["health"])
-	if refusal.Kind == hold.KindInterrupted && row.Status != goalMoved {
+	if refusal.Kind == hold.KindInterrupted && row.Facts["result"] == nil {
 		refusal.Sentence = "stopped at " + row.Goal + ": " + cmp.Or(row.effect(), "it was not changed")
 	} else {
 		a.Effect = strings.TrimSpace(row.answer.Effect + " " + a.Effect)

@@ -9,14 +9,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
 // askAll shows the table, and asks once for the handoff mode and for each kind of hold. A no
-// leaves the Goals that have the hold blocked. Rows that the answers change are shown again.
+// leaves the Goals that have the hold where they are. Rows that the answers change are shown again.
 func (b *batch) askAll(ctx context.Context) error {
-	b.show(b.table(), b.notes(b.movable()))
+	b.show(b.overview()...)
 	if b.prompt == nil {
 		return nil
 	}
@@ -26,7 +27,7 @@ func (b *batch) askAll(ctx context.Context) error {
 	for asked := map[string]bool{}; ; {
 		group, rows := b.nextQuestion(asked)
 		if len(rows) == 0 {
-			b.show(b.table(), b.notes(b.movable()))
+			b.show(b.overview()...)
 			return ctx.Err()
 		}
 		asked[group.Code] = true
@@ -116,7 +117,7 @@ func idsOf(rows []*goalRow) string {
 	return strings.Join(ids, ", ")
 }
 
-// table is the preview of the batch.
+// table has one row for each Goal.
 func (b *batch) table() screen.Table {
 	t := screen.Table{Title: "Migrate to " + b.request.To.Kind.Called(), Head: []string{"goal", "store", "data", "plan"}}
 	back := b.request.Command == cutover.CommandRollback
@@ -131,7 +132,7 @@ func (b *batch) table() screen.Table {
 		if !row.MigratedAt.IsZero() {
 			about = row.MigratedAt.Format(dateLayout)
 		}
-		t.Mark(row.Status == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
+		t.Mark(row.shownStatus() == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
 	}
 	return t
 }
@@ -140,8 +141,8 @@ func (b *batch) plan(r *goalRow) string {
 	p := planOf(r.answer)
 	text := "migrate"
 	switch {
-	case r.Status == goalBlocked && b.awaitable(r.answer) == nil:
-		return "blocked: " + r.reasons()
+	case r.shownStatus() == goalBlocked:
+		return goalBlocked
 	case p.Command == cutover.CommandResume:
 		return "finish the interrupted move"
 	case p.Command == cutover.CommandRollback:
@@ -151,10 +152,39 @@ func (b *batch) plan(r *goalRow) string {
 	case p.Summary.Supersedes != "":
 		text = "migrate; the earlier migration becomes final"
 	}
-	if r.Status == goalBlocked {
-		text += ", when its leases have ended"
+	switch r.shownStatus() {
+	case goalUnconfirmed:
+		text += ", if confirmed"
+	case goalWaiting:
+		text += ", after its leases"
 	}
 	return text
+}
+
+// overview is the preview of the batch.
+func (b *batch) overview() []screen.Table {
+	return []screen.Table{b.table(), b.obstacles(), b.notes(b.movable())}
+}
+
+// obstacles says why Goals are not ready, once for each kind of hold. It leaves out what a question will say.
+func (b *batch) obstacles() screen.Table {
+	var found findings
+	for _, row := range slices.Concat(b.shownAs(goalBlocked), b.having(goalBlocked)) {
+		holds := holdsOf(row.answer)
+		if len(holds) == 0 {
+			found.add(row.Goal, row.Reason, row.Sentence)
+		} else if b.prompt != nil && askable(holds) {
+			continue
+		}
+		for _, group := range hold.ByKind(holds) {
+			found.add(row.Goal, group.Code, wording.Hold(group))
+		}
+	}
+	t := found.table("Holds")
+	for i, one := range found {
+		t.Rows[i].Cells[0] += " " + reason.Of(one.code).Remedy
+	}
+	return t
 }
 
 // notes are the notes of single previews or results, each once. One that not all Goals share names its Goals.

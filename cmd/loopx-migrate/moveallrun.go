@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -36,7 +37,7 @@ func (b *batch) execute(ctx context.Context, ready []*goalRow) {
 	var open []*begunMove
 	for i, row := range ready {
 		if len(open) == window {
-			open = b.finishFirst(open)
+			open = b.finishFirst(ctx, open)
 		}
 		if i > 0 && b.request.To.Kind == authority.KindFile && b.last == nil {
 			row.takeSharedIdentity(ctx)
@@ -49,14 +50,14 @@ func (b *batch) execute(ctx context.Context, ready []*goalRow) {
 		for moving := true; moving && len(open) > 0; {
 			select {
 			case <-open[0].done:
-				open = b.finishFirst(open)
+				open = b.finishFirst(ctx, open)
 			case <-next.checking:
 				moving = false
 			}
 		}
 	}
 	for len(open) > 0 {
-		open = b.finishFirst(open)
+		open = b.finishFirst(ctx, open)
 	}
 }
 
@@ -80,13 +81,15 @@ func (m *begunMove) failed() bool {
 }
 
 // finishFirst waits for the oldest command, reports it, and returns the others.
-func (b *batch) finishFirst(open []*begunMove) []*begunMove {
+func (b *batch) finishFirst(ctx context.Context, open []*begunMove) []*begunMove {
 	m := open[0]
 	<-m.done
 	a, row := m.answer, m.row
 	stopped := a.Refusal != nil && (a.Refusal.Reason == "interrupted" || a.Refusal.Reason == "timeout")
 	switch {
 	case a.Refusal == nil, stopped && a.Facts["result"] != nil: // only its check was stopped
+		row.record(goalMoved, a)
+	case stopped && a.Effect != "" && healthOf(a).Live && b.hasArrived(ctx, row): // the same command verifies it
 		row.record(goalMoved, a)
 	case stopped && a.Effect == "":
 		row.record(goalReady, a)
@@ -106,6 +109,17 @@ func (b *batch) finishFirst(open []*begunMove) []*begunMove {
 		b.say(screen.Clean(row.Goal + ": " + view.Sentence(row.Sentence+" ("+row.Reason+")")))
 	}
 	return open[1:]
+}
+
+// hasArrived reports whether the store that a Goal's plan leads to is the authority and takes writes.
+func (b *batch) hasArrived(ctx context.Context, row *goalRow) bool {
+	flow, err := b.flows(row)
+	if err != nil {
+		return false
+	}
+	s, err := flow.Status(context.WithoutCancel(ctx))
+	_, to := wording.Direction(planOf(row.answer))
+	return err == nil && s.Position.Live() && s.Verdict.Kind == to
 }
 
 // urgency ranks Goals that ended with an error: first one that may be frozen, last one that was not touched.

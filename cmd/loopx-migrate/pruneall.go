@@ -77,9 +77,6 @@ func (e *env) newSweep(c *cli.Context, g globals, rows []*goalRow) (s *sweep, er
 			return nil, usage("acceptance_without_hold", "--accept names %s, and prune without --free takes only %s", code, rollbackGivenUp)
 		}
 	}
-	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
-		return nil, usage(answer.Unowned, "replace %s and %s", answer.OwnerToFill, answer.ReasonToFill)
-	}
 	s.dialog, err = e.newDialog(c, g)
 	return s, err
 }
@@ -120,7 +117,7 @@ func (s *sweep) table() screen.Table {
 	t := screen.Table{Head: []string{"goal", "can be freed", "for a rollback", "must stay"}}
 	for _, row := range s.rows {
 		if found := s.found[row]; row.Status == goalBlocked {
-			t.Mark(true, row.Goal, "", "", "not examined: "+row.Reason)
+			t.Mark(true, row.Goal, "", "", "not examined: "+row.Sentence)
 		} else {
 			t.Add(row.Goal, found.free.size(), found.rollback.size(), found.kept.size())
 		}

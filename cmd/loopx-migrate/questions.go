@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // longestLease is LoopX's limit for one lease, and how long a dialog waits without --wait.
@@ -91,7 +92,7 @@ func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error 
 // accept asks whether to accept one kind of hold.
 func (d *dialog) accept(ctx context.Context, group hold.Group) (bool, error) {
 	defer d.say("")
-	d.say(group.Code + " (" + group.Examples() + "): " + wording.Hold(group))
+	d.say(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
 	return d.prompt.Confirm(ctx, "Accept this hold?")
 }
 

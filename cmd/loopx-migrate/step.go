@@ -80,8 +80,7 @@ func pairedFlags(c *cli.Context) error {
 		return usage(answer.Unowned, "--accept needs --owner and --reason: both are stored in the manifest")
 	}
 	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
-		return usage(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, "+
-			"and why in place of %s", answer.OwnerToFill, answer.ReasonToFill)
+		return unfilledPlaceholders()
 	}
 	if (c.String("owner") != "" || c.String("reason") != "") && !accepting {
 		return usage("flag_without_effect", "--owner and --reason go with --accept only")

@@ -9,7 +9,7 @@ func init() {
 			"A question of `--confirm` was answered with no.",
 			"Run the command again when you are ready.").final(),
 		failure("goals_blocked", 3,
-			"`--all` left blocked Goals alone.",
-			"Resolve each Goal's reason, then run the command again."),
+			"`--all` left the Goals alone that have a hold.",
+			"Clear or accept their holds, then run the command again."),
 	)
 }

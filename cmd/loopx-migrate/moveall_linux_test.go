@@ -1,0 +1,45 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
+	t.Parallel()
+	args, trace := strings.Fields(migrateAll+" --yes"), filepath.Join(t.TempDir(), "trace")
+	fault(t, newLaptop(t, 1).environment("LM_FAULT_TRACE="+trace), args...)
+	selections := regexp.MustCompile(`(?m)^(\d+) rename .*provider-[^/]*\.json$`).FindAllSubmatch(contentOf(t, trace), -1)
+	if len(selections) == 0 {
+		t.Fatalf("the selector is not written in\n%s", contentOf(t, trace))
+	}
+
+	l, gate := newLaptop(t, 2), filepath.Join(t.TempDir(), "gate")
+	said, err := os.Create(gate + ".stderr")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer said.Close()
+	text := func() string { return strings.Join(strings.Fields(string(contentOf(t, said.Name()))), " ") }
+	cmd := exec.CommandContext(t.Context(), faulty(t), args...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), l.environment(fmt.Sprintf("LM_PAUSE=%s:%s", selections[len(selections)-1][1], gate))...), said
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
+	if err := cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, func() bool { return strings.Contains(text(), "next safe point") })
+	writeFile(t, gate, nil)
+	_ = cmd.Wait() // its end is read from the state
+	if cmd.ProcessState.ExitCode() != 130 || !strings.Contains(text(), "has moved to SQLite") || !strings.Contains(text(), "1 done, 1 ready") {
+		t.Errorf("exit %d\n%s", cmd.ProcessState.ExitCode(), text())
+	}
+	l.says(0, migrateAll+" --yes", "finish the interrupted move", "2 done")
+}

@@ -1,0 +1,93 @@
+package cutover
+
+import (
+	"bytes"
+	"cmp"
+	"path/filepath"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// renewAcceptances accepts the holds that an earlier migration accepted for a record which has not changed
+// since, and returns those acceptances. It covers findings in the state file only: never lost commits,
+// ownership or running writers. What cannot be read of an earlier migration is asked again.
+func (a asked) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewed []manifest.Accepted) {
+	now := acceptableRecords(goal)
+	if len(now) == 0 {
+		return nil
+	}
+	earlier := map[recordText]manifest.Accepted{}
+	for _, id := range a.now.closed {
+		if closed, err := a.f.Folder.LoadClosed(id); err == nil {
+			a.addAccepted(earlier, closed.Manifest)
+		}
+	}
+	a.addAccepted(earlier, a.now.Snapshot.Manifest)
+	for i, h := range holds {
+		if accepted, same := earlier[now[holdName{h.Code, h.Record}]]; same && h.Acceptable {
+			accepted.Record, accepted.OperationID = h.Record, "" // a line's number may have changed
+			holds[i].Accepted, renewed = true, append(renewed, accepted)
+		}
+	}
+	return renewed
+}
+
+// addAccepted adds what a migration accepted, by the text that each record had at its freeze. m may be nil.
+func (a asked) addAccepted(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
+	if m == nil || m.Kept == nil {
+		return
+	}
+	text, err := system.ReadFile(filepath.Join(a.f.Place.Root(), filepath.FromSlash(m.Kept.Where)))
+	if err != nil || authority.DigestOf(text) != m.Kept.SHA256 {
+		return
+	}
+	kept, err := legacy.DecodeKept(text)
+	if err != nil {
+		return
+	}
+	then := acceptableRecords(legacy.Inspect(kept.Files, a.f.Now()))
+	for _, accepted := range m.Accepted {
+		if record, found := then[holdName{accepted.Hold, accepted.Record}]; found {
+			to[record] = accepted
+		}
+	}
+}
+
+type holdName struct{ code, record string }
+
+// recordText is a kind of finding with the text that it is about.
+type recordText struct{ code, key, text string }
+
+// acceptableRecords are the acceptable findings of a state file. Their text runs from the Todo's line to the
+// line of the finding, or is the whole file where it names none.
+func acceptableRecords(goal *legacy.Goal) map[holdName]recordText {
+	findings := slices.DeleteFunc(goal.Holds(), func(f legacy.Finding) bool {
+		return f.Weight != legacy.Acceptable || f.Code == legacy.CodeWriterDied
+	})
+	if len(findings) == 0 || goal.Listing == nil {
+		return nil
+	}
+	todoLines := map[string]int{}
+	for _, row := range goal.Listing.Rows {
+		if row.TodoID != "" {
+			todoLines[row.TodoID] = row.Line
+		}
+	}
+	lines := bytes.Split(goal.Files.State, []byte("\n"))
+	records := map[holdName]recordText{}
+	for _, f := range findings {
+		text, first := goal.Files.State, cmp.Or(todoLines[f.TodoID], f.Line)
+		if 0 < first && first <= f.Line && f.Line <= len(lines) {
+			text = bytes.Join(lines[first-1:f.Line], []byte("\n"))
+		}
+		h := hold.OfFinding(f, goal.Files.Goal)
+		name := holdName{h.Code, h.Record}
+		records[name] = recordText{f.Code, f.Key, records[name].text + string(text)}
+	}
+	return records
+}
