@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/transfer"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
@@ -75,6 +76,9 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	result, err := g.dispatch(ctx, flow, r)
 	flow.Stores = store.Memoized(flow.Stores)
 	result, err = flow.Conclude(ctx, r, result, err)
+	if r.Command == Restore && err != nil {
+		result = transfer.AfterRefusal(flow, result)
+	}
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
 	}

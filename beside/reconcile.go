@@ -193,7 +193,7 @@ func (a *adoption) unaccounted(ctx context.Context) error {
 	case len(a.plan.Holds) > before, known <= a.repairedThrough():
 	case known > end:
 		a.lose(a.seen.Operations, a.seen.Epochs)
-		a.found(hold.CommitsMissing, end.String(), gone(known-end, known), withoutThem)
+		a.found(hold.CommitsMissing, end.String(), gone(known-end, known)+a.loseServed(ctx, a.chosen.Ref, end), withoutThem)
 	case !a.chosen.Has(last.Cursor, last.LogicalDigest):
 		a.lose(a.seen.Operations, a.seen.Epochs)
 		a.found(hold.CommitsMissing, last.Cursor.String(), gone(1, last.Cursor), withoutThem)
@@ -213,12 +213,13 @@ func (a *adoption) missing(ctx context.Context, ref side.Ref) error {
 		return err
 	}
 	a.lose(operations, a.seen.Epochs)
+	detail := gone(n, a.seen.Cursor) + a.loseServed(ctx, ref, a.seen.Cursor-min(n, a.seen.Cursor))
 	a.forget = true
 	record := min(now.End.Cursor, a.seen.Cursor).String() // it stays valid while agents commit
 	if ref.Path != "" && !a.traits(ref.Kind).Bare {       // for SQLite, scripts accept it by this name
-		a.found(hold.OtherCommits, record, gone(n, a.seen.Cursor), withoutThem)
+		a.found(hold.OtherCommits, record, detail, withoutThem)
 	} else {
-		a.found(hold.CommitsMissing, record, gone(n, a.seen.Cursor), withoutThem)
+		a.found(hold.CommitsMissing, record, detail, withoutThem)
 	}
 	return nil
 }

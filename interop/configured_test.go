@@ -125,7 +125,11 @@ func (c computer) answers(compared comparison, prefix ...string) answers {
 	found := answers{}
 	ask := func(reader string) answer {
 		c.t.Helper()
-		return c.run(slices.Concat(prefix, []string{installed.loopx, "--format", "json"}, strings.Fields(reader), []string{"--goal-id", goalID})...).done(c.t)
+		a := c.run(slices.Concat(prefix, []string{installed.loopx, "--format", "json"}, strings.Fields(reader), []string{"--goal-id", goalID})...)
+		if reader == "status" { // it answers, but exits 1 where git tracks the registry
+			return a
+		}
+		return a.done(c.t)
 	}
 	// keep records the fields at the given paths, or all fields without a path. A path that an answer lacks fails the test.
 	keep := func(reader string, a answer, paths ...string) {
@@ -172,6 +176,8 @@ func (c computer) answers(compared comparison, prefix ...string) answers {
 	if compared == afterHandOver {
 		keep("history", ask("history"))
 		drop(`^quota .*\bwork_context\b|^preferences .*(recorded_at|operation_id)$|^history: generated_at$`)
+		// The digests cover absolute paths. The storage target names the Goal's creation, which loopx connect refuses at another path.
+		drop(`^history: goals\[0\]\.(index_digest$|registry_goal_digest$|coordination\.storage_target\.)`)
 	}
 	c.keepProse(found, compared)
 	return found

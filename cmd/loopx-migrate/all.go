@@ -22,7 +22,7 @@ import (
 )
 
 // takesAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
-var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune", migrate.Export}
+var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune", migrate.Export, migrate.Restore}
 
 func allFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "all", Usage: "every Goal of this machine, or of the registry that --registry names"}
@@ -76,6 +76,9 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 		}
 	}
 	g.GoalID, g.StateFile = "", "" // a configured default Goal does not limit --all
+	if c.Command.Name == migrate.Restore {
+		return e.restoreAll(ctx, c, g)
+	}
 	set, err := goals.OpenAll(g.Choice, e.surroundings)
 	if err != nil {
 		return nil, err

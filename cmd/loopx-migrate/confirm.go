@@ -104,6 +104,9 @@ func (d *dialog) complete(ctx context.Context, s *subcommand, preview *answer.An
 		if hosts, ok := preview.Facts["hosts"].([]string); ok {
 			d.say("These hosts must run adopt --all afterwards: " + strings.Join(hosts, ", "))
 		}
+		if err := d.confirmProject(ctx, preview); err != nil {
+			return nil, err
+		}
 		if !agreed || s.unattested != nil {
 			if err := d.agreeToMove(ctx, wording.Question(preview.Command), leases, s); err != nil {
 				return nil, err

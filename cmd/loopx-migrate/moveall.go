@@ -254,8 +254,8 @@ func (r *goalRow) takeSharedIdentity(ctx context.Context) {
 	}
 }
 
-// summarize counts the Goals, and returns the error that the command ends with.
-func (b *batch) summarize(a *answer.Answer) error {
+// count says how many Goals have each status.
+func (b *batch) count(a *answer.Answer) {
 	counts, parts := map[string]int{}, []string{}
 	for _, status := range []string{goalMoved, goalFailed, goalReady, goalBlocked, goalSkipped} {
 		counts[status] = len(b.having(status))
@@ -271,7 +271,11 @@ func (b *batch) summarize(a *answer.Answer) error {
 		a.Sentence += " This was a preview. Nothing was changed."
 	}
 	a.Effect = a.Sentence
-	if b.last != nil {
+}
+
+// summarize counts the Goals, and returns the error that the command ends with.
+func (b *batch) summarize(a *answer.Answer) error {
+	if b.count(a); b.last != nil {
 		return b.ended(a)
 	}
 	return b.refuseTheRest(a)

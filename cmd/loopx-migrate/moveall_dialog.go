@@ -14,10 +14,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
-// askAll shows the table, and asks once for the handoff mode and for each kind of hold. A no
-// leaves the Goals that have the hold where they are. Rows that the answers change are shown again.
+// askAll shows the table and asks its questions. Rows that the answers change are shown again.
 func (b *batch) askAll(ctx context.Context) error {
 	b.show(b.overview()...)
+	err := b.askHolds(ctx)
+	if err == nil {
+		b.show(b.overview()...)
+	}
+	return err
+}
+
+// askHolds asks once for the handoff mode and for each kind of hold. A no leaves the Goals that have the hold where they are.
+func (b *batch) askHolds(ctx context.Context) error {
 	if b.prompt == nil {
 		return nil
 	}
@@ -27,7 +35,6 @@ func (b *batch) askAll(ctx context.Context) error {
 	for asked := map[string]bool{}; ; {
 		group, rows := b.nextQuestion(asked)
 		if len(rows) == 0 {
-			b.show(b.overview()...)
 			return ctx.Err()
 		}
 		asked[group.Code] = true

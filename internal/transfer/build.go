@@ -1,16 +1,15 @@
 package transfer
 
 import (
-	"bufio"
 	"context"
 	"errors"
-	"io"
 	"io/fs"
+	"maps"
 	"os"
-	"path"
 	"path/filepath"
-	"strings"
+	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -18,8 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/registry"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -30,16 +27,21 @@ func (x *restore) build(ctx context.Context, op cutover.Operation) (manifest.Bin
 	if err != nil {
 		return manifest.Binding{}, err
 	}
-	state, err := x.displayed(proof.Newest())
-	if err == nil {
-		err = side.PutFile(x.stage.StateFile(), state)
+	if err := x.stageDisplayed(proof.Newest()); err != nil {
+		return manifest.Binding{}, err
 	}
-	for _, step := range []func() error{func() error { return x.buildFence(op) }, x.repointRuns, x.syncStage} {
-		if err == nil {
-			err = step()
-		}
+	if err := x.buildFence(op); err != nil {
+		return manifest.Binding{}, err
 	}
-	return proof.Bound(manifest.Binding{Kind: x.store.Kind}), err
+	return proof.Bound(manifest.Binding{Kind: x.store.Kind}), x.finishStage()
+}
+
+func (x *restore) stageDisplayed(now authority.Head) error {
+	state, err := x.displayed(now)
+	if err != nil {
+		return err
+	}
+	return side.PutFile(x.stage.StateFile(), state)
 }
 
 // proveStore verifies the staged store, and has it skip the lease epochs that this host knows.
@@ -93,45 +95,13 @@ func (x *restore) buildFence(op cutover.Operation) error {
 	return err
 }
 
-// repointRuns makes the index of the run history name the files at their new place.
-func (x *restore) repointRuns() error {
-	index := filepath.Join(x.stage.Files(), "runs", "index.jsonl")
-	file, err := system.Open(index)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	defer file.Close()
-	runs := filepath.Join(backup.GoalFiles(x.f.Place), "runs")
-	return atomicfile.ReplaceFrom(index, 0o600, func(out io.Writer) error {
-		lines := bufio.NewScanner(file)
-		lines.Buffer(nil, system.MaxState)
-		for lines.Scan() {
-			if _, err := out.Write(append(repointed(lines.Bytes(), runs), '\n')); err != nil {
-				return err
-			}
-		}
-		return errors.Join(lines.Err(), file.Close()) // Windows cannot replace an open file
-	})
-}
-
-// repointed keeps only the base name of each path, so that a row cannot make LoopX read another file.
-func repointed(line []byte, runs string) []byte {
-	row, err := registry.ParseObject(line)
-	if err != nil {
-		return line[:len(line):len(line)] // LoopX skips it
-	}
-	for _, key := range []string{"json_path", "markdown_path"} {
-		if old := row.Text(key); old != "" {
-			row.SetText(key, filepath.Join(runs, path.Base(path.Clean("/"+strings.ReplaceAll(old, `\`, "/")))))
+// finishStage adds the versions that lost, makes the extracted files durable, and drops the locks that an import left among them.
+func (x *restore) finishStage() error {
+	for _, name := range slices.Sorted(maps.Keys(x.declined)) {
+		if err := side.PutFile(filepath.Join(x.stage.Dir, declinedFolder, name), x.declined[name]); err != nil {
+			return err
 		}
 	}
-	return row.JSON()
-}
-
-// syncStage makes the extracted files durable, and drops the locks that an import left among them.
-func (x *restore) syncStage() error {
 	return filepath.WalkDir(x.stage.Dir, func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -140,7 +110,7 @@ func (x *restore) syncStage() error {
 			return fs.SkipDir // the source of the copy
 		case entry.IsDir():
 			return faultio.SyncDir(name)
-		case name == x.contents.Archive, backup.Transient(entry.Name()):
+		case name == x.contents.Archive, backup.Transient(name):
 			return faultio.Remove(name)
 		}
 		file, err := faultio.OpenFile(name, os.O_RDWR, 0)

@@ -1,46 +1,65 @@
 package transfer
 
 import (
+	"bufio"
+	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"maps"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-var (
-	// commandToken matches anywhere in a state file, so that no difference between parsers can hide a command.
-	commandToken = regexp.MustCompile(`(?i)validation[_-]command(?:[_-]argv)?=([^\s<>]+)`)
-	commandKey   = regexp.MustCompile(`(?i)(^|_)(commands?|argv|probe)$`)
-)
+// commandToken matches anywhere in a text, so that no difference between parsers can hide a command.
+var commandToken = regexp.MustCompile(`(?i)validation[_-]command(?:[_-]argv)?=([^\s<>]+)`)
 
 // maxCommands bounds a listing that a person has to read.
 const maxCommands = 10_000
 
+// commands is a set of command lines and argument lists.
+type commands map[string]bool
+
 // listCommands raises a hold for each command that the backup brings and this host does not have yet.
-func (x *restore) listCommands() error {
-	staged, err := legacy.Load(x.stage.Place, x.stage.StateFile(), nil)
-	if err != nil {
+func (x *restore) listCommands(ctx context.Context) error {
+	if err := x.checkDeclarations(); err != nil {
 		return err
 	}
-	for _, file := range staged.Validations { // Python reads more than this program does, such as NaN
-		declared := legacy.Files{Validations: []legacy.LeaseEntry{file}}.Declarations()
-		if !file.Folder && (len(declared) == 0 || declared[0].Command+declared[0].Argv == "") {
-			return hold.Refuse(hold.KindRefused, "backup_invalid", "the command in the backup's validation declaration %.120q cannot be read", file.Name)
-		}
+	brought, known := commands{}, commands{"": true, x.ownProbe(): true}
+	if brought.addText(x.backupState); x.entry != nil {
+		brought.addJSON(x.entry.JSON(), parts.IsCommandKey)
 	}
-	local, _ := legacy.Load(x.f.Place, x.stateFile, nil) // what cannot be read is not known
-	entry := x.here.entry.JSON()
+	if !x.keepsStore {
+		brought.addJSON(x.head, parts.IsCommandKey) // LoopX runs the acceptance criteria in it
+	}
+	known.addText(x.here.state)
+	known.addJSON(x.hostEntry().JSON(), parts.IsCommandKey)
+	known.addJSON(x.here.head, parts.IsCommandKey)
 	if away := x.here.handedOver; away != nil {
-		entry = []byte(away.Entry)
+		known.addJSON([]byte(away.Entry), parts.IsCommandKey)
 	}
-	known, brought := commandsIn(local, entry), commandsIn(staged, x.entry.JSON())
-	known[x.ownProbe()] = true
+	for _, part := range parts.Files() {
+		staged := x.stage.Path(part)
+		if !part.Commands || part.Reach == parts.Stays || !pathname.Exists(staged) {
+			continue
+		}
+		if err := brought.addFolder(ctx, part, staged); err != nil {
+			return err
+		}
+		_ = known.addFolder(ctx, part, pathname.Resolve(hostPath(x.f, part), "")) // what cannot be read is not known
+	}
 	maps.DeleteFunc(brought, func(command string, _ bool) bool { return known[command] })
 	if len(brought) > maxCommands {
 		return hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has more than %d commands", maxCommands)
@@ -52,27 +71,107 @@ func (x *restore) listCommands() error {
 	return nil
 }
 
-// commandsIn finds the validation commands of a Goal's files, and the commands in its registry entry.
-func commandsIn(files legacy.Files, entry []byte) map[string]bool {
-	found := map[string]bool{}
-	for _, match := range commandToken.FindAllSubmatch(files.State, -1) {
+// checkDeclarations refuses a validation declaration that LoopX might read and this program cannot.
+func (x *restore) checkDeclarations() error {
+	staged, err := legacy.Load(x.stage.Place, x.stage.StateFile(), nil)
+	for _, file := range staged.Validations { // Python reads more than this program does, such as NaN
+		declared := legacy.Files{Validations: []legacy.LeaseEntry{file}}.Declarations()
+		if !file.Folder && (len(declared) == 0 || declared[0].Command+declared[0].Argv == "") {
+			return hold.Refuse(hold.KindRefused, "backup_invalid", "the command in the backup's validation declaration %.120q cannot be read", file.Name)
+		}
+	}
+	return err
+}
+
+func (c commands) addFolder(ctx context.Context, part parts.File, dir string) error {
+	isKey := parts.IsCommandKey
+	if part == parts.Runs {
+		// A run also records what was run, under keys such as "command". LoopX hands out only a gate's.
+		isKey = func(key string) bool { return key == "agent_command" }
+	}
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return errors.Join(err, ctx.Err())
+		}
+		switch filepath.Ext(strings.ToLower(path)) {
+		case ".jsonl":
+			return eachLine(path, func(line []byte) error { c.addJSON(line, isKey); return nil })
+		case ".json":
+			text, err := system.ReadAtMost(path, system.MaxState)
+			c.addJSON(text, isKey)
+			return err
+		case ".md":
+			if part != parts.Runs { // those are reports for people
+				return eachLine(path, func(line []byte) error { c.addText(line); return nil })
+			}
+		}
+		return nil
+	})
+}
+
+// eachLine visits the lines of a file without their ends. It has closed the file when it returns.
+func eachLine(path string, visit func([]byte) error) error {
+	file, err := system.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	lines := bufio.NewScanner(file)
+	lines.Buffer(nil, system.MaxState)
+	for lines.Scan() {
+		if err := visit(lines.Bytes()); err != nil {
+			return err
+		}
+	}
+	return lines.Err()
+}
+
+// addText adds the validation commands in the metadata of Markdown Todos.
+func (c commands) addText(text []byte) {
+	for _, match := range commandToken.FindAllSubmatch(text, -1) {
 		command, err := url.PathUnescape(string(match[1]))
 		if err != nil {
 			command = string(match[1])
 		}
-		found[normal(command)] = true
+		c[normal(command)] = true
 	}
-	for _, declared := range files.Declarations() {
-		found[normal(declared.Command)], found[normal(declared.Argv)] = true, true
-	}
-	var fields any
-	_ = json.Unmarshal(entry, &fields) // it was parsed before
-	commandFields(fields, found)
-	delete(found, "")
-	return found
 }
 
-// normal spells an argument list one way, since the state file and a declaration differ in spaces.
+// addJSON adds the value of each key that isKey accepts, at any depth. It does not parse the document,
+// because Python reads some that Go refuses, and of two equal keys either might count.
+func (c commands) addJSON(text []byte, isKey func(string) bool) {
+	for colon, b := range text {
+		if b != ':' || !isKey(keyBefore(text[:colon])) {
+			continue
+		}
+		const shown = 200
+		var value json.RawMessage
+		var command string
+		switch rest := text[colon+1:]; {
+		case json.NewDecoder(bytes.NewReader(rest)).Decode(&value) != nil:
+			c[string(bytes.TrimSpace(rest[:min(len(rest), shown)]))] = true
+		case json.Unmarshal(value, &command) == nil: // also null
+			c[normal(command)] = true
+		case !slices.Contains([]string{"true", "false", "[]", "{}"}, string(value)):
+			c[normal(string(value))] = true
+		}
+	}
+}
+
+// keyBefore returns the JSON string that a text ends with, or "".
+func keyBefore(text []byte) (key string) {
+	text, quoted := bytes.CutSuffix(bytes.TrimRight(text, " \t\r\n"), []byte(`"`))
+	if !quoted {
+		return ""
+	}
+	start := bytes.LastIndexByte(text, '"')
+	if key = string(text[start+1:]); strings.Contains(key, `\`) && json.Unmarshal([]byte(`"`+key+`"`), &key) != nil {
+		return ""
+	}
+	return key
+}
+
+// normal spells an argument list one way, since the files that hold it differ in spaces.
 func normal(command string) string {
 	var argv []string
 	if json.Unmarshal([]byte(command), &argv) != nil || argv == nil {
@@ -83,23 +182,4 @@ func normal(command string) string {
 		quoted[i] = registry.Quote(word)
 	}
 	return string(registry.List(quoted))
-}
-
-func commandFields(value any, found map[string]bool) {
-	switch value := value.(type) {
-	case []any:
-		for _, item := range value {
-			commandFields(item, found)
-		}
-	case map[string]any:
-		for key, item := range value {
-			if !commandKey.MatchString(key) {
-				commandFields(item, found)
-			} else if text, is := item.(string); is {
-				found[text] = true
-			} else if spelled, _ := json.Marshal(item); !slices.Contains([]string{"null", "true", "false", "[]", "{}"}, string(spelled)) {
-				found[normal(string(spelled))] = true
-			}
-		}
-	}
 }

@@ -7,12 +7,13 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -28,12 +29,17 @@ import (
 type destination struct {
 	status     cutover.Status
 	handedOver *record.Record
-	entry      registry.Object // in the project's registry, or nil
-	state      []byte          // nil without a state file
+	registry   registry.Registry   // the project's
+	entry      registry.Object     // in the project's registry, or nil
+	global     registry.Object     // in the machine's registry, or nil
+	synced     registry.Object     // global, if it is a copy of this project's entry
+	state      []byte              // nil without a state file
+	head       authority.Canonical // of the store that was last the authority, if that is sound
 
 	copies   []reconcile.Copy // those that verify, also retired ones
 	damaged  bool             // a store at a default location does not
 	verifies authority.Cursor // before its first defect
+	diverged bool             // the live store and the backup each have commits that the other lacks
 
 	// recorded is the newest head in the manifest or the hand-over, and seen the highest cursor that anything shows.
 	recorded manifest.Binding
@@ -48,7 +54,28 @@ func (d *destination) saw(cursor authority.Cursor, epochs map[string]int64) {
 	}
 }
 
-// examine gathers what this host has and knows. It refuses a Goal that is not lost.
+// anyEntry is the project's entry or, if that is lost, the machine's copy of it.
+func (d *destination) anyEntry() registry.Object {
+	if d.entry == nil {
+		return d.synced
+	}
+	return d.entry
+}
+
+func (d *destination) authority() manifest.Binding {
+	return cutover.Seen{Observation: d.status.Observation, Verdict: d.status.Observation.Authority()}.Authority()
+}
+
+// liveStore returns the selected store if it verifies and agents can write to it, or nil.
+func (d *destination) liveStore() *reconcile.Copy {
+	i := slices.IndexFunc(d.copies, func(c reconcile.Copy) bool { return c.Selected })
+	if i < 0 || d.handedOver != nil || !d.status.Position.Live() {
+		return nil
+	}
+	return &d.copies[i]
+}
+
+// examine gathers what this host has and knows. It refuses a Goal that no backup may be restored to.
 func (x *restore) examine(ctx context.Context, open *record.Record) (err error) {
 	d := &x.here
 	d.epochs = map[string]int64{}
@@ -60,7 +87,10 @@ func (x *restore) examine(ctx context.Context, open *record.Record) (err error) 
 	if open != nil && open.State == record.HandedOver {
 		d.handedOver, d.recorded = open, open.Store
 	}
-	if err := x.chooseStateFile(); err != nil {
+	if err := x.readEntries(); err != nil {
+		return err
+	}
+	if err := x.locateStateFile(); err != nil {
 		return err
 	}
 	if d.state, err = legacy.ReadState(x.stateFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -90,18 +120,42 @@ func (x *restore) examine(ctx context.Context, open *record.Record) (err error) 
 		return err
 	}
 	d.saw(max(seen.Cursor, d.recorded.Cursor, shownCursor(d.state)), seen.Epochs)
-	return x.notHealthy()
+	return x.notFrozen()
 }
 
-// notServed refuses a Goal whose authority is a server or a service. Whether that answers makes no difference.
+func (x *restore) readEntries() (err error) {
+	d, at := &x.here, x.f.Registration
+	if d.registry, err = readRegistry(at.Path); err != nil {
+		return err
+	}
+	machine, _ := registry.Read(filepath.Join(x.f.Place.Root(), registry.Global)) // LoopX cannot use a damaged one either
+	d.entry, d.global = d.registry.Entry(x.goal.ID), machine.Entry(x.goal.ID)
+	if pathname.Same(pathname.Resolve(d.global.Text("source_registry"), at.Project), at.Path) {
+		d.synced = d.global
+	}
+	return nil
+}
+
+// notServed refuses a Goal whose authority is a server or a service. Whether that answers makes no
+// difference, except to the hand-over of a service that this host had joined.
 func (x *restore) notServed(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if away := d.handedOver; away != nil {
 		return stillFenced(ctx, x.f, away)
 	}
+	if x.file.HandOver && gateway.Joined(x.f.Place) {
+		link, err := gateway.LoadLink(x.f.Place)
+		if err == nil {
+			_, err = link.Describe(ctx)
+		}
+		if err != nil { // it has handed the Goal over, or is gone
+			return ctx.Err()
+		}
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID)
+	}
 	m := d.status.Manifest
 	selected, _ := position.Record{}.Stores(d.status.Observation)
-	served := selected.Tenant != "" || remote(d.entry) || mayBeInServer(m)
+	served := selected.Tenant != "" || registry.IsRemote(d.anyEntry()) || mayBeInServer(m)
 	if there := side.InServer(g, m); !served && there.Tenant != "" {
 		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessUntouched))
 		// Only this root's own manifests can prove that the Goal has left a server that does not answer.
@@ -136,25 +190,64 @@ func (x *restore) notShared() error {
 	if err != nil || x.here.handedOver != nil || pathname.Same(other.Project, x.f.Registration.Project) || !pathname.Exists(other.StateFile) {
 		return nil //nolint:nilerr // the machine's registry does not have it
 	}
-	return hold.Refuse(hold.KindRefused, "goal_exists", "the project %s has a Goal %s under this runtime root; restore it there, or give another --runtime-root", other.Project, x.goal.ID)
+	if source := x.here.global.Text("source_registry"); source != "" {
+		if theirs, err := registry.Read(pathname.Resolve(source, other.Project)); err == nil && theirs.Entry(x.goal.ID) == nil {
+			return nil // that project has given the Goal up
+		}
+	}
+	return hold.Refuse(hold.KindRefused, "goal_exists", "the project %s has a Goal %s under this runtime root; restore it there, give another --runtime-root, "+
+		"or remove the Goal from that project's .loopx/registry.json if it does not belong there", other.Project, x.goal.ID)
 }
 
-// notHealthy refuses a Goal that works, or that resume or abort can unfreeze.
-func (x *restore) notHealthy() error {
+// notFrozen refuses a Goal that resume or abort can unfreeze.
+func (x *restore) notFrozen() error {
 	d := &x.here
-	o, p := d.status.Observation, d.status.Position
-	markdown := o.WriterFence.State == fence.WriterFenceAbsent || o.Selector.Frozen != nil && o.Selector.Frozen.From == authority.KindLegacy
-	whole := slices.ContainsFunc(d.copies, func(c reconcile.Copy) bool { return c.Selected })
-	switch {
-	case d.handedOver != nil:
-	case markdown && d.entry != nil && d.state != nil && (shownCursor(d.state) == 0 || d.status.Manifest != nil):
-		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is here, in Markdown files; if its state file is only a leftover, move that away", x.goal.ID)
-	case whole && p.Live():
-		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is here and healthy, and a restore replaces only a lost or damaged store", x.goal.ID)
-	case o.Selector.Frozen != nil && p.Record == position.RecordGood && !d.damaged && len(d.copies) > 0:
+	switch frozen := d.status.Observation.Selector.Frozen; {
+	case frozen == nil, d.handedOver != nil:
+	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
+		d.status.Position.Record == position.RecordGood && !d.damaged && len(d.copies) > 0:
 		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
 	}
 	return nil
+}
+
+// keepsAuthority reports whether this host's authority stays whatever the backup's history is. Markdown
+// files have no commits to compare, so they replace only Markdown files that are behind.
+func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
+	d, ofMarkdown := &x.here, x.contents.Kind == authority.KindLegacy
+	if d.liveStore() != nil {
+		return ofMarkdown, nil
+	}
+	switch {
+	case d.handedOver != nil, !usedHere(x.f), d.state == nil, d.status.Observation.WriterFence.State != fence.WriterFenceAbsent,
+		d.status.Observation.Selector.Frozen != nil, shownCursor(d.state) > 0 && d.status.Manifest == nil:
+		return false, nil
+	case ofMarkdown:
+		return !x.isOldCheckout(ctx), nil
+	case d.entry != nil:
+		return false, hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is here, in Markdown files; if its state file is only a leftover, move that away", x.goal.ID)
+	}
+	return false, nil
+}
+
+// usedHere reports whether LoopX has worked on the Goal under this runtime root. Until then a
+// registry entry and a state file are only a checkout.
+func usedHere(f *cutover.Flow) bool {
+	machine, _ := registry.Read(filepath.Join(f.Place.Root(), registry.Global))                                                 // LoopX cannot use a damaged one either
+	snapshot, _ := f.Folder.Load()                                                                                              // status reports a damaged one
+	undone := slices.ContainsFunc(record.History(f.Folder), func(r *record.Record) bool { return r.State == record.Abandoned }) // it leaves the run history
+	return machine.Entry(f.Place.GoalID()) != nil || snapshot.Manifest != nil || !undone && pathname.Exists(hostPath(f, parts.GoalFolder))
+}
+
+// AfterRefusal corrects the result of a restore that failed on a machine without the Goal. To the
+// engine such a machine looks like one whose Goal is in Markdown files.
+func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
+	if usedHere(f) || Pending(f) || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
+		return result
+	}
+	result.Health, result.Agents = nil, position.AgentsNothing
+	result.Next = slices.DeleteFunc(result.Next, func(w cutover.Way) bool { return w.Do.Command != CommandRestore })
+	return result
 }
 
 // readCopies verifies the copies that adopt would compare.
@@ -164,12 +257,15 @@ func (x *restore) readCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(c reconcile.Copy) bool { return c.Unfenced }) // notHealthy judges Markdown files
+	all = slices.DeleteFunc(all, func(c reconcile.Copy) bool { return c.Unfenced }) // keepsAuthority judges Markdown files
 	for _, c := range all {
 		d.saw(0, c.Epochs)
 	}
 	sound, damaged := reconcile.Separate(d.status.Manifest, all)
 	d.copies = sound
+	if err := x.readHead(ctx); err != nil {
+		return err
+	}
 	for _, c := range damaged {
 		if d.saw(c.Claimed, nil); reconcile.InPlace(g, c.Ref) {
 			d.damaged, d.verifies = true, max(d.verifies, c.End())
@@ -177,6 +273,24 @@ func (x *restore) readCopies(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// readHead loads the head of the live store, or of the local one that a hand-over has fenced.
+func (x *restore) readHead(ctx context.Context) error {
+	d, store := &x.here, x.here.authority()
+	switch live := d.liveStore(); {
+	case live != nil:
+		d.saw(live.End(), nil)
+	case d.handedOver != nil:
+		store = d.handedOver.Store
+	default:
+		return nil
+	}
+	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), store), side.History.Load)
+	if d.head = now.Projection; d.handedOver != nil {
+		return ctx.Err() // that store may be lost, and then its commands are listed again
+	}
+	return err
 }
 
 // fingerprint changes when anything is written to what the restore replaces.
@@ -197,6 +311,23 @@ func fingerprint(ctx context.Context, f *cutover.Flow, stateFile string) (string
 func (x *restore) reconcile() error {
 	d, file := &x.here, x.history.digests
 	end := x.history.End.Cursor
+	if live := d.liveStore(); live != nil {
+		shared := live.Shared(file)
+		if shared == 0 {
+			return hold.Refuse(hold.KindRefused, "goal_exists", "the Goal %s that is here shares no commit with the backup's; "+
+				"if it was only created by mistake, remove it with LoopX first", x.goal.ID)
+		}
+		d.diverged = shared < end && shared < live.End()
+		if x.keepsStore = shared == end || d.diverged && !x.file.HandOver; x.keepsStore {
+			if d.diverged {
+				x.note("Warning", "the backup has "+screen.Count(end-shared, "other commit")+" after cursor "+shared.String()+", which cannot be merged")
+			}
+			return nil
+		}
+		if !d.diverged {
+			x.note("Replaces", "a store that lacks the backup's last "+screen.Count(end-shared, "commit"))
+		}
+	}
 	if len(d.copies) > 0 {
 		histories := []reconcile.History{file}
 		for _, c := range d.copies {
@@ -216,10 +347,19 @@ func (x *restore) reconcile() error {
 		}
 		x.plan.Holds = hold.OncePerRecord(x.plan.Holds)
 	}
-	switch explained := slices.ContainsFunc(x.plan.Holds, func(h hold.Hold) bool { return h.Code == hold.OtherCommits }); {
+	x.holdMissingCommits()
+	x.holdHandedOver()
+	return nil
+}
+
+func (x *restore) holdMissingCommits() {
+	d, file, end := &x.here, x.history.digests, x.history.End.Cursor
+	switch {
 	case d.seen > end:
-		x.hold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup ends at cursor %s, and this host saw cursor %s; agents may hold receipts for the commits between", end, d.seen))
-	case !explained && !file.Has(d.recorded.Cursor, d.recorded.LogicalDigest):
+		served := gateway.LossAfter(x.f.Place, end)
+		d.saw(0, served.Epochs(x.history.head))
+		x.hold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup ends at cursor %s, and this host saw cursor %s; agents may hold receipts for the commits between%s", end, d.seen, served.Hosts()))
+	case !x.holds(hold.OtherCommits) && !file.Has(d.recorded.Cursor, d.recorded.LogicalDigest):
 		x.hold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup has other commits up to cursor %s than this host recorded", d.recorded.Cursor))
 	case d.damaged:
 		x.note("Warning", "commits that only the damaged store has cannot be counted")
@@ -227,7 +367,10 @@ func (x *restore) reconcile() error {
 	if d.verifies > end {
 		x.note("Warning", "adopt can save more commits from the damaged store than the backup has")
 	}
-	if away := d.handedOver; away != nil {
+}
+
+func (x *restore) holdHandedOver() {
+	if away := x.here.handedOver; away != nil {
 		at := away.Store.Cursor.String()
 		switch {
 		case x.history.Identity == away.Store.Identity:
@@ -238,7 +381,6 @@ func (x *restore) reconcile() error {
 			x.hold("handed_over", at, "this file ended an earlier hand-over, and the Goal may be live where it went since")
 		}
 	}
-	return nil
 }
 
 // restoredBefore is the record of an earlier restore of the same file here, or nil.
@@ -249,20 +391,4 @@ func (x *restore) restoredBefore() *record.Record {
 		}
 	}
 	return nil
-}
-
-// shownCursor is the cursor that a state file displays, or 0.
-func shownCursor(state []byte) (cursor authority.Cursor) {
-	marks, _ := legacy.Watermarks(state) // a file that cannot be read shows none
-	for _, mark := range marks {
-		parts := strings.Split(string(mark.Revision), ":")
-		at := parts[len(parts)-1]
-		if len(parts) > 1 && parts[0] == string(authority.KindFile) {
-			at = parts[1]
-		}
-		if shown, err := authority.ParseCursor(at); err == nil {
-			cursor = max(cursor, shown)
-		}
-	}
-	return cursor
 }

@@ -3,98 +3,164 @@ package transfer
 import (
 	"bytes"
 	"cmp"
-	"path"
+	"context"
+	"encoding/json"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
-// stateFolders are the folders of a project below which LoopX's releases keep state files.
-var stateFolders = []string{".loopx", ".codex", ".claude", ".local"}
+const (
+	partEntry = "registry entry"
+	// entryName is the name of a registry entry in the quarantine.
+	entryName = "registry-entry.json"
+)
 
-// chooseStateFile takes the state file that the project's registry names. A backup may name only
-// one in a folder that LoopX keeps for this Goal: anything else could be a script or an agent's instructions.
-func (x *restore) chooseStateFile() error {
-	at, id := x.f.Registration, x.goal.ID
-	local, err := readRegistry(at.Path)
-	if err != nil {
-		return err
+// chooseEntry judges the registry entry, and adapts the chosen one to this machine.
+func (x *restore) chooseEntry(ctx context.Context) error {
+	here, theirs := x.hostEntry(), x.backupEntry()
+	if x.here.entry == nil {
+		x.found(partEntry, missing, difference{})
+	} else if !isOf(x.here.entry, x.f.Registration.Project) {
+		x.found("paths in the "+partEntry, missing, difference{})
 	}
-	x.here.entry = local.Entry(id)
-	known := x.here.entry
-	if away := x.here.handedOver; known == nil && away != nil && pathname.Same(away.Registry, at.Path) {
-		known, _ = registry.ParseObject([]byte(away.Entry)) // it was parsed before it was recorded
+	take := here == nil
+	if here != nil && theirs != nil {
+		d := diff(settings(here), settings(theirs))
+		o := decide(d, x.entryAge(ctx, d), x.isHandOver())
+		if take = x.found(partEntry, o, d); !take && o != equal {
+			x.declined[entryName] = theirs.JSON()
+		}
 	}
-	if named := known.Text("state_file"); named != "" {
-		if rest, inside := backup.Below(known.Text("repo"), named); inside {
-			named = rest
+	switch away := x.here.handedOver; {
+	case !take:
+		x.entry = here
+	case theirs != nil:
+		x.entry = theirs
+		for _, field := range here { // a backup never has these, so they cannot be behind
+			if group, _ := parts.GroupOf(field.Key); group == parts.External {
+				x.entry.Set(field.Key, field.Value)
+			}
 		}
-		if x.stateFile = pathname.Resolve(named, at.Project); !pathname.Within(x.stateFile, at.Project) {
-			return hold.Refuse(hold.KindRefused, hold.StateOutside, "the project's registry names a state file outside the project")
-		}
+	case away != nil:
+		x.entry, _ = registry.ParseObject([]byte(away.Entry))
+	default:
+		x.entry = newEntry(x.goal.ID, agentsOf(x.head))
+		x.note("Agents", "those that the history names are registered; add others with loopx register-agent")
+	}
+	if x.keepsStore && !take && isOf(x.here.entry, x.f.Registration.Project) {
+		x.entry = nil // the project's registry is not written
 		return nil
 	}
-	rest, _ := backup.Below(x.goal.Project, x.goal.StateFile)
-	folder, name := path.Split(rest)
-	usual := slices.ContainsFunc(stateFolders, func(top string) bool { return folder == top+"/goals/"+id+"/" })
-	if !usual || path.Ext(name) != ".md" || !filepath.IsLocal(name) {
-		if rest = ".loopx/goals/" + id + "/ACTIVE_GOAL_STATE.md"; x.goal.StateFile != "" {
-			x.note("State file", "moves to "+rest+", since a backup may not choose another place")
+	return x.placeEntry()
+}
+
+// isOf reports whether an entry, which may be nil, was written for a project and not copied from another path.
+func isOf(entry registry.Object, project string) bool {
+	return pathname.Same(pathname.Resolve(entry.Text("repo"), project), project)
+}
+
+// hostEntry is this host's version of the entry, or nil. If the project has lost its own, the
+// machine's registry still has the settings, which may be later than the backup's.
+func (x *restore) hostEntry() registry.Object {
+	if x.here.entry != nil {
+		return x.relocated(x.here.entry, x.here.entry.Text("repo"))
+	}
+	if x.here.synced == nil {
+		return nil
+	}
+	entry := slices.DeleteFunc(slices.Clone(x.here.synced), func(f registry.Field) bool {
+		group, _ := parts.GroupOf(f.Key)
+		return group == parts.Derived || parts.Summarized(f.Key)
+	})
+	for _, field := range x.backupEntry() {
+		if parts.Summarized(field.Key) {
+			entry.Set(field.Key, field.Value)
 		}
 	}
-	if x.stateFile = filepath.Join(at.Project, filepath.FromSlash(rest)); linked(at.Project, x.stateFile) {
-		return hold.Refuse(hold.KindRefused, hold.StateOutside, "a link is in the way of the state file %s", rest)
+	return entry
+}
+
+// backupEntry is what travels of the backup's entry, or nil.
+func (x *restore) backupEntry() registry.Object {
+	if x.goal.Entry == nil {
+		return nil
 	}
-	return nil
+	entry, _ := parts.Travelling(x.goal.Entry)
+	return x.relocated(entry, x.goal.Project)
 }
 
-// remote reports whether an entry says that another host has the authority.
-func remote(entry registry.Object) bool {
-	value := entry.Get("remote_authority")
-	settings, _ := registry.ParseObject(value)
-	return len(value) > 0 && string(value) != "null" && string(settings.Get("enabled")) != "false"
+// entryAge asks the registry when LoopX last changed it, and git whether anybody has since it was committed.
+func (x *restore) entryAge(ctx context.Context, d difference) age {
+	if len(d.here)+len(d.backup) == 0 {
+		return ageUnknown
+	}
+	changed := x.here.synced.Text("synced_at")
+	if x.here.entry != nil {
+		fields, _ := registry.ParseObject(x.here.registry.Text()) // it has just been spelled
+		changed = fields.Text("updated_at")
+	}
+	if at, err := time.Parse(time.RFC3339, changed); err == nil && !at.Before(x.written().Truncate(time.Second)) {
+		return newerThanBackup
+	}
+	if x.here.entry == nil {
+		return olderThanBackup // only LoopX writes the machine's registry
+	}
+	return x.committedAge(ctx, x.f.Registration.Path, settings(x.here.entry), func(text []byte) []string {
+		committed, _ := registry.Parse(text) // one that is no registry has no settings
+		return settings(committed.Entry(x.goal.ID))
+	})
 }
 
-// notInstalled are keys of an entry that name a server, an extension or a path that LoopX writes to,
-// and those that only the machine's registry has.
-var notInstalled = []string{"remote_authority", "external_capability_bindings", "state_event_log", "state_events_file", "event_log",
-	"source_registry", "synced_at", "authority_source_count"}
+// settings spells each value of an entry as a line, except those that tie it to one host.
+func settings(entry registry.Object) (lines []string) {
+	var add func(path []string, value any)
+	add = func(path []string, value any) {
+		if group, _ := parts.GroupOf(path...); group == parts.Identity || group.Reach() == parts.Stays {
+			return
+		}
+		object, isObject := value.(map[string]any)
+		for _, key := range slices.Sorted(maps.Keys(object)) {
+			add(append(slices.Clip(path), key), object[key])
+		}
+		items, isList := value.([]any)
+		if !isObject && !isList && value != nil {
+			items = []any{value}
+		}
+		for _, item := range items {
+			var text bytes.Buffer
+			encoder := json.NewEncoder(&text)
+			encoder.SetEscapeHTML(false)
+			_ = encoder.Encode(item) // it was decoded from JSON
+			lines = append(lines, strings.Join(path, ".")+": "+strings.TrimSpace(text.String()))
+		}
+	}
+	var fields any
+	_ = json.Unmarshal(entry.JSON(), &fields) // it was parsed before
+	add(nil, fields)
+	return lines
+}
+
+// newEntry is the entry of a Goal whose backup has none.
+func newEntry(id string, coordination registry.Object) registry.Object {
+	entry, _ := registry.ParseObject([]byte(`{"id": "", "domain": "project-goal-control-plane", "status": "active", "role": "controller",
+		"repo": "", "state_file": "", "authority_sources": [], "adapter": {"kind": "generic_project_goal_v0", "status": "connected"}}`))
+	if entry.SetText("id", id); coordination != nil {
+		entry.Set("coordination", coordination.JSON())
+	}
+	return entry
+}
 
 // defaultProbe is the next_probe that loopx bootstrap writes.
 var defaultProbe = regexp.MustCompile(`^loopx --registry \S+ check --scan-root (.*)$`)
-
-// chooseEntry keeps the project's own registry entry, or adapts the one in the backup to this machine.
-func (x *restore) chooseEntry() error {
-	project := x.f.Registration.Project
-	switch {
-	case remote(x.goal.Entry):
-		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup's registry says that another host had the authority of Goal %s", x.goal.ID)
-	case x.here.entry != nil && (x.here.handedOver == nil || x.goal.Entry == nil):
-		x.entry = slices.Clone(x.here.entry)
-	case x.goal.Entry != nil:
-		x.entry = rebased(x.goal.Entry, x.goal.Project, project)
-		x.entry.Delete(notInstalled...)
-	case x.here.handedOver != nil:
-		x.entry, _ = registry.ParseObject([]byte(x.here.handedOver.Entry))
-	default:
-		x.entry, _ = registry.ParseObject([]byte(`{"id": "", "domain": "project-goal-control-plane", "status": "active", "role": "controller",
-			"repo": "", "state_file": "", "authority_sources": [], "adapter": {"kind": "generic_project_goal_v0", "status": "connected"}}`))
-		x.entry.SetText("id", x.goal.ID)
-	}
-	if probe := defaultProbe.FindStringSubmatch(x.entry.Text("next_probe")); probe != nil && slices.Contains([]string{x.entry.Text("repo"), x.goal.Project}, probe[1]) {
-		x.entry.SetText("next_probe", x.ownProbe())
-	}
-	state, err := filepath.Rel(project, x.stateFile)
-	x.entry.SetText("repo", project)
-	x.entry.SetText("state_file", filepath.ToSlash(state))
-	return err
-}
 
 func (x *restore) ownProbe() string {
 	at := x.f.Registration
@@ -102,38 +168,49 @@ func (x *restore) ownProbe() string {
 	return "loopx --registry " + rest + " check --scan-root " + at.Project
 }
 
-// rebased moves the paths in an entry, such as those of its documents, to the new project.
-func rebased(entry registry.Object, from, to string) registry.Object {
+// relocated moves the paths in an entry, such as those of its documents, from another project to this one.
+func (x *restore) relocated(entry registry.Object, from string) registry.Object {
 	entry = slices.Clone(entry)
+	if probe := defaultProbe.FindStringSubmatch(entry.Text("next_probe")); probe != nil && slices.Contains([]string{from, entry.Text("repo"), x.goal.Project}, probe[1]) {
+		entry.SetText("next_probe", x.ownProbe())
+	}
 	if !strings.HasPrefix(from, "/") { // so that a match can only be the beginning of a string
 		return entry
 	}
 	prefix := func(dir string) []byte { return bytes.TrimSuffix(registry.Quote(dir+"/"), []byte(`"`)) }
 	for i, field := range entry {
-		entry[i].Value = bytes.ReplaceAll(field.Value, prefix(from), prefix(to))
+		entry[i].Value = bytes.ReplaceAll(field.Value, prefix(from), prefix(x.f.Registration.Project))
 	}
 	return entry
 }
 
-// forgetCreation completes the entry once the history is known. The receipt of a Goal's creation
-// hashes its paths, so loopx connect refuses an entry that names that creation from anywhere else.
-func (x *restore) forgetCreation() {
-	coordination, _ := registry.ParseObject(x.entry.Get("coordination"))
-	if x.goal.Entry == nil && x.here.entry == nil && x.here.handedOver == nil {
-		coordination = agentsOf(x.history.head)
-		x.note("Agents", "those that the history names are registered; add others with loopx register-agent")
-	}
-	repo, root := x.goal.Project, x.goal.Root
-	if x.here.entry != nil {
-		local, _ := registry.Read(x.f.Registration.Path) // chooseStateFile has read it
-		repo, root = x.here.entry.Text("repo"), cmp.Or(local.Root(), x.f.Place.Root())
-	}
-	created := x.entry.Text("creation_operation_id")
-	if created != x.history.first.Text("operation_id") || repo != x.f.Registration.Project || root != x.f.Place.Root() {
+// placeEntry gives the chosen entry this project's paths. The receipt of a Goal's creation hashes its
+// paths, so loopx connect refuses an entry that names that creation from anywhere else.
+func (x *restore) placeEntry() error {
+	project, root := x.f.Registration.Project, x.f.Place.Root()
+	moved := x.entry.Text("repo") != project || cmp.Or(x.goal.Project, project) != project ||
+		cmp.Or(x.goal.Root, x.here.registry.Root(), root) != root
+	if moved || x.entry.Text("creation_operation_id") != x.history.first.Text("operation_id") {
 		x.entry.Delete("creation_operation_id")
-		coordination.Delete("storage_target")
+		if coordination, _ := registry.ParseObject(x.entry.Get("coordination")); coordination != nil {
+			coordination.Delete("storage_target")
+			x.entry.Set("coordination", coordination.JSON())
+		}
 	}
-	if coordination != nil {
-		x.entry.Set("coordination", coordination.JSON())
+	state, err := filepath.Rel(project, x.stateFile)
+	x.entry.SetText("repo", project)
+	x.entry.SetText("state_file", filepath.ToSlash(state))
+	return err
+}
+
+// documents returns the paths of the documents that an entry tells agents to read.
+func documents(entry registry.Object) (paths []string) {
+	var sources []json.RawMessage
+	_ = json.Unmarshal(entry.Get("authority_sources"), &sources) // anything else names no document
+	for _, source := range sources {
+		if fields, _ := registry.ParseObject(source); fields.Text("path") != "" {
+			paths = append(paths, fields.Text("path"))
+		}
 	}
+	return paths
 }

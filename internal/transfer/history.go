@@ -41,7 +41,7 @@ func (x *restore) stagedFlow() *cutover.Flow {
 	if f.LoopX != nil { // LoopX must not work on a backup before its commands are accepted
 		staged.LoopX = f.LoopX.In(f.Registration.Project).ByTable()
 	}
-	if entry, found := legacy.RegistryEntry([]byte(`{"goals":[`+string(x.entry.JSON())+`]}`), x.goal.ID, ""); found {
+	if entry, found := legacy.RegistryEntry([]byte(`{"goals":[`+string(x.goal.Entry.JSON())+`]}`), x.goal.ID, ""); found {
 		staged.Registration.Agents = entry.Agents
 	}
 	return staged
@@ -173,6 +173,13 @@ func (x *restore) importMarkdown(ctx context.Context) (imported bool, err error)
 		return false, err
 	}
 	flow := x.stagedFlow()
+	if retained := x.contents.Retained; retained != nil { // cutover begins with the history that the last manifest names
+		earlier := &manifest.Manifest{SchemaVersion: manifest.SchemaVersion, MigrationID: "backup", GoalID: x.goal.ID, Phase: manifest.PhaseAborted,
+			Source: manifest.Binding{Kind: authority.KindLegacy}, Target: manifest.Binding{Kind: authority.KindSQLite}, Retained: retained}
+		if _, err := flow.Folder.Save(manifest.Snapshot{}, earlier); err != nil {
+			return false, err
+		}
+	}
 	r := cutover.Request{Command: cutover.CommandCutover, OperationID: x.id, To: cutover.Target{Kind: authority.KindSQLite},
 		WritersStopped: true, HandoffMode: x.r.HandoffMode, MaxStall: time.Hour}
 	preview, err := flow.Run(ctx, r)

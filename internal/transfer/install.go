@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -17,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -33,7 +35,7 @@ type installation struct {
 	stage backup.Stage
 }
 
-// install can be repeated after a kill at any point. The selector comes last.
+// install can be repeated after a kill at any point. What cannot be undone comes after the selector.
 func install(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	stage, err := stageOf(f, open.ID)
 	if err != nil {
@@ -41,51 +43,66 @@ func install(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover
 	}
 	in := installation{f, open, stage}
 	if !in.selected() {
-		err = locked(ctx, f, open.StateFile, CommandRestore, func() error {
-			if !resumable(ctx, f, open) {
-				return hold.Refuse(hold.KindUnproved, "step_unfinished", "its staged store is gone, or the Goal has changed since; run restore again, or abort")
+		changed := false
+		err := locked(ctx, f, open.StateFile, CommandRestore, func() error {
+			if changed = in.changed(ctx); changed {
+				return hold.Refuse(hold.KindUnproved, "step_unfinished", "the Goal has changed since; run restore again, or abort")
 			}
-			for _, step := range []func(context.Context) error{in.block, in.register, in.store, in.files, in.stateFile, in.leaveServer, in.closeManifest, in.publish} {
-				if err := step(ctx); err != nil {
-					return err
-				}
+			if !in.hasStage(ctx) {
+				return hold.Refuse(hold.KindConflict, "plan_changed", "the store that the restore had staged is gone; run restore again")
 			}
-			return nil
+			return inOrder(ctx, in.block, in.register, in.keepDeclined, in.files, in.instructions, in.stateFile, in.store, in.publish)
 		})
+		if changed {
+			return cutover.Result{}, unfinished(open, err)
+		} else if err != nil {
+			return in.fail(ctx, err)
+		}
 	}
-	if err == nil {
-		f.Registration, err = fence.ReadRegistry(open.Registry, open.GoalID)
-	}
-	if err != nil {
+	if err := inOrder(ctx, in.leaveServer, in.leaveService, in.closeManifest); err != nil {
 		return cutover.Result{}, unfinished(open, err)
 	}
-	result := cutover.Result{Facts: facts(open), Notes: syncGlobal(ctx, f, open)}
-	if pathname.Exists(in.kept("")) {
-		result.Facts["quarantine"] = f.Place.Rel(in.kept(""))
-	}
-	if err = ctx.Err(); err == nil {
-		err = faultio.RemoveAll(stages(f))
-	}
+	result, err := in.conclude(ctx)
 	if err == nil {
 		err = open.Close(f.Folder, record.Restored)
 	}
 	return result, unfinished(open, err)
 }
 
+// conclude registers the Goal with the machine, and removes the stage.
+func (in installation) conclude(ctx context.Context) (result cutover.Result, err error) {
+	f, open := in.f, in.open
+	if f.Registration, err = fence.ReadRegistry(open.Registry, open.GoalID); err != nil {
+		return result, err
+	}
+	result = cutover.Result{Facts: facts(open), Notes: syncGlobal(ctx, f, open)}
+	if pathname.Exists(in.kept("")) {
+		result.Facts["quarantine"] = f.Place.Rel(in.kept(""))
+	}
+	if err := ctx.Err(); err != nil {
+		return result, err
+	}
+	return result, faultio.RemoveAll(stages(f))
+}
+
 // resumable reports whether a restore still has its new store, and nothing was written to what it replaces.
 func resumable(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
 	stage, err := stageOf(f, open.ID)
 	in := installation{f, open, stage}
-	if in.selected() {
-		return true
+	return in.selected() || err == nil && !in.changed(ctx) && in.hasStage(ctx)
+}
+
+// changed reports whether something was written to what the restore replaces, before it froze the Goal.
+func (in installation) changed(ctx context.Context) bool {
+	if in.frozen() {
+		return false
 	}
-	if err == nil && !in.frozen() {
-		now, err := fingerprint(ctx, f, open.StateFile)
-		if err != nil || now != open.Replaces {
-			return false
-		}
-	}
-	return err == nil && pathname.Exists(stage.StateFile()) && (in.entered(ctx) || pathname.Exists(stagedStore(stage, "").Path))
+	now, err := fingerprint(ctx, in.f, in.open.StateFile)
+	return err != nil || now != in.open.Replaces
+}
+
+func (in installation) hasStage(ctx context.Context) bool {
+	return pathname.Exists(in.stage.StateFile()) && (in.entered(ctx) || pathname.Exists(stagedStore(in.stage, "").Path))
 }
 
 // reopened is the hand-over that a restore was to end, as it was before.
@@ -95,21 +112,6 @@ func reopened(f *cutover.Flow, restoring *record.Record) (*record.Record, error)
 		away.State = record.HandedOver
 	}
 	return away, err
-}
-
-// abandon closes a restore that has not frozen the Goal, and so has changed nothing.
-func abandon(f *cutover.Flow, open *record.Record) error {
-	if err := faultio.RemoveAll(stages(f)); err != nil {
-		return err
-	}
-	away, err := reopened(f, open)
-	if err != nil {
-		return err
-	}
-	if away != nil {
-		return away.Save(f.Folder, record.HandedOver)
-	}
-	return open.Close(f.Folder, record.Abandoned)
 }
 
 func (in installation) frozen() bool {
@@ -129,7 +131,7 @@ func (in installation) entered(ctx context.Context) bool {
 
 // kept is where a file goes that the restore replaces.
 func (in installation) kept(name string) string {
-	return filepath.Join(in.f.Folder.Quarantine(in.open.ID), name)
+	return filepath.Join(in.f.Folder.Quarantine(in.open.ID), filepath.FromSlash(name))
 }
 
 // block stops every writer: the frozen selector those of a store, the writer fence those of Markdown files.
@@ -143,13 +145,41 @@ func (in installation) block(context.Context) error {
 	return in.replace(in.stage.Place.WriterFence(), in.f.Place.WriterFence(), filepath.Base(in.f.Place.WriterFence()))
 }
 
-func (in installation) register(ctx context.Context) error { return register(ctx, in.f, in.open) }
+// register quarantines the project's entry if the restore changes it, and writes the new one.
+func (in installation) register(ctx context.Context) error {
+	project, err := registry.Read(in.open.Registry)
+	if err != nil {
+		return err
+	}
+	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
+	if old := project.Entry(in.open.GoalID); old != nil && !slices.Equal(settings(old), settings(entry)) {
+		if err := side.PutFile(in.kept(entryName), old.JSON()); err != nil {
+			return err
+		}
+	}
+	return register(ctx, in.f, in.open)
+}
+
+// keepDeclined quarantines the backup's entry and state file where this host's stay.
+func (in installation) keepDeclined(context.Context) error {
+	staged := filepath.Join(in.stage.Dir, declinedFolder)
+	files, err := os.ReadDir(staged)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, file := range files {
+		if err := copyTo(filepath.Join(staged, file.Name()), in.kept(declinedFolder+"/"+file.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // register writes a record's entry into the project's registry.
 func register(ctx context.Context, f *cutover.Flow, r *record.Record) error {
 	return registry.Edit(ctx, r.Registry, f.LockWait, func(project *registry.Registry) {
 		named := pathname.Resolve(project.Root(), projectOf(r.Registry))
-		if !pathname.Same(named, f.Place.Root()) && !hasOthers(*project, r.GoalID) && (named != "" || r.Command == CommandRestore) {
+		if !pathname.Same(named, f.Place.Root()) && !usedByOthers(*project, r.GoalID, projectOf(r.Registry)) && (named != "" || r.Command == CommandRestore) {
 			project.SetRoot(f.Place.Root())
 		}
 		project.Put([]byte(r.Entry))
@@ -162,12 +192,16 @@ func (in installation) store(ctx context.Context) error {
 		return nil
 	}
 	place := in.f.Place
-	for _, old := range []string{place.Database(), place.Database() + "-wal", place.Database() + "-shm", place.Database() + "-journal", place.Journal()} {
+	for _, old := range storeFiles(place) {
 		if err := move(old, in.kept(filepath.Base(old))); err != nil {
 			return err
 		}
 	}
 	return move(stagedStore(in.stage, "").Path, place.Database())
+}
+
+func storeFiles(place authority.Place) []string {
+	return []string{place.Database(), place.Database() + "-wal", place.Database() + "-shm", place.Database() + "-journal", place.Journal()}
 }
 
 // move renames a file if it exists. Stores may be on another disk than the migration folder.
@@ -187,58 +221,12 @@ func move(from, to string) error {
 	return atomicfile.Remove(from)
 }
 
-// files installs goals/ID. This host's files are newer than the backup's and stay, unless the Goal was away.
-func (in installation) files(ctx context.Context) error {
-	from, to := in.stage.Files(), backup.GoalFiles(in.f.Place)
-	if !pathname.Exists(from) {
-		return nil
-	}
-	if there, err := side.Exists(to); err != nil {
-		return err
-	} else if !there {
-		if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-			return err
-		}
-		if err := atomicfile.Move(from, to); !errors.Is(err, syscall.EXDEV) {
-			return err
-		}
-	}
-	return filepath.WalkDir(from, func(staged string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return errors.Join(err, ctx.Err())
-		}
-		rest := staged[len(from)+1:]
-		target := filepath.Join(to, rest)
-		info, err := os.Lstat(target)
-		switch {
-		case linked(to, target), errors.Is(err, syscall.ENOTDIR), err == nil && (in.open.Ends == "" || !info.Mode().IsRegular()):
-			return nil
-		case err != nil && !errors.Is(err, fs.ErrNotExist):
-			return err
-		}
-		return in.replace(staged, target, filepath.Join("goal", rest))
-	})
-}
-
-// linked reports whether a path, or a folder between it and base, is a link.
-func linked(base, path string) bool {
-	for ; len(path) > len(base); path = filepath.Dir(path) {
-		if info, err := os.Lstat(path); err == nil && info.Mode()&(fs.ModeSymlink|fs.ModeIrregular) != 0 {
-			return true
-		}
-	}
-	return false
-}
-
 // replace copies a staged file over another, which goes to the quarantine first if it differs.
 func (in installation) replace(staged, target, name string) error {
 	if same, err := in.keep(staged, target, name); same || err != nil {
 		return err
 	}
-	if err := atomicfile.MkdirAll(filepath.Dir(target), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Copy(staged, target)
+	return copyTo(staged, target)
 }
 
 func (in installation) keep(staged, target, name string) (same bool, err error) {
@@ -251,10 +239,7 @@ func (in installation) keep(staged, target, name string) (same bool, err error) 
 	if now, _, err := side.DigestFile(staged); err != nil || now == old {
 		return true, err
 	}
-	if err := atomicfile.MkdirAll(filepath.Dir(in.kept(name)), 0o700); err != nil {
-		return false, err
-	}
-	return false, atomicfile.Copy(target, in.kept(name))
+	return false, copyTo(target, in.kept(name))
 }
 
 // stateFile keeps the owner and the mode of a file that is there.
@@ -292,6 +277,14 @@ func (in installation) leaveServer(ctx context.Context) error {
 	})
 }
 
+// leaveService removes the token of a host that had joined the service which has handed the Goal over.
+func (in installation) leaveService(context.Context) error {
+	if !pathname.Exists(gateway.LinkPath(in.f.Place)) {
+		return nil
+	}
+	return gateway.RemoveLink(in.f.Place)
+}
+
 // closeManifest ends what this host knew of the replaced store, and records the new head.
 func (in installation) closeManifest(ctx context.Context) error {
 	folder := in.f.Folder
@@ -304,7 +297,7 @@ func (in installation) closeManifest(ctx context.Context) error {
 	if err = errors.Join(err, folder.EndAdoption(), reconcile.Remember(in.f.Goal(), false)); err != nil {
 		return err
 	}
-	last, err := side.Ask(ctx, in.f.Stores, in.f.Goal().Live(in.open.Store, side.AccessUntouched), side.History.Load)
+	last, err := side.Ask(ctx, in.f.Stores, side.Beside(in.f.Goal(), in.open.Store), side.History.Load)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -78,15 +79,17 @@ func chooseGoal(file *backup.File, id, project string) (string, error) {
 	return candidates[0], err
 }
 
-// chooseRoot follows LoopX, except that it ignores a missing runtime root in a registry that was
-// copied from another machine.
+// chooseRoot follows LoopX, except that it ignores the runtime root of another machine or user in a
+// registry that was copied from there.
 func chooseRoot(at fence.Registration, given string, around fence.Surroundings) (string, error) {
 	r, err := readRegistry(at.Path)
 	if err != nil {
 		return "", err
 	}
 	named := pathname.Resolve(r.Root(), at.Project)
-	if named != "" && !pathname.Exists(named) && (given != "" || !writtenHere(r, at.Project) || !pathname.Exists(filepath.Dir(named))) {
+	copied := len(r.IDs()) > 0 && !writtenHere(r, at.Project)
+	lost := !pathname.Exists(named) && (given != "" || !writtenHere(r, at.Project) || !pathname.Exists(filepath.Dir(named)))
+	if lost || copied && (given != "" || inAnotherHome(named, around.Home)) {
 		named = ""
 	}
 	switch {
@@ -106,30 +109,46 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 	return pathname.Resolve(root, ""), err
 }
 
-// writtenHere tells a registry of this project from one that was copied from another path.
-func writtenHere(r registry.Registry, project string) bool {
-	return slices.ContainsFunc(r.IDs(), func(id string) bool {
-		return pathname.Same(pathname.Resolve(r.Entry(id).Text("repo"), project), project)
-	})
+// homeOf returns the home folder in which a path is one of LoopX's default runtime roots, or "".
+func homeOf(root string) string {
+	for _, name := range []string{".loopx", filepath.Join(".codex", "loopx")} {
+		if home, is := strings.CutSuffix(root, string(filepath.Separator)+name); is {
+			return home
+		}
+	}
+	return ""
 }
 
-func hasOthers(r registry.Registry, id string) bool {
-	return slices.ContainsFunc(r.IDs(), func(other string) bool { return other != id })
+func inAnotherHome(root, home string) bool {
+	return homeOf(root) != "" && !pathname.Same(homeOf(root), pathname.Resolve(home, ""))
+}
+
+// writtenHere tells a registry of this project from one that was copied from another path.
+func writtenHere(r registry.Registry, project string) bool { return usedByOthers(r, "", project) }
+
+// usedByOthers reports whether a Goal other than id works with this registry. One whose entry was
+// copied from another path does not, until it is restored too.
+func usedByOthers(r registry.Registry, id, project string) bool {
+	project = pathname.Resolve(project, "")
+	return slices.ContainsFunc(r.IDs(), func(other string) bool { return other != id && isOf(r.Entry(other), project) })
 }
 
 // checkRoot refuses to move the project's other Goals to another runtime root. It reports whether
-// the project's own root is missing: that may be a disk that is not mounted.
-func checkRoot(at fence.Registration, place authority.Place) (missing bool, err error) {
+// the project's own root is missing: that may be a disk that is not mounted, unless it is the default
+// one of a new machine.
+func checkRoot(at fence.Registration, place authority.Place) (lost bool, err error) {
 	r, err := readRegistry(at.Path)
 	named := pathname.Resolve(r.Root(), at.Project)
 	if err != nil || named == "" {
 		return false, err
 	}
-	if !pathname.Same(named, place.Root()) && hasOthers(r, place.GoalID()) {
+	if !pathname.Same(named, place.Root()) && usedByOthers(r, place.GoalID(), at.Project) {
 		return false, hold.Refuse(hold.KindRefused, "two_runtime_roots", "the project's other Goals use the runtime root %s; "+
 			"make it available, or correct common_runtime_root in the registry", named)
 	}
-	return !pathname.Exists(named) && writtenHere(r, at.Project), nil
+	home, _ := os.UserHomeDir() // without one no root is the default
+	isDefault := homeOf(named) != "" && !inAnotherHome(named, home)
+	return !pathname.Exists(named) && writtenHere(r, at.Project) && !isDefault, nil
 }
 
 // readRegistry leaves it to package fence to say what is wrong with a registry.

@@ -33,7 +33,7 @@ func (x *restore) askLoopX(ctx context.Context) error {
 	}
 	c := check.Checker{Program: program, Installation: installed, Goal: x.f.Goal()}
 	schema := cmp.Or(fence.ReadWriterFence(x.stage.Place).Schema, fence.ReadWriterFence(x.f.Place).Schema, fence.WriterFenceSchema)
-	problem, err := c.Planned(ctx, loopx.Layout{Kind: authority.KindSQLite, Selected: true, Fence: schema}, x.history.head)
+	problem, err := c.Planned(ctx, loopx.Layout{Kind: authority.KindSQLite, Selected: true, Fence: schema}, x.head)
 	if problem != nil {
 		x.hold(problem.Code, string(program.Release), problem.Detail)
 	}
@@ -42,7 +42,8 @@ func (x *restore) askLoopX(ctx context.Context) error {
 
 // checked ends a restore with LoopX's check. Like that of a migration, it is no part of the stored outcome.
 func checked(ctx context.Context, f *cutover.Flow, done *record.Record, result cutover.Result, err error) (cutover.Result, error) {
-	if err != nil || !(installation{f: f, open: done}).selected() {
+	keptStore := done.Replaces == "" && done.Store.Kind != authority.KindLegacy
+	if err != nil || !keptStore && !(installation{f: f, open: done}).selected() {
 		return result, err
 	}
 	result.Idle = true // nobody asked for a migration

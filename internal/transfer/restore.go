@@ -3,24 +3,22 @@ package transfer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -36,15 +34,26 @@ type restore struct {
 
 	rootMissing bool
 
-	stage    backup.Stage
-	contents backup.Contents
-	history  history
-	here     destination
-	store    side.Ref // the staged one; an execution fills it
+	stage       backup.Stage
+	contents    backup.Contents
+	backupState []byte // nil if the backup has no state file
+	history     history
+	here        destination
 
-	entry     registry.Object
+	// keepsStore says that this host's authority stays. Otherwise an execution fills the staged store.
+	keepsStore bool
+	store      side.Ref
+	// head is that of the authority after the restore. It is nil for Markdown files.
+	head authority.Canonical
+
+	findings  []finding
 	stateFile string
-	state     []byte
+	// What is to be written. entry and state are nil if this host's stay untouched.
+	entry        registry.Object
+	state        []byte
+	overwrites   []string
+	instructions []record.Instruction
+	declined     map[string][]byte // the backup's entry and state file where they lost, by name
 	// suggestedMode completes the next command where Markdown files need a handoff mode.
 	suggestedMode string
 
@@ -57,7 +66,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if f.Registration.Path == "" || filepath.Base(f.Registration.Path) == registry.Global {
 		return cutover.Result{}, hold.Refuse(hold.KindUsage, "registry_required", "restore needs the project's registry: run it in the project's folder")
 	}
-	x := &restore{f: f, r: r, file: file, id: idOf("restore", f.Principal, r.OperationID)}
+	x := &restore{f: f, r: r, file: file, id: idOf("restore", f.Principal, r.OperationID), declined: map[string][]byte{}}
 	var err error
 	if x.rootMissing, err = checkRoot(f.Registration, f.Place); err != nil { // before once makes the root
 		return cutover.Result{}, err
@@ -82,7 +91,10 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if !r.Execute || err != nil {
 		return result, err
 	}
-	if x.open == nil { // the outcome was replayed
+	if NewProject(x.plan) { // --yes --output json prints no preview
+		result.Notes = append(result.Notes, newProjectWarning(f.Registration.Project))
+	}
+	if x.open == nil { // the outcome was replayed, or the store stayed
 		if x.open, err = record.Closed(f.Folder, x.id); x.open == nil {
 			return result, err
 		}
@@ -132,6 +144,9 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if x.goal, err = x.file.Goal(x.f.Place.GoalID()); err != nil {
 		return err
 	}
+	if registry.IsRemote(x.goal.Entry) {
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup's registry says that another host had the authority of Goal %s", x.goal.ID)
+	}
 	x.plan = newPlan(x.f, x.r)
 	x.plan.Source = cutover.PlanSide{Kind: kindBackup, Place: x.file.SHA256.String()}
 	x.plan.Target = cutover.PlanSide{Kind: authority.KindSQLite, Place: cutover.Target{Path: x.f.Registration.Path}.Place()}
@@ -141,18 +156,13 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if err := x.examine(ctx, open); err != nil {
 		return err
 	}
-	if err := x.unpack(ctx); err != nil {
-		return err
-	}
-	if err := errors.Join(x.chooseEntry(), x.listCommands()); err != nil {
+	if err := inOrder(ctx, x.unpack, x.chooseHistory, x.chooseParts, x.listCommands); err != nil {
 		return err
 	}
 	asked := x.r.Accept
-	if read, err := x.readHistory(ctx); err != nil {
-		return err
-	} else if !read { // the other holds cannot be known yet
+	if x.importIsHeld() { // the other holds cannot be known yet
 		asked = raised(asked, x.plan.Holds)
-	} else if err := x.judge(ctx); err != nil {
+	} else if err := x.checkNewStore(ctx); err != nil {
 		return err
 	}
 	hold.Sort(x.plan.Holds)
@@ -161,15 +171,82 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	return err
 }
 
-// judge finds what stands against restoring the history that was read.
-func (x *restore) judge(ctx context.Context) error {
-	if err := x.reconcile(); err != nil {
+func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// importIsHeld reports whether holds keep the backup's Markdown files from being imported.
+func (x *restore) importIsHeld() bool { return !x.keepsStore && x.head == nil }
+
+// chooseHistory decides whether this host's authority stays, or the backup's history replaces it.
+func (x *restore) chooseHistory(ctx context.Context) (err error) {
+	if x.keepsStore, err = x.keepsAuthority(ctx); err != nil {
 		return err
 	}
-	if err := x.chooseState(); err != nil {
+	if !x.keepsStore {
+		if read, err := x.readHistory(ctx); !read {
+			return err
+		}
+		if err := x.reconcile(); err != nil {
+			return err
+		}
+	}
+	if x.head = x.history.head; x.keepsStore {
+		x.head, x.plan.Target.Kind = x.here.head, x.here.authority().Kind
+	}
+	return nil
+}
+
+// chooseParts judges everything but the history.
+func (x *restore) chooseParts(ctx context.Context) error {
+	if err := x.prepareFiles(); err != nil {
 		return err
 	}
-	x.forgetCreation()
+	steps := []func(context.Context) error{x.chooseEntry, x.chooseFiles, x.chooseInstructions}
+	if !x.importIsHeld() {
+		steps = slices.Insert(steps, 1, x.chooseState)
+	}
+	if err := inOrder(ctx, steps...); err != nil {
+		return err
+	}
+	if x.plan.Limits["parts"] = x.partsDigest(); !x.keepsStore {
+		return nil
+	}
+	// Agents go on working, so the plan binds the state file only if it replaces it.
+	if delete(x.plan.Limits, "replaces"); x.state != nil {
+		x.plan.Limits["state_file"] = authority.DigestOf(x.here.state).String()
+	}
+	return x.checkSomethingIsLacking()
+}
+
+// finalEntry is the Goal's entry after the restore.
+func (x *restore) finalEntry() registry.Object {
+	if x.entry == nil {
+		return x.here.entry
+	}
+	return x.entry
+}
+
+// hostIsLater reports whether this host has gone on from the backup.
+func (x *restore) hostIsLater() bool {
+	return x.here.seen > x.history.End.Cursor && !x.here.diverged || x.here.diverged && x.keepsStore || x.restoredBefore() != nil
+}
+
+// isHandOver reports whether the Goal comes from where it has been working, so that the backup's parts win.
+func (x *restore) isHandOver() bool {
+	return x.here.handedOver != nil || x.file.HandOver && x.contents.Kind != authority.KindLegacy && !x.hostIsLater()
+}
+
+// checkNewStore raises the holds that stand against a new store.
+func (x *restore) checkNewStore(ctx context.Context) error {
+	if x.keepsStore {
+		return nil
+	}
 	room, err := x.f.Goal().Room(manifest.Binding{Kind: authority.KindSQLite}, x.history.Lineage)
 	if x.plan.Holds = append(x.plan.Holds, room...); err != nil {
 		return err
@@ -186,6 +263,10 @@ func raised(asked []manifest.Accepted, holds []hold.Hold) []manifest.Accepted {
 
 func (x *restore) hold(code, record, detail string) {
 	x.plan.Holds = append(x.plan.Holds, hold.Hold{Code: code, Record: record, Detail: detail, Acceptable: true})
+}
+
+func (x *restore) holds(codes ...string) bool {
+	return slices.ContainsFunc(x.plan.Holds, func(h hold.Hold) bool { return slices.Contains(codes, h.Code) })
 }
 
 func (x *restore) note(label, text string) { x.plan.Notes = append(x.plan.Notes, note(label, text)) }
@@ -213,6 +294,9 @@ func (x *restore) unpack(ctx context.Context) (err error) {
 	if err == nil {
 		x.contents, err = x.file.Extract(ctx, x.goal, x.stage)
 	}
+	if err == nil && pathname.Exists(x.stage.StateFile()) {
+		x.backupState, err = legacy.ReadState(x.stage.StateFile())
+	}
 	return err
 }
 
@@ -224,50 +308,22 @@ func scratch(dir, goal string) (backup.Stage, error) {
 	return backup.NewStage(dir, goal)
 }
 
-// describe writes the plan's effects, and the notes that a person decides by.
-func (x *restore) describe() {
-	p, details := &x.plan, x.plan.Notes
-	made := "a portable archive, which has no prose, agents or run history"
-	if !x.file.Portable {
-		made = "written " + strings.Replace(x.file.Created[:min(len(x.file.Created), len("2006-01-02T15:04"))], "T", " ", 1) + " UTC"
-	}
-	p.Notes = []cutover.Note{note("Backup", made), note("Project", x.f.Registration.Project), note("Runtime root", x.f.Place.Root())}
-	p.Notes = append(p.Notes, details...)
-	if len(x.history.head) > 0 {
-		state := head.Of(x.history.head)
-		p.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: x.history.Transactions,
-			Bytes: x.history.Bytes, HeadBytes: int64(len(x.history.head))}
-		for _, h := range hold.OpenWork(x.history.head, x.f.Now()) {
-			if h.Code == hold.LeaseActive {
-				x.note("Lease", h.Record+" stays leased to its holder")
-			}
-		}
-	}
-	if x.contents.Links > 0 {
-		x.note("Warning", "the restore leaves out "+screen.Count(x.contents.Links, "link")+" among the Goal's files")
-	}
-	if earlier := x.restoredBefore(); earlier != nil {
-		x.note("Warning", "this file was already restored here on "+earlier.At.Format("2006-01-02"))
-	}
-	x.note("Unknown", "whether the Goal had later commits or is live elsewhere; two copies cannot be merged")
-
-	p.Effects = []string{"copy the history to a new SQLite store and verify the copy"}
-	if x.contents.Kind == authority.KindLegacy {
-		p.Effects = []string{"import the Todos and leases of the Markdown files into a new SQLite store, and compare both"}
-	}
-	if len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil {
-		p.Effects = append(p.Effects, "keep the files that it replaces in "+x.f.Place.Rel(x.f.Folder.Quarantine(x.id)))
-	}
-	if x.here.status.Manifest != nil {
-		p.Effects = append(p.Effects, fmt.Sprintf("close migration %s, which can then no longer be rolled back", x.here.status.Manifest.MigrationID))
-	}
-	p.Effects = append(p.Effects, "write the state file, the run history and the registry entry", "select the new store, and check the Goal with LoopX")
+// intent is the record of this restore.
+func (x *restore) intent(op cutover.Operation, store manifest.Binding) record.Record {
+	r := intent(x.f, op, x.id, x.plan.Accepted)
+	r.File, r.SHA256, r.Store, r.Replaces = x.file.Path, x.file.SHA256, store, x.plan.Limits["replaces"]
+	r.Registry, r.Entry, r.Project, r.StateFile = x.f.Registration.Path, string(x.finalEntry().JSON()), x.f.Registration.Project, x.stateFile
+	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.before()
+	return r
 }
 
 // execute builds the new store, and installs it once the intent is recorded.
 func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
 	if x.open != nil {
 		return install(ctx, x.f, x.open)
+	}
+	if x.keepsStore {
+		return x.installParts(ctx, op)
 	}
 	store, err := x.build(ctx, op)
 	if err != nil {
@@ -279,9 +335,7 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 		} else if now != x.plan.Limits["replaces"] {
 			return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's store or state file changed while the backup was read; stop its agents")
 		}
-		open := intent(x.f, op, x.id, x.plan.Accepted)
-		open.File, open.SHA256, open.Store, open.Replaces = x.file.Path, x.file.SHA256, store, x.plan.Limits["replaces"]
-		open.Registry, open.Entry, open.Project, open.StateFile = x.f.Registration.Path, string(x.entry.JSON()), x.f.Registration.Project, x.stateFile
+		open := x.intent(op, store)
 		if away := x.here.handedOver; away != nil {
 			open.Ends = away.ID
 			if err := away.Keep(x.f.Folder, record.Returned); err != nil {
@@ -302,7 +356,7 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 	case x.open == nil:
 		return cutover.Result{}, err
 	case err != nil:
-		return cutover.Result{}, unfinished(x.open, err)
+		return installation{x.f, x.open, x.stage}.fail(ctx, err)
 	}
 	return install(ctx, x.f, x.open)
 }

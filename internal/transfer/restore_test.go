@@ -196,7 +196,17 @@ func TestWhatIsNotLostIsRefused(t *testing.T) {
 		m, all := newMachine(t, "notes"), backuptest.Unpack(t, backuptest.State)
 		write(t, m.options.Registry, `{"goals": [{"id": "notes", "repo": ".", "state_file": "GOAL.md"}]}`)
 		write(t, filepath.Join(m.project, "GOAL.md"), string(all.Content(t, "goals/notes/ACTIVE_GOAL_STATE.md")))
+		write(t, filepath.Join(m.place.Root(), "goals", "notes", "rollout-event-log.jsonl"), "") // LoopX has worked on it here
+		must(t, m.restore(file))                                                                 // the entry lacks its settings
 		refused(t, m.restore(file), "goal_exists")
+		if kind := m.status().Verdict.Kind; kind != authority.KindLegacy {
+			t.Errorf("the Goal has moved to %s", kind)
+		}
+		stored := newMachine(t, "shop")
+		write(t, stored.options.Registry, `{"goals": [{"id": "shop", "repo": ".", "state_file": "GOAL.md"}]}`)
+		write(t, filepath.Join(stored.project, "GOAL.md"), fixture.BakeryState)
+		write(t, filepath.Join(stored.place.Root(), "goals", "shop", "rollout-event-log.jsonl"), "")
+		refused(t, stored.restore(file), "goal_exists")
 	})
 	t.Run("another project's", func(t *testing.T) {
 		m, other := newMachine(t, "shop"), t.TempDir()

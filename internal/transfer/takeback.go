@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Abort previews or executes that a hand-over is undone, finished or not. A restore can be aborted only before its first change.
+// Abort previews or executes that a hand-over is undone, finished or not. A restore can be aborted until it has selected its store.
 func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var open *record.Record
 	var accepted []manifest.Accepted
@@ -37,7 +37,7 @@ func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 		},
 		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
 			if open.State == record.Restoring {
-				return cutover.Result{}, abandon(f, open)
+				return cutover.Result{}, abandon(ctx, f, open)
 			}
 			open.Accepted = append(open.Accepted, accepted...)
 			return takeBack(ctx, f, open)
@@ -52,12 +52,7 @@ func planTakeBack(ctx context.Context, f *cutover.Flow, r cutover.Request, open 
 	case open == nil:
 		return p, hold.Refuse(hold.KindRefused, "wrong_phase", "no hand-over of this Goal is open")
 	case open.State == record.Restoring:
-		if in := (installation{f: f, open: open}); in.frozen() || in.selected() {
-			return p, open.Refusal()
-		}
-		p = newPlan(f, r)
-		p.Effects = []string{"discard the interrupted restore, which has changed nothing"}
-		return p, nil
+		return planAbandon(f, r, open)
 	case open.State == record.TakingBack:
 		return planToFinish(f, r, open), nil
 	}

@@ -1,7 +1,9 @@
 // Package transfer takes a Goal into a machine from a backup, and out of it into one.
 //
-// A restore builds and verifies the new store in a private stage, records its intent, and installs
-// everything behind a frozen selector (restore.go, install.go). A hand-over freezes and fences the Goal,
+// A restore unpacks the Goal into a private stage, and judges each part against this host's version
+// (restore.go, compare.go). If the store is among those to restore, it builds and verifies a new one,
+// records its intent, and installs everything behind a frozen selector (build.go, install.go).
+// Otherwise it only writes the other parts (partial.go). A hand-over freezes and fences the Goal,
 // writes the file, records it, and only then gives the file its name (handover.go). Both go through
 // [cutover.Flow.Once]. Every effect after the intent can be repeated, so resume runs the same code again.
 package transfer
@@ -24,6 +26,9 @@ const (
 	CommandRestore = "restore"
 	CommandExport  = "export"
 )
+
+// FactStore is among the facts of a restore that left the store as it was.
+const FactStore = "store"
 
 // kindBackup stands for the file in a plan.
 const kindBackup authority.Kind = "backup"
@@ -113,6 +118,10 @@ func intent(f *cutover.Flow, op cutover.Operation, id string, accepted []manifes
 
 func facts(r *record.Record) map[string]string {
 	facts := map[string]string{"cursor": r.Store.Cursor.String(), "backup_sha256": r.SHA256.String()}
+	if r.Command == CommandRestore && r.Replaces == "" {
+		delete(facts, "cursor")
+		facts[FactStore] = "unchanged"
+	}
 	if r.Command == CommandRestore {
 		facts["authority"], facts["store_identity"] = string(r.Store.Kind), string(r.Store.Identity)
 	}

@@ -19,7 +19,10 @@ import (
 
 const openName = "transfer.json"
 
-var format = versioned.Format{Schema: "loopx_migrate_transfer_v1", Encoding: versioned.Sealed}
+// Only the open record of a restore has version 2: an earlier release would finish it without some of the Goal's parts.
+const schemaV1 = "loopx_migrate_transfer_v1"
+
+var format = versioned.Format{Schema: "loopx_migrate_transfer_v2", Older: []string{schemaV1}, Encoding: versioned.Sealed}
 
 // The states of an open record. Each is saved before the effects that lead out of it.
 const (
@@ -33,7 +36,7 @@ const (
 // The states of a closed record.
 const (
 	Restored  = "restored"
-	Abandoned = "abandoned" // a restore that had changed nothing
+	Abandoned = "abandoned" // a restore that was undone
 	TakenBack = "taken_back"
 	Returned  = "returned" // a restore ended the hand-over
 )
@@ -68,11 +71,35 @@ type Record struct {
 	Global bool `json:"global"`
 	// Again are the later exports of a Goal that was handed over. Each is recorded before it is written.
 	Again []Export `json:"exported_again,omitempty"`
-	// Replaces is a digest of what a restore found here.
+	// Replaces is a digest of the store and state file that a restore found here. It is empty if the store stayed.
 	Replaces string `json:"replaces,omitempty"`
 	// Ends is the id of the hand-over that a restore ends.
 	Ends string `json:"ends,omitempty"`
+	// Overwrites names the files of this host that a restore replaces with the backup's.
+	Overwrites []string `json:"overwrites,omitempty"`
+	// Instructions are the remembered instructions that a restore commits.
+	Instructions []Instruction `json:"instructions,omitempty"`
+	// Before lets a restore be undone.
+	Before *Before `json:"before,omitempty"`
 }
+
+// Before is what a host had when a restore began.
+type Before struct {
+	// Entry and Root are from the project's registry, and empty if it had none.
+	Entry       string `json:"registry_entry"`
+	Root        string `json:"common_runtime_root"`
+	StateFile   bool   `json:"had_state_file"`
+	WriterFence bool   `json:"had_writer_fence"`
+}
+
+// Instruction is one of LoopX's records of what an agent is to remember.
+type Instruction struct {
+	Agent  string `json:"agent_id"`
+	Record string `json:"record"`
+}
+
+// OverwritesAll reports whether release 0.4.0 began a restore that ends a hand-over. It listed no files, and replaced them all.
+func (r *Record) OverwritesAll() bool { return r.SchemaVersion == schemaV1 && r.Ends != "" }
 
 // Export is a further file of a hand-over.
 type Export struct {
@@ -146,7 +173,9 @@ func read(path string) (*Record, error) {
 }
 
 func (r Record) write(path, state string) error {
-	r.SchemaVersion, r.State = format.Schema, state
+	if r.SchemaVersion, r.State = format.Schema, state; state != Restoring {
+		r.SchemaVersion, r.Overwrites, r.Instructions, r.Before = schemaV1, nil, nil, nil
+	}
 	return format.Write(path, r)
 }
 

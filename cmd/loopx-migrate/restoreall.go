@@ -1,0 +1,193 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/transfer"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// recovery restores each Goal of a backup whose project is under this user's home folder. Like a
+// batch of moves it stores nothing of its own, so the same command continues after an interruption.
+type recovery struct {
+	*batch
+	program  []string
+	projects map[*goalRow]transfer.Project
+	homeless []*goalRow // their projects were not found
+}
+
+func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	r, err := e.newRecovery(ctx, c, g)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range r.having(goalBlocked) {
+		if r.previewGoal(ctx, row); ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+	}
+	a := &answer.Answer{Status: answer.Done}
+	a.Fact("goals", r.rows)
+	r.show(append(r.previews(), r.table())...)
+	if !c.Bool("confirm") && !c.Bool("yes") {
+		a.Status = answer.Preview
+		if len(r.having(goalReady)) > 0 || slices.ContainsFunc(r.having(goalBlocked), func(row *goalRow) bool { return askable(holdsOf(row.answer)) }) {
+			a.Next = withConfirm(e.words)
+		}
+		return a, r.summarize(a)
+	}
+	if err := r.askHolds(ctx); err != nil {
+		return nil, err
+	}
+	r.show(r.previews()...) // what the answers have changed
+	if ready := r.having(goalReady); len(ready) > 0 {
+		if err := r.agree(ctx, "Restore "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
+			return a, err
+		}
+		r.execute(ctx, ready)
+	}
+	return a, cmp.Or(ctx.Err(), r.summarize(a))
+}
+
+func (e *env) newRecovery(ctx context.Context, c *cli.Context, g globals) (*recovery, error) {
+	if len(withoutFlags(e.given, "registry")) < len(e.given) {
+		return nil, usage("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
+	}
+	b, err := e.newBatch(c, g)
+	if err != nil {
+		return nil, err
+	}
+	around, err := e.surroundings()
+	if err != nil {
+		return nil, err
+	}
+	if around.Home == "" {
+		return nil, usage(goals.RootOpen, "restore --all looks for projects in the home folder, and there is none")
+	}
+	path, err := backup.Abs(backupArgument(c))
+	if err != nil {
+		return nil, err
+	}
+	file, err := backup.Open(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	r := &recovery{batch: b, program: e.program, projects: map[*goalRow]transfer.Project{}}
+	for _, project := range transfer.FindProjects(file, around.Home) {
+		row := &goalRow{Goal: project.GoalID, Status: goalBlocked,
+			command: e.subcommand(goals.Choice{GoalID: project.GoalID}, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")}
+		r.rows, r.projects[row] = append(r.rows, row), project
+		if i := slices.Index(row.command.words, c.Args().First()); i > 0 { // the printed commands run in other folders
+			row.command.words[i] = path
+		}
+		if project.Exists || project.Err != nil { // the preview reports the error
+			row.command.given = append(slices.Clone(e.given), "--registry="+filepath.Join(cmp.Or(project.New, around.Home), ".loopx", "registry.json"))
+			continue
+		}
+		row.Status, row.Reason, row.Sentence = goalSkipped, "folder_missing", "its project was not found"
+		row.Facts, r.homeless = map[string]any{"argv": r.commandFor(row)}, append(r.homeless, row)
+	}
+	return r, nil
+}
+
+// previewGoal skips a Goal that is here already.
+func (r *recovery) previewGoal(ctx context.Context, row *goalRow) {
+	if r.preview(ctx, row); row.answer.Refusal != nil && errors.Is(row.answer.Refusal.Err, transfer.ErrLacksNothing) {
+		row.Status, row.Sentence = goalSkipped, "it is here, and lacks nothing"
+	}
+}
+
+// commandFor restores one Goal with a dialog of its own.
+func (r *recovery) commandFor(row *goalRow) []string {
+	s := row.command
+	return slices.Concat(r.program, s.given, []string{"--goal-id=" + row.Goal}, withConfirm(withoutFlags(s.words, "accept", "owner", "reason")))
+}
+
+func withConfirm(words []string) []string { return slices.Insert(slices.Clone(words), 1, "--confirm") }
+
+// previews are those of the Goals, with the commands and differences that a person must see.
+func (r *recovery) previews() (tables []screen.Table) {
+	for _, row := range slices.Concat(r.having(goalReady), r.having(goalBlocked)) {
+		tables = append(tables, row.answer.Tables[:min(1, len(row.answer.Tables))]...)
+	}
+	return tables
+}
+
+func (r *recovery) table() screen.Table {
+	t := screen.Table{Title: "Restore " + screen.Count(len(r.rows), "Goal"), Head: []string{"goal", "project", "plan"}}
+	for _, row := range r.rows {
+		plan := map[string]string{goalReady: "restore", goalSkipped: "skip: " + row.Sentence}[row.Status]
+		if row.Status == goalBlocked {
+			plan = "blocked: " + row.reasons()
+		}
+		project := r.projects[row]
+		t.Mark(row.Status == goalBlocked, row.Goal, cmp.Or(project.New, project.Old), plan)
+	}
+	return t
+}
+
+// execute goes on after a failure, since the Goals do not depend on each other.
+func (r *recovery) execute(ctx context.Context, ready []*goalRow) {
+	for i, row := range ready {
+		if ctx.Err() != nil {
+			return
+		}
+		a := row.command.execute(ctx, row.answer)
+		if row.record(goalMoved, a); a.Refusal != nil {
+			row.Status = goalFailed
+			r.say(screen.Clean(fmt.Sprintf("[%d/%d] %s: %s", i+1, len(ready), row.Goal, view.Sentence(row.Sentence+" ("+row.Reason+")"))))
+			continue
+		}
+		r.say(screen.Clean(fmt.Sprintf("[%d/%d] %s %s", i+1, len(ready), a.Sentence, view.Sentence(healthOf(a).Summary))))
+		var warnings screen.Table
+		notes, _ := a.Facts["notes"].([]cutover.Note)
+		for _, note := range notes {
+			warnings.Add(note.Label, note.Text)
+		}
+		r.show(warnings)
+	}
+}
+
+// summarize counts the Goals, lists the command for each one that is left, and returns the first error.
+func (r *recovery) summarize(a *answer.Answer) error {
+	r.count(a)
+	troubled := slices.Concat(r.having(goalFailed), r.having(goalBlocked))
+	var lines []string
+	for _, row := range r.homeless {
+		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.commandFor(row)))
+	}
+	for _, row := range troubled {
+		if a.Next == nil || !askable(holdsOf(row.answer)) {
+			lines = append(lines, "# "+row.reasons(), screen.Shell(r.commandFor(row)))
+		}
+	}
+	if len(lines) > 0 {
+		r.write("To restore the other Goals:\n  " + strings.Join(lines, "\n  ") + "\n\n")
+	}
+	switch {
+	case len(troubled) > 0:
+		kind := hold.KindRefused
+		if first := troubled[0]; first.Status == goalFailed {
+			kind = first.answer.Refusal.Kind
+		}
+		reason := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
+		return hold.Refuse(kind, reason, "%s cannot be restored, first %s: %s", screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence)
+	case len(r.homeless) == len(r.rows):
+		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects is where it was under the old home folder; check them out first")
+	}
+	return nil
+}

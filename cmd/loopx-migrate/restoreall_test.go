@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+)
+
+func TestRestoreAll(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	// The projects of the backup are beside its home folder, so it is made the folder above them.
+	members := backuptest.Unchecked(t, backuptest.State).Replace("manifest.json", "/dev/shm/rs/a/home/.codex", "/dev/shm/rs/a/.codex")
+	if err := os.WriteFile(filepath.Join(home, "old.tar.gz"), members.Pack(t), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	restore := func(flags string, exit int, want ...string) {
+		t.Helper()
+		cmd := exec.Command("loopx-migrate", strings.Fields("--loopx none restore old.tar.gz --all "+flags)...)
+		cmd.Dir, cmd.Env = home, append(os.Environ(), "HOME="+home, "USERPROFILE="+home)
+		out, err := cmd.CombinedOutput()
+		if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
+			t.Fatal(err)
+		}
+		text := strings.Join(strings.Fields(string(out)), " ")
+		for _, words := range want {
+			if !strings.Contains(text, words) || cmd.ProcessState.ExitCode() != exit {
+				t.Fatalf("%s: want exit status %d and %q, got %v:\n%s", flags, exit, words, err, out)
+			}
+		}
+	}
+	restore("--goal-id shop", 2, "flags_exclude")
+	restore("--registry r.json", 2, "flags_exclude")
+	restore("--yes", 3, "folder_missing", "--goal-id=shop restore --confirm")
+	for _, project := range []string{"shop", "imp"} {
+		if err := os.Mkdir(filepath.Join(home, project), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restore("", 3, `"make test"`, "blocked: commands_in_backup", "Nothing was changed")
+	restore("--yes", 3, "Restored imp to SQLite", "1 blocked")
+	restore("--yes --accept commands_in_backup --reason mine", 0, "Restored shop to SQLite", "was at /dev/shm/rs/a/md loopx-migrate --loopx=none --goal-id=notes restore")
+	if err := os.Mkdir(filepath.Join(home, "md"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	restore("--yes --handoff-mode hard_lease", 0, "Restored notes to SQLite", "1 done, 2 skipped")
+}

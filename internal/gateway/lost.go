@@ -1,0 +1,54 @@
+package gateway
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+)
+
+// Loss is what the service acknowledged after the last commit of a store that is to continue.
+type Loss struct {
+	hosts []string
+	// unrecordedLeases counts those that a service of release 0.4.0 granted. It did not record their Todos or epochs.
+	unrecordedLeases int64
+}
+
+// LossAfter reads the trail. A trail that cannot be read adds nothing to what seen.json says.
+func LossAfter(place authority.Place, cursor authority.Cursor) (l Loss) {
+	commits, _ := CommittedAfter(place, cursor)
+	for _, e := range commits {
+		if !slices.Contains(l.hosts, e.Host) {
+			l.hosts = append(l.hosts, e.Host)
+		}
+		if !e.Versioned && (strings.HasPrefix(e.OperationID, "lease-acquire:") || strings.HasPrefix(e.OperationID, "lease-transfer:")) {
+			l.unrecordedLeases++
+		}
+	}
+	return l
+}
+
+// Hosts ends the sentence of a hold with the joined hosts that made the commits. It is empty if there are none.
+func (l Loss) Hosts() string {
+	if len(l.hosts) == 0 {
+		return ""
+	}
+	return ", also on " + strings.Join(l.hosts, ", ")
+}
+
+// Epochs returns the highest epoch that unrecorded leases can have given each open Todo of a head.
+func (l Loss) Epochs(state authority.Canonical) map[string]int64 {
+	if l.unrecordedLeases == 0 {
+		return nil
+	}
+	h, epochs := head.Of(state), map[string]int64{}
+	known := h.Epochs()
+	for _, todo := range h.Todos {
+		if canonical.Text(canonical.Member(todo.Text, "status")) != "done" {
+			epochs[todo.TodoID] = known[todo.TodoID] + l.unrecordedLeases
+		}
+	}
+	return epochs
+}

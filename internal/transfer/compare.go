@@ -1,0 +1,134 @@
+package transfer
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+)
+
+// An outcome is what a restore does with one part of a Goal.
+type outcome uint8
+
+const (
+	equal      outcome = iota
+	missing            // this host lacks it, and takes the backup's
+	behind             // this host has an earlier version, and takes the backup's
+	handedOver         // the versions differ, and the file is a hand-over
+	ahead              // this host's version is the later one, and stays
+	conflict           // both have changed, and this host's stays
+)
+
+func (o outcome) takesBackup() bool { return o == missing || o == behind || o == handedOver }
+
+// age is what is known of this host's version of a part, apart from its content.
+type age uint8
+
+const (
+	ageUnknown age = iota
+	olderThanBackup
+	newerThanBackup
+)
+
+// difference is what each version of a part has alone.
+type difference struct{ here, backup []string }
+
+// diff compares lines regardless of their order.
+func diff(here, backup []string) difference {
+	return difference{without(here, backup), without(backup, here)}
+}
+
+func without(lines, others []string) []string {
+	count := map[string]int{}
+	for _, line := range others {
+		count[line]++
+	}
+	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
+		count[line]--
+		return count[line] >= 0
+	})
+}
+
+// decide judges a part that both sides have. No common ancestor is known, so a version counts as
+// behind only if the backup has all of it, or if it is known to be the older one.
+func decide(d difference, a age, isHandOver bool) outcome {
+	switch {
+	case len(d.here)+len(d.backup) == 0:
+		return equal
+	case isHandOver:
+		return handedOver
+	case a == newerThanBackup:
+		return ahead
+	case a == olderThanBackup, len(d.here) == 0:
+		return behind
+	case len(d.backup) == 0:
+		return ahead
+	}
+	return conflict
+}
+
+// finding is a part in which this host and the backup differ.
+type finding struct {
+	part    string
+	outcome outcome
+	difference
+}
+
+// found records how a part was judged, and reports whether the backup's version is taken.
+func (x *restore) found(part string, o outcome, d difference) bool {
+	if o != equal {
+		x.findings = append(x.findings, finding{part, o, d})
+	}
+	return o.takesBackup()
+}
+
+// partsWith names the parts that have one of the outcomes.
+func (x *restore) partsWith(outcomes ...outcome) (names []string) {
+	for _, f := range x.findings {
+		if slices.Contains(outcomes, f.outcome) && !slices.Contains(names, f.part) {
+			names = append(names, f.part)
+		}
+	}
+	return names
+}
+
+func (x *restore) restoredParts() []string { return x.partsWith(missing, behind, handedOver) }
+
+// noteDifferences shows each part that both sides have in different versions.
+func (x *restore) noteDifferences() {
+	const most = 12
+	results := map[outcome]string{behind: "this host's is behind, and is replaced", handedOver: "the hand-over's replaces this host's",
+		ahead: "this host's is the later one, and stays", conflict: "both have changed; this host's stays"}
+	differing := slices.DeleteFunc(slices.Clone(x.findings), func(f finding) bool { return f.outcome == missing })
+	for _, f := range differing[:min(len(differing), most)] {
+		x.note("Differs", f.part+": "+results[f.outcome])
+		x.noteLines("  only here", f.here)
+		x.noteLines("  in backup", f.backup)
+	}
+	if len(differing) > most {
+		x.note("Differs", "and "+screen.Count(len(differing)-most, "other file"))
+	}
+}
+
+func (x *restore) noteLines(label string, lines []string) {
+	const most, width = 10, 200
+	for _, line := range lines[:min(len(lines), most)] {
+		if runes := []rune(line); len(runes) > width {
+			line = string(runes[:width]) + "..."
+		}
+		x.note(label, line)
+	}
+	if len(lines) > most {
+		x.note(label, "and "+screen.Count(len(lines)-most, "more line"))
+	}
+}
+
+// textLines returns the lines that are not blank, without the white space that git or an editor may change.
+func textLines(text []byte) (lines []string) {
+	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}

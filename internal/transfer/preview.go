@@ -1,0 +1,125 @@
+package transfer
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+)
+
+// describe writes the plan's effects, and the notes that a person decides by.
+func (x *restore) describe() {
+	p, details := &x.plan, x.plan.Notes
+	made := "a portable archive, which has no prose, agents or run history"
+	if !x.file.Portable {
+		made = "written " + strings.Replace(x.file.Created[:min(len(x.file.Created), len("2006-01-02T15:04"))], "T", " ", 1) + " UTC"
+	}
+	p.Notes = []cutover.Note{note("Backup", made), note("Project", x.f.Registration.Project), note("Runtime root", x.f.Place.Root())}
+	if x.goal.Project != "" && x.goal.Project != x.f.Registration.Project {
+		x.note("Old project", x.goal.Project)
+	}
+	if !x.showsProject() {
+		p.Limits[limitNewProject] = "true"
+		p.Notes = append(p.Notes, newProjectWarning(x.f.Registration.Project))
+	}
+	if names := x.restoredParts(); len(names) > 0 {
+		x.note("Restores", strings.Join(names, ", "))
+	}
+	x.noteDifferences()
+	p.Notes = append(p.Notes, details...)
+	x.noteOmissions()
+	if x.keepsStore {
+		x.note("History", "stays as it is; agents can go on working")
+	} else {
+		x.describeHistory()
+	}
+	p.Effects = x.effects()
+}
+
+func (x *restore) describeHistory() {
+	if len(x.head) > 0 {
+		state := head.Of(x.head)
+		x.plan.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: x.history.Transactions,
+			Bytes: x.history.Bytes, HeadBytes: int64(len(x.head))}
+		for _, h := range hold.OpenWork(x.head, x.f.Now()) {
+			if h.Code == hold.LeaseActive {
+				x.note("Lease", h.Record+" stays leased to its holder")
+			}
+		}
+	}
+	if earlier := x.restoredBefore(); earlier != nil {
+		x.note("Warning", "this file was already restored here on "+earlier.At.Format("2006-01-02"))
+	}
+	x.note("Unknown", "whether the Goal had later commits or is live elsewhere; two copies cannot be merged")
+}
+
+// noteOmissions names what belongs to the Goal and will not be here.
+func (x *restore) noteOmissions() {
+	for _, sentence := range x.contents.Omitted {
+		x.note("Left out", sentence)
+	}
+	if _, external := parts.Travelling(x.goal.Entry); len(external) > 0 {
+		x.note("Left out", "the settings "+strings.Join(external, ", ")+", which name a server, an extension or a log")
+	}
+	absent := slices.DeleteFunc(documents(x.finalEntry()), func(path string) bool {
+		return pathname.Exists(pathname.Resolve(path, x.f.Registration.Project))
+	})
+	if len(absent) > 0 {
+		x.note("Warning", fmt.Sprintf("agents are told to read documents that the project lacks: %.400s", strings.Join(absent, ", ")))
+	}
+}
+
+func (x *restore) effects() (effects []string) {
+	add := func(when bool, effect string) {
+		if when {
+			effects = append(effects, effect)
+		}
+	}
+	replaces, markdown := !x.keepsStore, x.contents.Kind == authority.KindLegacy
+	differs := len(x.partsWith(behind, handedOver, ahead, conflict)) > 0
+	add(replaces && !markdown, "copy the history to a new SQLite store and verify the copy")
+	add(replaces && markdown, "import the Todos and leases of the Markdown files into a new SQLite store, and compare both")
+	add(x.keepsStore || differs || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil,
+		"keep each version that loses in "+x.f.Place.Rel(x.f.Folder.Quarantine(x.id)))
+	if m := x.here.status.Manifest; m != nil && replaces {
+		add(true, fmt.Sprintf("close migration %s, which can then no longer be rolled back", m.MigrationID))
+	}
+	add(gateway.Joined(x.f.Place), "remove this host's token for the service; the Goal is then this host's own")
+	add(true, "write the Goal's files and its registry entry")
+	add(replaces, "select the new store, and check the Goal with LoopX")
+	return effects
+}
+
+// limitNewProject marks the plan of a restore into a folder that may not be the project.
+const limitNewProject = "new_project"
+
+// NewProject reports whether a restore would make a project of a folder that shows no sign of one.
+func NewProject(p cutover.Plan) bool { return p.Limits[limitNewProject] != "" }
+
+func newProjectWarning(folder string) cutover.Note {
+	return note("Warning", folder+" shows no sign of the project, and becomes the folder that the Goal's agents work in")
+}
+
+// showsProject reports whether the folder looks like the Goal's project. The home folder is often a
+// repository of settings, and ~/.loopx is the runtime root.
+func (x *restore) showsProject() bool {
+	project := x.f.Registration.Project
+	if x.here.anyEntry() != nil || x.here.state != nil || filepath.Base(project) == filepath.Base(filepath.FromSlash(x.goal.Project)) {
+		return true
+	}
+	if home, err := os.UserHomeDir(); err == nil && pathname.Same(pathname.Resolve(home, ""), project) {
+		return false
+	}
+	return slices.ContainsFunc(append(documents(x.goal.Entry), ".git", ".hg", ".jj"), func(name string) bool {
+		return filepath.IsLocal(name) && pathname.Exists(filepath.Join(project, name))
+	})
+}

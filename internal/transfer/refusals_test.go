@@ -1,0 +1,189 @@
+package transfer_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/bootstrap"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// meddling is the stores, with a function that sees each row on its way into a new one.
+type meddling struct {
+	side.Stores
+	row func(*authority.Row)
+}
+
+func (m meddling) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
+	candidate, err := m.Stores.Candidate(ctx, ref)
+	return meddledCandidate{candidate, m.row}, err
+}
+
+type meddledCandidate struct {
+	bootstrap.Candidate
+	row func(*authority.Row)
+}
+
+func (c meddledCandidate) Append(ctx context.Context, row authority.Row) error {
+	c.row(&row)
+	return c.Candidate.Append(ctx, row)
+}
+
+func (m *machine) restoreMeddled(t *testing.T, file string, row func(*authority.Row), holds ...string) error {
+	t.Helper()
+	goal, err := migrate.OpenBackup(t.Context(), file, m.options)
+	must(t, err)
+	goal.Flow.Stores = meddling{goal.Flow.Stores, row}
+	return m.apply(goal, accepting(migrate.Request{Command: migrate.Restore, Backup: file}, holds...))
+}
+
+func TestAStoreThatDiffersFromTheBackupIsNotSelected(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, "shop")
+	err := m.restoreMeddled(t, saved(t, backuptest.State), func(row *authority.Row) {
+		if row.Cursor == 2 { // the store is sound, and has the right head
+			row.Receipts = []byte("[]")
+		}
+	}, "commands_in_backup")
+	if err == nil || pathname.Exists(m.place.Selector()) || pathname.Exists(m.place.Database()) {
+		t.Errorf("a store without a receipt was installed: %v", err)
+	}
+}
+
+func TestAWriteDuringTheRestoreIsNotOverwritten(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(*machine) string{
+		"the store":      func(m *machine) string { return m.place.Database() },
+		"the state file": (*machine).stateFile,
+	} {
+		m := withShop(t)
+		file := m.export(false)
+		must(t, os.Remove(lose(m)))
+		refused(t, m.restoreMeddled(t, file, func(*authority.Row) { write(t, m.stateFile(), "Meanwhile.\n") }), "plan_changed")
+		if read(t, m.stateFile()) != "Meanwhile.\n" {
+			t.Errorf("without %s, the new text was replaced", name)
+		}
+	}
+}
+
+func TestBackupsThatAreRefused(t *testing.T) {
+	t.Parallel()
+	all := backuptest.Unchecked(t, backuptest.State)
+	var many strings.Builder
+	for i := range 10_001 {
+		fmt.Fprintf(&many, "validation_command=run%d\n", i)
+	}
+	for name, c := range map[string]struct {
+		members backuptest.Members
+		want    string
+	}{
+		"the authority was elsewhere": {all.Replace("registry", `"id": "shop"`, `"id": "shop", "remote_authority": {"url": "x"}`), "backup_lacks_history"},
+		"too many commands":           {all.Replace("ACTIVE_GOAL_STATE.md", "## Non-Goals", many.String()), "backup_invalid"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			refused(t, newMachine(t, "shop").restore(saved(t, c.members.Pack(t)), "commands_in_backup"), c.want)
+		})
+	}
+}
+
+func TestPlacesThatAreRefused(t *testing.T) {
+	t.Parallel()
+	file := saved(t, backuptest.State)
+	for want, prepare := range map[string]func(*testing.T, *machine){
+		"flag_without_effect": func(_ *testing.T, m *machine) { m.options.StateFile = "GOAL.md" },
+		"folder_missing":      func(t *testing.T, m *machine) { must(t, os.Remove(m.project)) },
+		"registry_required":   func(_ *testing.T, m *machine) { m.options.Registry = filepath.Join(m.project, "registry.global.json") },
+		"runtime_root_required": func(_ *testing.T, m *machine) {
+			m.options.RuntimeRoot, m.options.Surroundings = "", &fence.Surroundings{Folder: m.project}
+		},
+		"state_file_outside": func(t *testing.T, m *machine) {
+			write(t, m.options.Registry, `{"goals": [{"id": "shop", "repo": ".", "state_file": "../GOAL.md"}]}`)
+		},
+		"two_runtime_roots": func(t *testing.T, m *machine) {
+			write(t, m.options.Registry, `{"common_runtime_root": ".loopx", "goals": [{"id": "shop", "repo": "."}]}`)
+		},
+		"loopx_not_usable": func(_ *testing.T, m *machine) { m.options.LoopX = filepath.Join(m.dir, "no-such-loopx") },
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			m := newMachine(t, "shop")
+			prepare(t, m)
+			refused(t, m.restore(file, "commands_in_backup"), want)
+		})
+	}
+}
+
+func TestAnOperationIDBelongsToOneFile(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	first := m.export(false)
+	must(t, m.commit("later"))
+	second, other := m.export(false), newMachine(t, "shop")
+	r := accepting(migrate.Request{Command: migrate.Restore, Backup: first, OperationID: "once"}, "commands_in_backup")
+	must(t, other.restoreWith(r))
+	must(t, os.RemoveAll(filepath.Join(other.place.Migration(), "outcomes"))) // as after a kill just before the outcome is stored
+	r.Backup, r.Execute, r.PlanDigest = second, true, authority.Digest{1}.String()
+	_, err := other.goal().Run(t.Context(), r)
+	refused(t, err, "operation_identity_mismatch")
+}
+
+func TestFilesAreNotWrittenThroughALink(t *testing.T) {
+	t.Parallel()
+	m, outside := withShop(t), t.TempDir()
+	write(t, filepath.Join(m.project, ".loopx", "domain-state", "shop", "ledger.json"), "{}")
+	file, clone := m.export(false), newMachine(t, "shop")
+	must(t, os.Mkdir(filepath.Join(clone.project, ".loopx"), 0o700))
+	if os.Symlink(outside, filepath.Join(clone.project, ".loopx", "domain-state")) != nil { // Windows needs a privilege
+		return
+	}
+	mentions(t, "the preview", notesOf(clone.held(file, "commands_in_backup")), "leaves out 1 file with a link")
+	must(t, clone.restore(file, "commands_in_backup"))
+	if names, err := os.ReadDir(outside); err != nil || len(names) > 0 {
+		t.Errorf("the link's target has %v: %v", names, err)
+	}
+}
+
+// The service of release 0.4.0 wrote only its trail, which names no Todo and no epoch.
+func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
+	t.Parallel()
+	const trail = `{"at":"2999-01-01T00:00:00Z","host":"laptop","event":"commit","operation_id":"lease-acquire:1","cursor":5}
+{"at":"2999-01-01T00:00:01Z","host":"spare","event":"commit","operation_id":"lease-acquire:2","cursor":6}
+`
+	for command, request := range map[string]func(*testing.T, *machine) migrate.Request{
+		"restore": func(t *testing.T, m *machine) migrate.Request {
+			file := m.export(false)
+			must(t, os.Remove(m.place.Database()))
+			return migrate.Request{Command: migrate.Restore, Backup: file}
+		},
+		"adopt": func(*testing.T, *machine) migrate.Request { return migrate.Request{Command: cutover.CommandAdopt} },
+	} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			m := withShop(t)
+			r := request(t, m)
+			write(t, filepath.Join(m.place.Migration(), "service", "trail.jsonl"), trail)
+			if m.status().Health.Err() == nil {
+				t.Error("status notices nothing")
+			}
+			plan, _ := m.goal().Preview(t.Context(), r)
+			if len(plan.Holds) != 1 || !strings.Contains(plan.Holds[0].Detail, "also on laptop, spare") {
+				t.Fatalf("the holds are %+v", plan.Holds)
+			}
+			must(t, m.do(r, plan.Holds[0].Code+":"+plan.Holds[0].Record))
+			if _, last := m.live(); last.Epochs()[validated] != 3 {
+				t.Errorf("the epochs are %v, and two leases may have had 1 and 2", last.Epochs())
+			}
+		})
+	}
+}
