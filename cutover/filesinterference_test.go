@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -152,6 +153,22 @@ func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T
 			}
 		})
 	}
+}
+
+// The archive is from before the kill, and the commit leaves the state as it was: only the cursor shows it.
+func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
+	r := movedAndChanged(t)
+	r.diesAsSoonAs(func() bool {
+		m := r.manifest()
+		return m.Phase == manifest.PhaseTargetFenced && pathname.Exists(r.flow.Folder.Retained(m.MigrationID, m.Rollback.RolledBackFrom.Cursor))
+	}, backToFiles())
+	store := r.sqlite(side.AccessWrite)
+	must(t, store.(side.Fencer).LiftFence(t.Context(), r.manifest().Rollback.FenceID))
+	r.mutate(store, "unfenced", 1)
+	must(t, store.Close())
+	commits := r.commitsOf(authority.KindSQLite)
+	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "read_back_differs")
+	r.writableWith(authority.KindSQLite, commits)
 }
 
 // projectRequest is the command line that a preview of project prints.

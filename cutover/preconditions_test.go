@@ -150,22 +150,25 @@ func TestMoveRefusesAnUnsuitableFileSystem(t *testing.T) {
 	r.refusedUnchanged(cutoverTo(authority.KindSQLite), hold.KindRefused, "file_system_unsuitable")
 }
 
-// withoutOwnFence hides every optional ability of the stores that it opens.
-type withoutOwnFence struct{ side.Stores }
+// wrapsStores wraps each store that it opens.
+type wrapsStores struct {
+	side.Stores
+	wrap func(side.History) side.History
+}
 
-func (s withoutOwnFence) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s wrapsStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	store, err := s.Stores.Open(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	return struct{ side.History }{store}, nil
+	return s.wrap(store), nil
 }
 
 func TestDatabaseThatCannotBeFencedIsNotLeft(t *testing.T) {
 	r := tinyRig(t)
 	r.forward()
 	commits, stores := r.commitsOf(authority.KindSQLite), r.flow.Stores
-	r.flow.Stores = withoutOwnFence{stores}
+	r.flow.Stores = wrapsStores{stores, func(s side.History) side.History { return struct{ side.History }{s} }} // no side.Fencer
 	if _, err := r.try(cutoverTo(authority.KindFile)); hold.AsRefusal(err).Reason != "store_cannot_be_fenced" {
 		t.Fatalf("got %v, want store_cannot_be_fenced", err)
 	}
@@ -217,6 +220,23 @@ func TestHeadIsChangedOnlyInAStoreThatIsKnownToBeTheAuthority(t *testing.T) {
 		r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
 		r.refusedUnchanged(onlyRebind(), hold.KindRefused, "wrong_phase")
 	})
+}
+
+// withoutReceipts is a store that claims to have every operation, and has no receipt of any.
+type withoutReceipts struct{ side.History }
+
+func (withoutReceipts) Receipt(context.Context, string) (authority.Receipt, error) {
+	return authority.Receipt{Receipts: []byte("[]")}, nil
+}
+
+func TestHeadChangeIsNotReplayedFromACommitWithoutItsReceipt(t *testing.T) {
+	r := coordinated(t, claimedV0())
+	request, commits := upgradeTo(r.identity(authority.KindFile)), r.commitsOf(authority.KindFile)
+	r.flow.Stores = wrapsStores{r.flow.Stores, func(s side.History) side.History { return withoutReceipts{s} }}
+	r.refused(request, hold.KindUnproved, "receipt_malformed")
+	if !slices.Equal(r.commitsOf(authority.KindFile), commits) {
+		t.Error("the head was changed")
+	}
 }
 
 // exportArchive previews and executes the export of the journal.

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damagetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // These tests give a proof a store that verifies by itself and is not the recorded one.
@@ -47,6 +48,7 @@ func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
 // A journal that this process has audited is recognised and not audited again.
 func TestRecognisedJournalMustStillBeTheBoundOne(t *testing.T) {
 	r := tinyRig(t)
+	r.flow.Stores = store.Remembering()
 	g, ref := r.flow.Goal(), r.home(authority.KindFile)
 	proof, err := g.Prove(t.Context(), ref, nil, authority.Bookmark{})
 	must(t, err)
@@ -84,8 +86,8 @@ func TestAbortLeavesRowsInPostgreSQLThatAnotherMigrationHasFenced(t *testing.T) 
 	m := r.manifest()
 	ref, err := r.flow.Goal().Store(m, side.Target).Ref(side.OwnPlace, side.AccessWrite)
 	must(t, err)
-	must(t, r.flow.Goal().With(t.Context(), ref, func(store side.History) error {
-		fencer, head := store.(side.Fencer), authority.Applied{Cursor: m.Target.Cursor, Revision: m.Target.Revision}
+	must(t, r.flow.Goal().With(t.Context(), ref, func(s side.History) error {
+		fencer, head := s.(side.Fencer), authority.Applied{Cursor: m.Target.Cursor, Revision: m.Target.Revision}
 		return errors.Join(fencer.LiftFence(t.Context(), ref.CandidateID), fencer.EngageFence(t.Context(), "loopx-migrate:another", head))
 	}))
 	r.do(cutover.Request{Command: cutover.CommandAbort})

@@ -2,9 +2,11 @@ package filestore
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
 // All journals of a folder share its identity file, so a malformed one would block every Goal there.
@@ -17,5 +19,14 @@ func TestCandidateWithAMalformedIdentityWritesNoIdentityFile(t *testing.T) {
 	}
 	if _, err := os.Lstat(o.IdentityPath); err == nil {
 		t.Error("the identity file was written")
+	}
+}
+
+// The value is within the limit; the journal around it is not.
+func TestRowNestedTooDeeplyForAJournalIsNotHoldable(t *testing.T) {
+	deep := []byte(strings.Repeat("[", canonical.MaxDepth) + strings.Repeat("]", canonical.MaxDepth))
+	row := authority.Row{Transaction: authority.Transaction{Cursor: 1, OperationID: "deep", Events: deep, Receipts: []byte("[]"), Projection: []byte("{}")}}
+	if found := CheckRow(row); len(found) != 1 || found[0].Code != FindingDepth || found[0].Field != "events" {
+		t.Errorf("got %+v", found)
 	}
 }
