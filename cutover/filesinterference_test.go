@@ -9,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -75,7 +74,7 @@ func TestResumedFreezeIsUndoneWhenTheFilesChangedBehindTheWriterFence(t *testing
 
 func TestResumedFreezeIsUndoneWhenALeaseWasTakenBeforeTheWriterFence(t *testing.T) {
 	r := newFilesRig(t)
-	r.diesAsSoonAs(func() bool { return fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen }, freezeFiles())
+	r.diesAsSoonAs(r.frozenNow, freezeFiles())
 	r.lacksFile(r.flow.Place.WriterFence())
 	lease := r.lease("todo_fce99541009e")
 	r.edit(lease, `"status": "released"`, `"status": "active"`)
@@ -116,7 +115,7 @@ func TestRollbackToTheFilesNeverReplacesAFolderNamedLikeALease(t *testing.T) {
 func TestRollbackToTheFilesIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
 	r := movedAndChanged(t)
 	commits := r.commitsOf(authority.KindSQLite)
-	r.asSoonAs(r.inPhase(manifest.PhaseTargetFenced), r.typeTodo)
+	r.asSoonAs(r.frozenNow, r.typeTodo)
 	r.refused(backToFiles(), hold.KindUnproved, "state_file_edited")
 	r.stateFileHas(typedTodo)
 	r.writableWith(authority.KindSQLite, commits)
@@ -125,7 +124,7 @@ func TestRollbackToTheFilesIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
 func TestRollbackKeepsProseThatIsTypedAfterTheFilesWereRendered(t *testing.T) {
 	r := movedAndChanged(t)
 	r.atFirstOpen(func(ref side.Ref) bool {
-		return ref.Kind == authority.KindLegacy && r.inPhase(manifest.PhaseTargetFenced)()
+		return ref.Kind == authority.KindLegacy && r.frozenNow()
 	}, r.typeProse)
 	r.do(backToFiles())
 	r.filesAreTheAuthority()
@@ -158,10 +157,11 @@ func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T
 // The archive is from before the kill, and the commit leaves the state as it was: only the cursor shows it.
 func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
 	r := movedAndChanged(t)
+	r.dies(backToFiles()) // only a resumed rollback saves the target's end before it writes the archive
 	r.diesAsSoonAs(func() bool {
 		m := r.manifest()
 		return m.Phase == manifest.PhaseTargetFenced && pathname.Exists(r.flow.Folder.Retained(m.MigrationID, m.Rollback.RolledBackFrom.Cursor))
-	}, backToFiles())
+	}, cutover.Request{Command: cutover.CommandResume})
 	store := r.sqlite(side.AccessWrite)
 	must(t, store.(side.Fencer).LiftFence(t.Context(), r.manifest().Rollback.FenceID))
 	r.mutate(store, "unfenced", 1)

@@ -65,6 +65,8 @@ func (r *rig) underWay(command string) func() bool {
 	}
 }
 
+func (r *rig) frozenNow() bool { return fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen }
+
 func (r *rig) inPhase(phase manifest.Phase) func() bool {
 	return func() bool { return r.manifest() != nil && r.manifest().Phase == phase }
 }
