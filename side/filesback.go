@@ -192,7 +192,7 @@ func (s files) retain(ctx context.Context, target Ref) (head authority.Head, err
 		return head, hold.Refuse(hold.KindUnproved, "archive_differs", "the archive does not hold what the target holds")
 	}
 	s.m.Rollback.Archive = &manifest.Archive{Where: s.g.Place.Rel(path), SHA256: seal.SHA256, Cursor: from.Cursor, Logical: from.LogicalDigest}
-	if authority.DigestOf(head.Projection) != from.HeadDigest {
+	if head.Cursor != from.Cursor || authority.DigestOf(head.Projection) != from.HeadDigest {
 		return head, hold.Refuse(hold.KindUnproved, "read_back_differs", "the target's head is not the one that was fenced")
 	}
 	return head, nil
