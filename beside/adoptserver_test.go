@@ -1,0 +1,155 @@
+package beside_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
+
+// server is a database with this tool's objects. Its hosts have the Goal of markdownGoal.
+type server struct {
+	t   *testing.T
+	url string
+}
+
+func newServer(t *testing.T) server {
+	t.Helper()
+	db := pgtest.New(t)
+	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
+	must(t, err)
+	return server{t, db.Cluster.URL(db.Name, pgtest.Admin)}
+}
+
+func (s server) host(state string) goal {
+	s.t.Helper()
+	return openGoal(s.t, migrate.Options{Registry: fixture.NewBakery(s.t, state).Registry, Postgres: s.url, Tenant: "shop"})
+}
+
+var (
+	toServer = accepting(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}, MaxStall: fromMarkdown.MaxStall,
+		WritersStopped: true}, "needs_service_runtime", "rehearsal_missing")
+	join = migrate.Request{Command: cutover.CommandAdopt, To: migrate.Target{Kind: migrate.PostgreSQL}}
+)
+
+func (s server) owner() goal {
+	s.t.Helper()
+	g := s.host(fixture.BakeryState)
+	g.run(toServer)
+	return g
+}
+
+func (s server) joined() goal {
+	s.t.Helper()
+	g := s.host(withoutTodos)
+	g.run(join)
+	return g
+}
+
+// bootstrapped is a host with a database of its own and no manifest.
+func (s server) bootstrapped(state string) goal {
+	s.t.Helper()
+	g := s.host(state)
+	openGoal(s.t, migrate.Options{Registry: g.Found.Registry}).run(fromMarkdown)
+	must(s.t, os.RemoveAll(g.Flow.Folder.Dir()))
+	return g
+}
+
+// copied is a Goal in a copy of the runtime root.
+func (s server) copied(g goal) goal {
+	s.t.Helper()
+	root := filepath.Join(s.t.TempDir(), "runtime")
+	must(s.t, os.CopyFS(root, os.DirFS(g.Flow.Place.Root())))
+	return openGoal(s.t, migrate.Options{GoalID: "bakery", RuntimeRoot: root, StateFile: g.Flow.Registration.StateFile, Postgres: s.url, Tenant: "shop"})
+}
+
+func TestJoinRefusesAHostWithWorkOfItsOwn(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.host(withoutTodos).refuses(join, "nothing_to_adopt", "has no goal bakery")
+	s.owner().refuses(join, "goal_is_here", "migrated the Goal itself")
+	s.host(fixture.BakeryState).refuses(join, "led_elsewhere", "can never move it")
+	s.joined().refuses(join, "goal_is_here", "already uses the Goal")
+	s.bootstrapped(fixture.BakeryState).refuses(join, "goal_is_here", "its own work")
+
+	g := s.bootstrapped(withoutTodos)
+	must(t, os.Remove(g.Flow.Place.Database()))
+	g.refuses(join, "goal_is_here", "a local store that is missing")
+	g.write(g.Flow.Place.Selector(), []byte("{"))
+	g.refuses(join, "goal_is_here", "is unreadable")
+
+	g = s.bootstrapped(withoutTodos)
+	plan := g.accepted(join)
+	g.once(func(ref side.Ref) bool { return ref.Tenant != "" && ref.Access == side.AccessWrite },
+		func() {
+			g.commitTo(g.local(migrate.SQLite), "meanwhile", `"leases":[]`, `"leases":[{"todo_id":"todo_1"}]`)
+		})
+	_, err := g.Execute(t.Context(), plan)
+	refused(t, err, "goal_is_here", "its own work")
+	g.read(g.Flow.Place.Database())
+
+	g = s.host(withoutTodos)
+	g.hideAbilities(func(ref side.Ref) bool { return ref.Access == side.AccessWrite })
+	_, err = g.Execute(t.Context(), g.accepted(join))
+	refused(t, err, "store_cannot_be_led", "")
+}
+
+func TestAdoptOnAHostThatDoesNotOwnTheGoal(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	owner, g := s.owner(), s.joined()
+	g.refuses(adopt, "led_elsewhere", "the Goal is owned by")
+
+	selected := *fence.ReadSelector(g.Flow.Place).Selection
+	other := selected
+	other.StoreIdentity = pgstore.NewIdentity()
+	must(t, fence.Select(g.Flow.Place, other))
+	g.refuses(adopt, "selected_store_mismatch", "never was that one")
+	must(t, fence.Select(g.Flow.Place, selected))
+
+	stale := s.copied(owner)
+	owner.run(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.SQLite}})
+	stale.refuses(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}, "owner_step_unfinished", "does not know")
+	g.refuses(adopt, "led_elsewhere", "closed it in the server")
+	g.write(g.Flow.Place.Journal(), []byte("{}"))
+	g.refuses(adopt, "place_taken", "")
+}
+
+func TestAdoptInACopyOfWhichTheServerHasNothing(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	g := s.host(fixture.BakeryState)
+	freeze := accepting(migrate.Request{Command: cutover.CommandFreeze, To: toServer.To, WritersStopped: true}, "needs_service_runtime")
+	g.run(freeze)
+	s.copied(g).refuses(adopt, "not_led", "this runtime root is a copy")
+}
+
+// The runtime root is from before the migration, so its Markdown files take writes again.
+func TestAdoptFencesMarkdownFilesOnlyThroughAHold(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	g := s.owner()
+	place := g.Flow.Place
+	must(t, errors.Join(os.Remove(place.Selector()), os.Remove(place.WriterFence()), os.Remove(filepath.Join(g.Flow.Folder.Dir(), "manifest.json"))))
+	g.refuses(adopt, "other_commits", "the Markdown files accept writes")
+}
+
+func TestAdoptNeedsAServerThatHasAFence(t *testing.T) {
+	t.Parallel()
+	g := newServer(t).owner()
+	g.run(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.SQLite}})
+	g.interruptAdoption()
+	g.hideAbilities(func(ref side.Ref) bool { return ref.Lead.Epoch != 0 && ref.Access == side.AccessWrite })
+	_, err := g.Execute(t.Context(), g.accepted(adopt))
+	refused(t, err, "store_cannot_stand", "")
+}
