@@ -53,6 +53,9 @@
 // back, which [Flow.Run] lets freeze, cutover and rollback do when they fail and live: nobody waits
 // behind a fence for an operator. Import, compare and promote stay where they are.
 //
+// An undo must work while the fault that caused it lasts. It therefore opens the old store even if the
+// new one cannot be set aside or the manifest cannot be saved, and leaves those to resume (brokendisk.go).
+//
 // If the new store turns out to be wrong in step 11, the selector is frozen again, and abort gives the
 // Goal back to the old one.
 //
