@@ -259,3 +259,15 @@ func TestTheArchiveOfARollbackMustBeInItsPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestTheMachinesRegistryStandsInOnlyForAMissingOne(t *testing.T) {
+	t.Parallel()
+	damaged := backuptest.Unpack(t, backuptest.State).Replace("/registry.json", `"active"`, `"paused"`)
+	if _, _, err := extract(t, damaged.Pack(t), "shop"); err == nil || !strings.Contains(err.Error(), "checksum") {
+		t.Errorf("with a damaged registry: %v", err)
+	}
+	lost := backuptest.Unchecked(t, backuptest.State).Without("/registry.json").Replace("registry.", `"authority_source_count": 0`, `"authority_source_count": 2`)
+	if contents, _, err := extract(t, lost.Pack(t), "shop"); err != nil || !strings.Contains(fmt.Sprint(contents.Omitted), "authority sources") {
+		t.Errorf("without the registry, it says %q: %v", contents.Omitted, err)
+	}
+}

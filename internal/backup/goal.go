@@ -45,6 +45,8 @@ func (f *File) findGoals() error {
 			defect = cmp.Or(defect, m.refusal(name))
 		} else if r, err := registry.Parse(m.text); err == nil {
 			f.IDs = append(f.IDs, r.IDs()...)
+		} else if m.isFile() && path.Ext(name) == ".json" { // an import's members are numbered, and most are no registry
+			defect = cmp.Or(defect, invalid("its registry %q cannot be read: %s", clip(name), clip(err.Error())))
 		}
 	}
 	slices.Sort(f.IDs)

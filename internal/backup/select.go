@@ -42,6 +42,9 @@ type staged struct {
 // selectMembers refuses the defects of the members that a Goal needs, and of no other.
 func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	s := &selection{f: f, goal: g, stage: stage, omitted: slices.Clone(omissions(f.manifest.own.Omitted))}
+	if count := string(g.Entry.Get("authority_source_count")); count != "" && count != "0" {
+		s.omitted.add("the backup lacks the project's registry, and the machine's has only a summary of the Goal's authority sources")
+	}
 	for _, choose := range []func() error{s.history, s.retained, s.stateFile, s.folders, s.preferences, s.nameWhatStays} {
 		if err := choose(); err != nil {
 			return nil, err
