@@ -76,7 +76,11 @@ func (x examination) adviseLoopX(report *loopx.Report, recheck Request) {
 		x.advise(report.Remedy, Request{Command: "status"})
 		return
 	}
-	x.advise("repair or upgrade LoopX", recheck)
+	need := "repair or upgrade LoopX"
+	if report.Reason == loopx.CheckFailed {
+		need = "correct what LoopX reports, or repair its installation"
+	}
+	x.advise(need, recheck)
 	if i := slices.IndexFunc(ways, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 && len(x.Next) == 1 {
 		x.Next = append(x.Next, ways[i])
 	}

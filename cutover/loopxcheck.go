@@ -50,7 +50,10 @@ func (f *Flow) knownLoopX(ctx context.Context, now Seen, head authority.Canonica
 	}
 	problem, unread := c.Current(ctx, now.Authority(), now.Observation)
 	last, err := c.Recorded(ctx)
-	lacks, remedy := c.Installation.Lacks(ctx, c.Program)
+	var lacks, remedy string
+	if problem == nil {
+		lacks, remedy = c.Installation.Lacks(ctx, c.Program)
+	}
 	var report *loopx.Report
 	switch here := last != nil && last.Store == now.Verdict.Kind && last.Node == c.Installation.Node(ctx).Version; {
 	case here && !last.Passed && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason):

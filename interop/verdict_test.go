@@ -3,12 +3,15 @@
 package interop
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -88,6 +91,10 @@ var conditions = []condition{
 	{store: "sqlite", name: "open reader", answer: "yes", cause: keptOpen("BEGIN; SELECT count(*) FROM commits")},
 	{store: "sqlite", name: "torn record of LoopX", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "shadow_management_state_invalid",
 		cause: func(s *scene) { s.write(filepath.Join(filepath.Dir(s.maintenance()), "state.json"), `{"schema_ver`) }},
+	{store: "sqlite", name: "lock that does not expire", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: func(s *scene) {
+		s.write(s.maintenance(), fmt.Sprintf(`{"pid":%d,"token":"0f8fad5b-d9cb-469f-a165-70867728950e"}`, os.Getpid()))
+		must(s.t, os.Chtimes(s.maintenance(), time.Time{}, time.Now().Add(24*time.Hour))) // the clock was set back
+	}},
 	{store: "sqlite", name: "shadowed Python module", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "not the standard library", cause: func(s *scene) {
 		dir := s.t.TempDir()
 		s.write(filepath.Join(dir, "secrets.py"), "raise ImportError('not the standard library')")
@@ -187,6 +194,9 @@ func TestVerdict(t *testing.T) {
 				}
 				r.ask(s).want(t, r.name, seen, r.exit(seen))
 			}
+			if text := s.screen("--goal-id", goalID, "rollback").text; strings.Contains(text, " store of goal ") {
+				t.Errorf("rollback shows a store's error as it is logged:\n%s", text)
+			}
 			if after := s.besideStores(); after != before {
 				t.Errorf("the reporters changed the stores' directory:\n%s\nwas\n%s", after, before)
 			}
@@ -241,6 +251,14 @@ func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
 		t.Error(a.text)
 	}
 	s.addTodo().done(t)
+}
+
+// Plain LoopX does not reach PostgreSQL, so only there does a dry run say anything.
+func TestLongStatusAsksLoopXUnderExec(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, condition{store: "postgresql"})
+	s.tool("status").done(t).saysOfLoopX(t, "compatible", "through loopx-migrate exec")
+	command(t, s.environment(), slices.Concat(s.host.agent, s.line("--goal-id", goalID, "status"))...).done(t).saysOfLoopX(t, "compatible", "has just passed a dry run")
 }
 
 // The lock of the state file records its last holder, which is the evidence for loopx_0_5_1_seen.

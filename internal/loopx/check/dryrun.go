@@ -56,12 +56,13 @@ func (c Checker) canDryRun(kind authority.Kind) bool {
 	if file, known := system.Of(info); known && file.UID != os.Geteuid() && os.Geteuid() > 0 {
 		return false
 	}
-	return reaches(kind)
+	return kind != authority.KindPostgreSQL || c.reachesServer()
 }
 
-// reaches reports whether LoopX, started from this process's environment, can open that kind of store.
-func reaches(kind authority.Kind) bool {
-	return kind != authority.KindPostgreSQL || os.Getenv(gatewayVariable) != ""
+// reachesServer reports whether LoopX, started as the user would, can open the Goal in PostgreSQL. After
+// a move, the surrounding exec may not know that server yet.
+func (c Checker) reachesServer() bool {
+	return os.Getenv(gatewayVariable) != "" && c.Installation.DryRuns == loopx.DryRunEachGoal && loopx.Owner(c.Goal.Place.Root()) == nil
 }
 
 // asUser reports whether a dry run takes the agents' background process. Where none runs, LoopX starts one
