@@ -10,7 +10,7 @@ import (
 )
 
 // The serving host loses its store, and later hands the Goal to a joined host.
-func TestInteropRestoreASharedGoal(t *testing.T) {
+func TestLongRestoreOfASharedGoal(t *testing.T) {
 	t.Parallel()
 	desk, drive := newService(withAgents(t, "ana"), nil), t.TempDir()
 	todo := desk.plain(addTodo("one")...).done(t).is("todo_id")

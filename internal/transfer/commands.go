@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"iter"
 	"maps"
 	"net/url"
 	"path/filepath"
@@ -137,23 +138,36 @@ func (c commands) addText(text []byte) {
 	}
 }
 
-// addJSON adds the value of each key that isKey accepts, at any depth. It does not parse the document,
-// because Python reads some that Go refuses, and of two equal keys either might count.
+// addJSON adds the value of each key that isKey accepts.
 func (c commands) addJSON(text []byte, isKey func(string) bool) {
-	for colon, b := range text {
-		if b != ':' || !isKey(keyBefore(text[:colon])) {
-			continue
-		}
+	for at, value := range valuesOf(text, isKey) {
 		const shown = 200
-		var value json.RawMessage
 		var command string
-		switch rest := text[colon+1:]; {
-		case json.NewDecoder(bytes.NewReader(rest)).Decode(&value) != nil:
-			c[string(bytes.TrimSpace(rest[:min(len(rest), shown)]))] = true
+		switch {
+		case value == nil:
+			c[string(text[at:min(len(text), at+shown)])] = true
 		case json.Unmarshal(value, &command) == nil: // also null
 			c[normal(command)] = true
 		case !slices.Contains([]string{"true", "false", "[]", "{}"}, string(value)):
 			c[normal(string(value))] = true
+		}
+	}
+}
+
+// valuesOf yields the offset and the value, or nil if that cannot be read, of each key that isKey accepts, at any depth. It
+// does not parse the document, because Python reads some that Go refuses, and of two equal keys either might count.
+func valuesOf(text []byte, isKey func(string) bool) iter.Seq2[int, json.RawMessage] {
+	return func(yield func(int, json.RawMessage) bool) {
+		for colon, b := range text {
+			if b != ':' || !isKey(keyBefore(text[:colon])) {
+				continue
+			}
+			rest := bytes.TrimLeft(text[colon+1:], " \t\r\n")
+			var value json.RawMessage
+			_ = json.NewDecoder(bytes.NewReader(rest)).Decode(&value)
+			if !yield(len(text)-len(rest), value) {
+				return
+			}
 		}
 	}
 }

@@ -225,20 +225,18 @@ func (x *restore) prepareFiles() error {
 
 // repointed makes a row of the run history's index name its files in runs. It keeps only the
 // base name of each path, so that a row cannot make LoopX read another file.
-func repointed(line []byte, runs string) []byte {
-	line = slices.Clip(line)
-	row, err := registry.ParseObject(line)
-	if err != nil {
-		return line // LoopX skips it
-	}
-	for _, key := range []string{"json_path", "markdown_path"} {
-		old := row.Text(key)
-		if now := filepath.Join(runs, path.Base(path.Clean("/"+strings.ReplaceAll(old, `\`, "/")))); old != "" && old != now {
-			row.SetText(key, now)
-			line = row.JSON()
+func repointed(line []byte, runs string) (row []byte) {
+	done := 0
+	for at, value := range valuesOf(line, func(key string) bool { return key == "json_path" || key == "markdown_path" }) {
+		var old string
+		if at < done || json.Unmarshal(value, &old) != nil || old == "" {
+			continue
+		}
+		if now := filepath.Join(runs, path.Base(path.Clean("/"+strings.ReplaceAll(old, `\`, "/")))); now != old {
+			row, done = slices.Concat(row, line[done:at], registry.Quote(now)), at+len(value)
 		}
 	}
-	return line
+	return append(row, line[done:]...)
 }
 
 // files installs the Goal's folders. Of two versions of a file, the one that loses goes to the quarantine.

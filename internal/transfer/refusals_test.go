@@ -2,9 +2,11 @@ package transfer_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -185,5 +188,79 @@ func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
 				t.Errorf("the epochs are %v, and two leases may have had 1 and 2", last.Epochs())
 			}
 		})
+	}
+}
+
+func TestOnlyAHandOverIsRestoredOnAJoinedHost(t *testing.T) {
+	t.Parallel()
+	serving, joined := withShop(t), newMachine(t, "shop")
+	must(t, os.MkdirAll(filepath.Dir(joined.place.Selector()), 0o700))
+	must(t, fence.Select(joined.place, fence.Selection{Provider: migrate.PostgreSQL, GoalID: "shop", TenantID: gateway.ServiceTenant,
+		StoreIdentity: "postgresql:a5dd2fa5af404c79a0cf18a7b7b5e5c4"}))
+	write(t, joined.place.WriterFence(), read(t, serving.place.WriterFence()))
+	write(t, gateway.LinkPath(joined.place), "{}") // it leads to no service
+	refused(t, joined.restore(serving.export(false), "commands_in_backup"), "goal_in_server")
+	must(t, joined.restore(serving.export(true), "commands_in_backup"))
+	if joined.live(); pathname.Exists(gateway.LinkPath(joined.place)) {
+		t.Error("the token is still there")
+	}
+}
+
+// unselectable is the stores on a machine where the last check of the new store fails.
+type unselectable struct {
+	side.Stores
+	place authority.Place
+}
+
+func (u unselectable) fault(ref side.Ref) error {
+	if ref.Path == u.place.Database() && ref.Identity != "" && fence.ReadSelector(u.place).Frozen != nil {
+		return errors.New("input/output error")
+	}
+	return nil
+}
+
+func (u unselectable) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	now, err := u.Stores.Glance(ctx, ref)
+	return now, errors.Join(err, u.fault(ref))
+}
+
+func (u unselectable) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if err := u.fault(ref); err != nil {
+		return nil, err
+	}
+	return u.Stores.Open(ctx, ref)
+}
+
+func TestAFailedRestoreIsUndone(t *testing.T) {
+	t.Parallel()
+	source := withShop(t)
+	clone, damaged := source.clone(t), source.clone(t)
+	must(t, damaged.restore(source.export(false)))
+	write(t, damaged.place.Database(), "damaged")
+	source.addRule(t, "No discounts.")
+	source.addAgent(t, "agent-east")
+	file := source.export(false)
+	for name, m := range map[string]*machine{"a clone": clone, "a damaged store": damaged} {
+		decisive := func() (texts []string) {
+			for _, path := range []string{m.place.Selector(), m.place.WriterFence(), m.place.Database(), m.stateFile(), m.options.Registry} {
+				text, err := os.ReadFile(path)
+				texts = append(texts, fmt.Sprint(strings.Join(strings.Fields(string(text)), ""), err != nil))
+			}
+			return texts
+		}
+		before := decisive()
+		goal, err := migrate.OpenBackup(t.Context(), file, m.options)
+		must(t, err)
+		plan, err := goal.Preview(t.Context(), migrate.Request{Command: migrate.Restore, Backup: file})
+		must(t, err)
+		goal.Flow.Stores = unselectable{goal.Flow.Stores, m.place}
+		if result, err := goal.Execute(t.Context(), plan); err == nil || !strings.Contains(result.Effect, "was undone") {
+			t.Fatalf("%s: %q: %v", name, result.Effect, err)
+		}
+		if after := decisive(); !slices.Equal(after, before) {
+			t.Errorf("%s: it has\n%q, and had\n%q", name, after, before)
+		}
+		must(t, m.restore(file))
+		m.live()
 	}
 }

@@ -135,6 +135,7 @@ func TestTheBackupChoosesNoDestinationAndNoServer(t *testing.T) {
 		all := backuptest.Unchecked(t, backuptest.State).Replace("registry", usual, `"state_file": "`+path+`", "event_log": "/etc/shadow", `+
 			`"remote_authority": {"enabled": false, "url": "https://old.example"}, "hook": {"probe_argv": ["sh", "-c", "id"]}`).
 			Replace("index.jsonl", oldMachine+"/home/.loopx/goals/shop/runs/2026-12-25T20-20-07-00-00.md", "/etc/passwd").
+			Replace("index.jsonl", `"json_path"`, `"python_reads": NaN, "json_path": "/etc/group", "json_path"`).
 			Replace("registry", "check --scan-root", "check; id; loopx check --scan-root")
 		file := saved(t, all.Pack(t))
 		m.held(file, "commands_in_backup", "commands_in_backup", "commands_in_backup")
