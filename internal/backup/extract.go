@@ -34,8 +34,6 @@ type Contents struct {
 	Retained *manifest.Archive
 	// Omitted has a sentence for each thing of the Goal that is not staged, or not under its own name.
 	Omitted []string
-	// Links counts the links among them.
-	Links int
 }
 
 var errChanged = invalid("it changed while it was read")

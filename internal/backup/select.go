@@ -259,7 +259,6 @@ func (s *selection) folder(part parts.File, source, to string) error {
 		case m.isLink() && s.Kind == authority.KindLegacy && (inner == parts.Leases || inner == parts.GoalFolder && rest == "."):
 			return linkRefusal(name)
 		case m.isLink():
-			s.Links++
 			s.omitted.add("%s (%s) was a link or a pipe, and the backup has nothing of what it led to", quote(path.Join(source, rest)), inner.Name)
 		case s.f.members[path.Dir(name)].isFile():
 			return invalid("its member %q lies below a file", clip(name))

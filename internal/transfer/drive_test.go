@@ -53,9 +53,9 @@ func TestAHandOverToADriveThatFails(t *testing.T) {
 
 func TestAHandOverTriesTheRegistryBeforeTheFreeze(t *testing.T) {
 	m := withShop(t)
-	frozen := m.readOnlyWhen(m.options.Registry, func(faultio.Effect) bool { return true })
-	if err := m.do(migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true}); err == nil || *frozen {
-		t.Errorf("frozen %v: %v", *frozen, err)
+	frozen := m.readOnlyWhen(m.project, func(faultio.Effect) bool { return true })
+	if err := m.do(migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true}); err == nil || *frozen || m.status().State == "unfinished" {
+		t.Errorf("frozen %v, then %s: %v", *frozen, m.status().State, err)
 	}
 	must(t, m.commit("still-here"))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -133,21 +134,28 @@ func handOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	if work := workFolder(open.File, open.ID); faultio.RemoveAll(work) != nil {
 		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; delete it"))
 	}
-	// One frozen Goal makes LoopX's machine-wide commands fail.
-	if err = editRegistries(ctx, f, open, func(r *registry.Registry) { r.Remove(open.GoalID) }); err == nil {
+	if err = unregister(ctx, f, open); err == nil {
 		err = open.Save(f.Folder, record.HandedOver)
 	}
 	return result, unfinished(open, err)
 }
 
-// editRegistries changes the project's registry and the machine's, each even if the other cannot be written.
-func editRegistries(ctx context.Context, f *cutover.Flow, open *record.Record, change func(*registry.Registry)) (err error) {
-	for _, path := range []string{open.Registry, filepath.Join(f.Place.Root(), registry.Global)} {
-		if pathname.Exists(path) {
-			err = errors.Join(err, registry.Edit(ctx, path, f.LockWait, change))
+// registriesOf lists the project's registry and the machine's, where they exist.
+func registriesOf(f *cutover.Flow, open *record.Record) []string {
+	paths := []string{open.Registry, filepath.Join(f.Place.Root(), registry.Global)}
+	return slices.DeleteFunc(paths, func(path string) bool { return !pathname.Exists(path) })
+}
+
+// unregister removes the Goal from each registry that can be written, since one frozen Goal makes
+// LoopX's machine-wide commands fail. A lock that leaves a file behind does not undo the removal.
+func unregister(ctx context.Context, f *cutover.Flow, open *record.Record) (failed error) {
+	for _, path := range registriesOf(f, open) {
+		err := registry.Edit(ctx, path, f.LockWait, func(r *registry.Registry) { r.Remove(open.GoalID) })
+		if now, unread := registry.Read(path); unread != nil || now.Entry(open.GoalID) != nil || errors.Is(err, atomicfile.ErrUnsettled) {
+			failed = errors.Join(failed, err)
 		}
 	}
-	return err
+	return failed
 }
 
 // fenceAndWrite tries the destination and the registries, freezes the Goal, and writes the file in its work folder.
@@ -155,8 +163,10 @@ func fenceAndWrite(ctx context.Context, f *cutover.Flow, open *record.Record) er
 	if err := tryDestination(open); err != nil {
 		return err
 	}
-	if err := editRegistries(ctx, f, open, func(*registry.Registry) {}); err != nil {
-		return err
+	for _, path := range registriesOf(f, open) {
+		if err := registry.Edit(ctx, path, f.LockWait, func(*registry.Registry) {}); err != nil {
+			return err
+		}
 	}
 	err := locked(ctx, f, open.StateFile, CommandExport, func() error {
 		if now := fence.ReadSelector(f.Place); now.Original() != open.Selector {

@@ -94,13 +94,25 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 		return cutover.Result{}, err
 	}
 	if err := errors.Join(register(ctx, f, open), unfreeze(ctx, f, open)); err != nil {
-		return cutover.Result{}, unfinished(open, err)
+		return cutover.Result{}, withWarnings(unfinished(open, err), left)
 	}
 	if len(left) > 0 {
 		left = removeBackups(ctx, open)
 	}
-	result.Notes = append(left, syncGlobal(ctx, f, open)...)
-	return result, unfinished(open, open.Close(f.Folder, record.TakenBack))
+	result.Notes = slices.Concat(left, syncGlobal(ctx, f, open))
+	return result, withWarnings(unfinished(open, open.Close(f.Folder, record.TakenBack)), left)
+}
+
+// withWarnings adds to a failure what could not be removed, since a failed command shows no notes.
+func withWarnings(err error, left []cutover.Note) error {
+	if err == nil || len(left) == 0 {
+		return err
+	}
+	refusal := *hold.AsRefusal(err)
+	for _, warning := range left {
+		refusal.Sentence += "; " + warning.Text
+	}
+	return &refusal
 }
 
 // undoHandOver returns the Goal after a failure that left its file without a name, and returns that failure.
@@ -111,18 +123,13 @@ func undoHandOver(ctx context.Context, f *cutover.Flow, open *record.Record, fai
 		_ = open.Save(f.Folder, record.Freezing)
 	}
 	left, err := discardHandOver(ctx, f, open)
-	if err != nil || len(left) == 0 {
-		return errors.Join(err, failure)
-	}
-	refusal := *hold.AsRefusal(failure)
-	refusal.Sentence += "; " + left[0].Text
-	return &refusal
+	return withWarnings(errors.Join(err, failure), left)
 }
 
 // discardHandOver undoes a hand-over whose file never had its name. The unfreeze comes first, and
 // needs neither the destination nor the record.
 func discardHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (left []cutover.Note, err error) {
-	if err := unfreeze(ctx, f, open); err != nil {
+	if err := unfreeze(ctx, f, open); err != nil && !takesWrites(ctx, f, open) {
 		return nil, unfinished(open, err)
 	}
 	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil && pathname.Exists(work) {
@@ -130,6 +137,16 @@ func discardHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) 
 	}
 	open.SHA256 = authority.Digest{}
 	return left, unfinished(open, open.Close(f.Folder, record.TakenBack))
+}
+
+// takesWrites reports whether a local Goal is neither frozen nor fenced. Then a failure of LoopX's
+// locks, which may be what stopped the hand-over, does not concern its undo.
+func takesWrites(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
+	if selector := fence.ReadSelector(f.Place); selector.Frozen != nil || selector.Original() != open.Selector || open.Store.Tenant != "" {
+		return false
+	}
+	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessUntouched))
+	return err == nil && now.Fence == "" && faultio.SyncDir(filepath.Dir(f.Place.Selector())) == nil
 }
 
 // removeBackups removes each file of a hand-over that is still where it was written, and warns of those that stay.
