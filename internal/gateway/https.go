@@ -152,7 +152,7 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	if err := checkClock(c.skew); err != nil {
 		return err
 	}
-	release, err := g.admit(r.Context(), g.place.GoalID()+"/"+c.name)
+	release, err := g.admit(r.Context(), g.place.GoalID()+"/"+c.name, 0) // these bodies are read up to maxWork
 	if err != nil {
 		return err
 	}
@@ -214,20 +214,17 @@ func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked reque
 	if r.ContentLength > maxRequest {
 		return asked, errTooLarge
 	}
-	release, err := g.admit(ctx, key)
+	release, err := g.admit(ctx, key, r.ContentLength)
 	if err != nil {
 		return asked, err
 	}
 	defer release()
-	if err := out.deadlines.SetReadDeadline(time.Now().Add(g.Timeout)); err != nil {
-		return asked, err
-	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxRequest+1))
+	body, err := out.receive(r.Body)
 	switch {
 	case len(body) > maxRequest:
 		return asked, errTooLarge
 	case err != nil:
-		return asked, refuse("gateway_request_invalid", "the request did not arrive completely within %s", g.Timeout)
+		return asked, refuse("gateway_request_invalid", "the request did not arrive completely: it paused for %s, or took over %s", g.Timeout, transferTimeouts*g.Timeout)
 	}
 	if asked, err = parseRequest(body); err != nil {
 		return asked, err
@@ -242,7 +239,7 @@ func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked reque
 	case "identity":
 		answer = available(c.hosts.Alias)
 	case "load":
-		answer, err = load(ctx, g)
+		answer, err = load(ctx, g, asked.arguments)
 	case "receipt":
 		if asked.wantsPrefetch() {
 			answer, err = receiptWithHead(ctx, g, asked.arguments)
@@ -252,14 +249,14 @@ func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked reque
 	case "commit":
 		var applied authority.Applied
 		if err = checkClock(c.skew); err == nil {
-			applied, err = g.commit(ctx, c, commitOf(asked.arguments))
+			applied, err = g.commit(ctx, c, asked.arguments)
 		}
 		answer = reply("applied").at(applied.Cursor, applied.Revision)
 		if err == nil && asked.wantsPrefetch() {
 			answer = withReceipt(ctx, g, answer, asked.arguments)
 		}
 	case "describe":
-		return asked, g.answerDescribe(ctx, out, c, asked.arguments)
+		return asked, g.answerDescribe(ctx, out.piecewise(), c, asked.arguments)
 	case "validations":
 		answer, err = g.exchangeValidations(ctx, c, asked.arguments)
 	case "check":
@@ -270,7 +267,7 @@ func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked reque
 	if err != nil {
 		return asked, err
 	}
-	return asked, delivered(send(out, answer))
+	return asked, delivered(send(out.piecewise(), answer))
 }
 
 // refused answers a known host with an error. Conflicts, missing receipts and waiting are ordinary work and stay out of the trail.

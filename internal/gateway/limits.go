@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"sync"
-	"time"
 )
 
 // The service's limits, besides those of every gateway.
@@ -13,6 +12,9 @@ const (
 	maxStrangersOfAddress = 64
 	maxHostConnections    = 128
 	maxHostCalls          = maxCalls / 2 // so that one host cannot starve the others
+	// A call needs several times its request's size in memory, so few large ones run at once.
+	largeRequest  = 1 << 20
+	maxLargeCalls = 2 // of these each host gets one
 )
 
 // limitedListener closes connections beyond the limits before any handshake.
@@ -80,27 +82,32 @@ func (c *limitedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// admit waits for one of the host's places and then for one of the gateway's.
-func (s *server) admit(ctx context.Context, host string) (release func(), err error) {
-	entry, _ := s.hostCalls.LoadOrStore(host, make(chan struct{}, maxHostCalls))
-	own := entry.(chan struct{})
-	timeout := time.NewTimer(s.Timeout / 2)
-	defer timeout.Stop()
-	take := func(places chan struct{}) bool {
-		select {
-		case places <- struct{}{}:
-			return true
-		case <-timeout.C:
-		case <-ctx.Done():
+// admit waits for a place among the host's calls and then among the gateway's. length is that of
+// the request, or negative if it is unknown.
+func (s *server) admit(ctx context.Context, host string, length int64) (release func(), err error) {
+	places := func(name string, n int) chan struct{} {
+		entry, _ := s.hostCalls.LoadOrStore(name, make(chan struct{}, n))
+		return entry.(chan struct{})
+	}
+	needed := []chan struct{}{places(host, maxHostCalls), s.calls}
+	if length < 0 || length > largeRequest { // first, so that it keeps no small call waiting
+		needed = append([]chan struct{}{places("large "+host, 1), places("large", maxLargeCalls)}, needed...)
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout/2)
+	defer cancel()
+	taken := 0
+	release = func() {
+		for _, places := range needed[:taken] {
+			<-places
 		}
-		return false
 	}
-	if !take(own) {
-		return nil, errBusy
+	for ; taken < len(needed); taken++ {
+		select {
+		case needed[taken] <- struct{}{}:
+		case <-ctx.Done():
+			release()
+			return nil, errBusy
+		}
 	}
-	if !take(s.calls) {
-		<-own
-		return nil, errBusy
-	}
-	return func() { <-s.calls; <-own }, nil
+	return release, nil
 }

@@ -20,19 +20,33 @@ import (
 
 func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 	s := newServer(Config{Timeout: time.Hour})
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	for _, host := range []string{"one", "two"} {
-		for range maxHostCalls {
-			_, err := s.admit(t.Context(), host)
-			must(t, err)
-		}
-		_, err := s.admit(ended, host)
+	admitted := func(host string, length int64) func() {
+		t.Helper()
+		release, err := s.admit(t.Context(), host, length)
+		must(t, err)
+		return release
+	}
+	refused := func(host string, length int64) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		_, err := s.admit(ctx, host, length)
 		refusedAs(t, "gateway_busy", err)
 	}
-	s.Timeout = time.Millisecond
-	_, err := s.admit(t.Context(), "three")
-	refusedAs(t, "gateway_busy", err)
+	one := admitted("shop/one", 15<<20)
+	refused("shop/one", 15<<20)
+	two := admitted("shop/two", -1)
+	refused("shop/three", 15<<20)
+	one()
+	two()
+	admitted("shop/three", 15<<20)()
+	for _, host := range []string{"shop/one", "shop/two"} {
+		for range maxHostCalls {
+			admitted(host, 100)
+		}
+		refused(host, 100)
+	}
+	refused("shop/three", 100)
 }
 
 func TestAHostGetsOnlyItsShareOfConnections(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -19,6 +18,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
@@ -91,7 +91,7 @@ func EndJoin(place authority.Place) error { return atomicfile.Remove(recordPath(
 
 // RemoveLink removes a joined host's token and what it has recorded of its service. It leaves the selector.
 func RemoveLink(place authority.Place) error {
-	return errors.Join(removeRecords(place, linkName, pendingName), ForgetFollowed(place))
+	return errors.Join(removeRecords(place, linkName, pendingName), ForgetFollowed(place), forgetLastHead(place))
 }
 
 // ForgetFollowed removes the record of what this host has installed from its service, so that Follow starts afresh.
@@ -183,24 +183,42 @@ func (e Endpoint) post(ctx context.Context, goal, endpoint, secret string, body 
 	case errors.Is(err, errCertificate):
 		return nil, false, errCertificate
 	case ctx.Err() != nil:
-		err = errors.New("timed out") // not this command's --timeout
+		err = errTimedOut // not this command's --timeout
 	}
 	e.transport().CloseIdleConnections() // they have probably gone the same way
-	return nil, connected.Load(), &authority.Error{Class: authority.ClassUnavailable, Reason: "gateway_unreachable",
-		Detail: "the service at " + e.Address + " does not answer", Err: err}
+	return nil, connected.Load(), e.unreachable(err)
+}
+
+func (e Endpoint) unreachable(cause error) error {
+	return &authority.Error{Class: authority.ClassUnavailable, Reason: "gateway_unreachable", Detail: "the service at " + e.Address + " does not answer", Err: cause}
+}
+
+// exchange is post with the whole answer, which may take long if it never pauses for more than timeout.
+func (e Endpoint) exchange(ctx context.Context, goal, endpoint, secret string, body []byte, timeout time.Duration) (text []byte, sent bool, err error) {
+	ctx, progress, stop := whileProgressing(ctx, timeout)
+	defer stop()
+	answer, sent, err := e.post(ctx, goal, endpoint, secret, body)
+	if err != nil {
+		return nil, sent, err
+	}
+	text, err = io.ReadAll(progressReader{answer, progress})
+	if err = errors.Join(err, answer.Close()); err == nil {
+		return text, true, nil
+	} else if ctx.Err() != nil {
+		err = errTimedOut
+	}
+	return nil, true, e.unreachable(err)
+}
+
+func (l Link) call(ctx context.Context, request canonical.Map, timeout time.Duration) (text []byte, sent bool, err error) {
+	return l.exchange(ctx, l.GoalID, endpointCall, l.Token, request.Spell(), timeout)
 }
 
 // sender is the transport of this program's own reads.
 func (e Endpoint) sender(goal, endpoint, secret string) transport {
 	return func(ctx context.Context, request []byte) ([]byte, error) {
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
-		defer cancel()
-		answer, _, err := e.post(ctx, goal, endpoint, secret, request)
-		if err != nil {
-			return nil, err
-		}
-		text, err := io.ReadAll(answer)
-		return text, errors.Join(err, answer.Close())
+		text, _, err := e.exchange(ctx, goal, endpoint, secret, request, callTimeout)
+		return text, err
 	}
 }
 
@@ -212,37 +230,47 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 		return s.fail(out, r, err)
 	}
 	s.roots.Store(place.Root(), true)
-	if r.method == "identity" {
-		return send(out, available(r.identity))
-	}
-	if r.method == "commit" {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
-		defer cancel()
-	}
 	delete(r.arguments, "runtime_root")
+	switch r.method {
+	case "identity":
+		return send(out, available(r.identity))
+	case "commit":
+		return s.relayCommit(ctx, out, place, link, r)
+	case "load", "receipt":
+		// A first download on a slow link can outlast the agent's call. It goes on, for the next one.
+		answer, err := link.read(context.WithoutCancel(ctx), place, r.arguments)
+		if err != nil {
+			return s.fail(out, r, err)
+		}
+		_, err = out.Write(answer)
+		return err
+	}
 	answer, sent, err := link.post(ctx, r.goal, endpointCall, link.Token, r.arguments.Spell())
-	if err != nil && sent && r.method != "commit" && ctx.Err() == nil { // the connection was from before a restart
+	if err != nil && sent && ctx.Err() == nil { // the connection was from before a restart
 		answer, _, err = link.post(ctx, r.goal, endpointCall, link.Token, r.arguments.Spell())
 	}
-	if err != nil && sent && r.method == "commit" {
+	if err != nil {
+		return s.fail(out, r, err)
+	}
+	_, err = io.Copy(out, answer) // a page of a scan has a state in each row, and is not held in memory
+	return errors.Join(err, answer.Close())
+}
+
+func (s *server) relayCommit(ctx context.Context, out io.Writer, place authority.Place, link Link, r request) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
+	defer cancel()
+	text, sent, err := link.commit(ctx, place, r.arguments)
+	if err != nil && sent {
 		err = &authority.Error{Class: authority.ClassAmbiguous, Reason: authority.ReasonOutcomeUnknown,
 			Detail: "the service did not answer the commit; read the receipt before any retry"}
 	}
 	if err != nil {
 		return s.fail(out, r, err)
 	}
-	if r.method != "commit" {
-		_, err = io.Copy(out, answer)
-		return errors.Join(err, answer.Close())
-	}
-	var text bytes.Buffer
-	_, err = io.Copy(out, io.TeeReader(answer, &text))
-	err = errors.Join(err, answer.Close())
+	_, err = out.Write(text)
 	// The agent has its answer, and does not wait for this.
-	var result struct{ Status, Cursor string }
-	if json.Unmarshal(text.Bytes(), &result) == nil && result.Status == "applied" {
-		cursor, _ := authority.ParseCursor(result.Cursor) // zero is never newer
+	if answer := objectOf(text); answer.Text("status") == "applied" {
+		cursor, _ := position(answer)
 		commit := commitOf(r.arguments)
 		rememberCommit(ctx, place, link.client(endpointCall),
 			manifest.Seen{Identity: r.identity, Cursor: cursor, Mark: OperationMark(commit.OperationID), Epochs: head.Of(commit.Projection).Epochs()})
@@ -256,6 +284,9 @@ func joinedClient(place authority.Place, selected fence.Selection) *client {
 		link, err := linkOf(place)
 		if err != nil {
 			return nil, err
+		}
+		if call := objectOf(request); call.Text("method") == "load" {
+			return link.read(ctx, place, call)
 		}
 		return link.sender(place.GoalID(), endpointCall, link.Token)(ctx, request)
 	}, "", selected)

@@ -33,7 +33,7 @@ func (o object) prefetch(answers ...[]byte) object {
 // receiptWithHead reads the head before the receipt. LoopX's second receipt call exists to notice
 // an operation that the loaded head already contains, so it must not be older than the head.
 func receiptWithHead(ctx context.Context, store reader, arguments canonical.Map) (object, error) {
-	head, unloaded := load(ctx, store)
+	head, unloaded := load(ctx, store, arguments)
 	answer, err := receipt(ctx, store, arguments)
 	if unloaded != nil || !errors.Is(err, authority.ErrMissing) {
 		return answer, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
@@ -162,13 +163,13 @@ func (g *served) Scan(ctx context.Context, after authority.Cursor, limit int) (p
 }
 
 // commit applies a joined host's commit. It is given up if ctx ends while it waits, but not once it has begun.
-func (g *served) commit(ctx context.Context, c caller, request authority.CommitRequest) (authority.Applied, error) {
+func (g *served) commit(ctx context.Context, c caller, arguments canonical.Map) (authority.Applied, error) {
 	for deadline := time.Now().Add(min(g.Timeout, callTimeout) / 2); ; {
 		locked, release, err := g.lock(ctx)
 		if err != nil {
 			return authority.Applied{}, err
 		}
-		applied, err := g.apply(ctx, c, request, locked)
+		applied, err := g.apply(ctx, c, arguments, locked)
 		release()
 		early, is := errors.AsType[*earlyTakeover](err)
 		if !is {
@@ -181,10 +182,10 @@ func (g *served) commit(ctx context.Context, c caller, request authority.CommitR
 }
 
 // apply checks and stores a commit. locked says whether LoopX's maintenance lock is held.
-func (g *served) apply(ctx context.Context, c caller, request authority.CommitRequest, locked bool) (applied authority.Applied, err error) {
+func (g *served) apply(ctx context.Context, c caller, arguments canonical.Map, locked bool) (applied authority.Applied, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
 	defer cancel()
-	inTrail := false
+	request, inTrail := commitOf(arguments), false
 	err = g.with(ctx, "commit", func(ref side.Ref, store authority.Store) error {
 		if ref.Tenant == "" && !locked {
 			return errFrozen // it has just left PostgreSQL
@@ -197,7 +198,7 @@ func (g *served) apply(ctx context.Context, c caller, request authority.CommitRe
 		if err != nil {
 			return err
 		}
-		if err := g.checkCommit(c, head, request); err != nil {
+		if request.Projection, err = g.checkCommit(c, head, arguments); err != nil {
 			return err
 		}
 		if err := g.trail.append(Event{Host: c.name, Event: "commit", OperationID: request.OperationID, Cursor: head.Cursor + 1}); err != nil {
@@ -227,22 +228,26 @@ func (g *served) apply(ctx context.Context, c caller, request authority.CommitRe
 	return applied, err
 }
 
-// checkCommit applies the service's rules to a commit that is to follow head.
-func (g *served) checkCommit(c caller, head authority.Head, request authority.CommitRequest) error {
+// checkCommit applies the service's rules to a commit that is to follow head, and returns its state.
+func (g *served) checkCommit(c caller, head authority.Head, arguments canonical.Map) (authority.Canonical, error) {
 	current := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	if head.Revision != request.Expected { // also that of the store before a move, which this one would call malformed
-		return conflictAt(current)
+	if head.Revision != commitOf(arguments).Expected { // also that of the store before a move, which this one would call malformed
+		return nil, conflictAt(current)
 	}
-	if err := checkChange(head.Projection, request.Projection, func() ([]string, error) {
+	state, err := nextState(head, arguments)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkChange(head.Projection, state, func() ([]string, error) {
 		registration, err := g.registration(c.hosts)
 		return registration.Agents, err
 	}); err != nil {
-		return err
+		return nil, err
 	}
-	if until := takeoverTime(head.Projection, request.Projection, g.Now(), c.stated); !until.IsZero() {
-		return &earlyTakeover{until, current}
+	if until := takeoverTime(head.Projection, state, g.Now(), c.stated); !until.IsZero() {
+		return nil, &earlyTakeover{until, current}
 	}
-	return nil
+	return state, nil
 }
 
 func conflictAt(current authority.Applied) error {

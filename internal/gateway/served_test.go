@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -25,9 +26,9 @@ func (r *serviceRig) direct(now func() time.Time) (*served, caller) {
 	return newServer(Config{Stores: store.Opener{}, Root: r.root, Now: now}).served(r.place), caller{name: "laptop", hosts: hosts}
 }
 
-func commitRequest(cursor, operation, leases string) authority.CommitRequest {
-	return authority.CommitRequest{Expected: authority.Revision(sqliteIdentity + ":" + cursor), OperationID: operation, Events: []byte("[]"), Receipts: []byte("[]"),
-		Projection: []byte(`{"leases":[` + leases + `],"todos":[{"todo_id":"t"}]}`)}
+func commitRequest(cursor, operation, leases string) canonical.Map {
+	return objectOf([]byte(`{"expected_provider_revision":"` + sqliteIdentity + ":" + cursor + `","operation_id":"` + operation + `","events":[],"receipts":[],
+		"next_projection":{"leases":[` + leases + `],"todos":[{"todo_id":"t"}]}}`))
 }
 
 // The lock is not taken for a Goal in PostgreSQL, which can leave it before the commit reads the selector.

@@ -40,7 +40,7 @@ func (s *server) call(ctx context.Context, out io.Writer, r request) error {
 		identity, err = s.identity(ctx, store, ref)
 		answer = available(identity)
 	case "load":
-		answer, err = load(ctx, store)
+		answer, err = load(ctx, store, r.arguments)
 	case "receipt":
 		answer, err = receipt(ctx, store, r.arguments)
 	case "commit":
@@ -189,8 +189,11 @@ type reader interface {
 	Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error)
 }
 
-func load(ctx context.Context, store reader) (object, error) {
+func load(ctx context.Context, store reader, arguments canonical.Map) (object, error) {
 	head, err := store.Load(ctx)
+	if err == nil && arguments[argBase] != nil {
+		return patchedHead(ctx, store, head, arguments), nil
+	}
 	return reply("loaded").at(head.Cursor, head.Revision).raw("head", head.Projection), err
 }
 

@@ -1,0 +1,211 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/patch"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
+)
+
+// Between a joined host and its service the state travels as a patch. The host keeps its last
+// head and names it in each call, but answers nothing from it: every read asks the service. Heads
+// are compared by digest, because a store that was put back reuses its revisions.
+//
+// A service of 0.4.0 ignores these fields. It sends whole heads, so the host keeps none and sends whole commits.
+const (
+	argBase       = "base_sha256" // of the host's head, or null
+	argBaseCursor = "base_cursor"
+	fieldPatch    = "state_patch" // in base64; replaces head or next_projection
+	fieldDigest   = "state_sha256"
+)
+
+// maxHead bounds what a host takes from its service. LoopX commits at most 16 MiB, but a migration can bring more.
+const maxHead = 256 << 20
+
+func encodePatch(base, state []byte) string {
+	return base64.StdEncoding.EncodeToString(patch.Make(base, state))
+}
+
+// decodePatch returns the state in a request or an answer, verified by its digest.
+func decodePatch(base []byte, m canonical.Map, limit int) ([]byte, error) {
+	encoded, err := base64.StdEncoding.DecodeString(m.Text(fieldPatch))
+	if err != nil {
+		return nil, patch.ErrInvalid
+	}
+	state, err := patch.Apply(base, encoded, limit)
+	if err != nil || authority.DigestOf(state).String() != m.Text(fieldDigest) {
+		return nil, patch.ErrInvalid
+	}
+	return state, nil
+}
+
+// patchedHead answers a load with the patch from the host's head, or from nothing if the store never had that one.
+func patchedHead(ctx context.Context, store reader, head authority.Head, arguments canonical.Map) object {
+	digest, wanted := authority.DigestOf(head.Projection).String(), arguments.Text(argBase)
+	var base []byte
+	if cursor, _ := authority.ParseCursor(arguments.Text(argBaseCursor)); wanted == digest {
+		base = head.Projection
+	} else if cursor > 0 && cursor < head.Cursor {
+		page, _ := store.Scan(ctx, cursor-1, 1) // without it the whole head is sent
+		if len(page.Transactions) == 1 && authority.DigestOf(page.Transactions[0].Projection).String() == wanted {
+			base = page.Transactions[0].Projection
+		}
+	}
+	return reply("loaded").at(head.Cursor, head.Revision).text(fieldPatch, encodePatch(base, head.Projection)).text(fieldDigest, digest)
+}
+
+// nextState is the state that a commit asks for, on top of the head that it expects.
+func nextState(head authority.Head, arguments canonical.Map) (authority.Canonical, error) {
+	if arguments[fieldPatch] == nil {
+		return arguments["next_projection"], nil
+	}
+	if authority.DigestOf(head.Projection).String() != arguments.Text(argBase) {
+		return nil, conflictAt(authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
+	}
+	state, err := decodePatch(head.Projection, arguments, maxRequest)
+	if err == nil {
+		state, err = canonical.Append(nil, state)
+	}
+	if err != nil {
+		return nil, refuse(authority.ReasonInvalidCommit, "the next state's patch is damaged or too large")
+	}
+	return state, nil
+}
+
+const lastHeadName = "head.json" // on a joined host
+
+var lastHeadFormat = versioned.Format{Schema: "loopx_migrate_service_head_v1", Encoding: versioned.Canonical}
+
+// lastHead is the head that a joined host received or committed last. The zero value is none.
+type lastHead struct {
+	header
+	Cursor   authority.Cursor   `json:"cursor"`
+	Revision authority.Revision `json:"provider_revision"`
+	State    json.RawMessage    `json:"head"`
+
+	digest string
+}
+
+// lastHeads saves reading the file for each call, by authority.Place. Any head will do as a base.
+var lastHeads sync.Map
+
+func loadLastHead(place authority.Place) (h lastHead) {
+	if known, is := lastHeads.Load(place); is {
+		return known.(lastHead)
+	}
+	if lastHeadFormat.Read(recordPath(place, lastHeadName), &h) != nil {
+		return lastHead{}
+	}
+	h.digest = authority.DigestOf(h.State).String() // the service knows no damaged head, and sends the whole
+	lastHeads.Store(place, h)
+	return h
+}
+
+// replace keeps the state at the position of an answer.
+func (h lastHead) replace(place authority.Place, answer canonical.Map, state []byte, digest string) {
+	next := lastHead{header: header{lastHeadFormat.Schema, place.GoalID()}, State: state, digest: digest}
+	if next.Cursor, next.Revision = position(answer); next.digest != h.digest || next.Revision != h.Revision {
+		lastHeads.Store(place, next)
+		_ = lastHeadFormat.Write(recordPath(place, lastHeadName), next) // without the file, the next process downloads more
+	}
+}
+
+func forgetLastHead(place authority.Place) error {
+	lastHeads.Delete(place)
+	return removeRecords(place, lastHeadName)
+}
+
+// read sends a load or a receipt call, and returns the answer with its whole head.
+func (l Link) read(ctx context.Context, place authority.Place, request canonical.Map) ([]byte, error) {
+	last, request := loadLastHead(place), maps.Clone(request)
+	request[argBase] = []byte("null")
+	if last.State != nil {
+		request.SetText(argBase, last.digest)
+		request.SetText(argBaseCursor, last.Cursor.String())
+	}
+	text, sent, err := l.call(ctx, request, callTimeout)
+	if err != nil && sent && !errors.Is(err, errTimedOut) { // the connection was from before a restart
+		text, _, err = l.call(ctx, request, callTimeout)
+	}
+	if err != nil || !bytes.Contains(text, []byte(`"`+fieldPatch+`"`)) {
+		return text, err
+	}
+	answer := objectOf(text)
+	if err := last.expand(place, answer); err != nil {
+		return nil, l.unreachable(errors.Join(err, forgetLastHead(place))) // the next try has no base
+	}
+	return append(answer.Spell(), '\n'), nil
+}
+
+// objectOf is empty for a text that is no JSON object.
+func objectOf(text []byte) canonical.Map {
+	text, err := canonical.Append(nil, text)
+	if err != nil || canonical.Kind(text) != canonical.Object {
+		return canonical.Map{}
+	}
+	return canonical.MapOf(text)
+}
+
+// expand replaces the patch in an answer, or in those that were sent ahead with it, by the head.
+func (h lastHead) expand(place authority.Place, answer canonical.Map) error {
+	if answer[fieldPatch] != nil {
+		state, err := decodePatch(h.State, answer, maxHead)
+		if err != nil {
+			return err
+		}
+		h.replace(place, answer, state, answer.Text(fieldDigest))
+		answer["head"] = state
+		delete(answer, fieldPatch)
+		delete(answer, fieldDigest)
+	}
+	if canonical.Kind(answer["prefetched"]) != canonical.Array {
+		return nil
+	}
+	ahead := slices.Collect(canonical.Elements(answer["prefetched"]))
+	for i, text := range ahead {
+		call := objectOf(text)
+		inner := objectOf(call["answer"])
+		if err := h.expand(place, inner); err != nil {
+			return err
+		}
+		call["answer"] = inner.Spell()
+		ahead[i] = call.Spell()
+	}
+	answer["prefetched"] = canonical.List(ahead...)
+	return nil
+}
+
+// commit sends a commit as a patch if it can. After an error, sent says whether it may have arrived.
+func (l Link) commit(ctx context.Context, place authority.Place, request canonical.Map) (text []byte, sent bool, err error) {
+	last, state := loadLastHead(place), request["next_projection"]
+	if last.State == nil {
+		return l.call(ctx, request, commitTimeout)
+	}
+	patched, digest := maps.Clone(request), authority.DigestOf(state).String()
+	patched["next_projection"] = []byte("null")
+	patched.SetText(argBase, last.digest)
+	patched.SetText(fieldPatch, encodePatch(last.State, state))
+	patched.SetText(fieldDigest, digest)
+	if text, sent, err = l.call(ctx, patched, commitTimeout); err != nil {
+		return nil, sent, err
+	}
+	// Neither refusal below wrote anything.
+	switch answer, expected := objectOf(text), request.Text("expected_provider_revision"); {
+	case answer.Text("status") == "applied":
+		last.replace(place, answer, state, digest)
+	case answer.Text("reason_code") == string(authority.ReasonInvalidCommit), // as a service of 0.4.0 answers
+		answer.Text("current_provider_revision") == expected && string(last.Revision) != expected: // LoopX has a later head than this process
+		_ = forgetLastHead(place) // if the file stays, the next commit comes here again
+		return l.call(ctx, request, commitTimeout)
+	}
+	return text, true, nil
+}

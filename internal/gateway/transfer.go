@@ -1,0 +1,66 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+)
+
+// A transfer between a host and its service may pause for one timeout, and last transferTimeouts of them.
+const (
+	transferTimeouts = 12
+	transferPiece    = 16 << 10 // the least that has to arrive within one timeout
+)
+
+var errTimedOut = errors.New("timed out")
+
+// progressReader calls progress before each read, so that it can extend a deadline.
+type progressReader struct {
+	io.Reader
+	progress func() error
+}
+
+// Read fails if progress does.
+func (r progressReader) Read(p []byte) (int, error) {
+	if err := r.progress(); err != nil {
+		return 0, err
+	}
+	return r.Reader.Read(p)
+}
+
+// whileProgressing returns a context that ends once progress has not been called for a timeout.
+func whileProgressing(ctx context.Context, timeout time.Duration) (_ context.Context, progress func() error, stop func()) {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeouts*timeout)
+	idle := time.AfterFunc(timeout, cancel)
+	return ctx, func() error { idle.Reset(timeout); return nil }, func() { idle.Stop(); cancel() }
+}
+
+// receive reads a request's body, up to one byte beyond the largest.
+func (w timedWriter) receive(body io.Reader) ([]byte, error) {
+	end := time.Now().Add(transferTimeouts * w.timeout)
+	return io.ReadAll(progressReader{io.LimitReader(body, maxRequest+1), func() error {
+		return w.deadlines.SetReadDeadline(time.Now().Add(min(w.timeout, time.Until(end))))
+	}})
+}
+
+// piecewiseWriter gives each piece of an answer the whole timeout, until the end.
+type piecewiseWriter struct {
+	timedWriter
+	end time.Time
+}
+
+func (w timedWriter) piecewise() io.Writer {
+	return piecewiseWriter{w, time.Now().Add(transferTimeouts * w.timeout)}
+}
+
+// Write fails when a piece does, or after the end.
+func (w piecewiseWriter) Write(p []byte) (written int, err error) {
+	for n := 0; written < len(p) && err == nil; written += n {
+		if time.Now().After(w.end) {
+			return written, errTimedOut
+		}
+		n, err = w.timedWriter.Write(p[written:min(len(p), written+transferPiece)])
+	}
+	return written, err
+}
