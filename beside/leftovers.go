@@ -6,15 +6,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -308,7 +309,7 @@ func (s *survey) onlyCopy(ctx context.Context, l *Leftover, path string) (string
 		if ref.Kind, ref.IdentityFile = authority.KindFile, s.stagedIdentity(l); !pathname.Exists(ref.IdentityFile) {
 			ref.IdentityFile = s.f.Place.StoreIdentity()
 		}
-	case unfinishedWrite.MatchString(path), strings.HasSuffix(path, ".sqlite-shm"):
+	case isTransient(path), strings.HasSuffix(path, ".sqlite-shm"):
 		return "", nil
 	case strings.HasSuffix(path, ".sqlite-wal"), strings.HasSuffix(path, ".sqlite-journal"):
 		return orphanedLog(path)
@@ -335,8 +336,16 @@ func (s *survey) onlyCopy(ctx context.Context, l *Leftover, path string) (string
 	return "", nil
 }
 
-// unfinishedWrite matches the temporary files of LoopX and of this program. Nobody was told of a commit in one.
-var unfinishedWrite = regexp.MustCompile(`\.tmp-[0-9]+-[0-9a-f-]{36}$`)
+// isTransient reports a lock, or a write that never finished. Nobody was told of a commit in one.
+func isTransient(path string) bool {
+	return parts.Transient(filepath.Base(path), func() []byte {
+		text, err := system.ReadFile(path)
+		if err != nil {
+			return []byte("unreadable")
+		}
+		return text
+	})
+}
 
 // orphanedLog keeps a SQLite log whose database is gone. Any other is verified together with its database.
 func orphanedLog(path string) (string, error) {

@@ -51,7 +51,8 @@ func Accept(holds []Hold, asked []manifest.Accepted) ([]manifest.Accepted, error
 				accepted = append(accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.Owner, Reason: a.Reason, Detail: cmp.Or(reason.Of(h.Code).Summary, h.Detail)})
 			}
 		}
-		if !met && reason.Of(a.Hold).Conditional {
+		// Earlier releases raised some notes as holds, and scripts still accept them.
+		if entry := reason.Of(a.Hold); !met && (entry.Conditional || entry.Class == reason.Note) {
 			continue
 		}
 		if !met {

@@ -1,8 +1,5 @@
 package reason
 
-// formerHold is a note that earlier releases raised as a hold, so scripts may still accept it.
-func formerHold(code, meaning, remedy string) Entry { return note(code, meaning, remedy).conditional() }
-
 func init() {
 	register("Legacy files",
 		hold("writers_not_stopped",
@@ -117,19 +114,19 @@ func init() {
 		hold("parity_mismatch prose_changed revision_invalid",
 			"The rendered file differs from the store.",
 			"Stay in the store and report this defect at github.com/loopx-project/loopx-migrate/issues."),
-		formerHold("text_over_500",
+		note("text_over_500",
 			"The text moves whole. LoopX's views cut it at 500 characters.",
 			"None.").summary("the text moves whole; LoopX's views cut it at 500 characters"),
-		formerHold("todo_id_missing",
+		note("todo_id_missing",
 			"A Todo has no written id, and keeps the one that LoopX derives.",
 			"None."),
-		formerHold("role_contradicts_section",
+		note("role_contradicts_section",
 			"A Todo's role differs from its section, which wins before and after the move.",
 			"None."),
-		formerHold("metadata_comment_is_text",
+		note("metadata_comment_is_text",
 			"LoopX knows no key of a metadata comment, and reads it as part of the text.",
 			"None."),
-		formerHold("lease_expired_still_active",
+		note("lease_expired_still_active",
 			"An expired lease is still marked active, and moves as it is.",
 			"Make sure that its agent stopped.").summary("the lease has expired, and is still marked active: its agent may still be working"),
 		note("crlf_line_ends",
