@@ -14,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -95,7 +94,7 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, so
 		}
 		release()
 	}
-	left := faultio.RemoveAll(work)
+	left := removeWorkFolder(work)
 	if err != nil {
 		return cutover.Result{}, ofDestination(source.File, err)
 	}

@@ -126,9 +126,10 @@ func makeWorkFolder(work string) error {
 	return faultio.SyncDir(filepath.Dir(work))
 }
 
-// removeWorkFolder succeeds on a read-only drive if there is nothing to remove.
+// removeWorkFolder succeeds on a read-only drive if there is nothing to remove. It tries twice,
+// since its failure is only a warning and no later command comes back to a hand-over's folder.
 func removeWorkFolder(work string) error {
-	if there, err := side.Exists(work); err == nil && !there {
+	if there, err := side.Exists(work); err == nil && !there || faultio.RemoveAll(work) == nil {
 		return nil
 	}
 	return faultio.RemoveAll(work)

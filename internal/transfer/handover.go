@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -131,7 +130,7 @@ func handOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 		result.Notes = []cutover.Note{note("Warning", "the file is no longer at "+open.File+", or its drive reported an error; "+
 			"check it with verify FILE; if it is lost, export --to backup:FILE writes it again")}
 	}
-	if work := workFolder(open.File, open.ID); faultio.RemoveAll(work) != nil {
+	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil {
 		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; delete it"))
 	}
 	if err = unregister(ctx, f, open); err == nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -132,7 +131,7 @@ func discardHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) 
 	if err := unfreeze(ctx, f, open); err != nil && !takesWrites(ctx, f, open) {
 		return nil, unfinished(open, err)
 	}
-	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil && pathname.Exists(work) {
+	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil {
 		left = []cutover.Note{note("Warning", "the folder "+work+" could not be removed; delete it, and restore nothing from it")}
 	}
 	open.SHA256 = authority.Digest{}
