@@ -67,7 +67,7 @@ func TestAShellReadsTheEnvironmentFile(t *testing.T) {
 
 func TestUnitQuotesItsCommand(t *testing.T) {
 	got := Unit([]string{"/opt/my bin/lm", `--postgres=postgres://a%40b@db/$x"`}, "gateway")
-	for _, want := range []string{`ExecStart="/opt/my bin/lm" "--postgres=postgres://a%%40b@db/$$x\""`, "User=gateway"} {
+	for _, want := range []string{`ExecStart="/opt/my bin/lm" "--postgres=postgres://a%%40b@db/$$x\""`, "User=gateway", "StartLimitIntervalSec=0\n\n[Service]"} {
 		if !strings.Contains(got, "\n"+want+"\n") {
 			t.Errorf("%s is missing from\n%s", want, got)
 		}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -32,7 +33,9 @@ const (
 // ListenTCP opens the service's port.
 func ListenTCP(address string) (net.Listener, error) {
 	listener, err := net.Listen("tcp", address)
-	if err != nil {
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot listen at %q: this host does not have that address now", address)
+	} else if err != nil {
 		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot listen at %q: %s", address, errors.Unwrap(err))
 	}
 	return listener, nil

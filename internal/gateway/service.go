@@ -56,7 +56,8 @@ func EnvironmentFile(env []string, socket string) (string, error) {
 	return text.String(), nil
 }
 
-// Unit is a systemd unit that runs argv: a system unit for an account, or else a user unit.
+// Unit is a systemd unit that runs argv: a system unit for an account, or else a user unit. It keeps
+// trying, since the address to listen at may come up long after the boot.
 func Unit(argv []string, account string) string {
 	settings := []string{"RestartSec=1", "RestartPreventExitStatus=2", "NoNewPrivileges=yes"}
 	if account == "" {
@@ -66,5 +67,6 @@ func Unit(argv []string, account string) string {
 			"# The database password belongs in this file, owned by that user, mode 0600.",
 			"Environment=PGPASSFILE=/etc/loopx-gateway/pgpass", "ProtectSystem=full", "PrivateDevices=yes")
 	}
-	return systemd.Service{Name: "loopx-gateway", Description: "Gateway from LoopX to shared Goals", Argv: argv, User: account, Settings: settings}.Unit()
+	return systemd.Service{Name: "loopx-gateway", Description: "Gateway from LoopX to shared Goals", Argv: argv, User: account, Settings: settings,
+		Persistent: true}.Unit()
 }

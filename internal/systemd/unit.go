@@ -14,6 +14,8 @@ type Service struct {
 	Dir         string   // the working directory, if it matters
 	User        string   // the account of a system unit; empty for a user unit
 	Settings    []string // further lines of the [Service] section
+	// Persistent lifts systemd's limit of five starts in ten seconds, after which a unit stays failed.
+	Persistent bool
 }
 
 // Unit is the unit file. Its first lines say how to install it.
@@ -31,7 +33,11 @@ func (s Service) Unit() string {
 		folder, enable, target = "/etc/systemd/system", "systemctl enable --now "+s.Name, "multi-user.target"
 		lines = append(lines, "User="+value.Replace(s.User))
 	}
-	return fmt.Sprintf(unit, folder, s.Name, enable, s.Description, strings.Join(append(lines, s.Settings...), "\n"), target)
+	description := s.Description
+	if s.Persistent {
+		description += "\nStartLimitIntervalSec=0"
+	}
+	return fmt.Sprintf(unit, folder, s.Name, enable, description, strings.Join(append(lines, s.Settings...), "\n"), target)
 }
 
 const unit = `# Save as %s/%s.service, then run:
