@@ -73,6 +73,8 @@ func (h *host) own(words ...string) answer {
 type link struct {
 	address string
 	delay   atomic.Int64 // each way
+	rate    atomic.Int64 // bytes a second each way; zero for no limit
+	carried atomic.Int64 // bytes, both ways
 	down    atomic.Bool
 	// cutWhen is asked before each part of an answer is passed on.
 	cutWhen atomic.Pointer[func() bool]
@@ -114,6 +116,10 @@ func (l *link) carry(from, to net.Conn, answers bool) {
 	go func() {
 		for p := range packets {
 			time.Sleep(time.Until(p.due))
+			if rate := l.rate.Load(); rate > 0 {
+				time.Sleep(time.Duration(len(p.data)) * time.Second / time.Duration(rate))
+			}
+			l.carried.Add(int64(len(p.data)))
 			_, _ = to.Write(p.data) // the reader of that end notices
 		}
 		_, _ = from.Close(), to.Close()
