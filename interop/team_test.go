@@ -136,6 +136,9 @@ func TestInteropSharingByTheManual(t *testing.T) {
 		if strings.Contains(line, " join") && strings.Contains(screen, invitation[len(invitation)-20:]) {
 			t.Errorf("join shows the secret:\n%s", screen)
 		}
+		if strings.Contains(screen, "replaced this host's") {
+			t.Errorf("nobody has changed a setting:\n%s", screen)
+		}
 		if secret := regexp.MustCompile(`loopx-invite-v1\.\S+`).FindString(screen); secret != "" {
 			invitation, screen = secret, strings.Replace(screen, secret, "loopx-invite-v1.SECRET", 1)
 		}

@@ -208,7 +208,7 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 	})()
 	w := warner{log: s.Log, message: "the owner's decisions do not follow", goal: place.GoalID()}
 	every(ctx, followEvery, func() {
-		if !Joined(place) { // it may be joined again
+		if !Joined(place) || changingLink(place) { // it may be joined again
 			return
 		}
 		j, err := openJoined(place)

@@ -23,6 +23,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/decisions"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -55,6 +56,12 @@ type Link struct {
 func Joined(place authority.Place) bool {
 	selected := fence.ReadSelector(place).Selection
 	return selected != nil && selected.TenantID == ServiceTenant
+}
+
+// changingLink reports whether a join or a leave is under way. A running gateway keeps out of its files meanwhile.
+func changingLink(place authority.Place) bool {
+	operation := lockfile.Running(manifest.Open(place).OperatorLock()).Operation
+	return operation == "loopx-migrate join" || operation == "loopx-migrate leave"
 }
 
 // LoadLink fails with fs.ErrNotExist on a host that has not joined.

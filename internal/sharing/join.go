@@ -105,8 +105,6 @@ func (j *joining) run(ctx context.Context) (err error) {
 		j.old.Endpoint = j.link.Endpoint
 		_ = j.old.Leave(ctx) // this host no longer has that token; usually it was revoked already
 	}
-	j.f.Stores = gateway.Linked(j.f.Stores, j.f.Place)
-	_ = gateway.Follow(ctx, j.f.Place) // the next exec tries again, and status says what stands in the way
 	return nil
 }
 
@@ -230,10 +228,12 @@ func (j *joining) install(ctx context.Context, t template) (err error) {
 	}
 	if !pathname.Same(at.Path, filepath.Join(f.Place.Root(), registry.Global)) {
 		// No other project has the Goal, so another route in the machine's registry is a stale one.
-		if _, err := j.LoopX.run(ctx, at.Project, at.Path, f.Place.Root(), "sync-global", "--goal-id="+f.Place.GoalID(), "--replace-state"); err != nil {
+		if err := j.LoopX.run(ctx, at.Project, at.Path, f.Place.Root(), "sync-global", "--goal-id="+f.Place.GoalID(), "--replace-state"); err != nil {
 			return err
 		}
 	}
+	f.Stores = gateway.Linked(f.Stores, f.Place)
+	_ = gateway.Follow(ctx, f.Place) // the next exec tries again, and status says what stands in the way
 	return gateway.EndJoin(f.Place)
 }
 

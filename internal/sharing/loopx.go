@@ -4,7 +4,6 @@ package sharing
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"regexp"
 	"slices"
@@ -25,28 +24,22 @@ type LoopX struct {
 
 func (l LoopX) program() string { return cmp.Or(l.Program, "loopx") }
 
-// reply is what LoopX says of the places that it has used.
-type reply struct {
-	Registry    string `json:"registry"`
-	RuntimeRoot string `json:"runtime_root"`
-}
-
 // run runs a command in a project. An empty registry or root is LoopX's default.
-func (l LoopX) run(ctx context.Context, project, registry, root string, words ...string) (r reply, err error) {
+func (l LoopX) run(ctx context.Context, project, registry, root string, words ...string) error {
 	installation := &loopx.Installation{Program: l.Program, Timeout: l.Timeout}
 	answer, err := installation.In(project).Run(ctx, loopx.Command{Registry: registry, Root: root, Args: words})
 	var why string
 	switch {
 	case ctx.Err() != nil:
-		return r, ctx.Err()
+		return ctx.Err()
 	case err != nil:
 		why = loopx.Explain(err)
 	case answer.Code() != "":
 		why = strings.TrimPrefix(answer.Refusal(), "refused: ")
 	default:
-		return r, json.Unmarshal(answer.Text, &r)
+		return nil
 	}
-	return r, hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx %s failed: %s", words[0], why)
+	return hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx %s failed: %s", words[0], why)
 }
 
 // CheckAgents refuses ids that LoopX would refuse or respell.
@@ -81,8 +74,7 @@ func (l LoopX) register(ctx context.Context, place authority.Place, registry str
 	for _, agent := range all {
 		words = append(words, "--registered-agent="+agent)
 	}
-	_, err = l.run(ctx, registration.Project, registry, place.Root(), words...)
-	return err
+	return l.run(ctx, registration.Project, registry, place.Root(), words...)
 }
 
 // plain turns a gateway's answer into a refusal that says it in the gateway's words.

@@ -172,7 +172,7 @@ func (p *project) bootstrap(ctx context.Context, l LoopX, objective string) (t t
 	if objective != "" {
 		words = append(words, "--objective="+objective)
 	}
-	if _, err := l.run(ctx, p.Registration.Project, path, filepath.Join(scratch, "runtime"), words...); err != nil {
+	if err := l.run(ctx, p.Registration.Project, path, filepath.Join(scratch, "runtime"), words...); err != nil {
 		return t, err
 	}
 	made, err := fence.ReadRegistry(path, goal)
