@@ -26,7 +26,7 @@ func TestTerminalScreensFitAndExplainTheirCodes(t *testing.T) {
 	t.Parallel()
 	const one, move = "--goal-id g00 ", " --to sqlite --max-stall 5m --writers-stopped --handoff-mode soft_claim --yes"
 	l, out := newLaptop(t, 4), t.TempDir()
-	l.write(0, "legacy", "Ship it", overlong)
+	l.write(0, "legacy", "Ship it", strings.Repeat("long ", 120)+"text", unknownKey)
 	writeFile(t, l.stateFile(2), []byte("## Agent Todo\n\n<<<<<<< ours\n- [ ] One\n=======\n- [ ] Two\n>>>>>>> theirs\n"))
 	if err := os.Remove(l.stateFile(3)); err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestTerminalScreensFitAndExplainTheirCodes(t *testing.T) {
 		one+"status", one+"inspect", one+"inspect --details", one+"cutover --to sqlite", one+"cutover --to sqlite --details", one+"cutover --to postgres",
 		"--goal-id g02 inspect", "--goal-id g02 cutover"+move, "--goal-id g03 status", "--goal-id g09 status",
 		"--goal-id g01 freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "", "--goal-id g01 status --details", "--goal-id g01 promote", "--goal-id g01 abort --yes",
-		one+"cutover --accept text_over_500 --reason known"+move, one+"status --details", one+"manifest show", one+"manifest verify", one+"verify sqlite:", one+"grants",
+		one+"cutover --accept metadata_key_unknown --reason known"+move, one+"status --details", one+"manifest show", one+"manifest verify", one+"verify sqlite:", one+"grants",
 		one+"rollback", one+"prune", one+"report --to "+filepath.Join(out, "report"), one+"export --to backup:"+filepath.Join(out, "g00.tar.gz"),
 		"restore "+filepath.Join(out, "g00.tar.gz"))
 	text, err := os.ReadFile(l.stateFile(0))
