@@ -14,7 +14,6 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -182,13 +181,16 @@ func (s *selection) writeAgain(file staged, from string, buffer []byte) error {
 	return err
 }
 
-var unportable = regexp.MustCompile(`[^A-Za-z0-9._-]`)
+var (
+	unportable   = regexp.MustCompile(`[^A-Za-z0-9._-]`)
+	notOnWindows = regexp.MustCompile(`[\\:*?"<>|\x00-\x1f]`)
+)
 
 // createStaged creates a file under its own name. If this system cannot hold that name, or takes it
 // for another, a user's file gets a new one, and one of LoopX's is refused.
 func (s *selection) createStaged(file staged) (*faultio.File, error) {
 	err := error(syscall.EINVAL)
-	if rest := filepath.FromSlash(file.rest); filepath.IsLocal(rest) && (runtime.GOOS != "windows" || !strings.ContainsAny(file.rest, `\:*?"<>|`)) {
+	if rest := filepath.FromSlash(file.rest); filepath.IsLocal(rest) && (runtime.GOOS != "windows" || !notOnWindows.MatchString(file.rest)) {
 		var out *faultio.File
 		if out, err = create(filepath.Join(file.dir, rest)); err == nil {
 			return out, nil

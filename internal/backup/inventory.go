@@ -105,7 +105,7 @@ func (inv *Inventory) addStateFile() error {
 	case info.Size() > system.MaxState:
 		return system.TooLarge(file, system.MiB(system.MaxState))
 	}
-	state := target{"registry_active_state:" + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}
+	state := target{stateKey + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}
 	log := target{"event_log:" + id, filepath.Join(filepath.Dir(file), eventLog), goalMember(id) + "/event-log/" + eventLog}
 	for _, t := range []target{state, log} {
 		if pathname.Exists(t.Source) {

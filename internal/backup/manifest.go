@@ -21,6 +21,7 @@ const (
 	manifestName   = "manifest.json"
 	manifestSchema = "loopx_state_backup_v0"
 	captures       = "authority-captures"
+	stateKey       = "registry_active_state:" // with the Goal's id, the key of its state file
 	rootMember     = "runtime-root"
 )
 

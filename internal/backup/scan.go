@@ -19,7 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Limits of a backup (docs/backup.md).
+// Limits of a backup (docs/backup-files.md).
 const (
 	maxMembers  = 500_000
 	maxName     = 4096

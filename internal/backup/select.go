@@ -27,6 +27,8 @@ type selection struct {
 	stage   Stage
 	files   []staged
 	omitted omissions
+	// stateFiles are the old path of the state file, as the entry and as the manifest spell it.
+	stateFiles []string
 	Contents
 }
 
@@ -42,6 +44,7 @@ type staged struct {
 // selectMembers refuses the defects of the members that a Goal needs, and of no other.
 func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	s := &selection{f: f, goal: g, stage: stage, omitted: slices.Clone(omissions(f.manifest.own.Omitted))}
+	s.stateFiles = []string{slashed(g.StateFile), slashed(f.target(stateKey + g.ID).Source)}
 	if count := string(g.Entry.Get("authority_source_count")); count != "" && count != "0" {
 		s.omitted.add("the backup lacks the project's registry, and the machine's has only a summary of the Goal's authority sources")
 	}
@@ -68,8 +71,7 @@ func (s *selection) source(part parts.File) string {
 
 // project is the project's folder as LoopX's manifest spells it, which is with links resolved.
 func (s *selection) project() string {
-	state, relative := s.f.target("registry_active_state:"+s.goal.ID).Source, slashed(s.goal.Entry.Text("state_file"))
-	if project, is := strings.CutSuffix(slashed(state), "/"+relative); is && s.f.manifest.OwnText == nil {
+	if project, is := strings.CutSuffix(s.stateFiles[1], "/"+slashed(s.goal.Entry.Text("state_file"))); is && s.f.manifest.OwnText == nil {
 		return project
 	}
 	return s.goal.Project
@@ -197,7 +199,7 @@ func (s *selection) retained() error {
 
 func (s *selection) stateFile() error {
 	copies := s.f.copiesOf(s.goal.StateFile)
-	if t := s.f.target("registry_active_state:" + s.goal.ID); t.Member != "" {
+	if t := s.f.target(stateKey + s.goal.ID); t.Member != "" {
 		copies = append([]string{t.Member}, copies...)
 	}
 	name, link, err := s.f.regular(copies...)
@@ -247,13 +249,12 @@ func (s *selection) folder(part parts.File, source, to string) error {
 	if _, link, _ := s.f.regular(s.f.copiesOf(source)...); link != "" && len(tree) == 0 {
 		tree["."] = link
 	}
-	stateFiles := []string{slashed(s.goal.StateFile), slashed(s.f.target("registry_active_state:" + s.goal.ID).Source)}
 	for _, rest := range slices.Sorted(maps.Keys(tree)) {
 		name := tree[rest]
 		m, inRoot := s.f.members[name], path.Join(part.Path(s.goal.ID), rest)
 		inner, _ := parts.Classify(s.goal.ID, part.Base, inRoot)
 		switch {
-		case slices.Contains(stateFiles, source+"/"+rest), m.transient && (m.defect == "" || m.defect == unlisted), m.kind == tar.TypeDir && m.defect == "":
+		case slices.Contains(s.stateFiles, source+"/"+rest), m.transient && (m.defect == "" || m.defect == unlisted), m.kind == tar.TypeDir && m.defect == "":
 		case m.defect != "":
 			return m.refusal(name)
 		case m.isLink() && s.Kind == authority.KindLegacy && (inner == parts.Leases || inner == parts.GoalFolder && rest == "."):
@@ -302,9 +303,8 @@ func (s *selection) preferences() error {
 
 // inForce reports whether LoopX on the old machine used the instructions of a scope. An export has no others.
 func (s *selection) inForce(scope Scope) bool {
-	stateFiles := []string{slashed(s.goal.StateFile), slashed(s.f.target("registry_active_state:" + s.goal.ID).Source)}
 	return scope.GoalID == s.goal.ID && (s.f.manifest.OwnText != nil ||
-		scope.GoalInstanceID == s.goal.Entry.Text("goal_instance_id") && slices.Contains(stateFiles, slashed(scope.StateRef)))
+		scope.GoalInstanceID == s.goal.Entry.Text("goal_instance_id") && slices.Contains(s.stateFiles, slashed(scope.StateRef)))
 }
 
 func outdatedPreferences(scope Scope) string {

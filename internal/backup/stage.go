@@ -39,12 +39,7 @@ func (s Stage) Path(part parts.File) string {
 func (s Stage) StateFile() string { return filepath.Join(s.Dir, "project", "ACTIVE_GOAL_STATE.md") }
 
 // Files is the staged goals/ID.
-func (s Stage) Files() string { return GoalFiles(s.Place) }
-
-// GoalFiles is the folder of a Goal's run history, validation declarations and logs.
-func GoalFiles(place authority.Place) string {
-	return parts.GoalFolder.In(place.Root(), "", place.GoalID())
-}
+func (s Stage) Files() string { return s.Path(parts.GoalFolder) }
 
 // Transient reports whether the file at a path is one of LoopX's locks or temporary files.
 func Transient(path string) bool {

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -192,4 +193,24 @@ func TestWhatThePreviewOfAHandOverRefuses(t *testing.T) {
 	must(t, os.Remove(m.stateFile()))
 	must(t, os.Mkdir(m.stateFile(), 0o700))
 	refused(t, preview(t.TempDir()), "place_taken")
+}
+
+func TestThePreviewOfAHandOverNamesTheHostsThatItLocksOut(t *testing.T) {
+	t.Parallel()
+	m, now := withShop(t), time.Now()
+	must(t, gateway.UpdateHosts(t.Context(), m.place, time.Minute, func(h *gateway.Hosts) error {
+		h.Hosts = []gateway.Host{{Name: "laptop", JoinedAt: now}, {Name: "sold", JoinedAt: now, RevokedAt: now}, {Name: "desk", JoinedAt: now}}
+		return nil
+	}))
+	plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true})
+	if err != nil || !strings.Contains(fmt.Sprint(plan.Notes), ": laptop, desk}") {
+		t.Errorf("the notes are %q: %v", plan.Notes, err)
+	}
+}
+
+// Its digest differs, and restoring it would still take the Goal back.
+func TestARepackedHandOverIsStillThisMachinesOwn(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	m.held(saved(t, backuptest.Unpack(t, []byte(read(t, m.export(true)))).Tar(t)), "handed_over:4")
 }
