@@ -168,6 +168,9 @@ func TestInteropRestoreRefusals(t *testing.T) {
 	}
 	g := bootstrapped(t, installed.loopx)
 	g.add("first").done(t)
+	if a := newComputer(t).tool("--loopx", earlier("0.5.2"), "restore", g.backupState()); a.exit != 3 || !strings.HasPrefix(a.reason(), "loopx_") {
+		t.Errorf("a LoopX that cannot use the restored Goal: %s", a.text)
+	}
 	healthy := g.save()
 	text, err := os.ReadFile(g.database())
 	must(t, err)

@@ -42,10 +42,10 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	}
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goals", r.rows)
-	r.show(append(r.previews(), r.table())...)
+	r.show(append(r.previews(), r.table(), r.obstacles())...)
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
-		if len(r.having(goalReady)) > 0 || slices.ContainsFunc(r.having(goalBlocked), func(row *goalRow) bool { return askable(holdsOf(row.answer)) }) {
+		if len(r.having(goalReady))+len(r.shownAs(goalUnconfirmed)) > 0 {
 			a.Next = withConfirm(e.words)
 		}
 		return a, r.summarize(a)
@@ -130,12 +130,10 @@ func (r *recovery) previews() (tables []screen.Table) {
 func (r *recovery) table() screen.Table {
 	t := screen.Table{Title: "Restore " + screen.Count(len(r.rows), "Goal"), Head: []string{"goal", "project", "plan"}}
 	for _, row := range r.rows {
-		plan := map[string]string{goalReady: "restore", goalSkipped: "skip: " + row.Sentence}[row.Status]
-		if row.Status == goalBlocked {
-			plan = "blocked: " + row.reasons()
-		}
+		plan := map[string]string{goalReady: "restore", goalUnconfirmed: "restore, if confirmed", goalWaiting: "blocked by leases",
+			goalBlocked: "blocked", goalSkipped: "skip: " + row.Sentence}[row.shownStatus()]
 		project := r.projects[row]
-		t.Mark(row.Status == goalBlocked, row.Goal, cmp.Or(project.New, project.Old), plan)
+		t.Mark(row.shownStatus() == goalBlocked, row.Goal, cmp.Or(project.New, project.Old), plan)
 	}
 	return t
 }
@@ -165,15 +163,13 @@ func (r *recovery) execute(ctx context.Context, ready []*goalRow) {
 // summarize counts the Goals, lists the command for each one that is left, and returns the first error.
 func (r *recovery) summarize(a *answer.Answer) error {
 	r.count(a)
-	troubled := slices.Concat(r.having(goalFailed), r.having(goalBlocked))
+	troubled := slices.Concat(r.having(goalFailed), r.shownAs(goalBlocked))
 	var lines []string
 	for _, row := range r.homeless {
 		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.commandFor(row)))
 	}
 	for _, row := range troubled {
-		if a.Next == nil || !askable(holdsOf(row.answer)) {
-			lines = append(lines, "# "+row.reasons(), screen.Shell(r.commandFor(row)))
-		}
+		lines = append(lines, "# "+row.reasons(), screen.Shell(r.commandFor(row)))
 	}
 	if len(lines) > 0 {
 		r.write("To restore the other Goals:\n  " + strings.Join(lines, "\n  ") + "\n\n")
@@ -189,5 +185,5 @@ func (r *recovery) summarize(a *answer.Answer) error {
 	case len(r.homeless) == len(r.rows):
 		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects is where it was under the old home folder; check them out first")
 	}
-	return nil
+	return r.refuseTheRest(a)
 }

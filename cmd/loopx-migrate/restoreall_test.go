@@ -42,8 +42,8 @@ func TestRestoreAll(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	restore("", 3, `"make test"`, "blocked: commands_in_backup", "Nothing was changed")
-	restore("--yes", 3, "Restored imp to SQLite", "1 blocked")
+	restore("", 3, `"make test"`, "restore, if confirmed", "Nothing was changed")
+	restore("--yes", 3, "Restored imp to SQLite", "1 unconfirmed", "--accept=commands_in_backup")
 	restore("--yes --accept commands_in_backup --reason mine", 0, "Restored shop to SQLite", "was at /dev/shm/rs/a/md loopx-migrate --loopx=none --goal-id=notes restore")
 	if err := os.Mkdir(filepath.Join(home, "md"), 0o700); err != nil {
 		t.Fatal(err)

@@ -69,24 +69,45 @@ func decide(d difference, a age, isHandOver bool) outcome {
 
 // finding is a part in which this host and the backup differ.
 type finding struct {
-	part    string
-	outcome outcome
+	part, file string // file is empty unless the part is a folder
+	outcome    outcome
 	difference
 }
 
+// shownFindings bounds the differences that a preview shows.
+const shownFindings = 12
+
 // found records how a part was judged, and reports whether the backup's version is taken.
 func (x *restore) found(part string, o outcome, d difference) bool {
-	if o != equal {
-		x.findings = append(x.findings, finding{part, o, d})
+	return x.record(finding{part: part, outcome: o, difference: d})
+}
+
+func (x *restore) record(f finding) bool {
+	if f.outcome == equal {
+		return false
 	}
-	return o.takesBackup()
+	if judged := (judgement{f.part, f.outcome}); !slices.Contains(x.judged, judged) {
+		x.judged = append(x.judged, judged)
+	}
+	if f.outcome != missing {
+		if x.differing++; x.differing <= shownFindings {
+			x.findings = append(x.findings, f)
+		}
+	}
+	return f.outcome.takesBackup()
+}
+
+// judgement is the outcome of a part, or of some of its files.
+type judgement struct {
+	part    string
+	outcome outcome
 }
 
 // partsWith names the parts that have one of the outcomes.
 func (x *restore) partsWith(outcomes ...outcome) (names []string) {
-	for _, f := range x.findings {
-		if slices.Contains(outcomes, f.outcome) && !slices.Contains(names, f.part) {
-			names = append(names, f.part)
+	for _, j := range x.judged {
+		if slices.Contains(outcomes, j.outcome) && !slices.Contains(names, j.part) {
+			names = append(names, j.part)
 		}
 	}
 	return names
@@ -96,17 +117,15 @@ func (x *restore) restoredParts() []string { return x.partsWith(missing, behind,
 
 // noteDifferences shows each part that both sides have in different versions.
 func (x *restore) noteDifferences() {
-	const most = 12
 	results := map[outcome]string{behind: "this host's is behind, and is replaced", handedOver: "the hand-over's replaces this host's",
 		ahead: "this host's is the later one, and stays", conflict: "both have changed; this host's stays"}
-	differing := slices.DeleteFunc(slices.Clone(x.findings), func(f finding) bool { return f.outcome == missing })
-	for _, f := range differing[:min(len(differing), most)] {
-		x.note("Differs", f.part+": "+results[f.outcome])
-		x.noteLines("  only here", f.here)
-		x.noteLines("  in backup", f.backup)
+	for _, f := range x.findings {
+		x.note("Differs", strings.TrimSuffix(f.part+", "+f.file, ", ")+": "+results[f.outcome])
+		x.noteLines("Only here", f.here)
+		x.noteLines("In backup", f.backup)
 	}
-	if len(differing) > most {
-		x.note("Differs", "and "+screen.Count(len(differing)-most, "other file"))
+	if x.differing > shownFindings {
+		x.note("Differs", "and "+screen.Count(x.differing-shownFindings, "other file"))
 	}
 }
 

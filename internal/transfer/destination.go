@@ -383,10 +383,18 @@ func (x *restore) holdHandedOver() {
 	}
 }
 
+// fileID names the export that wrote the file, or is empty. Unlike the digest, it outlasts repacking.
+func (x *restore) fileID() string {
+	if x.file.OperationID == "" {
+		return ""
+	}
+	return x.file.OperationID + " " + x.file.Created
+}
+
 // restoredBefore is the record of an earlier restore of the same file here, or nil.
 func (x *restore) restoredBefore() *record.Record {
 	for _, earlier := range record.History(x.f.Folder) {
-		if earlier.State == record.Restored && earlier.SHA256 == x.file.SHA256 {
+		if earlier.State == record.Restored && (earlier.SHA256 == x.file.SHA256 || earlier.FileID != "" && earlier.FileID == x.fileID()) {
 			return earlier
 		}
 	}

@@ -109,7 +109,6 @@ func linked(base, path string) bool {
 // chooseFiles judges each file of the Goal's folders.
 func (x *restore) chooseFiles(ctx context.Context) error {
 	var blocked []string
-	lacking := map[string]bool{}
 	judge := func(file stagedFile) error {
 		switch {
 		case file.blocked:
@@ -119,11 +118,11 @@ func (x *restore) chooseFiles(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if x.found(file.part.Name+" ("+filepath.Base(file.target)+")", o, d) {
+			if x.record(finding{file.part.Name, filepath.Base(file.target), o, d}) {
 				x.overwrites = append(x.overwrites, file.name)
 			}
-		case !lacking[file.part.Name]:
-			lacking[file.part.Name] = x.found(file.part.Name, missing, difference{})
+		default:
+			x.found(file.part.Name, missing, difference{})
 		}
 		return nil
 	}

@@ -68,7 +68,7 @@ func TestInstructionsAreReplayedByKey(t *testing.T) {
 	laptop.instructed(t, map[string]string{"hours": "Open at six", "prices": "Never change prices", "rye": "Bake rye"})
 
 	desk.instruct(t, "hours 01 Open at five", "prices 03 Prices may change", "salt 01 Less salt")
-	mentions(t, "the preview", notesOf(desk.held(file)), "only here: agent-north, prices (active): Prices may change")
+	mentions(t, "the preview", notesOf(desk.held(file)), "Only here: agent-north, prices (active): Prices may change")
 	must(t, desk.restore(file))
 	desk.instructed(t, map[string]string{"hours": "Open at six", "prices": "Prices may change", "rye": "Bake rye", "salt": "Less salt"})
 	refused(t, desk.restore(file), "goal_exists")

@@ -28,8 +28,7 @@ func (x *restore) checkSomethingIsLacking() error {
 		state = "here, in Markdown files"
 	}
 	if later := x.partsWith(ahead, conflict); len(later) > 0 {
-		const most = 3
-		rest = "; it keeps its own later " + strings.Join(later[:min(len(later), most)], ", ")
+		rest = "; it keeps its own later " + strings.Join(later, ", ")
 	}
 	if x.here.diverged {
 		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is %s, with other commits than the backup has; the two cannot be merged", x.goal.ID, state)

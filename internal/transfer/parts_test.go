@@ -66,7 +66,7 @@ func (m *machine) checkIn(t *testing.T, at time.Time) {
 func notesOf(plan migrate.Plan) string {
 	var text strings.Builder
 	for _, note := range plan.Notes {
-		fmt.Fprintf(&text, "%s: %s\n", strings.TrimSpace(note.Label), note.Text)
+		fmt.Fprintf(&text, "%s: %s\n", note.Label, note.Text)
 	}
 	return text.String()
 }
@@ -137,7 +137,7 @@ func TestEachPartIsJudged(t *testing.T) {
 				works(t, m)
 				return clone, m.export(false)
 			},
-			preview: []string{"prose: this host's is behind", "in backup: Non-Goals: - No discounts.", `in backup: coordination.registered_agents: "agent-east"`},
+			preview: []string{"prose: this host's is behind", "In backup: Non-Goals: - No discounts.", `In backup: coordination.registered_agents: "agent-east"`},
 			prose:   []string{"No discounts."}, entry: []string{"agent-east"},
 			quarantined: map[string]string{"ACTIVE_GOAL_STATE.md": "Ship it", "registry-entry.json": "agent-north"}, commits: 5,
 		},
@@ -173,7 +173,7 @@ func TestEachPartIsJudged(t *testing.T) {
 				write(t, filepath.Join(clone.project, notes), "Buy salt.\n")
 				return clone, m.export(false)
 			},
-			preview: []string{"prose: both have changed", "only here: Non-Goals: - No credit.", "in backup: Non-Goals: - No discounts.", "only here: Buy salt."},
+			preview: []string{"prose: both have changed", "Only here: Non-Goals: - No credit.", "In backup: Non-Goals: - No discounts.", "Only here: Buy salt."},
 			prose:   []string{"No credit.", "!No discounts."}, entry: []string{"agent-west", "!agent-east"},
 			quarantined: map[string]string{"from-backup/ACTIVE_GOAL_STATE.md": "No discounts.", "from-backup/registry-entry.json": "agent-east",
 				"from-backup/project/" + notes: "flour"}, commits: 5,
@@ -275,6 +275,15 @@ func TestLogsAndCadence(t *testing.T) {
 			t.Errorf("%s is %q, want %q", c.path, read(t, path), c.want)
 		}
 	}
+}
+
+func TestARepackedHandOverIsRecognized(t *testing.T) {
+	t.Parallel()
+	file, next := withShop(t).export(true), newMachine(t, "shop")
+	must(t, next.restore(file, "commands_in_backup"))
+	next.addRule(t, "No credit.")
+	repacked := backuptest.Unpack(t, []byte(read(t, file))).With(backuptest.File(".DS_Store", "")).Pack(t)
+	refused(t, next.restore(saved(t, repacked)), "goal_exists")
 }
 
 func TestTwoLiveHistories(t *testing.T) {

@@ -89,7 +89,7 @@ func (x *restore) effects() (effects []string) {
 	add(replaces && !markdown, "copy the history to a new SQLite store and verify the copy")
 	add(replaces && markdown, "import the Todos and leases of the Markdown files into a new SQLite store, and compare both")
 	add(x.keepsStore || differs || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil,
-		"keep each version that loses in "+x.f.Place.Rel(x.f.Folder.Quarantine(x.id)))
+		"keep each version that loses in the Goal's quarantine folder")
 	if m := x.here.status.Manifest; m != nil && replaces {
 		add(true, fmt.Sprintf("close migration %s, which can then no longer be rolled back", m.MigrationID))
 	}

@@ -6,19 +6,26 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // meddling is the stores, with a function that sees each row on its way into a new one.
@@ -263,4 +270,93 @@ func TestAFailedRestoreIsUndone(t *testing.T) {
 		must(t, m.restore(file))
 		m.live()
 	}
+}
+
+func TestHistoriesThatAreRefused(t *testing.T) {
+	t.Parallel()
+	all := backuptest.Unchecked(t, backuptest.State)
+	t.Run("a mode for a store", func(t *testing.T) {
+		r := migrate.Request{Command: migrate.Restore, Backup: saved(t, backuptest.State), HandoffMode: "hard_lease"}
+		refused(t, newMachine(t, "shop").restoreWith(r), "flag_without_effect")
+	})
+	t.Run("an operation id that SQLite cannot hold", func(t *testing.T) {
+		m := withShop(t)
+		must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}, MaxStall: time.Hour}))
+		journal := (&side.Goal{Place: m.place}).Ref(authority.KindFile, side.AccessWrite)
+		must(t, m.direct(journal, "lone-\xed\xa0\x80"))
+		archive := filepath.Join(t.TempDir(), "shop.jsonl")
+		_, err := side.Ask(t.Context(), store.Opener{}, journal, func(history side.History, ctx context.Context) (export.Seal, error) {
+			return export.WriteArchive(ctx, archive, history)
+		})
+		must(t, err)
+		refused(t, newMachine(t, "shop").restore(archive), "operation_id_not_unicode")
+	})
+	t.Run("a creation that is none", func(t *testing.T) {
+		archive, m := all.Content(t, "ff3f/authority.jsonl"), newMachine(t, "imp")
+		first := regexp.MustCompile(`"operation_id":("[^"]+")`).FindSubmatch(archive)[1]
+		write(t, m.options.Registry, fmt.Sprintf(`{"goals": [{"id": "imp", "repo": %s, "creation_operation_id": %s}]}`, registry.Quote(m.project), first))
+		refused(t, m.restore(saved(t, archive)), "backup_invalid")
+	})
+}
+
+func TestWhatThisHostRecordedIsAHold(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	file, fork := m.export(false), m.clone(t)
+	must(t, fork.restore(file))
+	must(t, fork.commit("elsewhere"))
+	must(t, m.commit("here"))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}, MaxStall: time.Hour}))
+	must(t, errors.Join(os.Remove(m.place.Journal()), os.RemoveAll(filepath.Join(m.place.Migration(), "retired"))))
+	mentions(t, "the hold", m.held(fork.export(false), "commits_missing:5").Holds[0].Detail, "other commits up to cursor 5")
+
+	write(t, filepath.Join(m.place.Migration(), "seen.json"), "{")
+	m.held(file, "commits_missing:4", "seen_unreadable:seen.json")
+}
+
+func TestAnUnfinishedTransferComesFirst(t *testing.T) {
+	t.Parallel()
+	resume := migrate.Request{Command: migrate.Resume}
+	// interrupted leaves the record of a command that was killed.
+	interrupted := func(t *testing.T, state string, change func(*machine, *record.Record)) (*machine, string) {
+		m := withShop(t)
+		file := m.export(false)
+		r := &record.Record{ID: "restore-1", GoalID: "shop", Command: migrate.Restore, OperationID: "op-1", Registry: m.options.Registry, Project: m.project,
+			StateFile: m.stateFile(), Selector: fence.ReadSelector(m.place).Original(), Replaces: "an earlier state",
+			Before: &record.Before{StateFile: true, WriterFence: true}}
+		project, err := registry.Read(m.options.Registry)
+		must(t, err)
+		r.Before.Entry = string(project.Entry("shop").JSON())
+		change(m, r)
+		must(t, r.Save(manifest.Open(m.place), state))
+		return m, file
+	}
+	t.Run("a hand-over", func(t *testing.T) {
+		m, file := interrupted(t, record.Freezing, func(*machine, *record.Record) {})
+		refused(t, m.restore(file), "step_unfinished")
+	})
+	t.Run("another file's store is selected", func(t *testing.T) {
+		m, file := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
+			r.Store = manifest.Binding{Kind: migrate.SQLite, Identity: m.status().Verdict.Identity}
+		})
+		refused(t, m.restore(file), "step_unfinished")
+		refused(t, m.do(abort), "step_unfinished")
+		must(t, m.do(resume))
+		m.live()
+	})
+	t.Run("the Goal has changed since", func(t *testing.T) {
+		m, _ := interrupted(t, record.Restoring, func(*machine, *record.Record) {})
+		refused(t, m.do(resume), "step_unfinished")
+		must(t, m.do(abort))
+		m.live()
+	})
+	t.Run("the stage is gone", func(t *testing.T) {
+		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
+			must(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
+		})
+		refused(t, m.do(resume), "plan_changed")
+		if got := m.operations(); !slices.Equal(got, shopOperations) {
+			t.Errorf("the store has %q", got)
+		}
+	})
 }

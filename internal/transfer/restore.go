@@ -46,7 +46,9 @@ type restore struct {
 	// head is that of the authority after the restore. It is nil for Markdown files.
 	head authority.Canonical
 
-	findings  []finding
+	judged    []judgement
+	findings  []finding // the first of the differing parts and files
+	differing int
 	stateFile string
 	// What is to be written. entry and state are nil if this host's stay untouched.
 	entry        registry.Object
@@ -313,6 +315,7 @@ func (x *restore) intent(op cutover.Operation, store manifest.Binding) record.Re
 	r := intent(x.f, op, x.id, x.plan.Accepted)
 	r.File, r.SHA256, r.Store, r.Replaces = x.file.Path, x.file.SHA256, store, x.plan.Limits["replaces"]
 	r.Registry, r.Entry, r.Project, r.StateFile = x.f.Registration.Path, string(x.finalEntry().JSON()), x.f.Registration.Project, x.stateFile
+	r.FileID = x.fileID()
 	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.before()
 	return r
 }

@@ -19,7 +19,7 @@ import (
 
 const openName = "transfer.json"
 
-// Only the open record of a restore has version 2: an earlier release would finish it without some of the Goal's parts.
+// Only the record of a restore has version 2. Release 0.4.0 would finish an open one without some of the Goal's parts.
 const schemaV1 = "loopx_migrate_transfer_v1"
 
 var format = versioned.Format{Schema: "loopx_migrate_transfer_v2", Older: []string{schemaV1}, Encoding: versioned.Sealed}
@@ -58,6 +58,8 @@ type Record struct {
 
 	File   string           `json:"file"`
 	SHA256 authority.Digest `json:"file_sha256"`
+	// FileID lets a restore recognize the file after it was repacked.
+	FileID string `json:"file_id,omitempty"`
 	// Store is the new store of a restore, or the one that a hand-over fences.
 	Store manifest.Binding `json:"store"`
 	// Selector is the one that was there before.
@@ -173,8 +175,12 @@ func read(path string) (*Record, error) {
 }
 
 func (r Record) write(path, state string) error {
-	if r.SchemaVersion, r.State = format.Schema, state; state != Restoring {
-		r.SchemaVersion, r.Overwrites, r.Instructions, r.Before = schemaV1, nil, nil, nil
+	r.SchemaVersion, r.State = format.Schema, state
+	if state != Restoring {
+		r.Overwrites, r.Instructions, r.Before = nil, nil, nil
+		if r.FileID == "" {
+			r.SchemaVersion = schemaV1
+		}
 	}
 	return format.Write(path, r)
 }
