@@ -51,7 +51,7 @@ func mode(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
 	change := ChangeOfMode(goal)
 	if from, _ := goal.Document.HandoffMode(legacy.Later); from == modeLegacy && change == nil {
 		return []Hold{{Code: ModeUnsaid, Record: from,
-			Detail: "stores do not support this way of handing over work"}}
+			Detail: "no handoff mode has been chosen, and a store needs one"}}
 	}
 	if change == nil {
 		return nil

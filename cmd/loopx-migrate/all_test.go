@@ -70,6 +70,9 @@ const (
 	revertAll  = "rollback --all --accept legacy_read_only_in_loopx_2_1 --reason test"
 )
 
+// overlong is a Todo that a move only notes.
+var overlong = strings.Repeat("long ", 120) + "text"
+
 // unknownKey is a Todo that raises a hold which can be accepted.
 const unknownKey = "Paint it\n  <!-- loopx:todo status=open colour=red -->"
 

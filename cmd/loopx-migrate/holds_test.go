@@ -23,7 +23,7 @@ func (l laptop) editState(i int, from, to string) {
 func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.write(0, "legacy", strings.Repeat("long ", 120)+"text", "Mine\n  <!-- loopx:todo role=user -->", "Odd\n  <!-- loopx:todo colour=red -->")
+	l.write(0, "legacy", overlong, "Mine\n  <!-- loopx:todo role=user -->", "Odd\n  <!-- loopx:todo colour=red -->")
 	l.editState(0, "## Agent Todo\n\n", "## Agent Todo\n\n- [ ] Typed\n")
 	before := string(contentOf(t, l.stateFile(0)))
 	l.says(0, "inspect", "text_over_500", "todo_id_missing", "role_contradicts_section", "metadata_comment_is_text")

@@ -170,7 +170,7 @@ func (b *batch) plan(r *goalRow) string {
 
 // overview is the preview of the batch.
 func (b *batch) overview() []screen.Table {
-	return []screen.Table{b.table(), b.obstacles(), b.notes(b.movable())}
+	return []screen.Table{b.table(), b.obstacles(), b.notes(slices.Concat(b.having(goalReady), b.shownAs(goalWaiting), b.shownAs(goalUnconfirmed)))}
 }
 
 // obstacles says why Goals are not ready, once for each kind of hold. It leaves out what a question will say.
@@ -180,11 +180,15 @@ func (b *batch) obstacles() screen.Table {
 		holds := holdsOf(row.answer)
 		if len(holds) == 0 {
 			found.add(row.Goal, row.Reason, row.Sentence)
-		} else if b.prompt != nil && askable(holds) {
-			continue
 		}
 		for _, group := range hold.ByKind(holds) {
-			found.add(row.Goal, group.Code, wording.Hold(group))
+			switch {
+			case b.prompt != nil && (askable(holds) || askable(group.Holds)):
+			case group.Code == hold.LeaseActive: // its detail needs the Todo
+				found.add(row.Goal, group.Code, reason.Of(group.Code).Summary)
+			default:
+				found.add(row.Goal, group.Code, wording.Hold(group))
+			}
 		}
 	}
 	t := found.table("Holds")

@@ -8,6 +8,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"unicode/utf8"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
@@ -42,4 +45,18 @@ func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
 		t.Errorf("exit %d\n%s", cmd.ProcessState.ExitCode(), text())
 	}
 	l.says(0, migrateAll+" --yes", "finish the interrupted move", "2 done")
+}
+
+func TestAllFitsATerminal(t *testing.T) {
+	t.Parallel()
+	l, dir, registry := inProject(t, "legacy/complex")
+	fixture.Leased(t, dir)
+	c := l.atTerminal(confirmOne+registry+" --all --wait 1s --progress plain").on("migrate, after", "").on("[y/N]", "y\n")
+	c.on("1 waiting for leases", "").ends(3, "next:")
+	for line := range strings.Lines(c.read) {
+		// A path is never broken, so that it can be copied.
+		if line = strings.TrimSpace(line); utf8.RuneCountInString(line) > 80 && !strings.Contains(line, dir) || strings.Contains(line, " blocked") {
+			t.Errorf("%q in\n%s", line, c.read)
+		}
+	}
 }
