@@ -173,8 +173,11 @@ func (m *Meter) text(now time.Time) string {
 func (m *Meter) Say(text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.mode != ShowNothing {
-		m.print(text)
+	if m.mode == ShowNothing {
+		return
+	}
+	for line := range strings.SplitSeq(text, "\n") { // each is wrapped by itself
+		m.print(line)
 	}
 }
 
