@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -171,7 +172,7 @@ func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.
 	}
 	x.stateFile(ctx, head)
 	x.installation(ctx, head, checked)
-	if h.Answer == yes && now.Authority().Tenant != "" {
+	if h.Answer == yes && now.Authority().Tenant != "" && !plain.Works(ctx, f.LoopX) {
 		h.Summary += " through loopx-migrate exec or gateway"
 	}
 	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0

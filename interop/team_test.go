@@ -114,6 +114,9 @@ func TestInteropSharingByTheManual(t *testing.T) {
 	manual, err := os.ReadFile(filepath.Join("..", "docs", "shared-goals.md"))
 	must(t, err)
 	desk, laptop := newTeam(t)
+	private, _ := privateLoopX(t) // join installs the hook into it
+	path := "PATH=" + filepath.Dir(private) + ":" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH")
+	desk.env, laptop.env = append(desk.env, path), append(laptop.env, path)
 	laptop.run("git clone -q " + desk.project + " " + shop)
 	team := map[string]teammate{"desk": desk, "laptop": laptop}
 	terminals := map[string]terminal{}
@@ -164,6 +167,7 @@ func typeCommand(term terminal, line, invitation string) string {
 	case strings.HasSuffix(line, " join;"):
 		term.await("not shown):")
 		term.tmux("send", "-l", "Here it is:\n> "+strings.Join(regexp.MustCompile(`.{1,72}`).FindAllString(invitation, -1), "\n> ")+"\nSee you\n")
+		fallthrough // it offers the hook
 	case strings.HasSuffix(line, "--confirm;"):
 		term.await("[y/N]")
 		term.tmux("send", "y", "Enter")

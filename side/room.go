@@ -32,7 +32,7 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	}
 	if target.Kind == authority.KindPostgreSQL {
 		holds = append(holds, hold.Hold{Code: "needs_service_runtime", Record: target.Tenant, Acceptable: true,
-			Detail: "plain LoopX cannot open PostgreSQL; agents stop until they run under loopx-migrate exec or gateway"})
+			Detail: "plain LoopX cannot open PostgreSQL; agents stop until loopx-migrate hook is installed, or they run under exec"})
 	}
 	return holds, nil
 }

@@ -75,7 +75,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	if a.Status == answer.Done {
 		a.Sentence = "The Goal continues from its current state. Run status before you start agents."
 		if r.To.Kind != "" {
-			a.Sentence = "This host has joined the Goal. Run its agents with loopx-migrate exec or gateway."
+			a.Sentence = "This host has joined the Goal. Its agents need loopx-migrate hook or exec."
 		}
 		if r.Detach {
 			a.Sentence = "This runtime root is one of its own now; the one it was copied from is not affected."

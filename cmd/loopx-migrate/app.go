@@ -49,7 +49,7 @@ func (e *env) commands() []*cli.Command {
 		e.cutoverCommand(), e.readCommand(), e.statusCommand(), e.goalsCommand(), e.resumeCommand(), e.abortCommand(), e.rollbackCommand(), e.projectCommand(), e.exportCommand(), e.restoreCommand(),
 		e.verifyCommand(), e.manifestCommand(), e.upgradeHeadCommand(), e.rebindCommand(), e.grantCommand(), e.revokeCommand(), e.grantsCommand(), e.adoptCommand(), e.pruneCommand(), e.pgCommand(),
 		e.rehearseCommand(), e.qualifyCommand(), e.reportCommand(), e.evidenceCommand(), e.ladderCommand(), e.canaryCommand(), e.soakCommand(),
-		e.execCommand(), e.gatewayCommand(), e.inviteCommand(), e.joinCommand(), e.leaveCommand(), e.execGatewayCommand(),
+		e.hookCommand(), e.execCommand(), e.gatewayCommand(), e.inviteCommand(), e.joinCommand(), e.leaveCommand(), e.execGatewayCommand(),
 		e.explainCommand(), e.versionCommand(), e.completionCommand(), e.manCommand(), e.probeWriterCommand(), e.canaryAgentCommand(), e.qualifyWriterCommand(), e.soakWorkerCommand(),
 	}
 	for _, command := range all {

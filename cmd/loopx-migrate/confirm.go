@@ -80,6 +80,10 @@ func (e *env) confirmed(ctx context.Context, c *cli.Context, g globals) (*answer
 	if e.globals.Choice = s.choice; err != nil {
 		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.effect}, err
 	}
+	if d.prompt != nil && preview.Status == answer.Done && (wording.Moves(c.Command.Name) || c.Command.Name == "adopt" && c.IsSet("to")) {
+		g.Choice = s.choice
+		e.offerHookAfterMove(ctx, g, d, preview)
+	}
 	if preview.Refusal != nil && d.effect != "" {
 		preview.Effect = strings.TrimSpace(d.effect + " " + preview.Effect)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -60,15 +61,19 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	}
 	if root := e.defaultRoot(g); root != "" {
 		launch.Config.Follow = root
-		for _, err := range gateway.FollowDecisions(ctx, root) {
-			e.progress.Warn(view.Sentence(err.Error()))
-		}
+		e.followDecisions(ctx, root, "")
 	}
 	status, err := launch.Exec()
 	if err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Shown: true, Refusal: &hold.Refusal{Kind: hold.Kind(status)}}, nil
+}
+
+func (e *env) followDecisions(ctx context.Context, root, goal string) {
+	for _, err := range gateway.FollowDecisions(ctx, root, goal) {
+		e.progress.Warn(view.Sentence(err.Error()))
+	}
 }
 
 // defaultRoot is the runtime root that LoopX would use here, if there is one. The command may name another.
@@ -96,15 +101,26 @@ func (e *env) checkHook(program string) error {
 	return nil
 }
 
+// execGatewayCommand is also run by the installed hooks of earlier releases, so its arguments are kept.
 func (e *env) execGatewayCommand() *cli.Command {
 	return &cli.Command{
-		Name: "exec-gateway", Hidden: true, Usage: "internal: the gateway that exec starts", ArgsUsage: "PID",
+		Name: "exec-gateway", Hidden: true, Usage: "internal: the gateway that exec or an installed hook starts", ArgsUsage: "PID",
 		Action: e.action(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+			done, config := &answer.Answer{Status: answer.Done, Shown: true}, gateway.Config{Stores: e.stores, Server: g.postgres}
+			switch c.Args().First() {
+			case "follow":
+				e.followDecisions(ctx, g.RuntimeRoot, g.GoalID)
+				return done, nil
+			case "serve":
+				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // the files of another release speak the same protocol
+				return done, gateway.ServeWhileOpen(ctx, os.Stdin, e.stdout, config)
+			}
 			parent, err := strconv.Atoi(c.Args().First())
 			if err != nil {
 				return nil, usage("argument_invalid", "%q is not a process id", c.Args().First())
 			}
-			return &answer.Answer{Status: answer.Done}, gateway.ServeParent(ctx, parent, gateway.Config{Stores: e.stores, Server: g.postgres, Follow: e.defaultRoot(g)})
+			config.Follow = e.defaultRoot(g)
+			return done, gateway.ServeParent(ctx, parent, config)
 		}),
 	}
 }

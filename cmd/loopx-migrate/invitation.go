@@ -31,7 +31,12 @@ func (e *env) readInvitation(ctx context.Context) (gateway.Invitation, error) {
 	say := func(text string) { _, _ = fmt.Fprint(e.stderr, text) }
 	say("Paste the invitation (it is not shown): ")
 	defer say("\r\n")
-	return readPasted(ctx, e.terminal, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
+	// A read from a terminal cannot be cancelled, so a later question takes over the one that is pending.
+	typed := readChunks(ctx, e.terminal)
+	e.terminal = chunkReader{ctx, typed}
+	pasting, stop := context.WithCancel(ctx)
+	defer stop()
+	return readPasted(ctx, chunkReader{pasting, typed}, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
 }
 
 // readPasted reads until the text holds a whole invitation. incomplete is nil unless in is a
@@ -85,6 +90,23 @@ func readChunks(ctx context.Context, in io.Reader) <-chan []byte {
 		}
 	}()
 	return chunks
+}
+
+// chunkReader reads a terminal's chunks until ctx ends. Each fits the buffer of a paste, and a line that of a prompt.
+type chunkReader struct {
+	ctx    context.Context
+	chunks <-chan []byte
+}
+
+func (r chunkReader) Read(p []byte) (int, error) {
+	select {
+	case chunk, open := <-r.chunks:
+		if open {
+			return copy(p, chunk), nil
+		}
+	case <-r.ctx.Done():
+	}
+	return 0, io.EOF
 }
 
 // withoutInvitation cuts the arguments off at an invitation, which a shell may have split into

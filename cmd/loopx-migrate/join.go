@@ -106,7 +106,9 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	if a.Fact("quarantine", goal.Kept); goal.Kept != "" {
 		lines = append(lines, "Copies of the files that were here are in "+goal.Kept)
 	}
-	for _, line := range slices.Concat(lines, report.Warnings(), []string{"Run LoopX and its agents with: loopx-migrate exec -- COMMAND"}) {
+	hook, next := e.offerHook(ctx, g, goal.Flow, e.terminalPrompt())
+	a.Fact("hook", hook)
+	for _, line := range slices.Concat(lines, report.Warnings(), []string{cmp.Or(next, "Run LoopX and its agents with: loopx-migrate exec -- COMMAND")}) {
 		a.Raw = append(a.Raw, screen.Wrap(screen.Clean(line), screen.Width)+"\n"...)
 	}
 	return a, nil

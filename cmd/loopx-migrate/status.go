@@ -83,7 +83,7 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	}
 	a.Night, a.Color = &night, g.color
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
-	if s.Health.Live {
+	if showHook(ctx, a, goal.Flow); s.Health.Live {
 		showTeam(a, place, e.now())
 	}
 	if e.details {

@@ -32,7 +32,7 @@ var everyday = []cmdline.Task{
 	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback", "prune", "demo"}},
 	{Title: "Check and recover", Commands: []string{"status", "resume"}},
 	{Title: "Back up", Commands: []string{"export", "restore"}},
-	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "exec"}},
+	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "hook", "exec"}},
 }
 
 // tasks are all commands, by what somebody wants to do.
@@ -41,7 +41,7 @@ var tasks = []cmdline.Task{
 	{Title: "Move step by step", Commands: []string{"freeze", "import", "compare", "promote"}},
 	{Title: "Examine", Example: "status --all", Commands: []string{"status", "goals", "inspect"}},
 	{Title: "Recover", Commands: []string{"resume", "abort", "adopt", "restore", "explain"}},
-	{Title: "Share", Commands: []string{"gateway", "invite", "join", "leave", "exec", "pg"}},
+	{Title: "Share", Commands: []string{"gateway", "invite", "join", "leave", "hook", "exec", "pg"}},
 	{Title: "Verify and report", Commands: []string{"verify", "rehearse", "read", "qualify", "manifest", "export", "report", "evidence"}},
 	{Title: "Maintain", Commands: []string{"prune", "project", "upgrade-head", "rebind", "grants", "grant", "revoke"}},
 	{Title: "This program", Commands: []string{"demo", "ladder", "canary", "soak", "version", "completion"}},
@@ -101,6 +101,7 @@ var examples = map[string]string{
 	"gateway":            "gateway --print-unit",
 	"invite":             "invite laptop --address desk.example:7420 --agent ben",
 	"join":               "join",
+	"hook":               "hook --confirm",
 	"leave":              "leave --confirm",
 	"version":            "version",
 	"completion":         "completion bash",

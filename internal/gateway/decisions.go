@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -64,15 +65,15 @@ func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Descr
 	return d, err
 }
 
-// FollowDecisions puts the owner's decisions in force for every joined Goal of a runtime root. LoopX
-// reads them from local files before it opens a store, so whoever starts LoopX calls this first. It needs
-// neither a gateway nor LoopX, and returns one error for each Goal that may be out of date.
-func FollowDecisions(ctx context.Context, root string) (failures []error) {
+// FollowDecisions puts the owner's decisions in force for a joined Goal of a runtime root, or for all
+// if goal is empty. LoopX reads them from local files before it opens a store, so whoever starts LoopX
+// calls this first. It needs neither a gateway nor LoopX, and returns an error for each Goal that may be out of date.
+func FollowDecisions(ctx context.Context, root, goal string) (failures []error) {
 	// A sleeping service must not hold up the commands of other Goals for long.
 	const limit = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	places := JoinedGoals(root)
+	places := slices.DeleteFunc(JoinedGoals(root), func(place authority.Place) bool { return goal != "" && place.GoalID() != goal })
 	results := make([]error, len(places))
 	var running sync.WaitGroup
 	for i, place := range places {

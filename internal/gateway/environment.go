@@ -57,9 +57,10 @@ func preloadOption(dir string) string {
 	return `--require="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(filepath.Join(dir, hookName)) + `"`
 }
 
-// WithoutHook undoes what exec did to an environment. A LoopX that tests a fence has to be
+// WithoutHook undoes what exec did to an environment, and switches an installed hook off. A LoopX that tests a fence has to be
 // refused at once, and must not leave a waiting write in the agents' background process.
 func WithoutHook(env []string) []string {
+	env = append(slices.Clip(env), HookSwitch+"=off")
 	preload, options := preloadOption(filepath.Dir(lookup(env, "TMPDIR"))), lookup(env, "NODE_OPTIONS")
 	if !strings.Contains(options, preload) {
 		return env

@@ -72,7 +72,7 @@ func TestDecisionsFollowBeforeACommandAndBesideIt(t *testing.T) {
 	if report, err := CompareDecisions(t.Context(), f.place); err != nil || !slices.Equal(report.Pending, []string{"policy"}) || f.has(f.registry, "stopped") {
 		t.Errorf("before the command: %+v, %v", report, err)
 	}
-	if failures := FollowDecisions(t.Context(), f.place.Root()); failures != nil || !f.has(f.registry, "stopped") {
+	if failures := FollowDecisions(t.Context(), f.place.Root(), ""); failures != nil || !f.has(f.registry, "stopped") {
 		t.Errorf("the stop is not in force: %v", failures)
 	}
 	if d, _, err := f.open().fetchDecisions(t.Context(), false); err != nil || d.Decisions != nil || d.DecisionsDigest == "" {
@@ -89,7 +89,7 @@ func TestDecisionsFollowBeforeACommandAndBesideIt(t *testing.T) {
 		h.Named("bench").RevokedAt = time.Now()
 		return nil
 	})
-	if failures := FollowDecisions(t.Context(), f.place.Root()); len(failures) != 1 || !strings.Contains(failures[0].Error(), "revoked") {
+	if failures := FollowDecisions(t.Context(), f.place.Root(), ""); len(failures) != 1 || !strings.Contains(failures[0].Error(), "revoked") {
 		t.Errorf("on a revoked host: %v", failures)
 	}
 }

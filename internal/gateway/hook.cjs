@@ -17,6 +17,7 @@
  * @property {Lease[]} leases the active leases of the state that was loaded last
  * @property {Set<string>} foreign lease owners who are not registered on this host
  * @property {boolean} repeat it lost a collision or met a freeze
+ * @property {boolean} [unprotected] LoopX judged leases without the hook's help
  * @property {boolean} written a commit was applied, or may have been
  * @property {{asked: Fields, prefetched: Prefetched[]}} [last] the last call sent, and the answers that came with its own
  */
@@ -64,6 +65,9 @@ function sockets() {
     }
   });
 }
+
+/** @type {() => string[] | Promise<string[]>} */
+let findGateways = sockets;
 
 /**
  * Connects to a gateway. On Windows a private file names a loopback port and a key for each end.
@@ -137,7 +141,7 @@ async function ask(method, fields) {
   const commit = method === "commit";
   const request = `${JSON.stringify({...fields, protocol: 1, method})}\n`;
   let problem = "none is running";
-  for (const path of sockets()) {
+  for (const path of await findGateways()) {
     const result = await exchange(path, request, commit ? COMMIT_TIMEOUT_MS : READ_TIMEOUT_MS)
       .catch(() => /** @type {Exchange} */ ({sent: false}));
     if (result.answer) return result.answer;
@@ -199,6 +203,9 @@ const activeLeases = (state) => Array.isArray(state?.leases) ? state.leases.filt
 async function commitTo(goal, request) {
   const attempt = attempts?.getStore();
   if (!attempt) return call("commit", {...request, ...goal});
+  if (attempt.unprotected) {
+    return {status: "failed", reason_code: "loopx_hook_mismatch", reason: "this LoopX release checks leases with other arguments than loopx-migrate knows"};
+  }
   // Counting a foreign owner as registered protects the lease; it must not let this host extend one.
   const granted = activeLeases(request.next_projection).find((lease) => attempt.foreign.has(lease.owner) &&
     !attempt.leases.some((old) => old.todo_id === lease.todo_id && old.version === lease.version));
@@ -266,13 +273,15 @@ async function readSelector(root, goal) {
  * @returns {AnyFunction}
  */
 function withGateway(open) {
-  return async (root, goal, dependencies, ...rest) => {
+  return async (...args) => {
+    const [root, goal, dependencies, ...rest] = args;
     const reopen = async () => (await open(root, goal, {}, ...rest)).store;
     const openPostgresqlStore = (/** @type {Selection} */ selection) => openStore(root, selection, reopen);
     for (const until = waitUntil(); ; await sleep(POLL_MS)) {
       const before = await readSelector(root, goal);
       try {
-        return await open(root, goal, {openPostgresqlStore, ...dependencies}, ...rest);
+        // A local Goal gets its arguments untouched, whatever a later LoopX makes of them.
+        return await (before.includes('"postgresql"') ? open(root, goal, {openPostgresqlStore, ...dependencies}, ...rest) : open(...args));
       } catch (error) {
         const moving = before.includes("loopx_migrate_frozen_selector_v1") || before !== await readSelector(root, goal);
         if (!moving || performance.now() >= until) throw error;
@@ -316,10 +325,31 @@ function withRetry(write) {
  * @param {string} owner
  */
 function withHolder(registered, owner) {
+  if (!Array.isArray(registered) || typeof owner === "object" && owner !== null) throw new TypeError("the arguments have changed");
   const attempt = attempts?.getStore();
   if (!attempt?.leases.some((lease) => lease.owner === owner) || registered.includes(owner)) return registered;
   attempt.foreign.add(owner);
   return [...registered, owner];
+}
+
+/**
+ * Changes a function's arguments only in a write that has loaded leases through the gateway. If
+ * they have another shape than expected, those leases are unprotected and the write is refused.
+ * @param {(...args: any[]) => any[]} change
+ * @returns {(original: AnyFunction) => AnyFunction}
+ */
+function forSharedLeases(change) {
+  return (original) => (...args) => {
+    const attempt = attempts?.getStore();
+    if (attempt?.leases.length) {
+      try {
+        args = change(...args);
+      } catch {
+        attempt.unprotected = true;
+      }
+    }
+    return original(...args);
+  };
 }
 
 /**
@@ -330,10 +360,10 @@ const REBOUND = {
   "coordination/local_authority_provider.ts": {name: "openLocalAuthorityStoreHandle", wrap: withGateway},
   "coordination/local_authority_write.ts": {name: "withCanonicalWriter", wrap: withRetry},
   "work_items/task_lease_eligibility.ts": {name: "leaseOwnerRejection",
-    wrap: (rejection) => (todo, owner, registered, ...rest) => rejection(todo, owner, withHolder(registered, owner), ...rest)},
+    wrap: forSharedLeases((todo, owner, registered, ...rest) => [todo, owner, withHolder(registered, owner), ...rest])},
   "coordination/todo_lifecycle_decision.ts": {name: "ownerIdentityEligible",
-    wrap: (eligible) => (request, owner, ...rest) =>
-      eligible({...request, registered_agents: withHolder(request.registered_agents, owner)}, owner, ...rest)},
+    wrap: forSharedLeases((request, owner, ...rest) =>
+      [{...request, registered_agents: withHolder(request.registered_agents, owner)}, owner, ...rest])},
 };
 
 /** The URL of LoopX's package, once one of its modules has loaded. */
@@ -394,4 +424,8 @@ function install() {
 
 if ((process.argv[1] || "").replaceAll("\\", "/").includes(PACKAGE)) install();
 
-module.exports = {openStore};
+module.exports = {
+  openStore,
+  /** @param {typeof findGateways} find replaces the search, for a hook that starts its own gateway */
+  useGateways(find) { findGateways = find; },
+};

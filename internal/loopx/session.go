@@ -170,7 +170,8 @@ func (s *Session) put(dir string, files map[string][]byte) error {
 
 func (s *Session) settings() []string {
 	return []string{"TMPDIR=" + s.home, "TEMP=" + s.home, "TMP=" + s.home, "PYTHONUTF8=1", "PYTHONDONTWRITEBYTECODE=1",
-		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + idleMillis}
+		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + idleMillis,
+		"LOOPX_MIGRATE_HOOK=off"} // a session that needs the hook brings its own
 }
 
 // Close ends LoopX's background process and removes the session's folder.

@@ -2,7 +2,7 @@ package reason
 
 func init() {
 	register("Gateway",
-		acceptable("gateway_unsupported", "The gateway service and exec --socket do not run on Windows. Earlier releases also raised this as a hold.", "Use exec without --socket, or WSL.").or(3),
+		acceptable("gateway_unsupported", "The gateway service, hook and exec --socket do not run on Windows. Earlier releases also raised this as a hold.", "Use exec without --socket, or WSL.").or(3),
 		failure("command_not_executable", 2, "The command given to exec was not found or cannot be run.", "Check its name, its permissions and PATH."),
 		acceptable("loopx_hook_mismatch", "This LoopX release lacks the interface that the PostgreSQL hook uses.",
 			"Install a release that can read the Goal and that docs/loopx-releases.md lists for PostgreSQL, or keep the Goal in SQLite.").conditional().ofLoopX(),

@@ -23,7 +23,7 @@ func init() {
 			retryAfter("run pg install again, with the role of this tool as --operator-role"),
 		acceptable("needs_service_runtime",
 			"Plain LoopX cannot open PostgreSQL.",
-			"Run agents through `exec` or `gateway`."),
+			"Install the hook with `hook`, or run agents through `exec`."),
 		failure("tenant_not_bound", 3,
 			"The role is bound to other tenants.",
 			"Use another role, or `pg install --bind`."),

@@ -9,7 +9,7 @@ func init() {
 		failure("clock_skew", 3, "This host's clock is more than 30 seconds from the service's, so it may neither join nor commit.", "Synchronize the clocks."),
 		failure("service_file_unusable", 3, "The service's certificate, its list of hosts, its trail or this host's token cannot be read or written.",
 			"Correct or restore the file that the message names. A host that lost its token joins again."),
-		failure("loopx_command_failed", 3, "LoopX could not create the Goal or register its agents.", "Correct what its message names; `loopx doctor` checks the installation."),
+		failure("loopx_command_failed", 3, "LoopX was not found, or could not create the Goal or register its agents.", "Correct what its message names; `loopx doctor` checks the installation."),
 		acceptable("validation_offered", "Another host offers a Todo's validation command, which LoopX would run on this machine.",
 			"The preview of `project` shows it. Accept it only if you would run it yourself."),
 		note("agent_not_listed", "A commit would give a lease or a claim to an agent that is not registered for the shared Goal.",

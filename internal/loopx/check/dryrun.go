@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -19,7 +20,7 @@ const gatewayVariable = "LOOPX_MIGRATE_GATEWAY"
 // DryRun has LoopX take the path of a write up to its commit, as the user would type it. It returns
 // nil if LoopX cannot be asked that way.
 func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report {
-	if !c.canDryRun(kind) {
+	if !c.canDryRun(ctx, kind) {
 		return nil
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
@@ -48,7 +49,7 @@ func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report 
 
 // canDryRun is false where the result would say nothing about the agents. Another user than theirs would
 // also leave locks that they cannot read; root can become their user.
-func (c Checker) canDryRun(kind authority.Kind) bool {
+func (c Checker) canDryRun(ctx context.Context, kind authority.Kind) bool {
 	info, err := os.Stat(c.Goal.Place.Root())
 	if err != nil || c.Installation.SkipCheck || c.Installation.DryRuns == loopx.NoDryRun || c.Goal.Registration.Path == "" {
 		return false
@@ -56,13 +57,14 @@ func (c Checker) canDryRun(kind authority.Kind) bool {
 	if file, known := system.Of(info); known && file.UID != os.Geteuid() && os.Geteuid() > 0 {
 		return false
 	}
-	return kind != authority.KindPostgreSQL || c.reachesServer()
+	return kind != authority.KindPostgreSQL || c.reachesServer(ctx)
 }
 
 // reachesServer reports whether LoopX, started as the user would, can open the Goal in PostgreSQL. After
 // a move, the surrounding exec may not know that server yet.
-func (c Checker) reachesServer() bool {
-	return os.Getenv(gatewayVariable) != "" && c.Installation.DryRuns == loopx.DryRunEachGoal && loopx.Owner(c.Goal.Place.Root()) == nil
+func (c Checker) reachesServer(ctx context.Context) bool {
+	return c.Installation.DryRuns == loopx.DryRunEachGoal && loopx.Owner(c.Goal.Place.Root()) == nil &&
+		(os.Getenv(gatewayVariable) != "" || plain.Works(ctx, c.Installation))
 }
 
 // asUser reports whether a dry run takes the agents' background process. Where none runs, LoopX starts one

@@ -59,7 +59,7 @@ func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx
 // dryRunner is what makes the dry run beside a listing, or nil if none is made.
 func (c Checker) dryRunner(ctx context.Context, l *lister, kind authority.Kind) runner {
 	switch {
-	case l.unable != "" || !c.canDryRun(kind):
+	case l.unable != "" || !c.canDryRun(ctx, kind):
 		return nil
 	case c.asUser(ctx):
 		return c.runAsUser

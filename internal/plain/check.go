@@ -1,0 +1,124 @@
+package plain
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// ErrNotInstalled says that the user has not installed the hook.
+var ErrNotInstalled = errors.New("the hook is not installed")
+
+// sitePackages finds the folders in which pip, pipx or uv has installed a LoopX. There are several
+// after an upgrade of Python.
+func sitePackages(p loopx.Program) (dirs []string) {
+	prefix := filepath.Dir(filepath.Dir(pathname.Resolve(p.Path, "")))
+	found, _ := fs.Glob(os.DirFS(prefix), "lib/python*/*-packages/loopx/control_plane") // it fails only for a bad pattern
+	for _, path := range found {
+		dirs = append(dirs, filepath.Dir(filepath.Dir(filepath.Join(prefix, path))))
+	}
+	return dirs
+}
+
+// userSite is where Python also looks for lines, unless it runs in a virtual environment.
+func (u User) userSite(site string) string {
+	python := filepath.Dir(site)
+	if pathname.Exists(filepath.Join(python, "..", "..", "pyvenv.cfg")) {
+		return site
+	}
+	return filepath.Join(u.Home, ".local", "lib", filepath.Base(python), "site-packages")
+}
+
+// reliedOn is in the source of LoopX 2.0 and 2.1, beside the names that gateway.CheckLoopX looks for.
+var reliedOn = []struct{ file, text string }{
+	{"effect_runtime.py", "def _runtime_info_path("},
+	{"effect_runtime.py", "def _runtime_server_path("},
+	{"effect_runtime.py", " subprocess.Popen("},
+	{"coordination/todo_lifecycle_decision.ts", "function ownerIdentityEligible(request"},
+	{"work_items/task_lease_eligibility.ts", "function leaseOwnerRejection(todo"},
+}
+
+// checkFit refuses a LoopX that lacks a name which the hook or the loader changes.
+func checkFit(p loopx.Program, sites []string) error {
+	if err := gateway.CheckLoopX(p.Path); err != nil {
+		return err
+	}
+	for _, want := range reliedOn {
+		if !slices.ContainsFunc(sites, func(site string) bool {
+			source, _ := system.ReadFile(filepath.Join(site, "loopx", "control_plane", filepath.FromSlash(want.file)))
+			return bytes.Contains(source, []byte(want.text))
+		}) {
+			return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "%s of LoopX %s is not as the hook needs it", want.file, p.Release)
+		}
+	}
+	return nil
+}
+
+// Check returns why a LoopX does not reach shared Goals without exec, or nil. It only reads files.
+func (u User) Check(p loopx.Program) error {
+	if !u.Consented() {
+		return ErrNotInstalled
+	}
+	s, err := u.readSettings()
+	if err != nil {
+		return fmt.Errorf("the hook's settings are unusable: %s", hold.FirstLine(err))
+	}
+	for _, f := range files() {
+		if text, err := system.ReadFile(u.path(f.name)); err != nil || authority.DigestOf(text) != s.Files[f.name] {
+			return fmt.Errorf("the hook's file %s is missing or damaged", f.name)
+		}
+	}
+	for _, path := range []string{u.dir(), u.path(loaderName)} {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm()&0o022 != 0 {
+			return fmt.Errorf("other users can write to %s, so it is not loaded", path)
+		}
+	}
+	if _, err := exec.LookPath(s.Program); err != nil {
+		return fmt.Errorf("the hook starts %s, which is gone", s.Program)
+	}
+	sites := sitePackages(p)
+	if !slices.ContainsFunc(sites, func(site string) bool {
+		return has(filepath.Join(site, lineName), line()) || has(filepath.Join(u.userSite(site), lineName), line())
+	}) {
+		return fmt.Errorf("this LoopX lacks %s, as after a reinstallation", lineName)
+	}
+	if err := checkFit(p, sites); err != nil {
+		return errors.New(hold.AsRefusal(err).Sentence)
+	}
+	return nil
+}
+
+// Works reports whether a LoopX reaches shared Goals without exec for the user of this process.
+func Works(ctx context.Context, i *loopx.Installation) bool {
+	home, err := os.UserHomeDir()
+	if err != nil || !(User{home}).Consented() {
+		return false
+	}
+	p, err := i.Find(ctx)
+	return err == nil && p.Path != "" && User{home}.Check(p) == nil
+}
+
+// Probe starts LoopX, and fails unless the loader runs in it and its change fits. The loader then ends the command.
+func Probe(ctx context.Context, i *loopx.Installation) error {
+	reply, err := i.Run(ctx, loopx.Command{Args: []string{"todo", "list", "--goal-id=loopx-migrate-probe"}, Env: []string{gateway.HookSwitch + "=probe"}})
+	if err != nil {
+		return errors.New(loopx.Explain(err))
+	}
+	if reply.Code() != "" {
+		return errors.New("its Python does not run the hook's loader")
+	}
+	return nil
+}

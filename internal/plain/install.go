@@ -1,0 +1,172 @@
+package plain
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
+)
+
+// Plan is an installation or a removal of the hook.
+type Plan struct {
+	// Write and Remove are all files that change.
+	Write, Remove []string
+	// Program and Postgres are what the hook starts a gateway with.
+	Program, Postgres string
+
+	user  User
+	lines []string
+}
+
+// Digest identifies the plan.
+func (p Plan) Digest() authority.Digest {
+	text, _ := versioned.CanonicalJSON(p) // it has only strings
+	return authority.DigestOf(text)
+}
+
+// PlanInstall plans the installation into a LoopX. program is this one. An empty postgres keeps an earlier URL.
+func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, error) {
+	if runtime.GOOS == "windows" {
+		return Plan{}, hold.Refuse(hold.KindRefused, "gateway_unsupported", "the hook cannot be installed on Windows; use exec")
+	}
+	sites := sitePackages(p)
+	if len(sites) == 0 {
+		return Plan{}, hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "LoopX's package is not beside %s, as pip, pipx and uv put it; use exec", p.Path)
+	}
+	if err := checkFit(p, sites); err != nil {
+		return Plan{}, err
+	}
+	earlier, err := u.readSettings()
+	if _, newer := errors.AsType[*versioned.NewerError](err); newer {
+		return Plan{}, err
+	}
+	plan := Plan{Program: program, Postgres: cmp.Or(postgres, earlier.Postgres), user: u, lines: earlier.Lines}
+	for _, site := range sites {
+		if !has(filepath.Join(site, lineName), line()) && !gateway.CanWrite(site) {
+			if u.userSite(site) == site {
+				return Plan{}, hold.Refuse(hold.KindRefused, "no_permission", "you cannot write to %s; have its owner run this command first, or use exec", site)
+			}
+			site = u.userSite(site)
+		}
+		path := filepath.Join(site, lineName)
+		if !has(path, line()) {
+			plan.Write = append(plan.Write, path)
+		}
+		if !slices.Contains(plan.lines, path) {
+			plan.lines = append(plan.lines, path)
+		}
+	}
+	if text, err := settingsFormat.Encode(plan.settings()); err != nil || !has(u.path(settingsName), text) {
+		plan.Write = append(plan.Write, u.path(settingsName))
+	}
+	for _, f := range files() {
+		if !has(u.path(f.name), f.content) || f.name == loaderName && u.Check(p) != nil {
+			plan.Write = append(plan.Write, u.path(f.name))
+		}
+	}
+	return plan, nil
+}
+
+func (p Plan) settings() settings {
+	s := settings{Schema: settingsFormat.Schema, Program: p.Program, Home: p.user.Home, Postgres: p.Postgres, Wait: true,
+		Lines: p.lines, Files: map[string]authority.Digest{}}
+	for _, f := range files() {
+		s.Files[f.name] = authority.DigestOf(f.content)
+	}
+	return s
+}
+
+// PlanRemoval plans the removal from every LoopX that has the hook. p may be the zero value.
+// A line that this user cannot remove stays, and does nothing for a user without the loader.
+func (u User) PlanRemoval(p loopx.Program) Plan {
+	s, _ := u.readSettings() // the line of p is found without them
+	for _, site := range sitePackages(p) {
+		s.Lines = append(s.Lines, filepath.Join(site, lineName), filepath.Join(u.userSite(site), lineName))
+	}
+	plan := Plan{user: u}
+	for _, path := range s.Lines {
+		if filepath.Base(path) == lineName && pathname.Exists(path) && gateway.CanWrite(filepath.Dir(path)) && !slices.Contains(plan.Remove, path) {
+			plan.Remove = append(plan.Remove, path)
+		}
+	}
+	entries, _ := os.ReadDir(u.dir())
+	for _, entry := range entries {
+		plan.Remove = append(plan.Remove, u.path(entry.Name()))
+	}
+	return plan
+}
+
+// Apply carries a plan out. After an interruption, a new plan has what is left to do.
+func (p Plan) Apply() error {
+	for _, path := range p.Remove {
+		if err := atomicfile.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if len(p.Write) == 0 {
+		_ = faultio.Remove(p.user.dir()) // only if it is empty
+		return nil
+	}
+	// The settings come first, so that no line exists which a removal would not find.
+	if err := p.writeOwnFiles(); err != nil {
+		return err
+	}
+	for _, path := range p.lines {
+		if !slices.Contains(p.Write, path) {
+			continue
+		}
+		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return err
+		}
+		if err := put(path, 0o644, line()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p Plan) writeOwnFiles() error {
+	u := p.user
+	if err := errors.Join(atomicfile.MkdirAll(u.dir(), 0o700), os.Chmod(u.dir(), 0o700)); err != nil {
+		return err
+	}
+	if err := settingsFormat.Write(u.path(settingsName), p.settings()); err != nil {
+		return err
+	}
+	for _, f := range files() {
+		if err := put(u.path(f.name), 0o600, f.content); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// put sets the mode whatever the umask and the folder's own mode are.
+func put(path string, mode fs.FileMode, content []byte) error {
+	if err := atomicfile.Replace(path, mode, content); err != nil {
+		return err
+	}
+	return os.Chmod(path, mode)
+}
+
+// Refresh replaces the files that another release has installed, on the same terms. The lines never change.
+func (u User) Refresh() error {
+	s, err := u.readSettings()
+	if err != nil || !pathname.Exists(u.path(loaderName)) ||
+		!slices.ContainsFunc(files(), func(f file) bool { return s.Files[f.name] != authority.DigestOf(f.content) }) {
+		return err
+	}
+	return Plan{Program: s.Program, Postgres: s.Postgres, user: u, lines: s.Lines}.writeOwnFiles()
+}

@@ -1,0 +1,107 @@
+// Package plain installs the hook into a LoopX installation, so that LoopX reaches shared Goals without exec.
+//
+// One constant line in LoopX's site-packages runs loader.py from the user's state directory. The
+// loader is the consent: without it the line does nothing. It has LoopX's background process load
+// plain.cjs, which loads the gateway's hook and starts a gateway on demand. LoopX supports none of this.
+package plain
+
+import (
+	"bytes"
+	_ "embed"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
+)
+
+var (
+	//go:embed loader.py
+	loader []byte
+	//go:embed plain.cjs
+	entry []byte
+)
+
+const (
+	lineName     = "loopx_migrate.pth"
+	loaderName   = "loader.py"
+	settingsName = "gateway.json" // the hook reads it too
+)
+
+// finder is what the line runs in every Python process of the installation, so it imports nothing
+// before LoopX's control plane does. It runs only a loader that nobody but the user can have written.
+// Installed lines outlive upgrades of this program: never change it.
+const finder = `class Finder:
+ def find_spec(self, name, path=None, target=None):
+  if name != "loopx.control_plane" or "loopx_migrate_loader" in sys.modules: return None
+  try:
+   import os
+   loader = sys.modules["loopx_migrate_loader"] = type(sys)("loopx_migrate_loader")
+   loader.__file__ = file = os.path.expanduser("~/.local/state/loopx-migrate/plain/loader.py")
+   if all(s.st_uid == os.geteuid() and not s.st_mode & 0o022 for s in map(os.stat, (file, os.path.dirname(file)))):
+    with open(file, "rb") as source: code = compile(source.read(), file, "exec")
+    exec(code, vars(loader))
+  except Exception: pass
+sys.meta_path.insert(0, Finder())
+`
+
+func line() []byte {
+	return []byte("# Installed by loopx-migrate hook; loopx-migrate hook --remove removes it.\nimport sys; exec(" + strconv.Quote(finder) + ", {\"sys\": sys})\n")
+}
+
+// file is one that is installed in the user's state directory.
+type file struct {
+	name    string
+	content []byte
+}
+
+// files has the loader last, because it puts the others to use.
+func files() []file {
+	return []file{{"hook.cjs", gateway.Hook()}, {"plain.cjs", entry}, {loaderName, loader}}
+}
+
+var settingsFormat = versioned.Format{Schema: "loopx_migrate_plain_settings_v1"}
+
+// settings are the terms of the user's consent.
+type settings struct {
+	Schema   string `json:"schema_version"`
+	Program  string `json:"program"` // this one
+	Home     string `json:"home"`
+	Postgres string `json:"postgres,omitempty"` // without a password; empty for each Goal's own URL
+	Wait     bool   `json:"wait"`               // for the hook: commands wait through a freeze
+	// Lines are the paths of the installed lines.
+	Lines []string `json:"lines"`
+	// Files has the digest of each other file, by which damage is told from another release's file.
+	Files map[string]authority.Digest `json:"files_sha256"`
+}
+
+// User is the home folder of the user whose LoopX is concerned.
+type User struct{ Home string }
+
+func (u User) dir() string { return filepath.Join(u.Home, ".local", "state", "loopx-migrate", "plain") }
+
+func (u User) path(name string) string { return filepath.Join(u.dir(), name) }
+
+func (u User) readSettings() (s settings, err error) {
+	err = settingsFormat.Read(u.path(settingsName), &s)
+	return s, err
+}
+
+// Consented reports whether the user has installed the hook, whatever has become of it.
+func (u User) Consented() bool {
+	return slices.ContainsFunc([]string{settingsName, loaderName}, func(name string) bool {
+		_, err := os.Lstat(u.path(name))
+		return !errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+func has(path string, content []byte) bool {
+	text, err := system.ReadFile(path)
+	return err == nil && bytes.Equal(text, content)
+}

@@ -1,0 +1,127 @@
+//go:build unix
+
+package plain
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// installed is a user who has installed the hook into a LoopX that has only the names which it relies on.
+func installed(t *testing.T) (u User, p loopx.Program, site string) {
+	u, prefix := User{Home: t.TempDir()}, t.TempDir()
+	site, p = filepath.Join(prefix, "lib", "python3.11", "site-packages"), loopx.Program{Path: filepath.Join(prefix, "bin", "loopx"), Release: "2.1.1"}
+	sources := map[string]string{}
+	for _, want := range reliedOn {
+		sources[want.file] += "# " + want.text + "\n"
+	}
+	for file, text := range sources {
+		path := filepath.Join(site, "loopx", "control_plane", file)
+		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
+	}
+	if err := u.Check(p); !errors.Is(err, ErrNotInstalled) {
+		t.Fatalf("before the installation: %v", err)
+	}
+	plan, err := u.PlanInstall(p, "/bin/sh", "postgres://agents@db.invalid/loopx")
+	must(t, err)
+	must(t, errors.Join(plan.Apply(), u.Check(p)))
+	return u, p, site
+}
+
+// Lines stay in LoopX across upgrades of this program, so every release has to recognize them.
+func TestTheLineNeverChanges(t *testing.T) {
+	if got := authority.DigestOf(line()).String(); got != "78b1882b89a913ffcafb7ec8ff92dfa59154e3d02b795985076c5647ca75465a" {
+		t.Errorf("the line has the digest %s", got)
+	}
+}
+
+func TestTheLineRunsOnlyAPrivateLoader(t *testing.T) {
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip("python3 is not installed")
+	}
+	u, p, site := installed(t)
+	must(t, os.WriteFile(u.path(loaderName), []byte(`print("loaded")`), 0o600))
+	loads := func(module string) bool {
+		t.Helper()
+		run := exec.Command(python, "-S", "-B", "-c", "import site, sys; site.addsitedir(sys.argv[1]); import "+module, site)
+		run.Env = []string{"HOME=" + u.Home, "PATH=" + os.Getenv("PATH")}
+		out, err := run.CombinedOutput()
+		if text := string(out); err != nil || text != "" && text != "loaded\n" {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return len(out) > 0
+	}
+	if loads("json") || !loads("loopx.control_plane") {
+		t.Error("the loader must run for LoopX, and for nothing else")
+	}
+	for _, path := range []string{u.path(loaderName), u.dir()} {
+		must(t, os.Chmod(path, 0o770))
+		if loads("loopx.control_plane") {
+			t.Errorf("the loader runs although others can write to %s", path)
+		}
+		must(t, os.Chmod(path, 0o700))
+	}
+	must(t, os.Chmod(u.dir(), 0o770))
+	plan, err := u.PlanInstall(p, "/bin/sh", "")
+	must(t, err)
+	must(t, errors.Join(plan.Apply(), u.Check(p)))
+}
+
+func TestInstallingAgainRepairsAndKeepsTheServer(t *testing.T) {
+	u, p, site := installed(t)
+	if plan, err := u.PlanInstall(p, "/bin/sh", ""); err != nil || plan.Write != nil {
+		t.Errorf("a second installation writes %v, %v", plan.Write, err)
+	}
+	for path, why := range map[string]string{filepath.Join(site, lineName): "reinstallation", u.path("hook.cjs"): "damaged", u.path(loaderName): "damaged"} {
+		must(t, os.WriteFile(path, []byte("damaged"), 0o600))
+		if err := u.Check(p); err == nil || !strings.Contains(err.Error(), why) {
+			t.Errorf("with a damaged %s: %v", filepath.Base(path), err)
+		}
+		plan, err := u.PlanInstall(p, "/bin/sh", "")
+		must(t, err)
+		if must(t, errors.Join(plan.Apply(), u.Check(p))); plan.Postgres == "" {
+			t.Error("the server was forgotten")
+		}
+	}
+}
+
+func TestRefreshReplacesAnotherReleasesFilesOnlyWithConsent(t *testing.T) {
+	u, p, _ := installed(t)
+	older := func() {
+		s, err := u.readSettings()
+		s.Files["hook.cjs"] = authority.DigestOf([]byte("older"))
+		must(t, errors.Join(err, settingsFormat.Write(u.path(settingsName), s), os.WriteFile(u.path("hook.cjs"), []byte("older"), 0o600)))
+	}
+	older()
+	if must(t, errors.Join(u.Check(p), u.Refresh(), u.Check(p))); has(u.path("hook.cjs"), []byte("older")) {
+		t.Error("the older hook stays")
+	}
+	older()
+	must(t, errors.Join(os.Remove(u.path(loaderName)), u.Refresh()))
+	if _, err := os.Stat(u.path(loaderName)); err == nil {
+		t.Error("a loader that the user has deleted is back")
+	}
+}
+
+func TestRemovalFindsTheLineWithoutLoopX(t *testing.T) {
+	u, _, site := installed(t)
+	must(t, u.PlanRemoval(loopx.Program{}).Apply())
+	if _, err := os.Stat(filepath.Join(site, lineName)); err == nil || u.Consented() {
+		t.Error("the hook is still there")
+	}
+}

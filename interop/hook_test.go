@@ -1,0 +1,292 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// privateLoopX copies the installed LoopX, so that a test can install the hook into it or break it.
+func privateLoopX(t testing.TB) (program, sitePackages string) {
+	t.Helper()
+	original, err := filepath.EvalSymlinks(filepath.Dir(filepath.Dir(installed.loopx)))
+	must(t, err)
+	venv := filepath.Join(publicDir(t), "venv")
+	if out, err := exec.Command("cp", "-a", original, venv).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	program = filepath.Join(venv, "bin", "loopx")
+	replaceIn(t, program, "#!", "#!"+filepath.Join(venv, "bin", "python")+"\n#")
+	sites, err := filepath.Glob(filepath.Join(venv, "lib", "python*", "site-packages"))
+	must(t, err)
+	return program, sites[0]
+}
+
+// replaceIn changes a file, and returns a function that changes it back.
+func replaceIn(t testing.TB, path string, pairs ...string) (undo func()) {
+	t.Helper()
+	original, err := os.ReadFile(path)
+	must(t, err)
+	text := string(original)
+	for pair := range slices.Chunk(pairs, 2) {
+		if !strings.Contains(text, pair[0]) {
+			t.Fatalf("%s lacks %q", path, pair[0])
+		}
+		text = strings.ReplaceAll(text, pair[0], pair[1])
+	}
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	return func() { must(t, os.WriteFile(path, original, 0o600)) }
+}
+
+// plainUser has a private LoopX, a copy of this program, a local Goal and a joined one.
+type plainUser struct {
+	computer
+	program, loopxProgram, site string
+	local                       computer // the project of the local Goal
+}
+
+const localGoal = "garden"
+
+// types runs plain LoopX with an empty environment. TMPDIR and the mark keep its background process within the test.
+func (u plainUser) types(c computer, goal, command string, flags ...string) answer {
+	u.t.Helper()
+	if goal != "" {
+		flags = append(flags, "--goal-id", goal)
+	}
+	return c.run(slices.Concat([]string{"env", "-i", "HOME=" + u.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + u.home,
+		runMark + "=" + installed.mark, u.loopxProgram, "--format", "json"}, strings.Fields(command), flags)...)
+}
+
+func (u plainUser) onShared(command string, flags ...string) answer {
+	u.t.Helper()
+	return u.types(u.computer, goalID, command, flags...)
+}
+
+func (u plainUser) migrate(words ...string) answer {
+	u.t.Helper()
+	return u.run(append([]string{u.program, "--output=json", "--loopx", u.loopxProgram}, words...)...)
+}
+
+// endBackgroundProcesses does what their idle limit does after five minutes, and waits for the gateways to end too.
+func (u plainUser) endBackgroundProcesses() {
+	u.t.Helper()
+	awaitThat(u.t, "LoopX's background process and its gateway end", func() (ended bool) {
+		ended = true
+		for _, process := range processes() {
+			if args, _ := os.ReadFile(filepath.Join(process, "cmdline")); strings.Contains(string(args), "--info\x00"+u.home+"/") {
+				var pid int
+				_, _ = fmt.Sscan(filepath.Base(process), &pid)
+				if p, err := os.FindProcess(pid); err == nil {
+					_ = p.Kill() // it may have ended meanwhile
+				}
+				ended = false
+			}
+		}
+		return ended && !u.hasGateway()
+	})
+}
+
+func (u plainUser) hasGateway() bool {
+	commands, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	return slices.ContainsFunc(commands, func(path string) bool {
+		args, _ := os.ReadFile(path)
+		return strings.HasPrefix(string(args), u.program+"\x00") && strings.Contains(string(args), "exec-gateway")
+	})
+}
+
+func newPlainUser(t testing.TB) (u plainUser, desk computer, stopService func()) {
+	desk, u = newComputer(t), plainUser{computer: newComputer(t)}
+	u.loopxProgram, u.site = privateLoopX(t)
+	u.program, u.local = filepath.Join(u.home, "loopx-migrate"), computer{t, u.home, filepath.Join(u.home, localGoal)}
+	text, err := os.ReadFile(program(t, built))
+	must(t, errors.Join(err, os.WriteFile(u.program, text, 0o700), os.Mkdir(u.local.project, 0o700)))
+	t.Cleanup(u.endBackgroundProcesses)
+
+	desk.loopx("bootstrap", "--project", ".", "--goal-id", goalID, "--objective", "Ship it").done(t)
+	address, stopService := desk.serves("127.0.0.1:0")
+	u.types(u.local, localGoal, "bootstrap", "--project", ".", "--objective", "Grow it").done(t) // it leaves a background process without the hook
+	if joined := u.joins(desk, address, "--agent", "ana", "--agent", "ben"); joined.is("facts", "hook") != "absent" {
+		t.Errorf("join without a terminal: %s", joined.text)
+	}
+	return u, desk, stopService
+}
+
+func namesIn(t testing.TB, dir string) (names []string) {
+	entries, err := os.ReadDir(dir)
+	must(t, err)
+	for _, entry := range entries {
+		names = append(names, entry.Name())
+	}
+	return names
+}
+
+// TestInteropPlainLoopXOnAJoinedHost: from the consent to its withdrawal.
+func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
+	t.Parallel()
+	u, desk, stopService := newPlainUser(t)
+	before := namesIn(t, u.site)
+	if a := u.migrate("hook").done(t); len(a.at("facts", "files").([]any)) != 5 || !slices.Equal(namesIn(t, u.site), before) {
+		t.Errorf("the preview: %s", a.text)
+	}
+	u.migrate("hook", "--yes").done(t)
+
+	u.types(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Water the beans").done(t)
+	if u.hasGateway() {
+		t.Error("a local Goal has started a gateway")
+	}
+	todo := u.onShared("todo add", "--role", "agent", "--text", "[P1] Grease the winch", "--task-class", "advancement_task").done(t).is("todo_id")
+	u.onShared("", acquireLease(todo, "ben")...).done(t)
+	desk.loopx(append(acquireLease(todo, "ana"), "--goal-id", goalID)...).refused(t, "todo_lease_conflict")
+
+	for _, step := range [][2]string{{"stop", "skip"}, {"resume", "run"}} {
+		u.endBackgroundProcesses()
+		desk.loopx("goal-lifecycle", "--goal-id", goalID, "--operation", step[0], "--actor-kind", "owner", "--execute").done(t)
+		if a := u.onShared("quota should-run", "--agent-id", "ben"); a.is("decision") != step[1] {
+			t.Errorf("the first command after a %s: %s", step[0], a.text)
+		}
+	}
+	if fixture.Long() {
+		u.run(u.program, "exec", "--", u.loopxProgram, "--format=json", "todo", "list", "--goal-id", goalID).done(t)
+		if a := u.migrate("status").done(t); a.is("facts", "hook") != "installed" || !strings.Contains(a.text, "dry run") {
+			t.Errorf("status: %s", a.text)
+		}
+	}
+
+	stopService()
+	outside := computer{t, u.home, u.home}
+	for range fixture.Scale(1, 2) { // the second listing remembers the failure
+		if a := u.types(outside, "", "quota plan"); !strings.Contains(fmt.Sprint(a.at("groups", "eligible")), localGoal) || !strings.Contains(a.text, "gateway_unreachable") {
+			t.Errorf("without the service, the local Goal must stay eligible: %s", a.text)
+		}
+	}
+
+	u.migrate("hook", "--remove", "--yes").done(t)
+	if _, err := os.Stat(filepath.Join(u.home, ".local", "state", "loopx-migrate", "plain")); !errors.Is(err, fs.ErrNotExist) || !slices.Equal(namesIn(t, u.site), before) {
+		t.Errorf("after the removal: %v, %v", err, namesIn(t, u.site))
+	}
+}
+
+// TestLongABrokenHookSparesLocalGoals: after each break a local Goal adds, leases and completes, and the shared one is refused.
+func TestLongABrokenHookSparesLocalGoals(t *testing.T) {
+	t.Parallel()
+	u, _, _ := newPlainUser(t)
+	u.types(u.local, localGoal, "configure-goal", "--registered-agent", "ana", "--execute").done(t)
+	u.migrate("hook", "--yes").done(t)
+	leased := u.onShared("todo add", "--role", "agent", "--text", "[P1] Grease the winch").done(t).is("todo_id")
+	u.onShared("", acquireLease(leased, "ana")...).done(t)
+	complete := func(c computer, goal, todo string) answer {
+		return u.types(c, goal, "todo complete", "--todo-id", todo, "--agent-id", "ana", "--evidence", "done", "--no-follow-up",
+			"--task-lease-idempotency-key", "ana"+todo, "--task-lease-expected-version", "1")
+	}
+	own, plane := filepath.Join(u.home, ".local", "state", "loopx-migrate", "plain"), filepath.Join(u.site, "loopx", "control_plane")
+	remove := func(path string) func() func() {
+		return func() func() {
+			must(t, os.Rename(path, path+".away"))
+			return func() { must(t, os.Rename(path+".away", path)) }
+		}
+	}
+	truncate := func(path string) func() func() {
+		return func() func() {
+			text, err := os.ReadFile(path)
+			must(t, err)
+			return replaceIn(t, path, string(text[len(text)/2:]), "")
+		}
+	}
+	change := func(file string, pairs ...string) func() func() {
+		return func() func() { return replaceIn(t, filepath.Join(plane, file), pairs...) }
+	}
+	for _, c := range []struct {
+		name, why string // why is in the text of status
+		apply     func() (undo func())
+	}{
+		{"program deleted", "which is gone", remove(u.program)},
+		{"hook deleted", "hook.cjs is missing or damaged", remove(filepath.Join(own, "hook.cjs"))},
+		{"hook truncated", "hook.cjs is missing or damaged", truncate(filepath.Join(own, "hook.cjs"))},
+		{"loader deleted", "loader.py is missing or damaged", remove(filepath.Join(own, "loader.py"))},
+		{"loader truncated", "loader.py is missing or damaged", truncate(filepath.Join(own, "loader.py"))},
+		{"LoopX reinstalled", "after a reinstallation", remove(filepath.Join(u.site, "loopx_migrate.pth"))},
+		{"a Python name changed", "effect_runtime.py", change("effect_runtime.py", "_runtime_info_path", "_locator_path")},
+		{"arguments swapped", "todo_lifecycle_decision.ts", change("coordination/todo_lifecycle_decision.ts",
+			"ownerIdentityEligible(request: FenceRequest, owner: string | null)", "ownerIdentityEligible(owner: string | null, request: FenceRequest)",
+			"ownerIdentityEligible(request, ", "((r, o) => ownerIdentityEligible(o, r))(request, ")},
+	} {
+		u.endBackgroundProcesses()
+		undo := c.apply()
+		todo := u.types(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Work with "+c.name).done(t).is("todo_id")
+		u.types(u.local, localGoal, "", acquireLease(todo, "ana")...).done(t)
+		complete(u.local, localGoal, todo).done(t)
+		if a := complete(u.computer, goalID, leased); a.exit == 0 {
+			t.Fatalf("%s: the shared Goal is not refused: %s", c.name, a.text)
+		}
+		status := u.run("sh", "-c", `"$0" --loopx "$1" --no-loopx-check status | tr -s ' \n' ' ' >&2; echo {}`, program(t, built), u.loopxProgram)
+		if !strings.Contains(status.text, c.why) {
+			t.Errorf("%s: status says %s", c.name, status.text)
+		}
+		undo()
+	}
+	complete(u.computer, goalID, leased).done(t)
+}
+
+// TestLongDayWithPlainLoopX: the user's day ends alike on one host, and with plain LoopX through a
+// cutover to PostgreSQL and a rollback. The password is only in ~/.pgpass.
+func TestLongDayWithPlainLoopX(t *testing.T) {
+	t.Parallel()
+	w := newWorker(t, installed.loopx)
+	morning := w.save()
+	want := w.lives(func() {}, func() {}, func() {})
+	w.restore(morning)
+	h := newHost(w.goal, newSharedServer(t, "v0"))
+	h.release, _ = privateLoopX(t)
+	h.agent = []string{"env", "-i", "HOME=" + h.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + h.home, runMark + "=" + installed.mark}
+	must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
+	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).wait(t).done(t)
+	if settings, err := os.ReadFile(filepath.Join(h.home, ".local", "state", "loopx-migrate", "plain", "gateway.json")); err != nil || strings.Contains(string(settings), h.server.Password()) {
+		t.Errorf("the hook's settings: %s, %v", settings, err)
+	}
+	h.asAgent("todo", "list").done(t) // this background process lives through both moves
+	h.moveToServer()
+	sameDay(t, want, h.lives(w))
+	h.execute("rollback")
+	if back := h.asAgent("todo", "list").done(t); !reflect.DeepEqual(standing(back), standing(want[len(want)-1])) {
+		t.Errorf("after the rollback: %v", standing(back))
+	}
+}
+
+// BenchmarkHook measures the processor time that the installed hook adds to a command on a local Goal,
+// and to another Python program. The two forms run in turns. Run it with -benchtime=15x.
+func BenchmarkHook(b *testing.B) {
+	u, _, _ := newPlainUser(b)
+	u.migrate("hook", "--yes").done(b)
+	line := filepath.Join(u.site, "loopx_migrate.pth")
+	commands := map[string][]string{"list": {u.loopxProgram, "todo", "list", "--goal-id", localGoal}, "python": {filepath.Join(filepath.Dir(u.loopxProgram), "python"), "-c", "pass"}}
+	times := map[string][]time.Duration{}
+	for b.Loop() {
+		for _, form := range []string{"with", "without"} {
+			for name, argv := range commands {
+				run := exec.Command(argv[0], argv[1:]...)
+				run.Dir, run.Env = u.local.project, append(os.Environ(), "HOME="+u.home, "TMPDIR="+u.home)
+				must(b, run.Run())
+				times[name+form] = append(times[name+form], run.ProcessState.UserTime()+run.ProcessState.SystemTime())
+			}
+			if form == "with" {
+				must(b, os.Rename(line, line+".away"))
+			}
+		}
+		must(b, os.Rename(line+".away", line))
+	}
+	median := func(key string) float64 { return slices.Sorted(slices.Values(times[key]))[len(times[key])/2].Seconds() }
+	b.ReportMetric(median("listwith")/median("listwithout"), "list-with/without")
+	b.ReportMetric(1000*(median("pythonwith")-median("pythonwithout")), "python-extra-ms")
+}
