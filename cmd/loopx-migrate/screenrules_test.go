@@ -40,6 +40,8 @@ func screenFaults(text string) (faults []string) {
 			around := line
 			if strings.HasSuffix(line[:at[0]], "(") && i > 0 { // it ends a sentence, which may be wrapped
 				around = lines[i-1] + "\n" + line
+			} else if strings.HasPrefix(line, "│") {
+				around += "\n" + lastCell(lines[i:])
 			} else if len(strings.Fields(line)) <= 2 { // a title, or one field of a record whose others follow
 				around, _, _ = strings.Cut(strings.Join(lines[i:], "\n"), "\n\n")
 			}
@@ -49,6 +51,18 @@ func screenFaults(text string) (faults []string) {
 		}
 	}
 	return faults
+}
+
+// lastCell is the whole text of the last cell of a ruled row, which may be wrapped over several lines.
+func lastCell(lines []string) (text string) {
+	for i, line := range lines {
+		cells := strings.Split(line, "│")
+		if len(cells) < 3 || i > 0 && strings.TrimSpace(cells[1]) != "" {
+			break
+		}
+		text += " " + strings.TrimSpace(cells[len(cells)-2])
+	}
+	return text
 }
 
 func TestScreenRules(t *testing.T) {

@@ -31,7 +31,7 @@ func TestTerminalScreensFitAndExplainTheirCodes(t *testing.T) {
 	if err := os.Remove(l.stateFile(3)); err != nil {
 		t.Fatal(err)
 	}
-	l.tour("", "goals", "status", "status --all", "inspect --all", "prune --all", "rollback --all", "statsu", "explain lock_timeout",
+	l.tour("", "goals", "status", "status --all", "inspect --all", "cutover --all --to sqlite", "prune --all", "rollback --all", "statsu", "explain lock_timeout",
 		one+"status", one+"inspect", one+"inspect --details", one+"cutover --to sqlite", one+"cutover --to sqlite --details", one+"cutover --to postgres",
 		"--goal-id g02 inspect", "--goal-id g02 cutover"+move, "--goal-id g03 status", "--goal-id g09 status",
 		"--goal-id g01 freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "", "--goal-id g01 status --details", "--goal-id g01 promote", "--goal-id g01 abort --yes",
