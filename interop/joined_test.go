@@ -219,6 +219,6 @@ func TestLongSharingWithRelease040(t *testing.T) {
 		stop()
 		desk.serve(old, address)
 		laptop.run(underExec + "todo add --role agent --text Downgraded" + onShop + " && loopx-migrate status")
-		desk.expect(old+" grants && "+old+" status", 0, "laptop joined ben 3 0")
+		desk.expect(old+" grants && "+old+" status", 0, "laptop joined ben 3 1") // it refused one patch, and the host sent the whole state
 	})
 }

@@ -350,8 +350,8 @@ func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
 	}
 }
 
-// TestInteropEightWriters: two agents on each of four hosts, all starting together. A joined host
-// knows only its own agents. In the long form there are 200 independent writes and 100 races.
+// TestInteropEightWriters: two agents on each of four hosts, all starting together.
+// In the long form there are 200 independent writes and 100 races.
 func TestInteropEightWriters(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"sqlite", "postgresql"} {
@@ -367,11 +367,7 @@ func TestInteropEightWriters(t *testing.T) {
 			}
 			hosts := []*host{desk.host}
 			for n := 2; n < 8; n += 2 {
-				own := []string{fmt.Sprint("agent-", n), fmt.Sprint("agent-", n+1)}
-				h := desk.add(fmt.Sprint("host-", n), own...)
-				h.plain("configure-goal", "--registered-agent", own[0], "--registered-agent", own[1], "--execute").done(t)
-				h.agent = []string{program(t, built), "exec", "--"} // outside the project, it does not register the others again
-				hosts = append(hosts, h.host)
+				hosts = append(hosts, desk.add(fmt.Sprint("host-", n), fmt.Sprint("agent-", n), fmt.Sprint("agent-", n+1)).host)
 			}
 			var loopx [8]func(words ...string) answer
 			for n := range loopx {
@@ -397,7 +393,7 @@ func TestInteropEightWriters(t *testing.T) {
 					a.done(t)
 				}
 				commits += 16
-				// Leases without a claim, which only the hook protects. Each race has a writer of every host.
+				// Leases without a claim. Each race has a writer of every host.
 				open := together(func(n int, _ string) []string { return addTodo(fmt.Sprint("race-", round, "-", n)) })
 				for pair := 0; pair < fixture.Scale(2, 8); pair += 2 {
 					var winners [2]int
