@@ -119,7 +119,7 @@ func TestInteropOwnersDecisionsFollow(t *testing.T) {
 	if fixture.Long() {
 		laptop.run(append(underExec, installed.loopx, "--format=json", "operator-gate", "--goal-id", goalID, "--decision", "approve", "--reason-summary", "Mine")...).done(t)
 		decides(laptop, "skip", "the joined host overruled the gate")
-		do(desk, "refresh-state")
+		do(desk, "refresh-state", "--agent-id", "agent-north", "--progress-scope", "goal")
 		compare("a later run displaced the gate")
 		do(desk, "configure-goal", "--execute", "--waiting-on", "user_or_controller")
 		compare("the Goal began to wait")

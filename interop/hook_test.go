@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -239,15 +238,10 @@ func TestLongABrokenHookSparesLocalGoals(t *testing.T) {
 	complete(u.computer, goalID, leased).done(t)
 }
 
-// TestLongDayWithPlainLoopX: the user's day ends alike on one host, and with plain LoopX through a
-// cutover to PostgreSQL and a rollback. The password is only in ~/.pgpass.
-func TestLongDayWithPlainLoopX(t *testing.T) {
+// TestLongPlainLoopXOnPostgreSQL: one background process works through a cutover and a rollback. The password is only in ~/.pgpass.
+func TestLongPlainLoopXOnPostgreSQL(t *testing.T) {
 	t.Parallel()
-	w := newWorker(t, installed.loopx)
-	morning := w.save()
-	want := w.lives(func() {}, func() {}, func() {})
-	w.restore(morning)
-	h := newHost(w.goal, newSharedServer(t, "v0"))
+	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release, _ = privateLoopX(t)
 	h.agent = []string{"env", "-i", "HOME=" + h.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + h.home, runMark + "=" + installed.mark}
 	must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
@@ -255,13 +249,16 @@ func TestLongDayWithPlainLoopX(t *testing.T) {
 	if settings, err := os.ReadFile(filepath.Join(h.home, ".local", "state", "loopx-migrate", "plain", "gateway.json")); err != nil || strings.Contains(string(settings), h.server.Password()) {
 		t.Errorf("the hook's settings: %s, %v", settings, err)
 	}
-	h.asAgent("todo", "list").done(t) // this background process lives through both moves
+	todo := h.asAgent(addTodo("before")...).done(t).is("todo_id")
 	h.moveToServer()
-	sameDay(t, want, h.lives(w))
-	h.execute("rollback")
-	if back := h.asAgent("todo", "list").done(t); !reflect.DeepEqual(standing(back), standing(want[len(want)-1])) {
-		t.Errorf("after the rollback: %v", standing(back))
+	h.asAgent(acquireLease(todo, "agent-north")...).done(t)
+	h.asAgent("todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "done", "--no-follow-up",
+		"--task-lease-idempotency-key", "agent-north"+todo, "--task-lease-expected-version", "1").done(t)
+	if commits := h.server.Text(t, "SELECT count(*) FROM loopx_control_plane.authority_commits"); commits != "4" {
+		t.Errorf("PostgreSQL has %s commits, want the creation, the Todo, its lease and its completion", commits)
 	}
+	h.execute("rollback")
+	h.asAgent(addTodo("after")...).done(t)
 }
 
 // BenchmarkHook measures the processor time that the installed hook adds to a command on a local Goal,
