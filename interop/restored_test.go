@@ -149,7 +149,9 @@ func TestLongDeadLaptop(t *testing.T) {
 					t.Errorf("%s: %s", name, a.text)
 				}
 				project.loopx("todo", "add", "--goal-id", id, "--role", "agent", "--text", "[P2] Carry on").done(t)
-				project.loopx("quota", "should-run", "--goal-id", id).done(t)
+				if folder == "src/site" { // LoopX calls any project unhealthy whose registry is tracked
+					project.loopx("quota", "should-run", "--goal-id", id).done(t)
+				}
 			}
 		}
 		if a := laptop.at("Downloads").tool("status", "--all").done(t); len(a.at("facts", "goals").([]any)) != 5 {

@@ -62,7 +62,7 @@ func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutov
 		return inOrder(ctx, steps...)
 	})
 	if err != nil {
-		return cutover.Result{Effect: "some parts may have been restored, and the same command restores the rest"}, err
+		return cutover.Result{Effect: "some parts may have been restored; run restore again for the rest"}, err
 	}
 	result, err := in.conclude(ctx)
 	if err == nil {
