@@ -136,7 +136,7 @@ func (l leg) closedBy() string {
 // reopen lets everybody write to the old store again: the selector is the one it wants, and
 // then its own fence goes.
 func (l leg) reopen(ctx context.Context) error {
-	publish := func() error { return l.restore(ctx) }
+	publish := l.restore
 	if l.back {
 		publish = func() error { return fence.Select(l.w.f.Place, selection(l.w.m)) }
 	}
@@ -152,13 +152,13 @@ func (l leg) reopen(ctx context.Context) error {
 
 // restore puts the selector back that the source had. Without one LoopX goes to the journal, but
 // not while anything stands at the database's place: then the source is named outright.
-func (l leg) restore(ctx context.Context) error {
-	if err := fence.Restore(l.w.f.Place, l.w.m.Selector); err != nil || l.from.Traits().Files {
-		return err
+func (l leg) restore() error {
+	m := l.w.m
+	if m.Selector.Present || l.from.Traits().Files || m.Source.Identity == "" {
+		return fence.Restore(l.w.f.Place, m.Selector)
 	}
-	now, err := l.w.g.Observe(ctx)
-	if err != nil || l.w.m.Selector.Present || now.Authority().Reason != "selector_missing" || l.w.m.Source.Identity == "" {
-		return err
+	if taken, err := side.Exists(l.w.f.Place.Database()); err == nil && !taken {
+		return fence.Restore(l.w.f.Place, m.Selector)
 	}
 	l.w.facts["selector"] = "names the source: something else is at another store's place"
 	return fence.Select(l.w.f.Place, fence.Selection{Provider: l.w.m.Source.Kind, GoalID: l.w.m.GoalID,
@@ -229,6 +229,11 @@ func (w *walk) finishUndo(ctx context.Context) error {
 	candidate := "the copy is kept for the next try"
 	if l.back || l.from.Traits().Files {
 		candidate = "the copy is set aside"
+	}
+	if l.to.Traits().Files { // agents may be writing the state file that the undo puts back
+		if err := w.lock(ctx); err != nil {
+			return err
+		}
 	}
 	undone := hold.Refuse(hold.KindRefused, w.request.Command+"_undone",
 		"the %s was interrupted while it was being undone; agents can write again, and %s", w.request.Command, candidate)

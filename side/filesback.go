@@ -251,6 +251,13 @@ func (s files) Enter(context.Context) error {
 // put writes the state file and the named lease files as they are in files; one that files
 // do not have is taken away. What stands there already is no write.
 func (s files) put(as legacy.Files, leases []string) error {
+	if err := s.putLeases(as, leases); err != nil {
+		return err
+	}
+	return PutFile(s.g.Registration.StateFile, as.State)
+}
+
+func (s files) putLeases(as legacy.Files, leases []string) error {
 	if err := s.saveEditedState(); err != nil {
 		return err
 	}
@@ -265,7 +272,7 @@ func (s files) put(as legacy.Files, leases []string) error {
 			return err
 		}
 	}
-	return PutFile(s.g.Registration.StateFile, as.State)
+	return nil
 }
 
 func dropFile(path string) error {
@@ -294,7 +301,7 @@ func (s files) Leave(_ context.Context, to Place) error {
 	}
 	// A later edit exists nowhere else: agents may have worked since an undo that could not get this far.
 	if live, err := system.ReadFile(s.g.Registration.StateFile); err == nil && !bytes.Equal(live, staged.Files.State) {
-		before.Files.State = live
+		return s.putLeases(before.Files, staged.Changed)
 	}
 	return s.put(before.Files, staged.Changed)
 }

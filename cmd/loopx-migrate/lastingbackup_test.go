@@ -28,7 +28,7 @@ func TestLastingFaultsInTransfers(t *testing.T) {
 				disk := &brokenDisk{t: t, world: w.world, mode: mode, from: n}
 				disk.run(line)
 				disk.printed(w.typed("status"), func(string) {})
-				w.requireSettled(disk)
+				w.requireSettled(disk, words[0])
 				w.finishTransfer(words)
 			})
 		})
@@ -36,12 +36,13 @@ func TestLastingFaultsInTransfers(t *testing.T) {
 }
 
 // requireSettled fails if the Goal is frozen halfway, unless the fault excuses the wait.
-func (w *workstation) requireSettled(disk *brokenDisk) {
+func (w *workstation) requireSettled(disk *brokenDisk, command string) {
 	w.t.Helper()
 	published := slices.Contains(w.onDrive(), "shop.tar.gz")
 	needed, frozen := neededForSelector(w.place.Selector())
 	if !frozen {
-		if w.tool("status").Exit == 0 && w.writes("meanwhile") && published {
+		// The abort of a finished hand-over has accepted that copies of the file exist, and names one that it cannot remove.
+		if w.tool("status").Exit == 0 && w.writes("meanwhile") && published && command != "abort" {
 			w.t.Error("the Goal takes writes beside the file that hands it over")
 		}
 		return

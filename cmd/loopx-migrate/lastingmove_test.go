@@ -24,21 +24,19 @@ var wholeMoves = []crossing{
 	{name: "cutover-server-sqlite", server: true, setup: [][]string{toServer("cutover", "--max-stall", "1m")}, run: toSQLite, ends: "sqlite", undo: "postgresql"},
 }
 
+// sampledMoves are the crossings of a short run.
+var sampledMoves = []string{"cutover", "rollback", "files-cutover", "files-cutover-journal", "files-rollback", "cutover-server", "freeze", "promote", "abort"}
+
 // From each effect of a move on, a fault lasts through the undo and the printed commands. The Goal must take
 // writes all the same, unless the fault is in the way of an effect that no undo can do without.
 func TestLastingFaultsInMoves(t *testing.T) {
 	for _, c := range slices.Concat(crossings, between, wholeMoves) {
-		whole := c.run[0] == "cutover" || c.run[0] == "rollback"
-		if c.run[0] == "grant" || c.run[0] == "revoke" || testing.Short() && c.server && c.name != "cutover-server" {
+		if c.run[0] == "grant" || c.run[0] == "revoke" || testing.Short() && !slices.Contains(sampledMoves, c.name) {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
 			from := smallSituation(t, c)
-			stride := 9
-			if whole && !c.server {
-				stride = 5
-			}
-			eachLastingFault(t, traceOf(t, c, from), stride, func(t *testing.T, mode faultMode, n int) {
+			eachLastingFault(t, traceOf(t, c, from), 5, func(t *testing.T, mode faultMode, n int) {
 				m := newFaultedMove(t, c, from)
 				m.disk.mode, m.disk.from = mode, n
 				m.try()
@@ -115,7 +113,25 @@ func TestALateCleanUpKeepsAnEditOfTheStateFile(t *testing.T) {
 	text = append(text, "\nA note that exists only here.\n"...)
 	writeFile(t, m.world.state(), text)
 	m.world.prose = proseOf(string(text))
+	sound := &brokenDisk{t: t, world: m.world}
+	sound.execute(m.line("resume"))
+	if !slices.ContainsFunc(sound.trace, func(line string) bool { return strings.HasSuffix(line, "STATE.md.ts-effect.lock") }) {
+		t.Error("the files were put back without LoopX's locks")
+	}
 	m.finish()
+}
+
+// Beside a database that cannot leave, LoopX finds the journal only by a selector. No attempt may take that away.
+func TestTheSelectorStaysWhileADatabaseIsInTheWay(t *testing.T) {
+	c := crossingNamed("cutover")
+	from := smallSituation(t, c)
+	m := newFaultedMove(t, c, from)
+	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ rename .*\.sqlite -> authority/`)+1
+	m.try()
+	removed := slices.ContainsFunc(m.disk.trace, func(line string) bool { return strings.Contains(line, " remove authority/provider-") })
+	if removed || !m.written {
+		t.Errorf("the selector was removed: %v; an agent could write: %v", removed, m.written)
+	}
 }
 
 // Whatever folder or kind of effect a move uses behind the fence: if that fails from the start, nothing is frozen.
@@ -300,8 +316,8 @@ func (m *faultedMove) neededForWrites() []effect {
 	switch { // without a selector LoopX would take the journal for the authority, and refuse one beside a database
 	case old == "legacy" && isThere(w.journal()):
 		needed = append(needed, effectOn("rename", w.journal()))
-	case old == "file" && isThere(w.sqlite()):
-		needed = append(needed, effectOn("rename", w.selector()))
+	case old == "file" && isThere(w.sqlite()): // moving the database and writing a selector both take these
+		needed = append(needed, effectOn("sync", w.selector()), effectOn("rename", w.selector()))
 	}
 	return needed
 }
