@@ -101,7 +101,8 @@ func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
 	})
 	if err == nil {
 		a.leads = true // the server now has a step that no manifest knows
-		a.standing, err = a.f.Stores.Glance(ctx, a.ref)
+		// The fence can be lifted only with the new epoch, so an interruption must not prevent this read.
+		a.standing, err = a.f.Stores.Glance(context.WithoutCancel(ctx), a.ref)
 	}
 	return err
 }

@@ -63,8 +63,8 @@ type holdName struct{ code, record string }
 // recordText is a kind of finding with the text that it is about.
 type recordText struct{ code, key, text string }
 
-// acceptableRecords are the acceptable findings of a state file. Their text runs from the Todo's line to the
-// line of the finding, or is the whole file where it names none.
+// acceptableRecords are the acceptable findings of a state file. Their text runs from the Todo's line through the
+// finding's and the indented lines after it, or is the whole file where the finding names no line.
 func acceptableRecords(goal *legacy.Goal) map[holdName]recordText {
 	findings := slices.DeleteFunc(goal.Holds(), func(f legacy.Finding) bool {
 		return f.Weight != legacy.Acceptable || f.Code == legacy.CodeWriterDied
@@ -83,7 +83,11 @@ func acceptableRecords(goal *legacy.Goal) map[holdName]recordText {
 	for _, f := range findings {
 		text, first := goal.Files.State, cmp.Or(todoLines[f.TodoID], f.Line)
 		if 0 < first && first <= f.Line && f.Line <= len(lines) {
-			text = bytes.Join(lines[first-1:f.Line], []byte("\n"))
+			last := f.Line
+			for last < len(lines) && len(bytes.TrimLeft(lines[last], " \t")) < len(lines[last]) {
+				last++
+			}
+			text = bytes.Join(lines[first-1:last], []byte("\n"))
 		}
 		h := hold.OfFinding(f, goal.Files.Goal)
 		name := holdName{h.Code, h.Record}

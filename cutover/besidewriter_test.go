@@ -197,6 +197,38 @@ func TestDamagedServerIsRebuiltBesideAWriter(t *testing.T) {
 	r.hasCommits(authority.KindFile, before, a)
 }
 
+// cancelsOnceFenced interrupts a command as soon as it looks at a server that it has fenced.
+type cancelsOnceFenced struct {
+	side.Stores
+	cancel context.CancelFunc
+}
+
+func (s cancelsOnceFenced) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	if now, err := s.Stores.Glance(context.WithoutCancel(ctx), ref); err == nil && now.Fence != "" {
+		s.cancel()
+	}
+	return s.Stores.Glance(ctx, ref)
+}
+
+func TestAnInterruptedRebuildLeavesTheServerOpen(t *testing.T) {
+	r := tinyRig(t)
+	r.onServer()
+	r.forwardToServer()
+	r.commits(authority.KindPostgreSQL, "later", 2)
+	r.spoilOnServer(2)
+	execute, _ := r.adoption()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	stores := r.flow.Stores
+	r.flow.Stores = cancelsOnceFenced{stores, cancel}
+	if _, err := beside.Adopt(ctx, r.flow, execute); !errors.Is(err, context.Canceled) {
+		t.Fatalf("adopt was not interrupted: %v", err)
+	}
+	if now, err := stores.Glance(t.Context(), r.flow.Goal().Live(r.manifest().Target, side.AccessLive)); err != nil || !now.Open {
+		t.Errorf("the server stays fenced by %q: %v", now.Fence, err)
+	}
+}
+
 // Rows that the live store took since it was read must not count as rows of the damaged one.
 func TestSoundStoreThatGrowsIsNotRebuilt(t *testing.T) {
 	eachAgent(t, func(r *rig, start func() (*agent, func())) {

@@ -349,7 +349,7 @@ func TestEveryPositionLeadsOut(t *testing.T) {
 		"the store lacks commits that were seen",
 		"seen.json unreadable",
 		"adopt interrupted",
-		"restore interrupted", "handed over", "hand-over interrupted",
+		"restore interrupted", "handed over", "handed over, and writable again", "hand-over interrupted",
 		"a store does not verify",
 	}
 	for _, row := range position.PositionsTable() {

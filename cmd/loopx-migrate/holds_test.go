@@ -68,6 +68,9 @@ func TestAnAcceptanceLastsWhileItsRecordIsUnchanged(t *testing.T) {
 		l.says(3, script, `an answer to 1 hold \(`+code)
 		l.editState(0, edit[1], edit[0])
 	}
+	l.editState(0, "into the archive\n", "into the archive\n  with a note\n")
+	l.says(3, script, `an answer to 1 hold \(archived_without_identity`)
+	l.editState(0, "  with a note\n", "")
 	writeFile(t, l.stateFile(0)+".lock", []byte(`{"pid": 4242, "host": "desk"}`))
 	l.says(3, script, `an answer to 1 hold \(state_writer_died`)
 }
