@@ -73,7 +73,10 @@ func FollowDecisions(ctx context.Context, root, goal string) (failures []error) 
 	const limit = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	places := slices.DeleteFunc(JoinedGoals(root), func(place authority.Place) bool { return goal != "" && place.GoalID() != goal })
+	// join runs LoopX, whose hook calls this. The first installation is join's, which also brings the local sections.
+	places := slices.DeleteFunc(JoinedGoals(root), func(place authority.Place) bool {
+		return goal != "" && place.GoalID() != goal || changingLink(place)
+	})
 	results := make([]error, len(places))
 	var running sync.WaitGroup
 	for i, place := range places {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -113,7 +114,11 @@ func loadLastHead(place authority.Place) (h lastHead) {
 // replace keeps the state at the position of an answer.
 func (h lastHead) replace(place authority.Place, answer canonical.Map, state []byte, digest string) {
 	next := lastHead{header: header{lastHeadFormat.Schema, place.GoalID()}, State: state, digest: digest}
-	if next.Cursor, next.Revision = position(answer); next.digest != h.digest || next.Revision != h.Revision {
+	next.Cursor, next.Revision = position(answer)
+	if now := loadLastHead(place); now.digest != h.digest && now.Cursor > next.Cursor {
+		return // a late answer; the next commit expects the newer head, and would be sent whole
+	}
+	if next.digest != h.digest || next.Revision != h.Revision {
 		lastHeads.Store(place, next)
 		_ = lastHeadFormat.Write(recordPath(place, lastHeadName), next) // without the file, the next process downloads more
 	}
@@ -124,8 +129,33 @@ func forgetLastHead(place authority.Place) error {
 	return removeRecords(place, lastHeadName)
 }
 
+// firstDownloads has a semaphore for each authority.Place.
+var firstDownloads sync.Map
+
+// awaitFirstDownload lets one call at a time ask without a base. On a slow link, several whole
+// heads at once could all exceed their time limit and leave none.
+func awaitFirstDownload(ctx context.Context, place authority.Place) (done func(), err error) {
+	stored, _ := firstDownloads.LoadOrStore(place, make(chan struct{}, 1))
+	turn := stored.(chan struct{})
+	select {
+	case turn <- struct{}{}:
+		return func() { <-turn }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(callTimeout):
+		return nil, errTimedOut
+	}
+}
+
 // read sends a load or a receipt call, and returns the answer with its whole head.
 func (l Link) read(ctx context.Context, place authority.Place, request canonical.Map) ([]byte, error) {
+	if loadLastHead(place).State == nil {
+		done, err := awaitFirstDownload(ctx, place)
+		if err != nil {
+			return nil, l.unreachable(err)
+		}
+		defer done()
+	}
 	last, request := loadLastHead(place), maps.Clone(request)
 	request[argBase] = []byte("null")
 	if last.State != nil {

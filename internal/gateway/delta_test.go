@@ -8,6 +8,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -180,6 +181,35 @@ func TestACommitOnAReplacedHeadConflicts(t *testing.T) {
 	} {
 		r.expect(r.ask("commit", change, fields{argBase: authority.DigestOf(now.Projection), "expected_provider_revision": now.Revision, "operation_id": code}), failed(code))
 	}
+}
+
+func TestALateAnswerDoesNotReplaceANewerHead(t *testing.T) {
+	place, err := authority.NewPlace(t.TempDir(), "shop")
+	must(t, err)
+	at := func(cursor string) canonical.Map {
+		return objectOf([]byte(`{"cursor":"` + cursor + `","provider_revision":"r` + cursor + `"}`))
+	}
+	var none lastHead
+	none.replace(place, at("8"), []byte(`{}`), "eight")
+	none.replace(place, at("7"), []byte(`{}`), "seven")
+	newer := loadLastHead(place)
+	newer.replace(place, at("3"), []byte(`{}`), "three") // the service's store was put back
+	if now := loadLastHead(place); newer.Cursor != 8 || now.Cursor != 3 {
+		t.Errorf("after a late answer the cursor is %s, and after a current one %s", newer.Cursor, now.Cursor)
+	}
+}
+
+func TestOnlyOneFirstDownloadRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		place, err := authority.NewPlace(t.TempDir(), "shop")
+		must(t, err)
+		done, err := awaitFirstDownload(t.Context(), place)
+		must(t, err)
+		defer done()
+		if _, err := (Link{}).read(t.Context(), place, canonical.Map{}); !errors.Is(err, errTimedOut) {
+			t.Errorf("a second download: %v", err)
+		}
+	})
 }
 
 func TestTrafficFollowsTheChange(t *testing.T) {

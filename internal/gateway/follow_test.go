@@ -15,7 +15,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/validation"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // follower is a runtime root that has joined the rig's Goal, with a project.
@@ -72,6 +74,12 @@ func TestDecisionsFollowBeforeACommandAndBesideIt(t *testing.T) {
 	if report, err := CompareDecisions(t.Context(), f.place); err != nil || !slices.Equal(report.Pending, []string{"policy"}) || f.has(f.registry, "stopped") {
 		t.Errorf("before the command: %+v, %v", report, err)
 	}
+	joining, err := lockfile.AcquireKernel(t.Context(), manifest.Open(f.place).OperatorLock(), time.Minute, "loopx-migrate join")
+	must(t, err)
+	if failures := FollowDecisions(t.Context(), f.place.Root(), ""); failures != nil || f.has(f.registry, "stopped") {
+		t.Errorf("the decisions were installed beside a join: %v", failures)
+	}
+	must(t, joining.Release())
 	if failures := FollowDecisions(t.Context(), f.place.Root(), ""); failures != nil || !f.has(f.registry, "stopped") {
 		t.Errorf("the stop is not in force: %v", failures)
 	}

@@ -133,6 +133,18 @@ def follow_decisions(root):
                        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, timeout=30)
 
 
+def runtime_roots(registry):
+    """The runtime root of a registry as LoopX finds it, or the places where its default can be."""
+    folder = os.path.dirname(registry)
+    given, named = option("--runtime-root"), json.loads(read(registry)).get("common_runtime_root")
+    if given:
+        return [os.path.abspath(os.path.expanduser(given))]
+    if named:
+        project = os.path.dirname(folder) if os.path.basename(folder) == ".loopx" else folder
+        return [os.path.abspath(os.path.join(project, os.path.expanduser(named)))]
+    return [folder, os.path.expanduser("~/.loopx"), os.path.expanduser("~/.codex/loopx")]
+
+
 def follow_before_reading():
     """LoopX takes a stop from its registry. An audit hook sees that file opened, whichever function does it."""
     names = {"registry.json", "registry.global.json", os.path.basename(option("--registry") or os.environ.get("LOOPX_REGISTRY") or "registry.json")}
@@ -149,9 +161,9 @@ def follow_before_reading():
             return
         try:
             if os.path.basename(args[0]) in names and is_due(registry := os.path.abspath(args[0])):
-                root = option("--runtime-root") or json.loads(read(registry)).get("common_runtime_root") or os.path.dirname(registry)
-                if is_due(root := os.path.abspath(os.path.expanduser(root))):
-                    follow_decisions(root)
+                for root in runtime_roots(registry):
+                    if os.path.isdir(os.path.join(root, "authority-transition", "loopx-migrate")) and is_due(root):
+                        follow_decisions(root)
         except Exception:
             pass  # a file descriptor, or a registry that LoopX will report
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,6 +81,25 @@ func TestTheLineRunsOnlyAPrivateLoader(t *testing.T) {
 	plan, err := u.PlanInstall(p, "/bin/sh", "")
 	must(t, err)
 	must(t, errors.Join(plan.Apply(), u.Check(p)))
+}
+
+func TestTheLoaderFindsTheRuntimeRootAsLoopXDoes(t *testing.T) {
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip("python3 is not installed")
+	}
+	project := t.TempDir()
+	registry := filepath.Join(project, ".loopx", "registry.json")
+	must(t, os.Mkdir(filepath.Dir(registry), 0o700))
+	for text, want := range map[string]string{`{}`: "/home/ana/.loopx", `{"common_runtime_root": "state"}`: filepath.Join(project, "state"),
+		`{"common_runtime_root": "~/state"}`: "/home/ana/state", `{"common_runtime_root": "/disk"}`: "/disk"} {
+		must(t, os.WriteFile(registry, []byte(text), 0o600))
+		run := exec.Command(python, "-S", "-B", "-c", `import runpy, sys; print(*runpy.run_path("loader.py")["runtime_roots"](sys.argv[1]), sep="\n")`, registry)
+		run.Env = append(os.Environ(), "HOME=/home/ana", "LOOPX_MIGRATE_HOOK=off")
+		if out, err := run.CombinedOutput(); err != nil || !slices.Contains(strings.Split(string(out), "\n"), want) {
+			t.Errorf("%s: want %s, got %s %v", text, want, out, err)
+		}
+	}
 }
 
 func TestInstallingAgainRepairsAndKeepsTheServer(t *testing.T) {

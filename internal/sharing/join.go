@@ -61,6 +61,9 @@ type joining struct {
 	kept      string         // where replaced files go
 }
 
+// folderTime names the folders in quarantine.
+const folderTime = "20060102T150405.000Z"
+
 // Run uses the invitation up only when nothing else can refuse. After an interruption the same
 // invitation continues. On a host that has joined before, it replaces the address and the token.
 func (j Join) Run(ctx context.Context) (Joined, error) {
@@ -83,7 +86,7 @@ func (j *joining) run(ctx context.Context) (err error) {
 		return err
 	}
 	j.f = j.Open(j.project.Home)
-	j.kept = filepath.Join(j.f.Folder.Quarantine("before-join"), j.f.Now().Format("20060102T150405.000Z"))
+	j.kept = filepath.Join(j.f.Folder.Quarantine("before-join"), j.f.Now().Format(folderTime))
 	if err := j.contact(ctx); err != nil {
 		return err
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
+const leaveQuarantine = "before-leave"
+
 // Leave previews or executes the removal of a joined Goal from this host. It needs no service.
 func Leave(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	result, err := f.Once(ctx, r, cutover.Deed{
@@ -45,6 +47,7 @@ func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
 	plan.Effects = []string{"remove the Goal from LoopX's registries on this host", "ask the service to end this host's access, and delete the token"}
 	plan.Notes = []cutover.Note{
 		{Label: "Stays", Text: "the state file and the run history here, and the Goal on the serving host"},
+		{Label: "Kept", Text: "a copy of the project's registry, in " + f.Place.Rel(f.Folder.Quarantine(leaveQuarantine))},
 		{Label: "Agents", Text: "can no longer work on the Goal here; their leases run until they expire"},
 		{Label: "Undo", Text: "join, with a new invitation"},
 	}
@@ -88,6 +91,16 @@ func unregister(ctx context.Context, f *cutover.Flow, path string) error {
 	}
 	if at, err := fence.ReadRegistry(path, f.Place.GoalID()); err == nil && at.RuntimeRoot != "" && !pathname.Same(at.RuntimeRoot, f.Place.Root()) {
 		return nil
+	}
+	// The entry has this host's own paths and commands, which a later join would not bring back.
+	if lists(path, f.Place.GoalID()) && filepath.Base(path) != registry.Global {
+		kept := filepath.Join(f.Folder.Quarantine(leaveQuarantine), f.Now().Format(folderTime))
+		if err := atomicfile.MkdirAll(kept, 0o700); err != nil {
+			return err
+		}
+		if err := atomicfile.Copy(path, filepath.Join(kept, filepath.Base(path))); err != nil {
+			return err
+		}
 	}
 	return registry.Edit(ctx, path, f.LockWait, func(r *registry.Registry) { r.Remove(f.Place.GoalID()) })
 }

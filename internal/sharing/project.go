@@ -60,7 +60,31 @@ func findProject(goal string, c goals.Choice, around fence.Surroundings) (p proj
 	if p.Place, err = authority.NewPlace(root, goal); err != nil {
 		return p, err
 	}
+	if other := p.displacedGoal(goal, c.RuntimeRoot != ""); other != "" {
+		return p, hold.Refuse(hold.KindRefused, "two_runtime_roots", "this project's Goal %s uses the runtime root %s, and join would point the registry at %s; "+
+			"make that root available and use it, or join from another folder", other, p.registry.Root(), root)
+	}
 	return p, p.readStateFile()
+}
+
+// displacedGoal is another Goal of this user that a new runtime root would cut off from its store, or "".
+// LoopX would take its state file for the authority. A root that cannot be seen may be an unmounted
+// disk, so it is given up only for one that the user has chosen.
+func (p *project) displacedGoal(goal string, rootChosen bool) string {
+	if !p.changesRoot() {
+		return ""
+	}
+	old := pathname.Resolve(p.registry.Root(), p.Registration.Project)
+	for _, id := range p.registry.IDs() {
+		place, err := authority.NewPlace(old, id)
+		if id == goal || err != nil {
+			continue
+		}
+		if pathname.Exists(place.WriterFence()) && p.otherProject(old, id) == "" || !rootChosen && p.owns(p.registry.Entry(id)) {
+			return id
+		}
+	}
+	return ""
 }
 
 func lists(path, goal string) bool {
@@ -149,13 +173,22 @@ func (p *project) prepare(ctx context.Context, l LoopX, objective string) (t tem
 		t.entry = p.entry
 		return t, nil
 	}
-	if p.entry != nil { // a service of 0.4.0 sends no policy
-		t.entry = parts.WithPolicy(t.entry, p.entry)
-	}
+	t.entry = p.withClonedPolicy(t.entry)
 	state, err := filepath.Rel(p.Registration.Project, p.Registration.StateFile)
 	t.entry.SetText("repo", p.Registration.Project)
 	t.entry.SetText("state_file", filepath.ToSlash(state))
 	return t, err
+}
+
+// withClonedPolicy takes a clone's policy, because a service of 0.4.0 sends none. It leaves out a stop,
+// which may be outdated: it would count as this host's own, and the owner's resume would never undo it.
+func (p *project) withClonedPolicy(entry registry.Object) registry.Object {
+	if p.entry == nil {
+		return entry
+	}
+	cloned := slices.Clone(p.entry)
+	cloned.Delete("activation", "activation_state")
+	return parts.WithPolicy(entry, cloned)
 }
 
 // bootstrap has LoopX create the Goal in a scratch folder. In the project, LoopX would refuse a

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -43,20 +44,31 @@ func TestAClonesPathsAreNotTrusted(t *testing.T) {
 	registry := func(root, repo, state string) string {
 		return `{"common_runtime_root": "@/` + root + `", "goals": [{"id": "shop", "repo": "@/` + repo + `", "state_file": "` + state + `"}]}`
 	}
+	withBlog := func(registry, repo string) string {
+		return strings.Replace(registry, "}]", `}, {"id": "blog", "repo": "@/`+repo+`", "state_file": "blog.md"}]`, 1)
+	}
+	blog, err := authority.NewPlace(t.TempDir(), "blog")
+	must(t, err)
 	for name, c := range map[string]struct {
 		files               map[string]string
 		given, from         string
 		root, state, reason string
 	}{
-		"no registry":            {root: "home/.loopx", state: usual},
-		"another machine":        {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "@/ana/shop/docs/goal.md")}, root: "home/.loopx", state: "home/shop/docs/goal.md"},
-		"the same project path":  {files: map[string]string{"": registry("ana/.loopx", "home/shop", "goal.md")}, root: "home/.loopx", state: "home/shop/goal.md"},
-		"a root not made yet":    {files: map[string]string{"": registry("home/root", "home/shop", "goal.md")}, root: "home/root", state: "home/shop/goal.md"},
-		"a project that moved":   {files: map[string]string{"": registry("disk", "old", "goal.md"), "disk/x": ""}, root: "disk", state: "home/shop/goal.md"},
-		"from a folder below":    {files: map[string]string{"": registry("disk", "home/shop", "goal.md"), "disk/x": ""}, from: "src", root: "disk", state: "home/shop/goal.md"},
-		"a given root":           {files: map[string]string{"": registry("disk", "old", "goal.md"), "disk/x": ""}, given: "given", root: "given", state: "home/shop/goal.md"},
-		"two roots":              {files: map[string]string{"": registry("disk", "home/shop", "goal.md"), "disk/x": ""}, given: "given", reason: "two_runtime_roots"},
-		"a state file elsewhere": {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "../.profile")}, reason: hold.StateOutside},
+		"no registry":                       {root: "home/.loopx", state: usual},
+		"another machine":                   {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "@/ana/shop/docs/goal.md")}, root: "home/.loopx", state: "home/shop/docs/goal.md"},
+		"the same project path":             {files: map[string]string{"": registry("ana/.loopx", "home/shop", "goal.md")}, root: "home/.loopx", state: "home/shop/goal.md"},
+		"a root not made yet":               {files: map[string]string{"": registry("home/root", "home/shop", "goal.md")}, root: "home/root", state: "home/shop/goal.md"},
+		"a project that moved":              {files: map[string]string{"": registry("disk", "old", "goal.md"), "disk/x": ""}, root: "disk", state: "home/shop/goal.md"},
+		"from a folder below":               {files: map[string]string{"": registry("disk", "home/shop", "goal.md"), "disk/x": ""}, from: "src", root: "disk", state: "home/shop/goal.md"},
+		"a given root":                      {files: map[string]string{"": registry("disk", "old", "goal.md"), "disk/x": ""}, given: "given", root: "given", state: "home/shop/goal.md"},
+		"two roots":                         {files: map[string]string{"": registry("disk", "home/shop", "goal.md"), "disk/x": ""}, given: "given", reason: "two_runtime_roots"},
+		"another Goal on an unmounted disk": {files: map[string]string{"": withBlog(registry("mnt/disk/root", "home/shop", "goal.md"), "home/shop")}, reason: "two_runtime_roots"},
+		"another Goal, and a chosen root": {files: map[string]string{"": withBlog(registry("mnt/disk/root", "home/shop", "goal.md"), "home/shop")},
+			given: "given", root: "given", state: "home/shop/goal.md"},
+		"another Goal with a store": {files: map[string]string{"": withBlog(registry("disk", "old", "goal.md"), "old"), "disk/" + blog.Rel(blog.WriterFence()): ""},
+			given: "given", reason: "two_runtime_roots"},
+		"another person's two Goals": {files: map[string]string{"": withBlog(registry("ana/.loopx", "ana/shop", "goal.md"), "ana/shop")}, root: "home/.loopx", state: "home/shop/goal.md"},
+		"a state file elsewhere":     {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "../.profile")}, reason: hold.StateOutside},
 		"the owner's root on this machine": {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "goal.md"), "ana/shop/goal.md": "",
 			"ana/.loopx/registry.global.json": registry("ana/.loopx", "ana/shop", "goal.md")}, root: "home/.loopx", state: "home/shop/goal.md"},
 	} {
@@ -169,5 +181,26 @@ func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
 	must(t, run(f))
 	if lists(global, "shop") || !lists(global, "blog") || !lists(other, "shop") || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
 		t.Error("leave removed too little or too much")
+	}
+
+	const own = `{"goals": [{"id": "shop", "next_probe": "make probe"}]}`
+	f = emptyFlow(t)
+	f.Registration.Path = other
+	must(t, errors.Join(selects(f, gateway.ServiceTenant), put(other, own), run(f)))
+	copies, _ := filepath.Glob(filepath.Join(f.Folder.Quarantine("before-leave"), "*", "registry.json"))
+	if len(copies) != 1 || lists(other, "shop") {
+		t.Fatalf("the entry is still registered, or has not one copy: %v", copies)
+	}
+	if text, err := os.ReadFile(copies[0]); string(text) != own {
+		t.Errorf("the copy is %q: %v", text, err)
+	}
+}
+
+func TestAClonesPolicyIsTakenWithoutItsStop(t *testing.T) {
+	cloned, err := registry.ParseObject([]byte(`{"id": "shop", "activation": {"state": "stopped"}, "activation_state": "stopped", "role": "x"}`))
+	must(t, err)
+	p := project{entry: cloned}
+	if entry := p.withClonedPolicy(nil); len(entry) != 1 || entry.Text("role") != "x" {
+		t.Errorf("the entry is %s", entry.JSON())
 	}
 }
