@@ -1,0 +1,39 @@
+//go:build unix
+
+package gateway
+
+import (
+	"context"
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// The refresh keeps no copy of the file that it replaces.
+func TestRefreshOverwritesNoStateFileThatHasWorkOfItsOwn(t *testing.T) {
+	t.Parallel()
+	const empty, ownTodo = "## Agent Todo\n", "## Agent Todo\n\n- [ ] Mine\n  <!-- loopx:todo todo_id=todo_0123456789ab status=open -->\n"
+	r := newServiceRig(t, time.Minute)
+	head := authority.Head{Cursor: 1, Revision: "postgresql:0123456789abcdef0123456789abcdef:1", Projection: fixture.Canonical(map[string]any{
+		"leases": []any{}, "todos": []any{map[string]any{"todo_id": "todo_work", "role": "agent", "text": "Work", "status": "open", "done": false, "archive_state": "active"}}})}
+	for name, c := range map[string]struct {
+		before, after string
+		meanwhile     func(follower) error
+	}{
+		"todo":     {ownTodo, ownTodo, func(follower) error { return nil }},
+		"prose":    {empty, "Typed\n" + empty, func(f follower) error { return os.WriteFile(f.state, []byte("Typed\n"+empty), 0o600) }},
+		"selector": {empty, empty, func(f follower) error { return os.Remove(f.place.Selector()) }},
+		"unfenced": {empty, empty, func(f follower) error { return os.Remove(f.place.WriterFence()) }},
+	} {
+		f := r.newFollower(name)
+		must(t, os.WriteFile(f.state, []byte(c.before), 0o600))
+		err := refresh(t.Context(), f.place, f.registry, func(context.Context) (authority.Head, error) { return head, c.meanwhile(f) })
+		if state, _ := os.ReadFile(f.state); err == nil || errors.Is(err, errChanged) == (name == "todo") || string(state) != c.after {
+			t.Errorf("%s: got %v, and the state file is\n%s", name, err, state)
+		}
+	}
+}

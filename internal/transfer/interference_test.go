@@ -1,0 +1,141 @@
+package transfer_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// exportsNothing fails unless an export is refused and its destination stays empty.
+func (m *machine) exportsNothing(t *testing.T, goal *migrate.Goal, handOver bool, reason string) {
+	t.Helper()
+	dir := t.TempDir()
+	refused(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: filepath.Join(dir, "goal.tar.gz"), HandOver: handOver}), reason)
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("%v is left at the destination: %v", left, err)
+	}
+}
+
+// unhinderedWriter is a writer that no fence stops.
+type unhinderedWriter struct{}
+
+func (unhinderedWriter) Probe(context.Context) (manifest.Probe, error) {
+	return manifest.Probe{By: "model"}, nil
+}
+
+func TestHandOverIsUndoneWhenAWriteGoesThroughTheFence(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	goal := m.goal()
+	goal.Flow.Probes = func(authority.Kind) fence.Prober { return unhinderedWriter{} }
+	m.exportsNothing(t, goal, true, "fence_does_not_hold")
+	must(t, m.commit("still-here"))
+}
+
+// beforeGlance calls a function before a store is asked for its end.
+type beforeGlance struct {
+	side.Stores
+	do func(side.Ref)
+}
+
+func (s beforeGlance) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	s.do(ref)
+	return s.Stores.Glance(ctx, ref)
+}
+
+// A journal has no fence of its own, so the file could lack a commit.
+func TestHandOverIsUndoneWhenTheJournalIsWrittenBehindTheFence(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}, MaxStall: time.Minute}))
+	goal, commits := m.goal(), 0
+	goal.Flow.Stores = beforeGlance{goal.Flow.Stores, func(ref side.Ref) {
+		if ref.Access = side.AccessWrite; fence.ReadSelector(m.place).Frozen != nil {
+			commits++
+			must(t, m.direct(ref, "late-"+strconv.Itoa(commits)))
+		}
+	}}
+	m.exportsNothing(t, goal, true, "source_moved_while_frozen")
+	must(t, m.commit("still-here"))
+}
+
+func TestHandOverLeavesASelectorThatChangedWhileItWaitedForTheLock(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	goal, changed := m.goal(), read(t, m.place.Selector())+"\n"
+	goal.Flow.LockWait = time.Minute
+	held, err := fence.Lock(t.Context(), m.place, fence.LockRequest{Wait: time.Minute})
+	must(t, err)
+	done := make(chan error, 1)
+	go func() {
+		for open := (*record.Record)(nil); open == nil && t.Context().Err() == nil; time.Sleep(time.Millisecond) {
+			open, _ = record.Open(goal.Flow.Folder)
+		}
+		done <- errors.Join(os.WriteFile(m.place.Selector(), []byte(changed), 0o600), held.Release())
+	}()
+	m.exportsNothing(t, goal, true, "authority_changed")
+	if must(t, <-done); read(t, m.place.Selector()) != changed {
+		t.Error("the selector was replaced")
+	}
+	must(t, m.commit("still-here"))
+}
+
+func TestExportNeedsALiveGoalOfThisHostAndItsRegistry(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	goal := m.goal()
+	goal.Flow.Registration.Remote = true
+	m.exportsNothing(t, goal, true, hold.LedElsewhere)
+	goal = m.goal()
+	goal.Flow.Registration.Path = ""
+	m.exportsNothing(t, goal, false, "registry_required")
+	must(t, m.do(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
+	m.exportsNothing(t, m.goal(), false, "no_store_is_authority")
+}
+
+// Without that file, a restore cannot tell that the backup lacks commits which this host has seen.
+func TestRestoreIsHeldByADamagedRecordOfWhatWasSeen(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	file := m.export(false)
+	must(t, os.Remove(m.place.Database()))
+	write(t, filepath.Join(m.place.Migration(), "seen.json"), "{")
+	m.held(file, "seen_unreadable:seen.json")
+}
+
+func TestRestoreOfAStoreTakesNoHandoffMode(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, "shop")
+	request := migrate.Request{Command: migrate.Restore, Backup: saved(t, backuptest.State), HandoffMode: "hard_lease"}
+	refused(t, m.restoreWith(accepting(request, "commands_in_backup")), "flag_without_effect")
+	if _, err := os.Lstat(m.place.Database()); err == nil {
+		t.Error("the Goal was restored")
+	}
+}
+
+// Everything else is as in the backup, so only the paths give the restore something to do.
+func TestRestoreCorrectsAnEntryThatNamesAnotherProject(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	file := m.export(false)
+	write(t, m.options.Registry, strings.ReplaceAll(read(t, m.options.Registry), m.project, "/nowhere"))
+	must(t, m.restore(file))
+	if registry := read(t, m.options.Registry); strings.Contains(registry, "/nowhere") {
+		t.Errorf("the registry is still\n%s", registry)
+	}
+}
