@@ -16,9 +16,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // exportsNothing fails unless an export is refused and its destination stays empty.
@@ -74,10 +76,9 @@ func TestHandOverIsUndoneWhenTheJournalIsWrittenBehindTheFence(t *testing.T) {
 	must(t, m.commit("still-here"))
 }
 
-func TestHandOverLeavesASelectorThatChangedWhileItWaitedForTheLock(t *testing.T) {
-	t.Parallel()
-	m := withShop(t)
-	goal, changed := m.goal(), read(t, m.place.Selector())+"\n"
+// whileItWaitsForTheLock holds LoopX's locks until a hand-over is recorded, and calls do before
+// it releases them.
+func (m *machine) whileItWaitsForTheLock(t *testing.T, goal *migrate.Goal, do func() error) {
 	goal.Flow.LockWait = time.Minute
 	held, err := fence.Lock(t.Context(), m.place, fence.LockRequest{Wait: time.Minute})
 	must(t, err)
@@ -86,13 +87,40 @@ func TestHandOverLeavesASelectorThatChangedWhileItWaitedForTheLock(t *testing.T)
 		for open := (*record.Record)(nil); open == nil && t.Context().Err() == nil; time.Sleep(time.Millisecond) {
 			open, _ = record.Open(goal.Flow.Folder)
 		}
-		done <- errors.Join(os.WriteFile(m.place.Selector(), []byte(changed), 0o600), held.Release())
+		done <- errors.Join(do(), held.Release())
 	}()
+	t.Cleanup(func() { must(t, <-done) })
+}
+
+func TestHandOverLeavesASelectorThatChangedWhileItWaitedForTheLock(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	goal, changed := m.goal(), read(t, m.place.Selector())+"\n"
+	m.whileItWaitsForTheLock(t, goal, func() error { return os.WriteFile(m.place.Selector(), []byte(changed), 0o600) })
 	m.exportsNothing(t, goal, true, "authority_changed")
-	if must(t, <-done); read(t, m.place.Selector()) != changed {
+	if read(t, m.place.Selector()) != changed {
 		t.Error("the selector was replaced")
 	}
 	must(t, m.commit("still-here"))
+}
+
+func TestCopyOfARootCannotRestoreOverItsHandOverFromPostgreSQL(t *testing.T) {
+	d := pgtest.New(t)
+	operator := d.Role(t, "operator")
+	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
+	must(t, err)
+	t.Setenv("PGPASSWORD", d.Password())
+	m := withShop(t)
+	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}, MaxStall: time.Minute}, "needs_service_runtime", "rehearsal_missing"))
+	file := m.export(true)
+
+	copied := newMachine(t, "shop")
+	must(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
+	refused(t, copied.restore(file, "commands_in_backup", "handed_over:4"), hold.LedElsewhere)
+	if fence.ReadSelector(copied.place).Frozen == nil {
+		t.Error("the copy of the runtime root is no longer frozen")
+	}
 }
 
 func TestExportNeedsALiveGoalOfThisHostAndItsRegistry(t *testing.T) {
@@ -137,5 +165,15 @@ func TestRestoreCorrectsAnEntryThatNamesAnotherProject(t *testing.T) {
 	must(t, m.restore(file))
 	if registry := read(t, m.options.Registry); strings.Contains(registry, "/nowhere") {
 		t.Errorf("the registry is still\n%s", registry)
+	}
+}
+
+func TestBackupOfAnUnknownFormatIsNotRestored(t *testing.T) {
+	t.Parallel()
+	all := backuptest.Unchecked(t, backuptest.State).Replace("manifest.json", "loopx_state_backup_v", "loopx_other_backup_v")
+	m := newMachine(t, "shop")
+	refused(t, m.restore(saved(t, all.Pack(t)), "commands_in_backup"), "backup_invalid")
+	if _, err := os.Lstat(m.place.Database()); err == nil {
+		t.Error("the Goal was restored")
 	}
 }

@@ -1,0 +1,29 @@
+//go:build faultinject
+
+package manifest
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+)
+
+// A step that is not on record must not go on to change a store.
+func TestSaveFailsWhenTheDiskLosesTheNewManifest(t *testing.T) {
+	f := folder(t)
+	old := save(t, f, Snapshot{}, sample())
+	faultio.Interpose(func(e faultio.Effect) error {
+		if e.Kind == "rename" {
+			return nil
+		}
+		return e.Do()
+	})
+	defer faultio.Interpose(nil)
+	frozen := sample()
+	frozen.Phase = PhaseFrozen
+	_, err := f.Save(old, frozen)
+	if _, is := errors.AsType[*TamperedError](err); !is {
+		t.Errorf("got %v, want a failed read-back", err)
+	}
+}
