@@ -91,6 +91,10 @@ func TestLastingFaultsInAPrune(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			from := smallSituation(t, c)
+			if name == "retired" { // only its name gives up the rollback
+				found, _ := filepath.Glob(filepath.Join(from.world.root, "authority-transition", "loopx-migrate", "*", "retired", "mig-*"))
+				c.run = []string{"prune", "--free", "retired/" + filepath.Base(found[0]), "--accept", "rollback_given_up", "--owner", "ops", "--reason", "known"}
+			}
 			eachLastingFault(t, traceOf(t, c, from), 3, func(t *testing.T, mode faultMode, n int) {
 				m := newFaultedMove(t, c, from)
 				m.disk.mode, m.disk.from = mode, n
