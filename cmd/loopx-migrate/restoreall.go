@@ -169,7 +169,7 @@ func (r *recovery) summarize(a *answer.Answer) error {
 		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.commandFor(row)))
 	}
 	for _, row := range troubled {
-		lines = append(lines, "# "+row.reasons(), screen.Shell(r.commandFor(row)))
+		lines = append(lines, "# "+screen.Clean(row.Goal+": "+row.Sentence+" ("+row.Reason+")"), screen.Shell(r.commandFor(row)))
 	}
 	if len(lines) > 0 {
 		r.write("To restore the other Goals:\n  " + strings.Join(lines, "\n  ") + "\n\n")

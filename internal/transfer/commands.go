@@ -20,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
@@ -27,29 +28,59 @@ import (
 // commandToken matches anywhere in a text, so that no difference between parsers can hide a command.
 var commandToken = regexp.MustCompile(`(?i)validation[_-]command(?:[_-]argv)?=([^\s<>]+)`)
 
-// maxCommands bounds a listing that a person has to read.
-const maxCommands = 10_000
+// These bound a listing that a person has to read.
+const (
+	maxCommands     = 10_000
+	maxCommandBytes = 4 << 20
+)
+
+var errUnlisted = errors.New("its commands are too many, too long or unreadable")
 
 // commands is a set of command lines and argument lists.
-type commands map[string]bool
+type commands struct {
+	set   map[string]bool
+	bytes int
+	// unlisted names the files that may have more.
+	unlisted []string
+}
+
+func (c *commands) add(command string) error {
+	if c.set[command] {
+		return nil
+	}
+	if len(c.set) >= maxCommands || c.bytes+len(command) > maxCommandBytes {
+		return errUnlisted
+	}
+	c.set[command], c.bytes = true, c.bytes+len(command)
+	return nil
+}
+
+// examined notes a file whose examination has failed. That must not make a backup useless.
+func (c *commands) examined(name string, err error) {
+	if err != nil {
+		c.unlisted = append(c.unlisted, name)
+	}
+}
 
 // listCommands raises a hold for each command that the backup brings and this host does not have yet.
 func (x *restore) listCommands(ctx context.Context) error {
 	if err := x.checkDeclarations(); err != nil {
 		return err
 	}
-	brought, known := commands{}, commands{"": true, x.ownProbe(): true}
-	if brought.addText(x.backupState); x.entry != nil {
-		brought.addJSON(x.entry.JSON(), parts.IsCommandKey)
+	brought, known := &commands{set: map[string]bool{}}, &commands{set: map[string]bool{"": true, x.ownProbe(): true}}
+	if brought.examined("the state file", brought.addText(x.backupState)); x.entry != nil {
+		brought.examined("the "+partEntry, brought.addJSON(x.entry.JSON(), parts.IsCommandKey))
 	}
-	if !x.keepsStore {
-		brought.addJSON(x.head, parts.IsCommandKey) // LoopX runs the acceptance criteria in it
+	if !x.keepsStore { // LoopX runs the acceptance criteria in the head
+		brought.examined("the history", brought.addJSON(x.head, parts.IsCommandKey))
 	}
-	known.addText(x.here.state)
-	known.addJSON(x.hostEntry().JSON(), parts.IsCommandKey)
-	known.addJSON(x.here.head, parts.IsCommandKey)
+	own := [][]byte{x.hostEntry().JSON(), x.here.head}
 	if away := x.here.handedOver; away != nil {
-		known.addJSON([]byte(away.Entry), parts.IsCommandKey)
+		own = append(own, []byte(away.Entry))
+	}
+	_ = known.addText(x.here.state) // what cannot be read is not known
+	for _, text := range own {
+		_ = known.addJSON(text, parts.IsCommandKey)
 	}
 	for _, part := range parts.Files() {
 		staged := x.stage.Path(part)
@@ -59,15 +90,18 @@ func (x *restore) listCommands(ctx context.Context) error {
 		if err := brought.addFolder(ctx, part, staged); err != nil {
 			return err
 		}
-		_ = known.addFolder(ctx, part, pathname.Resolve(hostPath(x.f, part), "")) // what cannot be read is not known
+		_ = known.addFolder(ctx, part, pathname.Resolve(hostPath(x.f, part), ""))
 	}
-	maps.DeleteFunc(brought, func(command string, _ bool) bool { return known[command] })
-	if len(brought) > maxCommands {
-		return hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has more than %d commands", maxCommands)
+	for _, command := range slices.Sorted(maps.Keys(brought.set)) {
+		if !known.set[command] {
+			x.note("Command", string(registry.Quote(command)))
+			x.hold("commands_in_backup", authority.DigestOf([]byte(command)).String()[:12], "LoopX or an agent would run a command from the backup; the preview lists it")
+		}
 	}
-	for _, command := range slices.Sorted(maps.Keys(brought)) {
-		x.note("Command", string(registry.Quote(command)))
-		x.hold("commands_in_backup", authority.DigestOf([]byte(command)).String()[:12], "LoopX or an agent would run a command from the backup; the preview lists it")
+	if n := len(brought.unlisted); n > 0 {
+		const named = 5
+		x.note("Not listed", "any commands in "+screen.Count(n, "file")+" that could not be examined in full: "+strings.Join(brought.unlisted[:min(n, named)], ", "))
+		x.hold("commands_in_backup", "unlisted", "the backup may have commands that cannot be listed; the preview names the files")
 	}
 	return nil
 }
@@ -84,7 +118,7 @@ func (x *restore) checkDeclarations() error {
 	return err
 }
 
-func (c commands) addFolder(ctx context.Context, part parts.File, dir string) error {
+func (c *commands) addFolder(ctx context.Context, part parts.File, dir string) error {
 	isKey := parts.IsCommandKey
 	if part == parts.Runs {
 		// A run also records what was run, under keys such as "command". LoopX hands out only a gate's.
@@ -94,20 +128,24 @@ func (c commands) addFolder(ctx context.Context, part parts.File, dir string) er
 		if err != nil || !entry.Type().IsRegular() {
 			return errors.Join(err, ctx.Err())
 		}
-		switch filepath.Ext(strings.ToLower(path)) {
-		case ".jsonl":
-			return eachLine(path, func(line []byte) error { c.addJSON(line, isKey); return nil })
-		case ".json":
-			text, err := system.ReadAtMost(path, system.MaxState)
-			c.addJSON(text, isKey)
-			return err
-		case ".md":
-			if part != parts.Runs { // those are reports for people
-				return eachLine(path, func(line []byte) error { c.addText(line); return nil })
-			}
-		}
-		return nil
+		c.examined(filepath.Base(path)+" ("+part.Name+")", c.addFile(part, path, isKey))
+		return ctx.Err()
 	})
+}
+
+func (c *commands) addFile(part parts.File, path string, isKey func(string) bool) error {
+	switch filepath.Ext(strings.ToLower(path)) {
+	case ".jsonl":
+		return eachLine(path, func(line []byte) error { return c.addJSON(line, isKey) })
+	case ".json":
+		text, err := system.ReadAtMost(path, system.MaxState)
+		return errors.Join(err, c.addJSON(text, isKey))
+	case ".md":
+		if part != parts.Runs { // those are reports for people
+			return eachLine(path, c.addText)
+		}
+	}
+	return nil
 }
 
 // eachLine visits the lines of a file without their ends. It has closed the file when it returns.
@@ -128,38 +166,45 @@ func eachLine(path string, visit func([]byte) error) error {
 }
 
 // addText adds the validation commands in the metadata of Markdown Todos.
-func (c commands) addText(text []byte) {
+func (c *commands) addText(text []byte) error {
 	for _, match := range commandToken.FindAllSubmatch(text, -1) {
 		command, err := url.PathUnescape(string(match[1]))
 		if err != nil {
 			command = string(match[1])
 		}
-		c[normal(command)] = true
+		if err := c.add(normal(command)); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // addJSON adds the value of each key that isKey accepts.
-func (c commands) addJSON(text []byte, isKey func(string) bool) {
-	for at, value := range valuesOf(text, isKey) {
-		const shown = 200
+func (c *commands) addJSON(text []byte, isKey func(string) bool) (err error) {
+	for _, value := range valuesOf(text, isKey) {
 		var command string
 		switch {
 		case value == nil:
-			c[string(text[at:min(len(text), at+shown)])] = true
+			err = errUnlisted
 		case json.Unmarshal(value, &command) == nil: // also null
-			c[normal(command)] = true
+			err = c.add(normal(command))
 		case !slices.Contains([]string{"true", "false", "[]", "{}"}, string(value)):
-			c[normal(string(value))] = true
+			err = c.add(normal(string(value)))
+		}
+		if err != nil {
+			break
 		}
 	}
+	return err
 }
 
-// valuesOf yields the offset and the value, or nil if that cannot be read, of each key that isKey accepts, at any depth. It
-// does not parse the document, because Python reads some that Go refuses, and of two equal keys either might count.
+// valuesOf yields the offset and the value, or nil if that cannot be read, of each key that isKey accepts and that is not
+// inside such a value. It does not parse the document, because Python reads some that Go refuses, and of two
+// equal keys either might count.
 func valuesOf(text []byte, isKey func(string) bool) iter.Seq2[int, json.RawMessage] {
 	return func(yield func(int, json.RawMessage) bool) {
-		for colon, b := range text {
-			if b != ':' || !isKey(keyBefore(text[:colon])) {
+		for colon := 0; colon < len(text); colon++ {
+			if text[colon] != ':' || !isKey(keyBefore(text[:colon])) {
 				continue
 			}
 			rest := bytes.TrimLeft(text[colon+1:], " \t\r\n")
@@ -168,6 +213,7 @@ func valuesOf(text []byte, isKey func(string) bool) iter.Seq2[int, json.RawMessa
 			if !yield(len(text)-len(rest), value) {
 				return
 			}
+			colon += len(value)
 		}
 	}
 }

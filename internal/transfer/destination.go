@@ -144,14 +144,7 @@ func (x *restore) notServed(ctx context.Context) error {
 		return stillFenced(ctx, x.f, away)
 	}
 	if x.file.HandOver && gateway.Joined(x.f.Place) {
-		link, err := gateway.LoadLink(x.f.Place)
-		if err == nil {
-			_, err = link.Describe(ctx)
-		}
-		if err != nil { // it has handed the Goal over, or is gone
-			return ctx.Err()
-		}
-		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID)
+		return x.askService(ctx)
 	}
 	m := d.status.Manifest
 	selected, _ := position.Record{}.Stores(d.status.Observation)
@@ -169,6 +162,22 @@ func (x *restore) notServed(ctx context.Context) error {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "the authority of Goal %s is a server or a service, and a restore would make a second one", x.goal.ID)
 	}
 	return nil
+}
+
+// askService lets a joined host restore a hand-over if its service says that it has handed the Goal over.
+func (x *restore) askService(ctx context.Context) error {
+	link, err := gateway.LoadLink(x.f.Place)
+	if err == nil {
+		_, err = link.Describe(ctx)
+	}
+	if err == nil {
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID)
+	}
+	if _, reason := authority.ReasonOf(err); reason != "handed_over" {
+		x.hold("handed_over", "service", "the service that this host has joined does not confirm the hand-over, and may still serve the Goal")
+		x.note("Service", hold.FirstLine(err))
+	}
+	return ctx.Err()
 }
 
 // mayBeInServer reports whether a manifest, which may be nil, ends in a server or has a step open that involves one.

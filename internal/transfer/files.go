@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
@@ -214,12 +216,16 @@ func (x *restore) prepareFiles() error {
 	if !pathname.Exists(index) {
 		return nil
 	}
-	return atomicfile.ReplaceFrom(index, 0o600, func(out io.Writer) error {
+	err := atomicfile.ReplaceFrom(index, 0o600, func(out io.Writer) error {
 		return eachLine(index, func(line []byte) error {
 			_, err := out.Write(append(repointed(line, runs), '\n'))
 			return err
 		})
 	})
+	if errors.Is(err, bufio.ErrTooLong) { // LoopX writes a few kilobytes
+		return hold.Refuse(hold.KindRefused, "backup_invalid", "a row of the run history's index.jsonl exceeds %s", system.MiB(system.MaxState))
+	}
+	return err
 }
 
 // repointed makes a row of the run history's index name its files in runs. It keeps only the
@@ -228,7 +234,7 @@ func repointed(line []byte, runs string) (row []byte) {
 	done := 0
 	for at, value := range valuesOf(line, func(key string) bool { return key == "json_path" || key == "markdown_path" }) {
 		var old string
-		if at < done || json.Unmarshal(value, &old) != nil || old == "" {
+		if json.Unmarshal(value, &old) != nil || old == "" {
 			continue
 		}
 		if now := filepath.Join(runs, path.Base(path.Clean("/"+strings.ReplaceAll(old, `\`, "/")))); now != old {

@@ -94,7 +94,7 @@ func resumable(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
 
 // changed reports whether something was written to what the restore replaces, before it froze the Goal.
 func (in installation) changed(ctx context.Context) bool {
-	if in.frozen() {
+	if in.blocksWriters() {
 		return false
 	}
 	now, err := fingerprint(ctx, in.f, in.open.StateFile)
@@ -134,6 +134,14 @@ func (in installation) kept(name string) string {
 	return filepath.Join(in.f.Folder.Quarantine(in.open.ID), filepath.FromSlash(name))
 }
 
+// vacancy is kept for a file with that digest. It never names one with other content, which an earlier run may have put there.
+func (in installation) vacancy(name string, content authority.Digest) string {
+	if there, _, err := side.DigestFile(in.kept(name)); errors.Is(err, fs.ErrNotExist) || err == nil && there == content {
+		return in.kept(name)
+	}
+	return in.kept(name + "." + content.String()[:12])
+}
+
 // block stops every writer: the frozen selector those of a store, the writer fence those of Markdown files.
 func (in installation) block(context.Context) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(in.f.Place.Selector()), 0o700); err != nil {
@@ -153,7 +161,7 @@ func (in installation) register(ctx context.Context) error {
 	}
 	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
 	if old := project.Entry(in.open.GoalID); old != nil && !slices.Equal(settings(old), settings(entry)) {
-		if err := side.PutFile(in.kept(entryName), old.JSON()); err != nil {
+		if err := side.PutFile(in.vacancy(entryName, authority.DigestOf(old.JSON())), old.JSON()); err != nil {
 			return err
 		}
 	}
@@ -239,7 +247,7 @@ func (in installation) keep(staged, target, name string) (same bool, err error) 
 	if now, _, err := side.DigestFile(staged); err != nil || now == old {
 		return true, err
 	}
-	return false, copyTo(target, in.kept(name))
+	return false, copyTo(target, in.vacancy(name, old))
 }
 
 // stateFile keeps the owner and the mode of a file that is there.

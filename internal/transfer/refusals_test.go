@@ -22,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -88,23 +89,21 @@ func TestAWriteDuringTheRestoreIsNotOverwritten(t *testing.T) {
 
 func TestBackupsThatAreRefused(t *testing.T) {
 	t.Parallel()
-	all := backuptest.Unchecked(t, backuptest.State)
-	var many strings.Builder
-	for i := range 10_001 {
-		fmt.Fprintf(&many, "validation_command=run%d\n", i)
-	}
-	for name, c := range map[string]struct {
-		members backuptest.Members
-		want    string
-	}{
-		"the authority was elsewhere": {all.Replace("registry", `"id": "shop"`, `"id": "shop", "remote_authority": {"url": "x"}`), "backup_lacks_history"},
-		"too many commands":           {all.Replace("ACTIVE_GOAL_STATE.md", "## Non-Goals", many.String()), "backup_invalid"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			refused(t, newMachine(t, "shop").restore(saved(t, c.members.Pack(t)), "commands_in_backup"), c.want)
-		})
-	}
+	remote := backuptest.Unchecked(t, backuptest.State).Replace("registry", `"id": "shop"`, `"id": "shop", "remote_authority": {"url": "x"}`)
+	refused(t, newMachine(t, "shop").restore(saved(t, remote.Pack(t)), "commands_in_backup"), "backup_lacks_history")
+}
+
+func TestFilesThatCannotBeExaminedAreNamed(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	notes := filepath.Dir(m.stateFile())
+	write(t, filepath.Join(notes, "large.json"), strings.Repeat(" ", system.MaxState+1))
+	write(t, filepath.Join(notes, "long.json"), `{"command": "`+strings.Repeat("x", 5<<20)+`"}`)
+	write(t, filepath.Join(notes, "nested.json"), strings.Repeat(`{"command":`, 500)+"1"+strings.Repeat("}", 500))
+	file, other := m.export(false), newMachine(t, "shop")
+	plan := other.held(file, "commands_in_backup", "commands_in_backup", "commands_in_backup") // the Todo's, the nested one and the rest
+	mentions(t, "the preview", notesOf(plan), "large.json (notes), long.json (notes)")
+	must(t, other.restore(file, "commands_in_backup"))
 }
 
 func TestPlacesThatAreRefused(t *testing.T) {
@@ -207,7 +206,9 @@ func TestOnlyAHandOverIsRestoredOnAJoinedHost(t *testing.T) {
 	write(t, joined.place.WriterFence(), read(t, serving.place.WriterFence()))
 	write(t, gateway.LinkPath(joined.place), "{}") // it leads to no service
 	refused(t, joined.restore(serving.export(false), "commands_in_backup"), "goal_in_server")
-	must(t, joined.restore(serving.export(true), "commands_in_backup"))
+	file := serving.export(true)
+	joined.held(file, "commands_in_backup", "handed_over:service")
+	must(t, joined.restore(file, "commands_in_backup", "handed_over:service"))
 	if joined.live(); pathname.Exists(gateway.LinkPath(joined.place)) {
 		t.Error("the token is still there")
 	}
@@ -247,7 +248,11 @@ func TestAFailedRestoreIsUndone(t *testing.T) {
 	source.addRule(t, "No discounts.")
 	source.addAgent(t, "agent-east")
 	file := source.export(false)
-	for name, m := range map[string]*machine{"a clone": clone, "a damaged store": damaged} {
+	away := source.clone(t)
+	must(t, away.restore(file))
+	away.export(true)
+	file = source.export(true)
+	for name, m := range map[string]*machine{"a clone": clone, "a damaged store": damaged, "a Goal that was handed over": away} {
 		decisive := func() (texts []string) {
 			for _, path := range []string{m.place.Selector(), m.place.WriterFence(), m.place.Database(), m.stateFile(), m.options.Registry} {
 				text, err := os.ReadFile(path)
@@ -323,7 +328,7 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 		file := m.export(false)
 		r := &record.Record{ID: "restore-1", GoalID: "shop", Command: migrate.Restore, OperationID: "op-1", Registry: m.options.Registry, Project: m.project,
 			StateFile: m.stateFile(), Selector: fence.ReadSelector(m.place).Original(), Replaces: "an earlier state",
-			Before: &record.Before{StateFile: true, WriterFence: true}}
+			Before: &record.Before{StateFile: true, WriterFence: true, Selector: fence.ReadSelector(m.place).Original()}}
 		project, err := registry.Read(m.options.Registry)
 		must(t, err)
 		r.Before.Entry = string(project.Entry("shop").JSON())
@@ -345,9 +350,34 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 		m.live()
 	})
 	t.Run("the Goal has changed since", func(t *testing.T) {
-		m, _ := interrupted(t, record.Restoring, func(*machine, *record.Record) {})
+		m, _ := interrupted(t, record.Restoring, func(_ *machine, r *record.Record) { r.Before = &record.Before{} }) // the Goal was created since
 		refused(t, m.do(resume), "step_unfinished")
 		must(t, m.do(abort))
+		m.live()
+	})
+	t.Run("a person has edited since", func(t *testing.T) {
+		var kept string
+		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
+			must(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
+			kept = manifest.Open(m.place).Quarantine(r.ID)
+			write(t, filepath.Join(kept, "ACTIVE_GOAL_STATE.md"), read(t, m.stateFile()))
+		})
+		m.addRule(t, "No credit.")
+		m.addAgent(t, "agent-west")
+		must(t, m.do(abort))
+		mentions(t, "the project", read(t, m.stateFile())+read(t, m.options.Registry), "!No credit.", "!agent-west")
+		mentions(t, "the quarantine", read(t, kept, "edited", "ACTIVE_GOAL_STATE.md")+read(t, kept, "edited", "registry-entry.json"), "No credit.", "agent-west")
+	})
+	t.Run("the state file cannot be put back", func(t *testing.T) {
+		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
+			must(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
+			must(t, os.MkdirAll(filepath.Join(manifest.Open(m.place).Quarantine(r.ID), "ACTIVE_GOAL_STATE.md"), 0o700)) // it cannot be read
+		})
+		plan, err := m.goal().Preview(t.Context(), abort)
+		must(t, err)
+		result, err := m.goal().Execute(t.Context(), plan)
+		must(t, err)
+		mentions(t, "the result", fmt.Sprint(result.Notes), "the state file was not put back", "restore-1")
 		m.live()
 	})
 	t.Run("the stage is gone", func(t *testing.T) {
@@ -359,4 +389,26 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 			t.Errorf("the store has %q", got)
 		}
 	})
+}
+
+func TestAQuarantinedFileIsNeverReplaced(t *testing.T) {
+	t.Parallel()
+	m := withShop(t)
+	clone := m.clone(t)
+	m.addRule(t, "No discounts.")
+	r := migrate.Request{Command: migrate.Restore, Backup: m.export(false), OperationID: "again"}
+	goal, err := migrate.OpenBackup(t.Context(), r.Backup, clone.options)
+	must(t, err)
+	goal.Flow.Stores = unselectable{goal.Flow.Stores, clone.place}
+	if clone.apply(goal, r) == nil {
+		t.Fatal("the first run did not fail")
+	}
+	first := read(t, clone.stateFile())
+	clone.edit(t, clone.stateFile(), "> Ship it\n", "")
+	must(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "outcomes"))) // as after a kill
+	must(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "transfers")))
+	must(t, clone.restoreWith(r))
+	if clone.quarantined(t, "ACTIVE_GOAL_STATE.md") != first || strings.Contains(clone.quarantined(t, "ACTIVE_GOAL_STATE.md.*"), "> Ship it") {
+		t.Error("the quarantine does not have both versions")
+	}
 }

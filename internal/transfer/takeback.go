@@ -36,7 +36,7 @@ func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 		},
 		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
 			if open.State == record.Restoring {
-				return cutover.Result{}, abandon(ctx, f, open)
+				return abandon(ctx, f, open)
 			}
 			open.Accepted = append(open.Accepted, accepted...)
 			return takeBack(ctx, f, open)

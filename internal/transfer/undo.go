@@ -1,28 +1,40 @@
 package transfer
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // A restore can be undone until it selects the new store. The undo puts back what decides whether and
 // where agents work. Run history, notes and instructions that were restored by then stay.
 
+// editedFolder holds, in the quarantine, what a person changed between an interrupted restore and its undo.
+const editedFolder = "edited"
+
 // before is what an undo needs to know of this host.
 func (x *restore) before() *record.Before {
 	b := &record.Before{Root: x.here.registry.Root(), StateFile: x.here.state != nil, WriterFence: pathname.Exists(x.f.Place.WriterFence())}
+	selector := fence.ReadSelector(x.f.Place)
+	b.Selector = manifest.Selector{Present: selector.State != fence.SelectorAbsent, Text: string(selector.Text)}
 	if x.here.entry != nil {
 		b.Entry = string(x.here.entry.JSON())
 	}
@@ -34,43 +46,60 @@ func (in installation) canUndo() bool {
 	return !in.selected() && (in.open.Before != nil || !in.frozen())
 }
 
+// blocksWriters reports whether the restore keeps agents out: by its frozen selector, or by a writer fence that an undo had to leave.
+func (in installation) blocksWriters() bool {
+	if frozen := in.frozen(); frozen || in.open.Before == nil || in.open.Before.WriterFence {
+		return frozen
+	}
+	// LoopX may have created a Goal of that id since, with a fence of its own.
+	grown, related, err := growth(in.f.Place.WriterFence(), in.stage.Place.WriterFence())
+	return err == nil && related && grown == 0
+}
+
 // fail undoes a restore after an error, so that a fault which lasts leaves no Goal frozen.
 func (in installation) fail(ctx context.Context, cause error) (cutover.Result, error) {
 	if !in.canUndo() {
 		return cutover.Result{}, unfinished(in.open, cause)
 	}
-	if err := abandon(context.WithoutCancel(ctx), in.f, in.open); err != nil {
+	result, err := abandon(context.WithoutCancel(ctx), in.f, in.open)
+	if err != nil {
 		return cutover.Result{}, unfinished(in.open, errors.Join(cause, err))
 	}
-	return cutover.Result{Effect: "the restore was undone, except for any logs, notes and instructions that it had written"}, cause
+	effect := "the restore was undone, except for any logs, notes and instructions that it had written"
+	for _, warning := range result.Notes {
+		effect += "; " + warning.Text
+	}
+	return cutover.Result{Effect: effect}, cause
 }
 
 func planAbandon(f *cutover.Flow, r cutover.Request, open *record.Record) (cutover.Plan, error) {
-	in, p := installation{f: f, open: open}, newPlan(f, r)
-	if !in.canUndo() {
-		return cutover.Plan{}, open.Refusal()
+	stage, err := stageOf(f, open.ID)
+	in, p := installation{f, open, stage}, newPlan(f, r)
+	if err != nil || !in.canUndo() {
+		return cutover.Plan{}, cmp.Or(err, open.Refusal())
 	}
-	if p.Effects = []string{"discard the interrupted restore"}; in.frozen() {
+	if p.Effects = []string{"discard the interrupted restore"}; in.blocksWriters() {
 		p.Effects = append(p.Effects, "put back the store, state file and registry entry that it replaced, and unfreeze the Goal")
 	}
 	return p, nil
 }
 
-// abandon undoes a restore and closes its record.
-func abandon(ctx context.Context, f *cutover.Flow, open *record.Record) error {
+// abandon undoes a restore and closes its record. The notes name what it could not put back.
+func abandon(ctx context.Context, f *cutover.Flow, open *record.Record) (result cutover.Result, err error) {
 	stage, err := stageOf(f, open.ID)
-	if err != nil {
-		return err
-	}
-	if in := (installation{f, open, stage}); in.frozen() {
-		// The state file's lock is in the project, which may be what failed. The frozen selector keeps its writers out.
-		if err := locked(ctx, f, "", cutover.CommandAbort, func() error { return in.undo(ctx) }); err != nil {
+	if in := (installation{f, open, stage}); err == nil && in.blocksWriters() {
+		// The state file's lock is in the project, which may be what failed. The selector or the fence keeps its writers out.
+		err = locked(ctx, f, "", cutover.CommandAbort, func() (err error) {
+			result.Notes, err = in.undo(ctx)
 			return err
-		}
+		})
+	}
+	if err != nil {
+		return result, unfinished(open, err)
 	}
 	switch away, unread := reopened(f, open); {
 	case unread != nil:
-		return unread
+		return result, unread
 	case away != nil:
 		err = away.Save(f.Folder, record.HandedOver)
 	default:
@@ -79,20 +108,28 @@ func abandon(ctx context.Context, f *cutover.Flow, open *record.Record) error {
 	if err == nil {
 		_ = faultio.RemoveAll(stages(f)) // else the next restore removes it
 	}
-	return err
+	return result, err
 }
 
-func (in installation) undo(ctx context.Context) error {
+// undo unfreezes the Goal even if a file in the project cannot be put back.
+func (in installation) undo(ctx context.Context) (left []cutover.Note, err error) {
+	before := in.open.Before
 	if err := in.undoStore(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	// Without the writer fence, restored files that cannot be taken back would be a Goal in Markdown files.
-	if errors.Join(in.putBack(in.open.StateFile, in.open.Before.StateFile), in.undoEntry(ctx)) == nil {
-		if err := in.putBack(in.f.Place.WriterFence(), in.open.Before.WriterFence); err != nil {
-			return err
+	for i, err := range []error{in.putBack(in.open.StateFile, in.stage.StateFile(), before.StateFile), in.undoEntry(ctx)} {
+		if err != nil {
+			left = append(left, note("Warning", fmt.Sprintf("the %s was not put back (%s), and any earlier one is in %s",
+				[]string{"state file", partEntry}[i], hold.FirstLine(err), in.kept(""))))
 		}
 	}
-	return fence.Restore(in.f.Place, in.open.Selector)
+	if len(left) > 0 && !before.WriterFence { // without the fence, the restored files would be a Goal in Markdown files
+		return nil, errors.Join(fence.Restore(in.f.Place, before.Selector), hold.Refuse(hold.KindUnproved, "step_unfinished", "%s", left[0].Text))
+	}
+	if err := in.putBack(in.f.Place.WriterFence(), in.stage.Place.WriterFence(), before.WriterFence); err != nil {
+		return nil, err
+	}
+	return left, fence.Restore(in.f.Place, before.Selector)
 }
 
 func (in installation) undoStore(ctx context.Context) error {
@@ -112,28 +149,44 @@ func (in installation) undoStore(ctx context.Context) error {
 	return nil
 }
 
-// putBack returns a file from the quarantine, or removes one that the restore has added.
-func (in installation) putBack(path string, existed bool) error {
+// putBack returns a file from the quarantine, or removes one that the restore has added. If somebody
+// has edited it since, it keeps a copy first.
+func (in installation) putBack(path, staged string, existed bool) error {
+	name := filepath.Base(path)
+	earlier, err := system.ReadAtMost(in.kept(name), system.MaxState)
+	if existed && errors.Is(err, fs.ErrNotExist) { // it was not replaced
+		return nil
+	} else if existed && err != nil {
+		return err
+	}
+	now, err := system.ReadAtMost(path, system.MaxState)
+	installed, _ := system.ReadAtMost(staged, system.MaxState) // without the stage, any content counts as edited
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil, existed && bytes.Equal(now, earlier):
+		return err
+	case !bytes.Equal(now, installed):
+		if err := side.PutFile(in.vacancy(editedFolder+"/"+name, authority.DigestOf(now)), now); err != nil {
+			return err
+		}
+	}
 	if !existed {
 		return remove(path)
 	}
-	text, err := system.ReadAtMost(in.kept(filepath.Base(path)), system.MaxState)
-	if errors.Is(err, fs.ErrNotExist) { // it was not replaced
-		return nil
-	} else if err != nil {
-		return err
-	}
-	if now, err := system.ReadAtMost(path, system.MaxState); err == nil && string(now) == string(text) {
-		return nil
-	}
-	return side.PutFile(path, text)
+	return side.PutFile(path, earlier)
 }
 
 func (in installation) undoEntry(ctx context.Context) error {
 	before, id := in.open.Before, in.open.GoalID
-	now, err := registry.Read(in.open.Registry)
-	if entry := now.Entry(id); err != nil || entry == nil || string(entry.JSON()) == before.Entry {
+	project, err := registry.Read(in.open.Registry)
+	entry := project.Entry(id)
+	if err != nil || entry == nil || sameJSON(entry.JSON(), before.Entry) {
 		return err
+	}
+	if now := entry.JSON(); !sameJSON(now, in.open.Entry) {
+		if err := side.PutFile(in.vacancy(editedFolder+"/"+entryName, authority.DigestOf(now)), now); err != nil {
+			return err
+		}
 	}
 	return registry.Edit(ctx, in.open.Registry, in.f.LockWait, func(project *registry.Registry) {
 		if before.Root != "" {
@@ -145,6 +198,12 @@ func (in installation) undoEntry(ctx context.Context) error {
 			project.Put([]byte(before.Entry))
 		}
 	})
+}
+
+// sameJSON ignores white space, which the registry does not keep.
+func sameJSON(a []byte, b string) bool {
+	var first, second bytes.Buffer
+	return json.Compact(&first, a) == nil && json.Compact(&second, []byte(b)) == nil && bytes.Equal(first.Bytes(), second.Bytes())
 }
 
 func remove(path string) error {

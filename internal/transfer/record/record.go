@@ -92,6 +92,8 @@ type Before struct {
 	Root        string `json:"common_runtime_root"`
 	StateFile   bool   `json:"had_state_file"`
 	WriterFence bool   `json:"had_writer_fence"`
+	// Selector is as it was found, also if a hand-over or a migration had frozen it.
+	Selector manifest.Selector `json:"selector"`
 }
 
 // Instruction is one of LoopX's records of what an agent is to remember.
