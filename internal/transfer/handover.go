@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -133,6 +134,13 @@ func handOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil {
 		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; delete it"))
 	}
+	if entryChanged(open) { // after a kill, when the file was complete
+		kept := filepath.Join(f.Folder.Quarantine(open.ID), "registry-at-hand-over.json")
+		if err := cmp.Or(atomicfile.MkdirAll(filepath.Dir(kept), 0o700), atomicfile.Copy(open.Registry, kept)); err != nil {
+			return result, unfinished(open, err)
+		}
+		result.Notes = append(result.Notes, note("Warning", "the Goal's settings were changed after the file was written; they are kept in "+f.Place.Rel(kept)))
+	}
 	if err = unregister(ctx, f, open); err == nil {
 		err = open.Save(f.Folder, record.HandedOver)
 	}
@@ -191,7 +199,17 @@ func fenceAndWrite(ctx context.Context, f *cutover.Flow, open *record.Record) er
 	if err == nil && now.End.Revision != open.Store.Revision { // a journal has no fence of its own
 		err = hold.Refuse(hold.KindUnproved, "source_moved_while_frozen", "something wrote to the store behind the fence")
 	}
+	if err == nil && entryChanged(open) { // the file would lack the change, such as a stop
+		err = hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's settings were changed while it was handed over")
+	}
 	return err
+}
+
+// entryChanged reports whether the project's registry has another entry for the Goal than the hand-over carries.
+func entryChanged(open *record.Record) bool {
+	now, _ := registry.Read(open.Registry) // unregister reports one that cannot be read
+	entry := now.Entry(open.GoalID)
+	return entry != nil && string(entry.JSON()) != open.Entry
 }
 
 // stillFenced refuses to act on a hand-over from PostgreSQL that this root no longer controls.

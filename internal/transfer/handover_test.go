@@ -118,6 +118,7 @@ func TestAFailedHandOverIsUndone(t *testing.T) {
 	m := withShop(t)
 	for want, spoil := range map[string]func(file string){
 		"backup_unwritable": func(file string) { must(t, os.RemoveAll(filepath.Dir(file))) }, // the drive is pulled
+		"plan_changed":      func(string) { m.addAgent(t, "agent-late") },                    // the file would lack the setting
 		"archive_exists":    func(file string) { write(t, file, "mine") },                    // only the last rename fails
 	} {
 		goal, file := m.goal(), filepath.Join(t.TempDir(), "goal.tar.gz")
