@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -76,7 +77,7 @@ func (p *pipes) open(ctx context.Context, path string) (*File, error) {
 		return nil, err
 	}
 	var f *File
-	if err = untilDone(ctx, func() error { return p.receive(path, spool) }); err == nil {
+	if err = untilDone(ctx, func() error { return p.receive(ctx, path, spool) }); err == nil {
 		f, err = openFile(ctx, name)
 	}
 	// The copy may be of a decrypted file. Without a name, it lasts only as long as this process.
@@ -88,10 +89,10 @@ func (p *pipes) open(ctx context.Context, path string) (*File, error) {
 }
 
 // receive copies a pipe to a file, since a restore reads a backup twice.
-func (p *pipes) receive(path string, spool io.Writer) error {
+func (p *pipes) receive(ctx context.Context, path string, spool io.Writer) error {
 	from := p.stdin
 	if path != Stdio {
-		pipe, err := system.OpenFile(path, os.O_RDONLY, 0)
+		pipe, err := openPipe(ctx, path)
 		if err != nil {
 			return unreadable(err)
 		}
@@ -113,6 +114,26 @@ func (p *pipes) receive(path string, spool io.Writer) error {
 		return err
 	}
 	return hold.Refuse(hold.KindRefused, "no_space", "the backup in the pipe is larger than %s, half of what is free in %s", screen.Size(room), os.TempDir())
+}
+
+// openPipe gives up on a named pipe that no program opens for writing. One that has may take as long as it needs.
+func openPipe(ctx context.Context, path string) (*os.File, error) {
+	const writerWait = 5 * time.Second
+	waiting, cancel := context.WithTimeout(ctx, writerWait)
+	defer cancel()
+	opened := make(chan *os.File, 1)
+	err := untilDone(waiting, func() error {
+		pipe, err := system.OpenFile(path, os.O_RDONLY, 0)
+		opened <- pipe
+		return err
+	})
+	switch {
+	case err == nil:
+		return <-opened, nil
+	case ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded):
+		return nil, errors.New("it is a named pipe, and no program writes to it")
+	}
+	return nil, err
 }
 
 // Send copies a finished backup into a pipe, or to Stdio.
