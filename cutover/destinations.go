@@ -89,11 +89,13 @@ func (a asked) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) []ho
 			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+a.f.Place.Rel(from)+": put both on one file system")
 		}
 	}
+	// Previews are also made on read-only snapshots. An execution there fails at its first lock.
+	snapshot := system.ReadOnlyMount(a.f.Place.Root())
 	for _, folder := range folders {
 		path := nearestEntry(folder)
 		if info, err := os.Stat(path); err != nil || !info.IsDir() {
 			add("place_taken", path, "the migration needs a folder here: move the file or the broken link away")
-		} else if system.Unwritable(path) {
+		} else if !snapshot && system.Unwritable(path) {
 			add("no_permission", path, "the migration writes to this folder, and this user cannot")
 		}
 	}
