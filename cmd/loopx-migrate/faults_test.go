@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -33,6 +34,12 @@ func fault(t *testing.T, environment []string, args ...string) answered {
 // effects counts the durable effects of a command that is executed undisturbed.
 func effects(t *testing.T, args ...string) int {
 	t.Helper()
+	return len(traceOf(t, args...))
+}
+
+// traceOf runs a command, and returns a line for each durable effect.
+func traceOf(t *testing.T, args ...string) []string {
+	t.Helper()
 	trace := filepath.Join(t.TempDir(), "trace")
 	if got := fault(t, []string{"LM_FAULT_TRACE=" + trace}, args...); got.exit != 0 {
 		t.Fatalf("%v: exit %d %s", args, got.exit, got.stderr)
@@ -41,7 +48,7 @@ func effects(t *testing.T, args ...string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Count(string(text), "\n")
+	return slices.Collect(strings.Lines(string(text)))
 }
 
 func TestCase58TargetOnANetworkFilesystem(t *testing.T) {

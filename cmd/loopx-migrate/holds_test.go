@@ -59,7 +59,7 @@ func TestAnAcceptanceLastsWhileItsRecordIsUnchanged(t *testing.T) {
 	l.editState(0, "Ship it", "Ship it soon")
 	l.says(0, "inspect")
 	l.says(3, strings.Replace(script, " --writers-stopped", "", 1), `an answer to 1 hold \(writers_not_stopped\)`)
-	l.says(0, script, `Accepted +archived_without_identity \(line \d+\); metadata_key_unknown`)
+	l.says(0, script, `Accepted +archived_without_identity: .* \(line \d+\); metadata_key_unknown`)
 	l.says(0, "manifest export", `"hold":"metadata_key_unknown"[^}]*"owner":"ada"`)
 	l.says(0, andBack)
 

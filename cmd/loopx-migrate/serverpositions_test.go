@@ -250,6 +250,7 @@ var unmet = map[string]string{
 	"restore interrupted":                              "TestEveryEffectOfABackupBroken",
 	"hand-over interrupted":                            "TestEveryEffectOfABackupBroken",
 	"handed over":                                      "TestEveryEffectOfABackupBroken",
+	"handed over, and writable again":                  "only release 0.3.0 leads there: the compatibility tests",
 	"adopt interrupted":                                "TestRestoreSchedules",
 }
 

@@ -32,7 +32,7 @@ var everyday = []cmdline.Task{
 	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback", "prune", "demo"}},
 	{Title: "Check and recover", Commands: []string{"status", "resume"}},
 	{Title: "Back up", Commands: []string{"export", "restore"}},
-	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "hook", "exec"}},
+	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "hook"}},
 }
 
 // tasks are all commands, by what somebody wants to do.
