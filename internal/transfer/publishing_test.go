@@ -2,7 +2,10 @@ package transfer_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -13,6 +16,7 @@ import (
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -114,4 +118,82 @@ func TestFileThatRestoreWouldRefuseIsNotPublished(t *testing.T) {
 		m.exportsNothing(t, m.goal(), handOver, "read_back_differs")
 	}
 	must(t, m.commit("still-here"))
+}
+
+func TestSettingsChangedBetweenAKillAndResumeAreKept(t *testing.T) {
+	t.Parallel()
+	// resume returns the warnings, and where the copy belongs.
+	resume := func(t *testing.T, meanwhile func(m *machine, kept string)) (m *machine, warnings, kept string, err error) {
+		m = withShop(t)
+		kept = filepath.Join(m.place.Migration(), "quarantine", m.killedBeforePublishing(t).ID, "registry-at-hand-over.json")
+		meanwhile(m, kept)
+		plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Resume})
+		must(t, err)
+		result, err := m.goal().Execute(t.Context(), plan)
+		return m, fmt.Sprint(result.Notes), kept, err
+	}
+	t.Run("unchanged", func(t *testing.T) {
+		_, warnings, kept, err := resume(t, func(*machine, string) {})
+		if err != nil || pathname.Exists(kept) || strings.Contains(warnings, "settings") {
+			t.Errorf("got %v with %s, or a copy was made", err, warnings)
+		}
+	})
+	for name, earlierCopy := range map[string]bool{"changed": false, "changed, and killed again after the copy": true} {
+		t.Run(name, func(t *testing.T) {
+			m, warnings, kept, err := resume(t, func(m *machine, kept string) {
+				if m.addAgent(t, "agent-east"); earlierCopy {
+					write(t, kept, read(t, m.options.Registry))
+				}
+			})
+			must(t, err)
+			mentions(t, "the warning", warnings, "settings were changed", filepath.Base(kept))
+			if mentions(t, "the copy", read(t, kept), "agent-east"); strings.Contains(read(t, m.options.Registry), "agent-east") {
+				t.Error("the Goal is still registered")
+			}
+		})
+	}
+	t.Run("no copy can be made", func(t *testing.T) {
+		m, _, _, err := resume(t, func(m *machine, kept string) {
+			m.addAgent(t, "agent-east")
+			write(t, filepath.Dir(kept), "in the way")
+		})
+		refused(t, err, "step_unfinished")
+		mentions(t, "the registry", read(t, m.options.Registry), "agent-east")
+	})
+}
+
+func TestJoinedHostRestoresNoHandOverThatItsServiceTookBack(t *testing.T) {
+	t.Parallel()
+	serving, joined := withShop(t), newMachine(t, "shop")
+	file := saved(t, []byte(read(t, serving.export(true))))
+	must(t, serving.do(abort, "handed_over:4"))
+
+	certificate, err := gateway.Certificate(serving.place.Root(), "", "")
+	must(t, err)
+	pin, err := gateway.Pin(serving.place.Root())
+	must(t, err)
+	listener, err := gateway.ListenTCP("127.0.0.1:0")
+	must(t, err)
+	served := make(chan error, 1)
+	go func() {
+		served <- gateway.ServeTLS(t.Context(), listener, certificate,
+			gateway.Config{Stores: store.Opener{}, Root: serving.place.Root(), Timeout: time.Minute, Log: slog.New(slog.DiscardHandler)})
+	}()
+	t.Cleanup(func() { must(t, <-served) })
+	invitation := gateway.Invitation{Endpoint: gateway.Endpoint{Address: listener.Addr().String(), Pin: pin}, GoalID: "shop"}
+	link := gateway.Link{Endpoint: invitation.Endpoint, Host: "laptop", Token: rand.Text(), Registry: joined.options.Registry}
+	must(t, gateway.UpdateHosts(t.Context(), serving.place, time.Minute, func(h *gateway.Hosts) (err error) {
+		h.Registry, link.Alias, link.GoalID = serving.options.Registry, h.Alias, "shop"
+		invitation.Secret, err = h.Invite(gateway.Host{Name: link.Host}, time.Hour)
+		return err
+	}))
+	write(t, joined.place.WriterFence(), read(t, serving.place.WriterFence()))
+	must(t, errors.Join(invitation.Redeem(t.Context(), link.Token), link.Save(joined.place),
+		os.MkdirAll(filepath.Dir(joined.place.Selector()), 0o700), fence.Select(joined.place, link.Selection())))
+
+	err = joined.restore(file, "commands_in_backup")
+	refused(t, err, "goal_in_server")
+	if mentions(t, "the refusal", err.Error(), "still serves"); pathname.Exists(joined.place.Database()) || !gateway.Joined(joined.place) {
+		t.Error("the host has a second copy of the Goal")
+	}
 }
