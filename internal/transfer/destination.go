@@ -166,10 +166,8 @@ func (x *restore) notServed(ctx context.Context) error {
 
 // askService lets a joined host restore a hand-over if its service says that it has handed the Goal over.
 func (x *restore) askService(ctx context.Context) error {
-	link, err := gateway.LoadLink(x.f.Place)
-	if err == nil {
-		_, err = link.Describe(ctx)
-	}
+	service := x.f.Goal().Live(side.InServer(x.f.Goal(), nil), side.AccessUntouched)
+	_, err := side.Ask(ctx, x.f.Stores, service, side.History.Load)
 	if err == nil {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID)
 	}
