@@ -154,6 +154,11 @@ func TestInteropSharingByTheManual(t *testing.T) {
 	desk.expect("cat "+stateFile, 0, "Oil the hinges")
 	desk.expect("loopx-migrate", 0, "No LoopX Goal")
 	desk.expect(`grep -rl '"token"' ~/.loopx`, 1)
+	for _, m := range team { // the quarantine has copies of LoopX's files
+		const records = `find ~/.loopx/authority-transition/loopx-migrate ~/.local/state/loopx-migrate -name '*.json*' -not -name '*.lock*' -not -path '*/quarantine/*' -not -path '*/replaced/*' -size +0`
+		m.expect(records, 0, "gateway.json")
+		m.expect(`unversioned=$(`+records+` -exec grep -L schema_version {} +); echo "$unversioned"; test -z "$unversioned"`, 0)
+	}
 }
 
 // typeCommand runs a command that has to succeed, answers its questions and returns what it printed.
