@@ -34,8 +34,8 @@ var layers = []layer{
 	{"internal/systemd", "", "writes unit files, and knows no command"},
 	{"internal/storename", "authority", "the spellings of the kinds of stores"},
 	{"internal/loopx", nouns + base + "internal/registry legacy fence", "what each LoopX release can use, and how to run one"},
-	{"internal/loopx/check", nouns + base + "legacy manifest fence hold side internal/loopx internal/gateway", "compares LoopX's answers with a store, and knows no migration step"},
-	{"internal/gateway", nouns + base + "internal/validation internal/transfer/record internal/storename internal/decisions internal/parts internal/systemd internal/writable legacy manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
+	{"internal/loopx/check", nouns + base + "internal/plain legacy manifest fence hold side internal/loopx internal/gateway", "compares LoopX's answers with a store, and knows no migration step"},
+	{"internal/gateway", nouns + base + "internal/patch internal/validation internal/transfer/record internal/storename internal/decisions internal/parts internal/systemd internal/writable legacy manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
 	{"internal/sharing", nouns + "manifest legacy internal/transfer/record internal/system internal/screen internal/registry internal/reconcile internal/lockfile internal/atomicfile internal/parts fence hold side cutover beside goals internal/gateway internal/loopx", "invite, revoke and join, by the flow's protocol"},
 	{"internal/sharedgoal", nouns + base + "internal/validation internal/decisions internal/parts manifest fence side internal/gateway internal/screen", "what a host lacks to work on a shared Goal"},
 	{"internal/reconcile", nouns + base + "internal/damage manifest fence bootstrap export hold side", "decides which copy may take writes, for whichever command asks"},
@@ -45,6 +45,7 @@ var layers = []layer{
 	{"internal/decisions", nouns + base + "legacy fence hold side internal/parts internal/registry internal/screen", "the owner's decisions as files, without the network or LoopX"},
 	{"internal/validation", nouns + base + "legacy internal/parts", "validation commands as files, without the network or LoopX"},
 	{"internal/diagnosis", "authority", "explains the errors of all stores, and so knows none of them"},
+	{"internal/plain", base + "authority hold internal/gateway internal/loopx", "installs the hook in LoopX's environment, and knows no migration"},
 	{"internal/backup", nouns + base + "manifest internal/parts export fence hold internal/registry internal/screen", "reads and writes backups, and opens no store"},
 	{"internal/transfer/record", nouns + base + "manifest hold", "the intent of a restore or hand-over, for the engine to see"},
 	{"internal/transfer", nouns + base + "internal/gateway internal/parts legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record", "restores and hand-overs go by the flow's protocol"},
@@ -79,8 +80,8 @@ var layers = []layer{
 	{"hold", nouns + base + sources + "internal/diagnosis internal/trial manifest fence bootstrap", "says why a step may not run: it opens no store and changes nothing"},
 	{"position", "internal/storename internal/diagnosis authority manifest fence hold parity", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
 	{"side", nouns + base + sources + "internal/damage manifest fence bootstrap parity export hold", "what a kind of store does on the line, without knowing who walks it"},
-	{"cutover", nouns + base + sources + "internal/validation internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
-	{"beside", nouns + base + sources + "internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
+	{"cutover", nouns + base + sources + "internal/plain internal/validation internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
+	{"beside", nouns + base + sources + "internal/parts internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
 	{"follow", nouns + base + "manifest bootstrap hold side cutover", "keeps a copy close behind a live source: it goes by the record that the flow keeps, and moves no authority"},
 	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness", "runs the flow and changes nothing about it"},
 
@@ -119,7 +120,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
 
 const (
@@ -194,6 +195,7 @@ var exceptions = []exception{
 	{"internal/perf", "", "os.Open os.ReadFile", "reads /proc"},
 	{"witness", "", "os.ReadFile", "shares no code with the program, which has opened the same files before it"},
 	{"internal/system", "unnamed.go", "github.com/loopx-project/loopx-migrate/internal/system.Remove", "a file that exists only to time flushes"},
+	{"internal/plain", "install.go", "os.Chmod", "sets the modes that the loader requires; installing again repeats it"},
 	{"internal/sharing", "project.go", "os.MkdirTemp os.RemoveAll", "a disposable project in which LoopX shows its defaults"},
 	{"rehearsal", "", "os.MkdirTemp os.RemoveAll", "disposable copies, which no crash can hurt"},
 	{"store/sqlitestore", "snapshot.go", "os.MkdirTemp os.RemoveAll", "a private copy to read from: a crash leaves litter in the temporary folder, never state"},

@@ -5,7 +5,7 @@ func init() {
 		acceptable("gateway_unsupported", "The gateway service, hook and exec --socket do not run on Windows. Earlier releases also raised this as a hold.", "Use exec without --socket, or WSL.").or(3),
 		failure("command_not_executable", 2, "The command given to exec was not found or cannot be run.", "Check its name, its permissions and PATH."),
 		acceptable("loopx_hook_mismatch", "This LoopX release lacks the interface that the PostgreSQL hook uses.",
-			"Install a release that can read the Goal and that docs/loopx-releases.md lists for PostgreSQL, or keep the Goal in SQLite.").conditional().ofLoopX(),
+			"Install a release that can read the Goal and that docs/loopx-releases.md lists for PostgreSQL, or keep the Goal in SQLite.").or(6).conditional().ofLoopX(),
 		failure("gateway_socket_unusable", 3, "The socket path or the port is in use, or cannot be opened.", "Stop the program that uses it, bring the address up, or choose another --socket or --listen."),
 		failure("gateway_directory_unusable", 3, "The directory for the hook cannot be created, or other users can change it.", "Correct its owner and mode, or set another TMPDIR."),
 		failure("gateway_unreachable", 7, "The local gateway, or the service on another host, does not answer. Nothing was written.", "Start it and check the network, or run the agent with loopx-migrate exec."),
