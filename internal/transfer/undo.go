@@ -95,7 +95,7 @@ func abandon(ctx context.Context, f *cutover.Flow, open *record.Record) (result 
 		})
 	}
 	if err != nil {
-		return result, unfinished(open, err)
+		return result, err
 	}
 	switch away, unread := reopened(f, open); {
 	case unread != nil:
