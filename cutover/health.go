@@ -170,7 +170,9 @@ func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.
 			h.Agents = position.AgentsNothing
 		}
 	}
-	x.stateFile(ctx, head)
+	if s.Position.Row().ID != "restore_interrupted" { // resume writes the state file
+		x.stateFile(ctx, head)
+	}
 	x.installation(ctx, head, checked)
 	if h.Answer == yes && now.Authority().Tenant != "" && !plain.Works(ctx, f.LoopX) {
 		h.Summary += " through loopx-migrate exec or gateway"
