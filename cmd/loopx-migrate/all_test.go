@@ -92,7 +92,7 @@ func TestAllContinuesAfterAKill(t *testing.T) {
 	for _, command := range []string{migrateAll, revertAll} {
 		args := strings.Fields(command + " --yes")
 		first := effects(t, with(args, one, "--loopx=none")...)
-		later := traceOf(t, with(args, two, "--loopx=none")...)[first:]
+		later := effectLines(t, with(args, two, "--loopx=none")...)[first:]
 		freeze := slices.IndexFunc(later, regexp.MustCompile(`rename .*provider-`).MatchString)
 		if got := fault(t, l.environment(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...); got.exit != -1 {
 			t.Fatalf("it was not killed: %+v", got)

@@ -34,11 +34,11 @@ func fault(t *testing.T, environment []string, args ...string) answered {
 // effects counts the durable effects of a command that is executed undisturbed.
 func effects(t *testing.T, args ...string) int {
 	t.Helper()
-	return len(traceOf(t, args...))
+	return len(effectLines(t, args...))
 }
 
-// traceOf runs a command, and returns a line for each durable effect.
-func traceOf(t *testing.T, args ...string) []string {
+// effectLines runs a command, and returns a line for each durable effect.
+func effectLines(t *testing.T, args ...string) []string {
 	t.Helper()
 	trace := filepath.Join(t.TempDir(), "trace")
 	if got := fault(t, []string{"LM_FAULT_TRACE=" + trace}, args...); got.exit != 0 {
