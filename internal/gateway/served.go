@@ -294,6 +294,9 @@ func acquireMaintenance(ctx context.Context, place authority.Place) (*lockfile.L
 func (g *served) registration(hosts Hosts) (fence.Registration, error) {
 	registration, err := fence.ReadRegistry(hosts.Registry, g.place.GoalID())
 	if err != nil {
+		if _, err := Servable(g.place, g.Server); errors.Is(err, errHandedOver) { // which also unregisters the Goal
+			return registration, err
+		}
 		return registration, refuse("gateway_goal_not_served", "on the serving host, %s", hold.AsRefusal(err).Sentence)
 	}
 	return registration, nil

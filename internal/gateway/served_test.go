@@ -79,6 +79,16 @@ func TestTheServiceRefusesAGoalThatItCannotServe(t *testing.T) {
 	}
 }
 
+func TestAHostIsToldOfAHandOverThatUnregisteredTheGoal(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	g, c := r.direct(nil)
+	must(t, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}),
+		(&record.Record{ID: "away"}).Save(manifest.Open(r.place), record.HandedOver), os.Remove(filepath.Join(r.root, "registry.json"))))
+	_, err := g.describe(t.Context(), c, nil)
+	refusedAs(t, "handed_over", err)
+}
+
 func TestTakeoverTime(t *testing.T) {
 	now := time.Date(2026, 1, 5, 10, 0, 0, 0, time.UTC)
 	held := func(expires, more string) string {
