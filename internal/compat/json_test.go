@@ -12,6 +12,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/compat/released"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
 // tour runs the commands of a migration, right and wrong, and returns the answers.
@@ -62,6 +63,13 @@ func fields(t *testing.T, a answer) map[string]string {
 
 func (a answer) outcome() string { return fmt.Sprint(a.Exit, " ", a.Status, " ", a.Reason) }
 
+// namesTheNextHoldOf reports whether an earlier answer named a hold that is a note now, and this one
+// names another hold that the earlier one listed too.
+func (a answer) namesTheNextHoldOf(earlier answer) bool {
+	return reason.Of(earlier.Reason).Class == reason.Note && a.Exit == earlier.Exit && a.Status == earlier.Status &&
+		strings.Contains(string(earlier.text), `"`+a.Reason+`"`)
+}
+
 func TestAnswersKeepTheirFields(t *testing.T) {
 	t.Parallel()
 	for _, r := range routes[:3] {
@@ -78,7 +86,7 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 					} else if outcomes[label] != was.outcome() {
 						continue // the releases contradict each other
 					}
-					if is.outcome() != was.outcome() {
+					if is.outcome() != was.outcome() && !is.namesTheNextHoldOf(was) {
 						t.Errorf("%s: %s answered %s, now %s", label, commit, was.outcome(), is.outcome())
 						continue
 					}
@@ -88,7 +96,9 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 						advice := strings.HasPrefix(path, ".ways") || strings.HasPrefix(path, ".next")
 						// The first release raised more holds.
 						ofHolds := commit == released.Commits[0] && (strings.Contains(path, ".holds") || strings.Contains(path, ".accepted"))
-						if ofHolds || kinds[label+path] != "" || advice && was.Exit != 0 && current[path] == "" {
+						// Earlier releases proposed to delete the Markdown originals.
+						freesOriginals := r.source == "legacy" && label == "prune when rolled back"
+						if ofHolds || kinds[label+path] != "" || advice && (was.Exit != 0 || freesOriginals) && current[path] == "" {
 							continue
 						}
 						if kinds[label+path] = kind; current[path] != kind {
