@@ -63,5 +63,5 @@ func TestProjectInstallsOnlyAcceptedCommands(t *testing.T) {
 }
 
 func TestProjectOffersNoCommandThatTheGoalLacks(t *testing.T) {
-	servedWithOffers(t, "taste; rm -r flour").refuses(project, "validation_missing")
+	_ = servedWithOffers(t, "taste; rm -r flour").refuses(project, "validation_missing")
 }

@@ -20,7 +20,8 @@ func (d *Document) Blocks() (blocks []Block, err error) {
 		return nil, err
 	}
 	isHeading := func(i int) bool { return d.visible(Later, i) && hasPrefix(d.text(i), "## ") }
-	for start, end := 0, 0; start < len(d.lines); start = end {
+	var end int
+	for start := 0; start < len(d.lines); start = end {
 		b := Block{FrontMatter: d.kinds[start] == kindFrontMatter, Todos: RoleUnknown}
 		if isHeading(start) {
 			b.Heading = strip(d.text(start)[3:])

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -47,15 +45,6 @@ func (r *goalRow) record(status string, a *answer.Answer) {
 	if a.Refusal != nil {
 		r.Reason, r.Sentence = a.Refusal.Reason, a.Refusal.Sentence
 	}
-}
-
-// reasons lists the codes of all that blocks the Goal.
-func (r *goalRow) reasons() string {
-	var codes []string
-	for _, group := range hold.ByKind(holdsOf(r.answer)) {
-		codes = append(codes, group.Code)
-	}
-	return cmp.Or(strings.Join(codes, ", "), r.Reason)
 }
 
 // alone is a command for this Goal only, which works in any directory.

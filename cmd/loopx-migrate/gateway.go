@@ -76,7 +76,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	e.progress.Mute() // a signal is the normal end
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
-	if err := serve(ctx, c, g, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
+	if err := serve(ctx, c, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil
@@ -89,7 +89,7 @@ func isListenAddress(address string) bool {
 }
 
 // serve opens the socket and the port, and serves until ctx ends or one of them fails.
-func serve(ctx context.Context, c *cli.Context, g globals, config gateway.Config) error {
+func serve(ctx context.Context, c *cli.Context, config gateway.Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var servers []func() error

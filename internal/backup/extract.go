@@ -113,7 +113,7 @@ func (f *File) each(ctx context.Context, visit visitor) error {
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer func() { _ = in.Close() }() // it was only read
 	return f.eachInTar(ctx, bufio.NewReaderSize(cancellable{ctx, in}, bufferSize), visit)
 }
 

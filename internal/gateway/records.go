@@ -34,15 +34,15 @@ type header struct {
 	GoalID string `json:"goal_id"`
 }
 
-// readRecord reads a record of the given version or of an older one. It fails with fs.ErrNotExist if there is none.
-func readRecord(place authority.Place, name, schema string, record any, older ...string) error {
+// readRecord fails with fs.ErrNotExist if there is none.
+func readRecord(place authority.Place, name, schema string, record any) error {
 	path := recordPath(place, name)
 	text, err := system.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err == nil {
-		err = versioned.Format{Schema: schema, Older: older}.Decode(name, text, record)
+		err = versioned.Format{Schema: schema}.Decode(name, text, record)
 	}
 	if _, newer := errors.AsType[*versioned.NewerError](err); newer {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "service_file_unusable", Sentence: err.Error()}

@@ -56,11 +56,13 @@ func (w timedWriter) piecewise() io.Writer {
 
 // Write fails when a piece does, or after the end.
 func (w piecewiseWriter) Write(p []byte) (written int, err error) {
-	for n := 0; written < len(p) && err == nil; written += n {
+	for written < len(p) && err == nil {
 		if time.Now().After(w.end) {
 			return written, errTimedOut
 		}
+		var n int
 		n, err = w.timedWriter.Write(p[written:min(len(p), written+transferPiece)])
+		written += n
 	}
 	return written, err
 }

@@ -148,9 +148,9 @@ func (in installation) remember(ctx context.Context, scope []byte, dir string, r
 	if err != nil {
 		return err
 	}
-	records := make([][]byte, len(now.records))
-	for i, other := range now.records {
-		records[i] = other.Spell()
+	records := make([][]byte, 0, len(now.records)+1)
+	for _, other := range now.records {
+		records = append(records, other.Spell())
 	}
 	switch i := now.index(r.Text("key")); {
 	case i < 0:

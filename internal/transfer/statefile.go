@@ -112,7 +112,7 @@ func (x *restore) compareProse(ctx context.Context) (outcome, difference) {
 		heading, _, _ := strings.Cut(line, ": ")
 		return parts.SectionReach(heading) == parts.Travels
 	}
-	a := ageUnknown
+	var a age
 	switch shown, theirs := shownCursor(x.here.state), shownCursor(x.backupState); {
 	case shown > theirs, x.keepsStore && x.head == nil: // live Markdown files are never written to
 		a = newerThanBackup

@@ -26,7 +26,8 @@ func (o object) foreign() bool {
 
 // trialCommit repeats the last commit under another cursor, id and digests.
 var trialCommit = []string{
-	`INSERT INTO commits (` + commitColumns + `) SELECT cursor + 1, 'loopx-migrate:trial', lower(hex(randomblob(32))), lower(hex(randomblob(32))), state_digest,
+	`INSERT INTO commits (` + commitColumns + `) SELECT cursor + 1, 'loopx-migrate:trial', lower(hex(randomblob(32))), ` +
+		`lower(hex(randomblob(32))), state_digest,
 		delta, replace(events, operation_id, 'loopx-migrate:trial'), replace(receipts, operation_id, 'loopx-migrate:trial') FROM commits`,
 	`INSERT INTO head (singleton, cursor, projection, state_digest) SELECT 1, c.cursor, h.projection, c.state_digest FROM head AS h, commits AS c WHERE c.cursor > h.cursor
 		ON CONFLICT (singleton) DO UPDATE SET cursor = excluded.cursor, projection = excluded.projection, state_digest = excluded.state_digest`,
