@@ -11,7 +11,7 @@
 //	LM_FAULT=kill-after:N    SIGKILL to itself just after effect N
 //	LM_FAULT=torn:N          write the first half of effect N's bytes, then SIGKILL;
 //	                         kill:N when effect N is no write
-//	LM_FAULT=error:N:ERRNO   effect N is not performed and fails with EIO, ENOSPC or EACCES
+//	LM_FAULT=error:N:ERRNO   effect N is not performed and fails with EIO, ENOSPC, EACCES or ENOSYS
 //	LM_FAULT=lost:N:ERRNO    effect N is performed and then fails all the same
 //	LM_FAULT_OP=OP[,OP...]   count only these effects; the others are not traced either
 //	LM_FAULT_MATCH=TEXT      likewise, count only effects whose path contains TEXT

@@ -45,7 +45,7 @@ func (p *plan) counts(kind op, label string) bool {
 	return (len(p.only) == 0 || p.only[kind]) && strings.Contains(label, p.match)
 }
 
-var errnos = map[string]syscall.Errno{"EIO": syscall.EIO, "ENOSPC": syscall.ENOSPC, "EACCES": syscall.EACCES}
+var errnos = map[string]syscall.Errno{"EIO": syscall.EIO, "ENOSPC": syscall.ENOSPC, "EACCES": syscall.EACCES, "ENOSYS": syscall.ENOSYS}
 
 // mustPlan panics on a plan it cannot read: a misspelt fault would let a test pass
 // that never broke anything.

@@ -111,7 +111,7 @@ func TestPlatformChecksAgainBeforePublication(t *testing.T) {
 	t.Parallel()
 	t.Run("lock", func(t *testing.T) {
 		g := journalGoal(t, "g")
-		stall := g.gate("sqlite-v0", 1)
+		stall := g.gate("sqlite-v0", 3) // a rename and a removal try the destination
 		finish := stall.hold(stall.command(g.preview(g.cutover()...)...))
 		must(t, os.Rename(g.journal()+".ts-effect.lock", g.path("broken")))
 		g.expect(finish(), 7, "lock_lost")
@@ -119,7 +119,7 @@ func TestPlatformChecksAgainBeforePublication(t *testing.T) {
 	})
 	t.Run("source", func(t *testing.T) {
 		g := markdownGoal(t, "g")
-		stall := g.gate("sqlite-v0", 1)
+		stall := g.gate("sqlite-v0", 3) // a rename and a removal try the destination
 		finish := stall.hold(stall.command(g.preview(g.cutover()...)...))
 		edited := g.read(g.stateFile()) + "\nWritten without a lock.\n"
 		must(t, os.WriteFile(g.stateFile(), []byte(edited), 0o600))
@@ -136,9 +136,10 @@ func TestPlatformTrialRefusesByName(t *testing.T) {
 	g := journalGoal(t, "g")
 	cutover := g.preview(g.cutover()...)
 	for nth, check := range map[int]string{1: "lock exclusion", 2: "rename without replacement", 4: "rename with replacement"} {
-		broken := g.with("LM_FAULT_OP=rename", "LM_FAULT_MATCH=trial", fmt.Sprintf("LM_FAULT=error:%d:EIO", nth))
+		broken := g.with("LM_FAULT_OP=rename", "LM_FAULT_MATCH=trial", fmt.Sprintf("LM_FAULT=error:%d:ENOSYS", nth))
 		g.expect(broken.exec(cutover...), 3, "platform_unsupported", check)
 	}
+	g.expect(g.with("LM_FAULT_OP=rename", "LM_FAULT_MATCH=trial", "LM_FAULT=error:1:EIO").exec(cutover...), 7, "io_error")
 	g.liveOn("file")
 	g.expect(g.exec(cutover...), 0)
 }
