@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
 )
 
 // withAgents is a new Goal on which only these agents are registered.
@@ -121,6 +123,10 @@ func TestInteropHookRefusesAChangedLoopX(t *testing.T) {
 		"work_items/task_lease_eligibility.ts":    "leaseOwnerRejection",
 		"coordination/todo_lifecycle_decision.ts": "ownerIdentityEligible",
 	}
+	place, err := authority.NewPlace(t.TempDir(), "shop")
+	must(t, err)
+	must(t, os.MkdirAll(filepath.Dir(place.Selector()), 0o700))
+	must(t, os.WriteFile(place.Selector(), []byte(`{"provider":"postgresql"}`), 0o600)) // the hook leaves a local Goal alone
 	for _, lacking := range []string{"withCanonicalWriter", "leaseOwnerRejection", "ownerIdentityEligible", ""} {
 		dir := filepath.Join(t.TempDir(), "loopx", "control_plane")
 		write := func(name, text string) {
@@ -132,8 +138,8 @@ func TestInteropHookRefusesAChangedLoopX(t *testing.T) {
 		}
 		write("coordination/local_authority_provider.ts", "export function openLocalAuthorityStoreHandle(root, goal, d) { return d.openPostgresqlStore({}); }")
 		write("main.mjs", `import {openLocalAuthorityStoreHandle as open} from "./coordination/local_authority_provider.ts";
-			console.log(JSON.stringify(await (await open("/", "shop")).storeIdentity()));`)
-		a := command(t, nil, "node", "--require", hook, filepath.Join(dir, "main.mjs")).done(t)
+			console.log(JSON.stringify(await (await open(process.argv[2], "shop")).storeIdentity()));`)
+		a := command(t, nil, "node", "--require", hook, filepath.Join(dir, "main.mjs"), place.Root()).done(t)
 		if refused := a.reason() == "loopx_hook_mismatch" && strings.Contains(a.is("reason"), lacking); refused != (lacking != "") {
 			t.Errorf("without %q: %s", lacking, a.text)
 		}

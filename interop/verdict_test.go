@@ -297,7 +297,8 @@ func TestInterruptedCheck(t *testing.T) {
 			t.Error(a.text)
 		}
 	}
-	if a = s.tool("status").done(t); a.is("facts", "health", "agents_can_work") != "yes" {
+	// This LoopX still hangs, so only the record is asked.
+	if a = s.tool("status", "--no-loopx-check").done(t); a.is("facts", "health", "agents_can_work") != "yes" {
 		t.Error("an interrupted check counts as a failed one:", a.text)
 	}
 }
