@@ -26,7 +26,7 @@ import (
 
 func (e *env) hookCommand() *cli.Command {
 	return &cli.Command{
-		Name: "hook", Usage: "let plain loopx work on shared Goals and on PostgreSQL, without exec",
+		Name: "hook", Usage: "let plain loopx work on shared Goals and on PostgreSQL",
 		Description: "It adds one file to LoopX's site-packages and four to your home folder; the\n" +
 			"preview names them. LoopX then starts a gateway when it needs one. Database\n" +
 			"passwords come from ~/.pgpass, and --postgres sets the URL for all Goals.\n" +
