@@ -102,6 +102,7 @@ vet:
 lint: $(LINT)
 	$(LINT) run ./...
 	scripts/check-js.sh
+	scripts/check-python.sh
 	"$$(scripts/tool.sh actionlint)"
 
 # Building the linter takes four minutes on two cores, so conda-forge's build is preferred.

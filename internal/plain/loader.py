@@ -4,12 +4,19 @@ loopx_migrate.pth runs this file when LoopX's control plane is imported. It chan
 only, and by names that LoopX keeps private. A change that does not fit is left out: shared Goals
 are then refused, and local ones work as before. Nothing takes effect before the last line.
 """
+from __future__ import annotations
+
 import hashlib
 import json
 import os
 import subprocess
 import sys
 import time
+
+TYPE_CHECKING = False  # importing typing would cost every LoopX command time
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
 
 HERE = os.path.dirname(__file__)
 MODE = os.environ.get("LOOPX_MIGRATE_HOOK")  # "off", or "probe" to report whether the change fits
@@ -20,15 +27,15 @@ FOLLOW_AGAIN_SECONDS = 30
 REMEMBER_FAILURE_SECONDS = 20
 
 
-def read(path):
+def read(path: str) -> bytes:
     with open(path, "rb") as file:
         return file.read()
 
 
-def option(name):
+def option(name: str) -> str | None:
     """The value of an option on the command line, or None."""
     value = None
-    for word, following in zip(sys.argv, sys.argv[1:] + [None]):
+    for word, following in zip(sys.argv, [*sys.argv[1:], None]):
         if word == name:
             value = following
         elif word.startswith(name + "="):
@@ -36,11 +43,11 @@ def option(name):
     return value
 
 
-def short_hash(text):
+def short_hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def preload_hook(runtime):
+def preload_hook(runtime: Any) -> None:
     """Gives LoopX's background process the hook, and a locator of its own so that none without the hook is used."""
     from urllib.parse import quote
 
@@ -51,13 +58,13 @@ def preload_hook(runtime):
     entry = json.dumps(os.path.join(HERE, "plain.cjs"))
     script = f'import {{createRequire}} from "node:module"; try {{ createRequire({entry})({entry}); }} catch {{}}'
 
-    class Popen(runtime.subprocess.Popen):
-        def __init__(self, args, *rest, **named):
+    class Popen(runtime.subprocess.Popen):  # type: ignore[misc]
+        def __init__(self, args: Any, *rest: Any, **named: Any) -> None:
             if isinstance(args, list) and server in args:
                 args = [args[0], "--import", "data:text/javascript," + quote(script), *args[1:]]
             super().__init__(args, *rest, **named)
 
-    def own_locator(*args, **named):
+    def own_locator(*args: Any, **named: Any) -> Any:
         path = locator(*args, **named)
         try:
             return path.with_name(f"{path.stem}-{digest}{path.suffix}")
@@ -72,11 +79,11 @@ def preload_hook(runtime):
         os._exit(0)
 
 
-def failure_path(root, goal_hash):
+def failure_path(root: str, goal_hash: str) -> str:
     return os.path.join(HERE, "unreachable-" + short_hash(os.path.realpath(root)) + goal_hash)
 
 
-def recent_failure(root, goal_hash):
+def recent_failure(root: str, goal_hash: str) -> tuple[str, str] | None:
     """The code and text with which a listing has just failed on a Goal. A command that names its Goal always tries."""
     try:
         path = failure_path(root, goal_hash)
@@ -88,13 +95,13 @@ def recent_failure(root, goal_hash):
     return None
 
 
-def isolate_goals(queue):
+def isolate_goals(queue: Any) -> None:
     """Has LoopX's listings show an unreachable shared Goal as blocked, where they would fail for all Goals."""
     context, isolated = queue._active_state_goal_context, queue.RetiredTodoEventSourceError
     if not issubclass(isolated, Exception):
         return
 
-    def goal_context(*args, **named):
+    def goal_context(*args: Any, **named: Any) -> Any:
         try:
             place = os.fspath(args[3]), short_hash(args[0]["id"])
         except Exception:
@@ -109,8 +116,9 @@ def isolate_goals(queue):
                     raise
                 failure = str(getattr(error, "code", "unavailable")), str(error)
             try:
-                with open(failure_path(*place), "w", encoding="utf-8") as file:
-                    json.dump(failure, file)
+                if place:
+                    with open(failure_path(*place), "w", encoding="utf-8") as file:
+                        json.dump(failure, file)
             except Exception:
                 pass
         blocked = isolated(failure[1])
@@ -120,7 +128,7 @@ def isolate_goals(queue):
     queue._active_state_goal_context = goal_context
 
 
-def follow_decisions(root):
+def follow_decisions(root: str) -> None:
     """Installs the owner's decisions of the joined Goals that this command may concern."""
     goal = option("--goal-id")
     records = os.path.join(root, "authority-transition", "loopx-migrate")
@@ -133,7 +141,7 @@ def follow_decisions(root):
                        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, timeout=30)
 
 
-def runtime_roots(registry):
+def runtime_roots(registry: str) -> list[str]:
     """The runtime root of a registry as LoopX finds it, or the places where its default can be."""
     folder = os.path.dirname(registry)
     given, named = option("--runtime-root"), json.loads(read(registry)).get("common_runtime_root")
@@ -145,18 +153,18 @@ def runtime_roots(registry):
     return [folder, os.path.expanduser("~/.loopx"), os.path.expanduser("~/.codex/loopx")]
 
 
-def follow_before_reading():
+def follow_before_reading() -> None:
     """LoopX takes a stop from its registry. An audit hook sees that file opened, whichever function does it."""
     names = {"registry.json", "registry.global.json", os.path.basename(option("--registry") or os.environ.get("LOOPX_REGISTRY") or "registry.json")}
-    due = {}  # by registry, and by runtime root
+    due: dict[str, float] = {}  # by registry, and by runtime root
 
-    def is_due(path):
+    def is_due(path: str) -> bool:
         if time.monotonic() < due.get(path, 0):
             return False
         due[path] = time.monotonic() + FOLLOW_AGAIN_SECONDS
         return True
 
-    def audit(event, args):
+    def audit(event: str, args: tuple[Any, ...]) -> None:
         if event != "open":
             return
         try:
@@ -173,20 +181,20 @@ def follow_before_reading():
 class Changer:
     """Applies a change to each of some modules, once it has been imported."""
 
-    def __init__(self, changes):
+    def __init__(self, changes: dict[str, Callable[[Any], None]]) -> None:
         self.changes = changes
 
-    def find_spec(self, name, path=None, target=None):
+    def find_spec(self, name: str, path: Any = None, target: Any = None) -> Any:
         change = self.changes.pop(name, None)
         if change is None:
             return None
         try:
             from importlib.machinery import PathFinder
 
-            spec = PathFinder.find_spec(name, path, target)
+            spec: Any = PathFinder.find_spec(name, path, target)
             execute = spec.loader.exec_module
 
-            def execute_and_change(module):
+            def execute_and_change(module: Any) -> None:
                 execute(module)
                 try:
                     change(module)
@@ -199,8 +207,8 @@ class Changer:
             return None
 
 
-def install():
-    changes = {"loopx.control_plane.work_items.attention_queue": isolate_goals}
+def install() -> None:
+    changes: dict[str, Callable[[Any], None]] = {"loopx.control_plane.work_items.attention_queue": isolate_goals}
     if not UNDER_EXEC:
         follow_before_reading()
         changes["loopx.control_plane.effect_runtime"] = preload_hook
