@@ -81,6 +81,9 @@ func (u plainUser) migrate(words ...string) answer {
 // endBackgroundProcesses does what their idle limit does after five minutes, and waits for the gateways to end too.
 func (u plainUser) endBackgroundProcesses() {
 	u.t.Helper()
+	var killed []string
+	// LoopX takes a process that is not reaped yet for a running one.
+	unreaped := func(process string) bool { _, err := os.Stat(process); return err == nil }
 	awaitThat(u.t, "LoopX's background process and its gateway end", func() (ended bool) {
 		ended = true
 		for _, process := range processes() {
@@ -90,10 +93,10 @@ func (u plainUser) endBackgroundProcesses() {
 				if p, err := os.FindProcess(pid); err == nil {
 					_ = p.Kill() // it may have ended meanwhile
 				}
-				ended = false
+				ended, killed = false, append(killed, process)
 			}
 		}
-		return ended && !u.hasGateway()
+		return ended && !u.hasGateway() && !slices.ContainsFunc(killed, unreaped)
 	})
 }
 
