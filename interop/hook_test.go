@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -270,23 +269,29 @@ func BenchmarkHook(b *testing.B) {
 	u, _, _ := newPlainUser(b)
 	u.migrate("hook", "--yes").done(b)
 	line := filepath.Join(u.site, "loopx_migrate.pth")
-	commands := map[string][]string{"list": {u.loopxProgram, "todo", "list", "--goal-id", localGoal}, "python": {filepath.Join(filepath.Dir(u.loopxProgram), "python"), "-c", "pass"}}
-	times := map[string][]time.Duration{}
-	for b.Loop() {
-		for _, form := range []string{"with", "without"} {
-			for name, argv := range commands {
-				run := exec.Command(argv[0], argv[1:]...)
-				run.Dir, run.Env = u.local.project, append(os.Environ(), "HOME="+u.home, "TMPDIR="+u.home)
-				must(b, run.Run())
-				times[name+form] = append(times[name+form], run.ProcessState.UserTime()+run.ProcessState.SystemTime())
-			}
-			if form == "with" {
-				must(b, os.Rename(line, line+".away"))
-			}
-		}
-		must(b, os.Rename(line+".away", line))
+	cost := func(argv ...string) float64 {
+		run := exec.Command(argv[0], argv[1:]...)
+		run.Dir, run.Env = u.local.project, append(os.Environ(), "HOME="+u.home, "TMPDIR="+u.home)
+		must(b, run.Run())
+		return (run.ProcessState.UserTime() + run.ProcessState.SystemTime()).Seconds()
 	}
-	median := func(key string) float64 { return slices.Sorted(slices.Values(times[key]))[len(times[key])/2].Seconds() }
-	b.ReportMetric(median("listwith")/median("listwithout"), "list-with/without")
-	b.ReportMetric(1000*(median("pythonwith")-median("pythonwithout")), "python-extra-ms")
+	pair := func(argv ...string) (with, without float64) {
+		with = cost(argv...)
+		must(b, os.Rename(line, line+".away"))
+		without = cost(argv...)
+		must(b, os.Rename(line+".away", line))
+		return with, without
+	}
+	var ratios, extras []float64
+	for b.Loop() {
+		with, without := pair(u.loopxProgram, "todo", "list", "--goal-id", localGoal)
+		ratios = append(ratios, with/without)
+		for range 15 { // single starts of Python vary by more than the difference
+			with, without = pair(filepath.Join(filepath.Dir(u.loopxProgram), "python"), "-c", "pass")
+			extras = append(extras, with-without)
+		}
+	}
+	median := func(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+	b.ReportMetric(median(ratios), "list-with/without")
+	b.ReportMetric(1000*median(extras), "python-extra-ms")
 }

@@ -34,25 +34,30 @@ const (
 	settingsName = "gateway.json" // the hook reads it too
 )
 
-// finder is what the line runs in every Python process of the installation, so it imports nothing
-// before LoopX's control plane does. It runs only a loader that nobody but the user can have written.
-// Installed lines outlive upgrades of this program: never change it.
+// finder is what the line runs in every Python process of the installation. It imports nothing, and leaves
+// runLoader uncompiled, until LoopX's control plane is imported. Installed lines outlive upgrades of this
+// program: never change either.
 const finder = `class Finder:
  def find_spec(self, name, path=None, target=None):
-  if name != "loopx.control_plane" or "loopx_migrate_loader" in sys.modules: return None
-  try:
-   import os
-   loader = sys.modules["loopx_migrate_loader"] = type(sys)("loopx_migrate_loader")
-   loader.__file__ = file = os.path.expanduser("~/.local/state/loopx-migrate/plain/loader.py")
-   if all(s.st_uid == os.geteuid() and not s.st_mode & 0o022 for s in map(os.stat, (file, os.path.dirname(file)))):
-    with open(file, "rb") as source: code = compile(source.read(), file, "exec")
-    exec(code, vars(loader))
-  except Exception: pass
+  if name == "loopx.control_plane": exec(run, {"sys": sys})
 sys.meta_path.insert(0, Finder())
 `
 
+// runLoader runs only a loader that nobody but the user can have written.
+const runLoader = `try:
+ if "loopx_migrate_loader" not in sys.modules:
+  import os
+  loader = sys.modules["loopx_migrate_loader"] = type(sys)("loopx_migrate_loader")
+  loader.__file__ = file = os.path.expanduser("~/.local/state/loopx-migrate/plain/loader.py")
+  if all(s.st_uid == os.geteuid() and not s.st_mode & 0o022 for s in map(os.stat, (file, os.path.dirname(file)))):
+   with open(file, "rb") as source: code = compile(source.read(), file, "exec")
+   exec(code, vars(loader))
+except Exception: pass
+`
+
 func line() []byte {
-	return []byte("# Installed by loopx-migrate hook; loopx-migrate hook --remove removes it.\nimport sys; exec(" + strconv.Quote(finder) + ", {\"sys\": sys})\n")
+	return []byte("# Installed by loopx-migrate hook; loopx-migrate hook --remove removes it.\nimport sys; exec(" +
+		strconv.Quote(finder) + ", {\"sys\": sys, \"run\": " + strconv.Quote(runLoader) + "})\n")
 }
 
 // file is one that is installed in the user's state directory.
