@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/perf"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 )
 
 // backupCosts exports, verifies and restores a Goal with a number of commits and of run files.

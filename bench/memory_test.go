@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/perf"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 )
 
 // BenchmarkMemory walks Goals with projections of 1 MiB, and one with many operation

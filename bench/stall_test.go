@@ -14,8 +14,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	earlier "github.com/loopx-project/loopx-migrate/internal/compat/released"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	earlier "github.com/loopx-project/loopx-migrate/internal/fixture/released"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 

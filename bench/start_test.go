@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/perf"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 )
 
 var empty = sync.OnceValues(func() (string, error) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	earlier "github.com/loopx-project/loopx-migrate/internal/compat/released"
-	"github.com/loopx-project/loopx-migrate/internal/perf"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
+	earlier "github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
 // whole runs a command's preview and its execution, and returns their cost together.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/perf"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 )
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/compat/released"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
 // BenchmarkInteropList has this program and release 0.4.0 list 100 Goals, each in a project of its own.

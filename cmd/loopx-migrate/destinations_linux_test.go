@@ -13,7 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/system/systemtest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/systemtest"
 )
 
 func TestCase115FileSystemWithoutExclusiveRename(t *testing.T) {

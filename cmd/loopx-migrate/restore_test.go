@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/backup/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 )
 
 // The recipes of docs/backup.md, in projects and homes that have nothing of LoopX yet.

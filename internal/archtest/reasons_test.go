@@ -97,7 +97,7 @@ func lastName(e ast.Expr) string {
 func TestEveryReasonIsInTheCatalogue(t *testing.T) {
 	seen := map[string]bool{}
 	for _, p := range packages(t) {
-		if matches(p.name, "internal/reason internal/fixture internal/nokvtest store/storetest") {
+		if matches(p.name, "internal/reason internal/fixture internal/fixture/nokvtest store/storetest") {
 			continue
 		}
 		for _, use := range p.codeUses() {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/system/systemtest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/systemtest"
 )
 
 func TestLimitedFileSystems(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/tools/go/packages"
 	"golang.org/x/tools/go/types/typeutil"
 
-	"github.com/loopx-project/loopx-migrate/internal/compat/released"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
 const modulePath = "github.com/loopx-project/loopx-migrate"

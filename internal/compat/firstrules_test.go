@@ -5,8 +5,8 @@ package compat
 import (
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/compat/released"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
 // The second release changed how the fixture's Todos are imported, and could not continue what the

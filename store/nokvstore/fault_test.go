@@ -11,7 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/nokvtest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
 	"github.com/loopx-project/loopx-migrate/store/nokvstore"
 	"github.com/loopx-project/loopx-migrate/store/storetest"
 )

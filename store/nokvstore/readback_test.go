@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/nokvtest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
 	"github.com/loopx-project/loopx-migrate/store/nokvstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 )
 
 // TestFailover: the primary dies, its standby takes over. What was acknowledged is there,

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 )
 
 // TestStatementTimeout: a server that ends long statements ends a commit that waits for
