@@ -14,7 +14,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/prompt"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -24,7 +23,7 @@ import (
 type dialog struct {
 	out    io.Writer
 	color  string
-	prompt *prompt.Prompt // nil where nothing is asked
+	prompt *prompt // nil where nothing is asked
 	// ownership is --owner and --reason for the holds that are accepted.
 	ownership []string
 	wait      time.Duration   // --wait
@@ -52,7 +51,7 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shown: map[string]bool{}, ownership: []string{
 		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
 	if c.Bool("confirm") {
-		d.out, d.prompt = e.stderr, prompt.New(e.terminal, e.stderr)
+		d.out, d.prompt = e.stderr, newPrompt(e.terminal, e.stderr)
 	} else if g.output == outputJSON {
 		d.out = io.Discard
 	}
@@ -175,7 +174,7 @@ func (d *dialog) agree(ctx context.Context, question string) error {
 		return nil
 	}
 	defer d.say("")
-	if yes, err := d.prompt.Confirm(ctx, screen.Wrap(question, screen.Width-len(" [y/N] y"))); !yes {
+	if yes, err := d.prompt.confirm(ctx, screen.Wrap(question, screen.Width-len(" [y/N] y"))); !yes {
 		return cmp.Or(err, notConfirmed())
 	}
 	return nil

@@ -18,7 +18,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/demogoal"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
-	"github.com/loopx-project/loopx-migrate/internal/prompt"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -87,7 +86,7 @@ func (e *env) showCutover(ctx context.Context, t *demo.Teller, dir string, serve
 
 // demonstrate runs a command as --confirm does, with its dialog on one screen and its result on another.
 func (e *env) demonstrate(ctx context.Context, s *subcommand, questions *bytes.Buffer, result io.Writer) error {
-	d := &dialog{out: questions, prompt: prompt.New(demoUser{questions}, questions), shown: map[string]bool{},
+	d := &dialog{out: questions, prompt: newPrompt(demoUser{questions}, questions), shown: map[string]bool{},
 		ownership: []string{"--owner=demo", "--reason=the Goal is disposable"}}
 	a, err := d.complete(ctx, s, s.run(ctx))
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
-	"github.com/loopx-project/loopx-migrate/internal/prompt"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -161,7 +160,7 @@ func showHook(ctx context.Context, a *answer.Answer, flow *cutover.Flow) {
 
 // offerHook asks whether to install the hook for a Goal that has just become shared, if ask is not
 // nil. It returns the resulting state. Only this question and the command hook install it, never a --yes.
-func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask *prompt.Prompt) (state, text string) {
+func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask *prompt) (state, text string) {
 	if state, text = hookState(ctx, flow); ask == nil || state == "" || state == "installed" {
 		return state, text
 	}
@@ -183,11 +182,11 @@ func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask 
 }
 
 // terminalPrompt is nil without a terminal.
-func (e *env) terminalPrompt() *prompt.Prompt {
+func (e *env) terminalPrompt() *prompt {
 	if e.terminal == nil {
 		return nil
 	}
-	return prompt.New(e.terminal, e.stderr)
+	return newPrompt(e.terminal, e.stderr)
 }
 
 // offerHookAfterMove adds the outcome of the offer to the result of a move that has ended in PostgreSQL.

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/internal/coprocess"
-	"github.com/loopx-project/loopx-migrate/internal/interrupt"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
@@ -25,7 +24,7 @@ func program() int {
 	tuneGC()
 	system.EnableEscapes(os.Stdout, os.Stderr)
 	e := newEnv(os.Args[0], os.Stdout, os.Stderr)
-	ctx, cancel := interrupt.Watch(lockfile.Holding, func(text string) { e.progress.Warn(text) })
+	ctx, cancel := watchSignals(lockfile.Holding, func(text string) { e.progress.Warn(text) })
 	defer cancel()
 	if slices.Equal(os.Args[1:], coprocess.Args) {
 		return e.serveCommands(ctx, os.Stdin)

@@ -61,7 +61,7 @@ func (d *dialog) offerRehearsal(ctx context.Context, s *subcommand, plan cutover
 	if plan.Command != cutover.CommandCutover {
 		return nil, nil // a frozen Goal cannot be rehearsed
 	}
-	if yes, err := d.prompt.Confirm(ctx, "Rehearse the move on a disposable copy first?"); !yes {
+	if yes, err := d.prompt.confirm(ctx, "Rehearse the move on a disposable copy first?"); !yes {
 		return nil, err
 	}
 	result := filepath.Join(os.TempDir(), "loopx-rehearsal-"+plan.OperationID+".json")

@@ -137,7 +137,7 @@ func (s *sweep) confirm(ctx context.Context) (err error) {
 			names = append(names, row.Goal)
 		}
 		s.say("The authority has every commit of the original store. Without that store, " + strings.Join(names, ", ") + " can never be rolled back.")
-		if s.agreed, err = s.prompt.Confirm(ctx, "Give up the rollback?"); err != nil {
+		if s.agreed, err = s.prompt.confirm(ctx, "Give up the rollback?"); err != nil {
 			return err
 		}
 	}

@@ -76,7 +76,7 @@ func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error 
 	for i, mode := range handoffModes {
 		d.write(fmt.Sprintf("  %d  %s  %s\n", i+1, mode, wording.Mode(mode)))
 	}
-	mode, err := d.prompt.Choose(ctx, "Handoff mode?", suggested, handoffModes...)
+	mode, err := d.prompt.choose(ctx, "Handoff mode?", suggested, handoffModes...)
 	if mode == "" {
 		return cmp.Or(err, notConfirmed())
 	}
@@ -93,7 +93,7 @@ func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error 
 func (d *dialog) accept(ctx context.Context, group hold.Group) (bool, error) {
 	defer d.say("")
 	d.say(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
-	return d.prompt.Confirm(ctx, "Accept this hold?")
+	return d.prompt.confirm(ctx, "Accept this hold?")
 }
 
 // flagsFor are the flags that accept holds. They name each record, so that one which appeared

@@ -35,7 +35,7 @@ var layers = []layer{
 	{"internal/storename", "authority", "the spellings of the kinds of stores"},
 	{"internal/loopx", nouns + base + "internal/registry legacy fence", "what each LoopX release can use, and how to run one"},
 	{"internal/loopx/check", nouns + base + "internal/plain legacy manifest fence hold side internal/loopx internal/gateway", "compares LoopX's answers with a store, and knows no migration step"},
-	{"internal/gateway", nouns + base + "internal/patch internal/validation internal/transfer/record internal/storename internal/decisions internal/parts internal/systemd internal/writable legacy manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
+	{"internal/gateway", nouns + base + "internal/validation internal/transfer/record internal/storename internal/decisions internal/parts internal/systemd internal/writable legacy manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
 	{"internal/sharing", nouns + "manifest legacy internal/transfer/record internal/system internal/screen internal/registry internal/reconcile internal/lockfile internal/atomicfile internal/parts fence hold side cutover beside goals internal/gateway internal/loopx", "invite, revoke and join, by the flow's protocol"},
 	{"internal/sharedgoal", nouns + base + "internal/validation internal/decisions internal/parts manifest fence side internal/gateway internal/screen", "what a host lacks to work on a shared Goal"},
 	{"internal/reconcile", nouns + base + "internal/damage manifest fence bootstrap export hold side", "decides which copy may take writes, for whichever command asks"},
@@ -120,7 +120,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/interrupt internal/loopx/... internal/prompt internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures", "the top: it opens the stores and hands them down"},
 }
 
 const (
@@ -145,7 +145,7 @@ var libraries = []library{
 	{"github.com/rogpeppe/go-internal", "ladder", "runs the scripts of claims, as go test runs those of the command line"},
 	{"github.com/google/uuid", "...", "LoopX's names of temporary files, locks and migrations hold UUIDs"},
 	{"github.com/moby/sys/user", "manifest", "who a user id is says /etc/passwd; os/user without cgo believes $USER"},
-	{"golang.org/x/sys", "internal/system/... internal/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
+	{"golang.org/x/sys", "internal/system internal/fixture/systemtest internal/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
 	{"pgregory.net/rapid", "store/storetest internal/fixture", "the suite that stores are tested with draws histories"},
 	{"github.com/go-json-experiment/json", "internal/fixture/nokvtest", "the NoKV of the tests reads requests of megabytes"},
 	{"golang.org/x/text", "internal/backup", "names that some file systems take for the same"},

@@ -13,7 +13,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/patch"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
@@ -33,18 +32,18 @@ const (
 const maxHead = 256 << 20
 
 func encodePatch(base, state []byte) string {
-	return base64.StdEncoding.EncodeToString(patch.Make(base, state))
+	return base64.StdEncoding.EncodeToString(makePatch(base, state))
 }
 
 // decodePatch returns the state in a request or an answer, verified by its digest.
 func decodePatch(base []byte, m canonical.Map, limit int) ([]byte, error) {
 	encoded, err := base64.StdEncoding.DecodeString(m.Text(fieldPatch))
 	if err != nil {
-		return nil, patch.ErrInvalid
+		return nil, errInvalidPatch
 	}
-	state, err := patch.Apply(base, encoded, limit)
+	state, err := applyPatch(base, encoded, limit)
 	if err != nil || authority.DigestOf(state).String() != m.Text(fieldDigest) {
-		return nil, patch.ErrInvalid
+		return nil, errInvalidPatch
 	}
 	return state, nil
 }

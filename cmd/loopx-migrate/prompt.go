@@ -1,5 +1,4 @@
-// Package prompt asks questions on a terminal. The end of the input counts as no.
-package prompt
+package main
 
 import (
 	"bufio"
@@ -12,17 +11,17 @@ import (
 	"strings"
 )
 
-// Prompt reads answers from one stream and writes questions to another.
-type Prompt struct {
+// prompt reads answers from one stream and writes questions to another. The end of the input counts as no.
+type prompt struct {
 	in  *bufio.Reader
 	out io.Writer
 }
 
-// New returns a Prompt. It must not be used again after a context has ended a question.
-func New(in io.Reader, out io.Writer) *Prompt { return &Prompt{bufio.NewReader(in), out} }
+// newPrompt returns a prompt. It must not be used again after a context has ended a question.
+func newPrompt(in io.Reader, out io.Writer) *prompt { return &prompt{bufio.NewReader(in), out} }
 
-// Confirm asks a question whose default answer is no.
-func (p *Prompt) Confirm(ctx context.Context, question string) (bool, error) {
+// confirm asks a question whose default answer is no.
+func (p *prompt) confirm(ctx context.Context, question string) (bool, error) {
 	for {
 		reply, _, err := p.ask(ctx, question+" [y/N] ")
 		switch reply {
@@ -35,9 +34,9 @@ func (p *Prompt) Confirm(ctx context.Context, question string) (bool, error) {
 	}
 }
 
-// Choose asks for one of the choices, by name or by its number from 1. Enter chooses suggested,
+// choose asks for one of the choices, by name or by its number from 1. Enter chooses suggested,
 // and the end of the input nothing.
-func (p *Prompt) Choose(ctx context.Context, question, suggested string, choices ...string) (string, error) {
+func (p *prompt) choose(ctx context.Context, question, suggested string, choices ...string) (string, error) {
 	for {
 		reply, typed, err := p.ask(ctx, fmt.Sprintf("%s [1-%d, Enter: %s] ", question, len(choices), suggested))
 		if !typed {
@@ -53,7 +52,7 @@ func (p *Prompt) Choose(ctx context.Context, question, suggested string, choices
 	}
 }
 
-func (p *Prompt) ask(ctx context.Context, question string) (reply string, answered bool, err error) {
+func (p *prompt) ask(ctx context.Context, question string) (reply string, answered bool, err error) {
 	if _, err := io.WriteString(p.out, question); err != nil {
 		return "", false, err
 	}

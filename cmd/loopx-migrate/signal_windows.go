@@ -1,4 +1,4 @@
-package interrupt
+package main
 
 // guardSuspension does nothing: a Windows console has no job control.
 func guardSuspension(func() bool, func(string)) {}

@@ -1,4 +1,4 @@
-package patch
+package gateway
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-func list(records []string) []byte { return []byte(`{"todos":[` + strings.Join(records, ",") + `]}`) }
+func todoList(records []string) []byte { return []byte(`{"todos":[` + strings.Join(records, ",") + `]}`) }
 
 func randomRecord(r *rand.Rand) string { return fmt.Sprintf(`{"id":"%x%x"}`, r.Uint64(), r.Uint64()) }
 
@@ -25,7 +25,7 @@ func TestAPatchRebuildsItsText(t *testing.T) {
 	}
 	for range 500 {
 		base, want := text(), text()
-		if got, err := Apply(base, Make(base, want), len(want)); err != nil || !bytes.Equal(got, want) {
+		if got, err := applyPatch(base, makePatch(base, want), len(want)); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("from %q to %q: %q, %v", base, want, got, err)
 		}
 	}
@@ -37,11 +37,11 @@ func TestThePatchOfDistantChangesIsSmall(t *testing.T) {
 	for i := range records {
 		records[i] = randomRecord(r)
 	}
-	base := list(records)
+	base := todoList(records)
 	records[5000] = randomRecord(r)
-	want := list(slices.Delete(slices.Insert(records, 3, randomRecord(r)), 9000, 9100))
-	p := Make(base, want)
-	if got, err := Apply(base, p, len(want)); err != nil || !bytes.Equal(got, want) || len(p) > 200 {
+	want := todoList(slices.Delete(slices.Insert(records, 3, randomRecord(r)), 9000, 9100))
+	p := makePatch(base, want)
+	if got, err := applyPatch(base, p, len(want)); err != nil || !bytes.Equal(got, want) || len(p) > 200 {
 		t.Errorf("a patch of %d bytes: %v", len(p), err)
 	}
 }
@@ -59,7 +59,7 @@ func TestBadPatchesAreRefused(t *testing.T) {
 		return out.Bytes()
 	}
 	base, good := []byte("0123456789"), deflated(2, 3, 1, 'x')
-	if got, err := Apply(base, good, 15); err != nil || string(got) != "234x" {
+	if got, err := applyPatch(base, good, 15); err != nil || string(got) != "234x" {
 		t.Fatalf("%q, %v", got, err)
 	}
 	for name, p := range map[string][]byte{
@@ -67,7 +67,7 @@ func TestBadPatchesAreRefused(t *testing.T) {
 		"missing bytes": deflated(0, 0, 2, 'x'), "too many copies": deflated(0, 10, 0, 0, 10, 0), "too many bytes": deflated(0, 10, 0xff, 0xff, 0xff, 0xff, 0x7f),
 		"an empty step": deflated(0, 1, 0, 0, 0, 0), "half a step": deflated(0, 1, 0, 0),
 	} {
-		if got, err := Apply(base, p, 15); !errors.Is(err, ErrInvalid) {
+		if got, err := applyPatch(base, p, 15); !errors.Is(err, errInvalidPatch) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}

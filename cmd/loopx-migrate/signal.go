@@ -1,6 +1,4 @@
-// Package interrupt turns signals and console events into a cancellation, so that a terminal
-// cannot leave a Goal frozen.
-package interrupt
+package main
 
 import (
 	"context"
@@ -9,11 +7,12 @@ import (
 	"syscall"
 )
 
-// Watch returns a context that ends at Ctrl-C, SIGTERM or a closed terminal. Only a second Ctrl-C
-// or SIGTERM kills. Ctrl-Z is refused while busy reports true. Watch lasts as long as the process.
+// watchSignals returns a context that ends at Ctrl-C, SIGTERM or a closed terminal, so that a terminal
+// cannot leave a Goal frozen. Only a second Ctrl-C or SIGTERM kills. Ctrl-Z is refused while busy
+// reports true. It lasts as long as the process.
 //
 // Windows delivers a closed console, a logoff and a shutdown as SIGTERM.
-func Watch(busy func() bool, warn func(string)) (context.Context, context.CancelFunc) {
+func watchSignals(busy func() bool, warn func(string)) (context.Context, context.CancelFunc) {
 	signal.Ignore(syscall.SIGPIPE) // or `2>&1 | head -1` would kill a migration
 	ctx, cancel := context.WithCancel(context.Background())
 	asked, closed := make(chan os.Signal, 1), make(chan os.Signal, 1)
