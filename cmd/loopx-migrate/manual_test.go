@@ -65,7 +65,7 @@ func TestManualTasks(t *testing.T) {
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Following a live Goal"}},
 		{"goal-file-v1", "", "JSON journal", []string{"rehearsal.md"}},
-		{"goal-file-v1", "", "PostgreSQL", []string{"postgresql.md#Migrate a Goal", "shared-goals.md#Run a command"}},
+		{"goal-file-v1", "", "PostgreSQL", []string{"postgresql.md#Migrate a Goal", "hook.md#Run a command"}},
 		{"legacy/small", legacyAnswers, "SQLite", []string{"migrate-legacy.md"}},
 	} {
 		t.Run(filepath.Base(task.sections[0]), func(t *testing.T) {
