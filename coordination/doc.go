@@ -7,7 +7,7 @@
 // give the next head or a refusal), the execution (load, replay, commit, read back) and
 // the observation of the store, whose answers never stand in for a decision.
 //
-// Two shapes of head exist (spec: docs/legacy-format.md). The coordination head
+// Two shapes of head exist (docs/coordination.md). The coordination head
 // loopx_coordination_head_v1 holds counters and receipts itself and names the store that
 // may act on it. The projection head of real stores holds Todo records and leases; its
 // authority revision is the cursor, a Todo's revision is the number of transactions that
