@@ -31,6 +31,9 @@ const (
 // maxHead bounds what a host takes from its service. LoopX commits at most 16 MiB, but a migration can bring more.
 const maxHead = 256 << 20
 
+// maxAnswer bounds an answer that is held in memory, after its decompression. It fits a head in base64.
+const maxAnswer = maxHead / 2 * 3
+
 func encodePatch(base, state []byte) string {
 	return base64.StdEncoding.EncodeToString(makePatch(base, state))
 }
@@ -68,10 +71,13 @@ func nextState(head authority.Head, arguments canonical.Map) (authority.Canonica
 	if arguments[fieldPatch] == nil {
 		return arguments["next_projection"], nil
 	}
-	if authority.DigestOf(head.Projection).String() != arguments.Text(argBase) {
-		return nil, conflictAt(authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
+	var base []byte // without one, the patch is the whole state, compressed
+	if wanted := arguments.Text(argBase); wanted != "" {
+		if base = head.Projection; authority.DigestOf(base).String() != wanted {
+			return nil, conflictAt(authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
+		}
 	}
-	state, err := decodePatch(head.Projection, arguments, maxRequest)
+	state, err := decodePatch(base, arguments, maxRequest)
 	if err == nil {
 		state, err = canonical.Append(nil, state)
 	}
@@ -131,6 +137,10 @@ func forgetLastHead(place authority.Place) error {
 // firstDownloads has a semaphore for each authority.Place.
 var firstDownloads sync.Map
 
+// withoutPatches has each authority.Place whose service runs release 0.4.0. Such a host never keeps
+// a head, so waiting for a first download would make all its reads take turns.
+var withoutPatches sync.Map
+
 // awaitFirstDownload lets one call at a time ask without a base. On a slow link, several whole
 // heads at once could all exceed their time limit and leave none.
 func awaitFirstDownload(ctx context.Context, place authority.Place) (done func(), err error) {
@@ -148,7 +158,7 @@ func awaitFirstDownload(ctx context.Context, place authority.Place) (done func()
 
 // read sends a load or a receipt call, and returns the answer with its whole head.
 func (l Link) read(ctx context.Context, place authority.Place, request canonical.Map) ([]byte, error) {
-	if loadLastHead(place).State == nil {
+	if _, old := withoutPatches.Load(place); !old && loadLastHead(place).State == nil {
 		done, err := awaitFirstDownload(ctx, place)
 		if err != nil {
 			return nil, l.unreachable(err)
@@ -166,6 +176,9 @@ func (l Link) read(ctx context.Context, place authority.Place, request canonical
 		text, _, err = l.call(ctx, request, callTimeout)
 	}
 	if err != nil || !bytes.Contains(text, []byte(`"`+fieldPatch+`"`)) {
+		if bytes.Contains(text, []byte(`"status":"loaded"`)) {
+			withoutPatches.Store(place, true)
+		}
 		return text, err
 	}
 	answer := objectOf(text)
@@ -219,22 +232,34 @@ func (l Link) commit(ctx context.Context, place authority.Place, request canonic
 	if last.State == nil {
 		return l.call(ctx, request, commitTimeout)
 	}
-	patched, digest := maps.Clone(request), authority.DigestOf(state).String()
-	patched["next_projection"] = []byte("null")
-	patched.SetText(argBase, last.digest)
-	patched.SetText(fieldPatch, encodePatch(last.State, state))
-	patched.SetText(fieldDigest, digest)
-	if text, sent, err = l.call(ctx, patched, commitTimeout); err != nil {
+	digest := authority.DigestOf(state).String()
+	if text, sent, err = l.call(ctx, last.asPatch(request, digest), commitTimeout); err != nil {
 		return nil, sent, err
 	}
 	// Neither refusal below wrote anything.
-	switch answer, expected := objectOf(text), request.Text("expected_provider_revision"); {
+	answer, expected := objectOf(text), request.Text("expected_provider_revision")
+	if answer.Text("current_provider_revision") == expected && string(last.Revision) != expected { // LoopX has a later head than this process
+		if text, sent, err = l.call(ctx, lastHead{}.asPatch(request, digest), commitTimeout); err != nil {
+			return nil, sent, err
+		}
+		answer = objectOf(text)
+	}
+	switch {
 	case answer.Text("status") == "applied":
 		last.replace(place, answer, state, digest)
-	case answer.Text("reason_code") == string(authority.ReasonInvalidCommit), // as a service of 0.4.0 answers
-		answer.Text("current_provider_revision") == expected && string(last.Revision) != expected: // LoopX has a later head than this process
+	case answer.Text("reason_code") == string(authority.ReasonInvalidCommit): // as a service of 0.4.0 answers
 		_ = forgetLastHead(place) // if the file stays, the next commit comes here again
 		return l.call(ctx, request, commitTimeout)
 	}
 	return text, true, nil
+}
+
+// asPatch returns a commit with its state, which has that digest, as a patch from this head.
+func (h lastHead) asPatch(request canonical.Map, digest string) canonical.Map {
+	patched := maps.Clone(request)
+	patched["next_projection"] = []byte("null")
+	patched.SetText(argBase, h.digest)
+	patched.SetText(fieldPatch, encodePatch(h.State, request["next_projection"]))
+	patched.SetText(fieldDigest, digest)
+	return patched
 }

@@ -5,6 +5,7 @@ package gateway
 import (
 	"bytes"
 	"cmp"
+	"compress/gzip"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -223,10 +224,51 @@ func TestTrafficFollowsTheChange(t *testing.T) {
 	}
 	r.expect(r.ask("commit", after(2, "others"), fields{"next_projection": edited(t, random, r.head().Projection, 5)}), fields{"status": "applied"})
 	lastHeads.Delete(place) // as in the next exec
+	first := loadLastHead(place)
 	loaded := ask("load")
 	status := ask("commit", commitOn(loaded, "own", edited(t, random, loaded["head"], 1))).Text("status")
 	if ask("load"); status != "applied" || wire.bytes.Load() > 5000 {
 		t.Errorf("two reads and a commit (%s) move %d bytes for a state of %d", status, wire.bytes.Load(), size)
+	}
+
+	loaded = ask("load")
+	lastHeads.Store(place, first) // another process has loaded the head that LoopX builds on
+	wire.bytes.Store(0)
+	if status := ask("commit", commitOn(loaded, "whole", edited(t, random, loaded["head"], 1))).Text("status"); status != "applied" || wire.bytes.Load() > int64(size/4) {
+		t.Errorf("a commit without a base (%s) moves %d bytes for a state of %d", status, wire.bytes.Load(), size)
+	}
+}
+
+func TestAPageOfHistoryIsCompressed(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	r.expect(r.ask("commit", fields{"next_projection": edited(t, rand.New(rand.NewPCG(1, 1)), r.head().Projection, 1000)}), fields{"status": "applied"})
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+r.Address+"/v1/goals/shop/call", r.body("scan", fields{"limit": 10}))
+	must(t, err)
+	request.Header = http.Header{"Authorization": {"Bearer " + r.token}, timeHeader: {fmt.Sprint(time.Now().UnixMilli())}, "Accept-Encoding": {"gzip"}}
+	response, err := r.transport().RoundTrip(request)
+	must(t, err)
+	defer response.Body.Close()
+	var carried bytes.Buffer
+	unpacked, err := gzip.NewReader(io.TeeReader(response.Body, &carried))
+	must(t, err)
+	page, err := io.ReadAll(unpacked)
+	if err != nil || !bytes.Contains(page, r.head().Projection) || carried.Len() > len(page)/4 {
+		t.Errorf("a page of %d bytes takes %d: %v", len(page), carried.Len(), err)
+	}
+}
+
+func TestReadsFromAServiceOfRelease040DoNotTakeTurns(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	place, wire, ask := r.tapped()
+	wire.old.Store(true)
+	ask("load")
+	done, err := awaitFirstDownload(t.Context(), place)
+	must(t, err)
+	defer done()
+	if answer := ask("load"); answer.Text("status") != "loaded" {
+		t.Errorf("a read beside another: %s", answer.Spell())
 	}
 }
 

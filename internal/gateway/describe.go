@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"regexp"
@@ -26,16 +25,11 @@ const (
 	argJoining = "joining" // true: the host also wants the local sections of the prose
 )
 
-func (g *served) answerDescribe(ctx context.Context, out io.Writer, c caller, arguments canonical.Map) error {
-	d, err := g.describe(ctx, c, arguments)
+func described(d Description, err error) (object, error) {
 	if err != nil {
-		return err
+		return nil, err
 	}
-	answer, err := d.answer()
-	if err != nil {
-		return err
-	}
-	return delivered(send(out, answer))
+	return d.answer()
 }
 
 // describe says what a joined host follows and shows in its status, and what a joining one needs.

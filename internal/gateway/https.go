@@ -91,6 +91,7 @@ type caller struct {
 // ServeHTTP reads no body before it knows the caller. The hosts are read for each call, so that revoke takes effect at once.
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", contentType)
+	w.Header()["Date"] = nil // no host reads it, and idle hosts ask every two seconds
 	out := timedWriter{w, http.NewResponseController(w), s.Timeout}
 	goal, endpoint, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/goals/"), "/")
 	secret := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -124,7 +125,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = g.answerLeave(r.Context(), out, secret)
 	default:
 		g.noteContact(r.Context(), host)
-		if asked, err = g.answer(r, out, c); err != nil && asked.method == "" { // the body may be unread
+		if asked, err = g.answer(r, w.Header(), out, c); err != nil && asked.method == "" { // the body may be unread
 			w.Header().Set("Connection", "close")
 		}
 	}
@@ -163,7 +164,11 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	ctx, cancel := context.WithTimeout(r.Context(), g.Timeout)
 	defer cancel()
 	if endpoint == endpointPreview {
-		return g.answerDescribe(ctx, out, c, nil)
+		answer, err := described(g.describe(ctx, c, nil))
+		if err != nil {
+			return err
+		}
+		return delivered(send(out, answer))
 	}
 	if endpoint == endpointCompare {
 		return g.answerCompare(ctx, r.Body, out)
@@ -209,7 +214,7 @@ func delivered(err error) error {
 }
 
 // answer serves a joined host's call. After an error nothing has been sent.
-func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked request, err error) {
+func (g *served) answer(r *http.Request, header http.Header, out timedWriter, c caller) (asked request, err error) {
 	ctx, key := r.Context(), g.place.GoalID()+"/"+c.name
 	if !ctx.Value(connectionKey{}).(*limitedConn).belongsTo(key) {
 		return asked, errBusy
@@ -259,18 +264,18 @@ func (g *served) answer(r *http.Request, out timedWriter, c caller) (asked reque
 			answer = withReceipt(ctx, g, answer, asked.arguments)
 		}
 	case "describe":
-		return asked, g.answerDescribe(ctx, out.piecewise(), c, asked.arguments)
+		answer, err = described(g.describe(ctx, c, asked.arguments))
 	case "validations":
 		answer, err = g.exchangeValidations(ctx, c, asked.arguments)
 	case "check":
 		answer, err = checked(g.check(ctx, c))
 	case "scan":
-		return asked, delivered(g.scan(ctx, out, g, asked))
+		return asked, delivered(sendCompressed(header, r, out, func(out io.Writer) error { return g.scan(ctx, out, g, asked) }))
 	}
 	if err != nil {
 		return asked, err
 	}
-	return asked, delivered(send(out.piecewise(), answer))
+	return asked, delivered(sendCompressed(header, r, out.piecewise(), func(out io.Writer) error { return send(out, answer) }))
 }
 
 // refused answers a known host with an error. Conflicts, missing receipts and waiting are ordinary work and stay out of the trail.

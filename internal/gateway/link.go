@@ -179,6 +179,7 @@ func (e Endpoint) post(ctx context.Context, goal, endpoint, secret string, body 
 		return nil, false, refuse("service_file_unusable", "the service's address %q is not HOST:PORT", e.Address)
 	}
 	r.Header.Set("Authorization", "Bearer "+secret)
+	r.Header.Set("User-Agent", "") // none is sent
 	r.Header.Set(timeHeader, strconv.FormatInt(time.Now().UnixMilli(), 10))
 	response, err := e.transport().RoundTrip(r)
 	if err == nil && response.Header.Get("Content-Type") != contentType {
@@ -208,7 +209,7 @@ func (e Endpoint) exchange(ctx context.Context, goal, endpoint, secret string, b
 	if err != nil {
 		return nil, sent, err
 	}
-	text, err = io.ReadAll(progressReader{answer, progress})
+	text, err = io.ReadAll(progressReader{http.MaxBytesReader(nil, answer, maxAnswer), progress})
 	if err = errors.Join(err, answer.Close()); err == nil {
 		return text, true, nil
 	} else if ctx.Err() != nil {

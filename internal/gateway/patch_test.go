@@ -11,7 +11,9 @@ import (
 	"testing"
 )
 
-func todoList(records []string) []byte { return []byte(`{"todos":[` + strings.Join(records, ",") + `]}`) }
+func todoList(records []string) []byte {
+	return []byte(`{"todos":[` + strings.Join(records, ",") + `]}`)
+}
 
 func randomRecord(r *rand.Rand) string { return fmt.Sprintf(`{"id":"%x%x"}`, r.Uint64(), r.Uint64()) }
 

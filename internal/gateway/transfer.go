@@ -1,9 +1,12 @@
 package gateway
 
 import (
+	"compress/gzip"
 	"context"
 	"errors"
 	"io"
+	"net/http"
+	"sync"
 	"time"
 )
 
@@ -42,6 +45,27 @@ func (w timedWriter) receive(body io.Reader) ([]byte, error) {
 	return io.ReadAll(progressReader{io.LimitReader(body, maxRequest+1), func() error {
 		return w.deadlines.SetReadDeadline(time.Now().Add(min(w.timeout, time.Until(end))))
 	}})
+}
+
+// compressors are reused, because each takes over a megabyte.
+var compressors = sync.Pool{New: func() any {
+	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	return w
+}}
+
+// sendCompressed sends what write writes, with gzip if the host accepts it. Hosts of every release do.
+func sendCompressed(header http.Header, r *http.Request, out io.Writer, write func(io.Writer) error) error {
+	if r.Header.Get("Accept-Encoding") != "gzip" {
+		return write(out)
+	}
+	header.Set("Content-Encoding", "gzip")
+	compressor := compressors.Get().(*gzip.Writer)
+	defer compressors.Put(compressor)
+	compressor.Reset(out)
+	if err := write(compressor); err != nil {
+		return err
+	}
+	return compressor.Close()
 }
 
 // piecewiseWriter gives each piece of an answer the whole timeout, until the end.
