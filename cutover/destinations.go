@@ -64,6 +64,20 @@ func (l leg) tryDestinations() error {
 	return nil
 }
 
+// writeJournalIdentity gives the folder of journals its identity while agents still work, which saves two
+// flushes behind the fence. A cutover from Markdown builds its journal only after the freeze.
+func (l leg) writeJournalIdentity() error {
+	if l.back || !l.to.Traits().Bare || l.from.Traits().Files {
+		return nil
+	}
+	ref, err := l.to.Ref(side.OwnPlace, side.AccessUntouched)
+	if err != nil {
+		return err
+	}
+	ref.Identity = l.w.m.Target.Identity
+	return l.w.g.Stores.AdoptIdentity(ref)
+}
+
 // addDestinationHolds adds what can be seen, without writing, of the failures that the locks and
 // tryDestinations would meet.
 func (a asked) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) []hold.Hold {

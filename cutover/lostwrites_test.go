@@ -100,8 +100,8 @@ func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
 	r.commits(authority.KindFile, "later", 1)
 	faultio.Interpose(func(e faultio.Effect) error {
 		err := e.Do()
-		if _, to, _ := strings.Cut(e.Label, " -> "); err == nil && strings.HasPrefix(to, folder+"/newer.partial-") {
-			return os.Rename(folder+"/older", to)
+		if err == nil && e.Kind == "sync" && strings.HasPrefix(e.Label, folder+"/newer.partial") {
+			return os.Rename(folder+"/older", e.Label)
 		}
 		return err
 	})

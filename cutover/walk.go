@@ -268,6 +268,9 @@ func (w *walk) whole(ctx context.Context) error {
 		if err := w.leg().tryDestinations(); err != nil {
 			return w.giveUp(ctx, err)
 		}
+		if err := w.leg().writeJournalIdentity(); err != nil {
+			return w.giveUp(ctx, err)
+		}
 		if err := w.leg().prepareFromFiles(ctx); err != nil {
 			return w.giveUp(ctx, err)
 		}

@@ -67,8 +67,8 @@ func run(t *testing.T, path, fault string) (status syscall.WaitStatus, trace []s
 
 // effects is the order in which an archive becomes durable.
 var effects = []string{
-	"1 create a.partial-*-*.tmp-*-*", "2 write a.partial-*-*.tmp-*-*", "3 sync a.partial-*-*.tmp-*-*",
-	"4 rename a.partial-*-*.tmp-*-* -> a.partial-*-*", "5 syncdir .", "6 rename a.partial-*-* -> a", "7 syncdir .",
+	"1 create a.partial.tmp-*-*", "2 write a.partial.tmp-*-*", "3 sync a.partial.tmp-*-*",
+	"4 rename a.partial.tmp-*-* -> a", "5 syncdir .",
 }
 
 func TestOrderOfEffects(t *testing.T) {
@@ -120,7 +120,7 @@ func TestEveryEffectFailing(t *testing.T) {
 					t.Error("no error")
 				}
 				// A file that was created although creating it failed is nobody's to remove.
-				names, err := filepath.Glob(path + ".partial-*")
+				names, err := filepath.Glob(path + ".partial*")
 				if err != nil || len(names) != 0 && fmt.Sprintf(fault, n+1) != "lost:1:EIO" {
 					t.Errorf("left behind: %v, %v", names, err)
 				}

@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/google/uuid"
-
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
@@ -37,7 +35,7 @@ type Source interface {
 // line over 64 MiB, is refused with its cursor. Refusals of the source come as they are.
 // After an error the file is not there, except after atomicfile.ErrUnsettled, when it
 // is there and whole but may not survive a power loss. A killed process can leave a
-// file PATH.partial-PID-UUID behind.
+// file PATH.partial.tmp-PID-UUID behind.
 func WriteArchive(ctx context.Context, path string, source Source) (Seal, error) {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		if err == nil {
@@ -49,10 +47,8 @@ func WriteArchive(ctx context.Context, path string, source Source) (Seal, error)
 	if err != nil {
 		return Seal{}, err
 	}
-	staged := fmt.Sprintf("%s.partial-%d-%s", path, os.Getpid(), uuid.NewString())
-	seal, err := stage(ctx, staged, source, header)
+	staged, seal, err := stage(ctx, path, source, header)
 	if err != nil {
-		err = errors.Join(err, discard(staged))
 		if ctx.Err() != nil {
 			return Seal{}, err
 		}
@@ -64,25 +60,19 @@ func WriteArchive(ctx context.Context, path string, source Source) (Seal, error)
 	return seal, nil
 }
 
-// stage writes the archive beside its place and reads it back.
-func stage(ctx context.Context, path string, source Source, header Header) (Seal, error) {
+// stage writes the archive to a temporary file beside path and reads it back. There is none after an error.
+func stage(ctx context.Context, path string, source Source, header Header) (staged string, seal Seal, err error) {
 	t := &transcript{header: header, projection: authority.Canonical("{}")}
-	err := atomicfile.ReplaceFrom(path, 0o600, func(out io.Writer) error { return t.write(ctx, out, source) })
-	if errors.Is(err, atomicfile.ErrUnsettled) {
-		// To the caller it would mean that the archive itself is in place.
-		return Seal{}, errors.New("stage: " + err.Error())
+	if staged, err = atomicfile.Stage(path+".partial", 0o600, func(out io.Writer) error { return t.write(ctx, out, source) }); err != nil {
+		return "", Seal{}, err
+	}
+	if seal, err = ProveArchive(ctx, staged); err == nil && seal.SHA256 != t.digest {
+		err = fmt.Errorf("the seal is %s, written was %s", seal.SHA256, t.digest)
 	}
 	if err != nil {
-		return Seal{}, err
+		return "", Seal{}, errors.Join(fmt.Errorf("read back: %w", err), discard(staged))
 	}
-	seal, err := ProveArchive(ctx, path)
-	if err != nil {
-		return Seal{}, fmt.Errorf("read back: %w", err)
-	}
-	if seal.SHA256 != t.digest {
-		return Seal{}, fmt.Errorf("read back: the seal is %s, written was %s", seal.SHA256, t.digest)
-	}
-	return seal, nil
+	return staged, seal, nil
 }
 
 // capture pins the head.

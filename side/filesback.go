@@ -261,25 +261,36 @@ func (s files) putLeases(as legacy.Files, leases []string) error {
 	if err := s.saveEditedState(); err != nil {
 		return err
 	}
-	entries := leasesByName(as)
+	entries, changed := leasesByName(as), false
 	for _, name := range leases {
 		path := filepath.Join(s.g.Place.LeaseDir(), name)
-		put := dropFile
+		put := dropUnsettled
 		if entry, there := entries[name]; there {
-			put = func(path string) error { return PutFile(path, entry.Bytes) }
+			put = func(path string) (bool, error) { return putUnsettled(path, entry.Bytes) }
 		}
-		if err := put(path); err != nil {
+		written, err := put(path)
+		if err != nil {
 			return err
 		}
+		changed = changed || written
+	}
+	if len(leases) == 0 {
+		return nil
+	}
+	// One sync serves all files, also those of a run that died before its own. Where nothing had to be
+	// written it may fail: an undo must not depend on a folder that the rollback could not write.
+	if err := faultio.SyncDir(s.g.Place.LeaseDir()); changed {
+		return err
 	}
 	return nil
 }
 
-func dropFile(path string) error {
+// dropUnsettled removes a file if it exists, without the sync of the folder.
+func dropUnsettled(path string) (removed bool, err error) {
 	if there, err := Exists(path); err != nil || !there {
-		return err
+		return false, err
 	}
-	return errors.Join(faultio.Remove(path), faultio.SyncDir(filepath.Dir(path)))
+	return true, faultio.Remove(path)
 }
 
 // Leave puts the files back that a rollback had replaced. After a promotion they stay where

@@ -30,27 +30,33 @@ const mounted = "the state file is a mount point and cannot be replaced"
 
 // PutFile writes a file with the owner and mode it has, or a new one for its owner alone.
 func PutFile(path string, text []byte) error {
-	if err := readable(path, text); err != nil {
+	written, err := putUnsettled(path, text)
+	if err != nil || !written {
 		return err
+	}
+	return atomicfile.Settle(path)
+}
+
+// putUnsettled is PutFile without the sync of the folder. A file that already has the text is not written.
+func putUnsettled(path string, text []byte) (written bool, err error) {
+	if err := readable(path, text); err != nil {
+		return false, err
 	}
 	now, err := system.ReadFile(path)
 	if err == nil && string(now) == string(text) {
-		return nil
+		return false, nil
 	}
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			return err
-		}
-		return atomicfile.Replace(path, 0o600, text)
+		err = atomicfile.MkdirAll(filepath.Dir(path), 0o700)
 	}
 	if err == nil {
-		err = atomicfile.ReplaceLike(path, info, text)
+		err = atomicfile.ReplaceUnsettled(path, info, text)
 	}
 	if errors.Is(err, syscall.EBUSY) { // where the system does not show mount points
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: "state_file_mounted", Sentence: mounted, Err: err}
+		return false, &hold.Refusal{Kind: hold.KindRefused, Reason: "state_file_mounted", Sentence: mounted, Err: err}
 	}
-	return err
+	return err == nil, err
 }
 
 // readable refuses to write a file that could not be read again.

@@ -55,16 +55,33 @@ func ReplaceLeased(path string, perm fs.FileMode, data []byte) (lease *system.Le
 // ReplaceFrom is Replace of what write writes. An error of write is returned
 // wrapped and leaves path as it was.
 func ReplaceFrom(path string, perm fs.FileMode, write func(io.Writer) error) error {
-	return replace(path, perm, func(file *faultio.File) error {
+	return replace(path, perm, buffered(write))
+}
+
+// Stage writes and syncs a temporary file beside path, and returns its name. The caller checks the
+// file and then gives it to Move, or removes it. There is none after an error.
+func Stage(path string, perm fs.FileMode, write func(io.Writer) error) (temp string, err error) {
+	return writeTemp(path, perm, buffered(write))
+}
+
+func buffered(write func(io.Writer) error) func(*faultio.File) error {
+	return func(file *faultio.File) error {
 		buffer := bufio.NewWriterSize(file, bufferSize)
 		if err := write(buffer); err != nil {
 			return err
 		}
 		return buffer.Flush()
-	})
+	}
 }
 
 func replace(path string, perm fs.FileMode, fill func(*faultio.File) error) error {
+	if err := replaceUnsettled(path, perm, fill); err != nil {
+		return err
+	}
+	return settle("replace", path)
+}
+
+func replaceUnsettled(path string, perm fs.FileMode, fill func(*faultio.File) error) error {
 	temp, err := writeTemp(path, perm, fill)
 	if err != nil {
 		return fmt.Errorf("replace %s: %w", path, err)
@@ -72,7 +89,7 @@ func replace(path string, perm fs.FileMode, fill func(*faultio.File) error) erro
 	if err := faultio.Rename(temp, path); err != nil {
 		return fmt.Errorf("replace %s: %w", path, errors.Join(err, discard(temp)))
 	}
-	return settle("replace", path)
+	return nil
 }
 
 // Create puts data at path, where nothing may be: fs.ErrExist otherwise, with what
@@ -123,6 +140,9 @@ func discard(temp string) error {
 	}
 	return err
 }
+
+// Settle syncs the directory of a file that ReplaceUnsettled has written.
+func Settle(path string) error { return settle("replace", path) }
 
 // settle syncs the directory of a change that is visible already.
 func settle(act, path string) error {
