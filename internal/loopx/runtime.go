@@ -11,12 +11,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -57,23 +57,27 @@ func privateTo(uid int, dir string) bool {
 	return known && file.UID == uid && info.IsDir() && info.Mode().Perm()&0o077 == 0
 }
 
-// StartRuntime has LoopX start its background process and load the code that reads stores. LoopX has no
-// command for that, so it lists a disposable Goal that has a writer fence and no store, which it refuses.
-// A failure only leaves the start to the next command.
-func (s *Session) StartRuntime(ctx context.Context) {
-	const goal = "loopx-migrate-start"
-	dir := filepath.Join(s.Dir, "start")
-	place, err := authority.NewPlace(dir, goal)
-	if err != nil {
-		return
-	}
-	registry, _ := json.Marshal(map[string]any{"goals": []any{map[string]string{"id": goal, "status": "active", "repo": dir, "state_file": stateFile}}})
-	if s.put(dir, map[string][]byte{"registry.json": registry, stateFile: nil, place.Rel(place.WriterFence()): nil}) != nil {
-		return
-	}
+// startScript sends an empty request for a listing, which LoopX refuses after it has loaded the code that reads stores.
+const startScript = `from loopx.control_plane.effect_runtime import effect_runtime_request
+effect_runtime_request("coordination.local_authority.todo_list", {})`
+
+// StartRuntime has LoopX start its background process. LoopX has no command for that, and any other command
+// first imports four times as much Python. A failure only leaves the start to the next command.
+func (s *Session) StartRuntime(ctx context.Context, p Program) {
 	apart := *s
 	apart.orderly = &atomic.Bool{} // nothing that it leaves undone matters
-	_, _ = apart.Run(ctx, Goal{filepath.Join(dir, "registry.json"), place}, "todo", "list")
+	interpreter := p.interpreter
+	if p.python != nil { // a version manager's shim chose the interpreter, and may choose Node.js
+		interpreter, apart.Env = p.python.Command[0], slices.Clone(s.Env)
+		for name, value := range p.python.Env {
+			apart.Env = append(apart.Env, name+"="+value)
+		}
+	}
+	if interpreter != "" {
+		apart.command = []string{interpreter}
+		// -P imports nothing from the project's folder. The last arguments only mark the process for processesOf.
+		_, _ = apart.run(ctx, "-P", "-c", startScript, "--info", s.home)
+	}
 }
 
 // locator is the file in which LoopX's background process says where it listens.

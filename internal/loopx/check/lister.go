@@ -50,13 +50,13 @@ func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, 
 }
 
 // start starts the background process once, and does not wait for it.
-func (l *lister) start(ctx context.Context) {
+func (l *lister) start(ctx context.Context, p loopx.Program) {
 	if l.stopStart != nil || l.unable != "" {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it can outlive the step that asked for it
 	var starting sync.WaitGroup
-	starting.Go(func() { l.session.StartRuntime(ctx) })
+	starting.Go(func() { l.session.StartRuntime(ctx, p) })
 	l.stopStart = func() {
 		cancel()
 		starting.Wait()

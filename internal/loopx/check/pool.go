@@ -63,7 +63,7 @@ func (c Checker) Prepare(ctx context.Context, kind authority.Kind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r, err := p.find(ctx, c, kind); err == nil && r.uses == 0 {
-		r.start(ctx)
+		r.start(ctx, c.Program)
 	}
 }
 
