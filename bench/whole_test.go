@@ -32,7 +32,7 @@ func BenchmarkWholeCutover(b *testing.B) {
 			return cost
 		})
 	})
-	for _, p := range [][2]string{{"preview-execute", current}, {"1e0fbee", earlier.Program(b, "1e0fbee", "loopx-migrate")}} {
+	for _, p := range [][2]string{{"preview-execute", current}, {"0.4.0", earlier.Program(b, "cdcd3163", "loopx-migrate")}} {
 		b.Run(p[0], func(b *testing.B) {
 			against(b, g, func() perf.Cost { return g.copied(b).whole(b, p[1], l.cutover()...) })
 		})

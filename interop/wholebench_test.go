@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
 // onBothMachines runs a benchmark where LoopX has its compile cache, which its background process writes
@@ -34,7 +36,7 @@ func onBothMachines(b *testing.B, run func(b *testing.B, env []string)) {
 }
 
 // BenchmarkInteropCutoverAll moves 15 small Goals with their checks. The yardstick lists them in turn
-// with a running LoopX, and "x" is how many times as long the move takes.
+// with a running LoopX, and "x" is how many times as long the move takes. "x-0.4.0" compares it with that release.
 func BenchmarkInteropCutoverAll(b *testing.B) {
 	const count = 15
 	m := newManyGoals(b, count)
@@ -46,49 +48,65 @@ func BenchmarkInteropCutoverAll(b *testing.B) {
 	}
 	before, argv := filepath.Join(b.TempDir(), "home"), m.cutover("sqlite")
 	copied(b, m.home, before)
+	programs := []string{argv[0], released.Program(b, "cdcd3163", "loopx-migrate")}
 	onBothMachines(b, func(b *testing.B, env []string) {
 		env = append(env, "HOME="+m.home)
-		var ours, listing spent
+		var moves [2]spent
+		var listing spent
 		for b.Loop() {
-			must(b, os.RemoveAll(m.home))
-			copied(b, before, m.home)
-			ours.on(b, func() {
-				if a := command(b, env, argv...).done(b); strings.Count(statusesOf(a), "done:checked") != count {
-					b.Fatal(a.text)
-				}
-			})
+			for i, path := range programs {
+				must(b, os.RemoveAll(m.home))
+				copied(b, before, m.home)
+				moves[i].on(b, func() {
+					if a := command(b, env, append([]string{path}, argv[1:]...)...).done(b); strings.Count(statusesOf(a), "done:checked") != count {
+						b.Fatal(a.text)
+					}
+				})
+			}
 			listing.on(b, func() {
 				for i := range count {
 					command(b, env, installed.loopx, "--registry", m.registry(), "--format", "json", "todo", "list", "--goal-id", fmt.Sprint("g", i)).done(b)
 				}
 			})
 		}
-		ours.report(b, "ours")
+		moves[0].report(b, "ours")
 		listing.report(b, "listing")
-		b.ReportMetric(ours.clock.Seconds()/listing.clock.Seconds(), "x")
+		b.ReportMetric(moves[0].clock.Seconds()/listing.clock.Seconds(), "x")
+		b.ReportMetric(moves[0].clock.Seconds()/moves[1].clock.Seconds(), "x-0.4.0")
 	})
 }
 
 // BenchmarkInteropCutover moves a journal of 231 commits to SQLite: this program with preview and check,
 // and a running LoopX by its own plan and migration. "x" is how many times as fast this program is.
+// "x-0.4.0" is how many times as long it takes as that release, whose check has no dry run.
 func BenchmarkInteropCutover(b *testing.B) {
-	tool := program(b, built)
+	programs := []string{program(b, built), released.Program(b, "cdcd3163", "loopx-migrate")}
 	onBothMachines(b, func(b *testing.B, env []string) {
-		var ours, loopx spent
+		var moves [2]spent
+		var loopx, dryRun spent
 		for b.Loop() {
-			mine, theirs, plan := newGoal(b, goalV1), newGoal(b, goalV1), filepath.Join(b.TempDir(), "plan.json")
-			ours.on(b, func() {
-				command(b, env, append([]string{tool, "--registry", mine.registry(), "--runtime-root", mine.runtime(), "--goal-id", goalID, "--output=json"},
-					cutoverTo("sqlite", "--yes")...)...).done(b).saysOfLoopX(b, "checked", newest)
-			})
+			for i, path := range programs {
+				g := newGoal(b, goalV1)
+				moves[i].on(b, func() {
+					command(b, env, append([]string{path, "--registry", g.registry(), "--runtime-root", g.runtime(), "--goal-id", goalID, "--output=json"},
+						cutoverTo("sqlite", "--yes")...)...).done(b).saysOfLoopX(b, "checked", newest)
+				})
+				if i == 0 {
+					dryRun.on(b, func() { command(b, env, append(g.addLine("measured"), "--dry-run")...).done(b) })
+				}
+			}
+			theirs, plan := newGoal(b, goalV1), filepath.Join(b.TempDir(), "plan.json")
 			loopx.on(b, func() {
 				planned := command(b, env, theirs.loopxLine("authority-archive", "plan-migration", "--goal-id", goalID, "--plan", plan, "--provider", "sqlite")...).done(b)
 				command(b, env, theirs.loopxLine("authority-archive", "migrate", "--goal-id", goalID, "--plan", plan,
 					"--plan-sha256", planned.is("plan_sha256"), "--execute")...).done(b)
 			})
 		}
-		ours.report(b, "ours")
+		moves[0].report(b, "ours")
+		moves[1].report(b, "0.4.0")
+		dryRun.report(b, "dry-run")
 		loopx.report(b, "loopx")
-		b.ReportMetric(loopx.clock.Seconds()/ours.clock.Seconds(), "x")
+		b.ReportMetric(loopx.clock.Seconds()/moves[0].clock.Seconds(), "x")
+		b.ReportMetric(moves[0].clock.Seconds()/moves[1].clock.Seconds(), "x-0.4.0")
 	})
 }
