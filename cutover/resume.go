@@ -55,6 +55,16 @@ func (f *Flow) resume(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if snap.Manifest == nil { // only a leftover fence is repaired without a manifest
+		here, err := f.locate(ctx)
+		if err != nil {
+			return Result{}, err
+		}
+		if here.Mends() != position.MendFence {
+			return Result{}, nothingToResume()
+		}
+		snap.Manifest = &manifest.Manifest{Source: here.Leading()}
+	}
 	if snap.Manifest.Intent == nil {
 		w := f.walk(snap, r)
 		err := errors.Join(w.mend(ctx), w.unlock())

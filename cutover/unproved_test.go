@@ -127,3 +127,15 @@ func TestStatusOfAGoalBehindAForeignFence(t *testing.T) {
 	must(t, store.Close())
 	r.unhealthy("authority_closed")
 }
+
+func TestResumeLiftsALeftoverFenceWithoutAManifest(t *testing.T) {
+	t.Parallel()
+	r := tinyRig(t)
+	r.forward()
+	head, store := r.head(authority.KindSQLite), r.open(authority.KindSQLite, side.AccessWrite)
+	must(t, store.(side.Fencer).EngageFence(t.Context(), "loopx-migrate:lost", authority.Applied{Cursor: head.Cursor, Revision: head.Revision}))
+	must(t, store.Close())
+	must(t, os.RemoveAll(r.flow.Folder.Dir()))
+	r.do(cutover.Request{Command: cutover.CommandResume})
+	r.commits(authority.KindSQLite, "after", 1)
+}
