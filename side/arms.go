@@ -21,11 +21,11 @@ import (
 // Compare views stores side by side, hashes meanwhile what they keep, and asks them the same
 // questions.
 func (g *Goal) Compare(ctx context.Context, options parity.Options, names []string, refs ...Ref) (parity.Report, error) {
-	return g.compare(ctx, options, names, refs, nil)
+	return g.compareStores(ctx, options, names, refs, nil)
 }
 
-// compare also stores in last, unless that is nil, what the view of the last store has proved.
-func (g *Goal) compare(ctx context.Context, options parity.Options, names []string, refs []Ref, last *Proof) (_ parity.Report, err error) {
+// compareStores also stores in last, unless that is nil, what the view of the last store has proved.
+func (g *Goal) compareStores(ctx context.Context, options parity.Options, names []string, refs []Ref, last *Proof) (_ parity.Report, err error) {
 	arms, errs := make([]Arm, len(refs)), make([]error, 2*len(refs))
 	var views sync.WaitGroup
 	for i, ref := range refs {
@@ -33,7 +33,7 @@ func (g *Goal) compare(ctx context.Context, options parity.Options, names []stri
 			g.Tell(Progress{Act: "verify", Arm: string(ref.Kind), Done: uint64(at), Beside: true})
 		}
 		arms[i].Watch(0)
-		arms[i].Name, arms[i].Digest = names[i], bytesOf(ref)
+		arms[i].Name, arms[i].Digest = names[i], fileHasher(ref)
 		views.Go(func() { errs[2*i] = arms[i].Open(ctx, g, ref) })
 		if arms[i].Digest != nil {
 			views.Go(func() { arms[i].Before, errs[2*i+1] = arms[i].Digest(ctx) })
@@ -45,7 +45,7 @@ func (g *Goal) compare(ctx context.Context, options parity.Options, names []stri
 		defer Closing(&arms[i], &err)
 		compared[i] = arms[i].Arm
 	}
-	throughFiles(compared)
+	compareAsMarkdown(compared)
 	if err := errors.Join(errs...); err != nil {
 		return parity.Report{}, err
 	}
@@ -65,13 +65,13 @@ func Unqualified(report *parity.Report) error {
 	case report == nil || report.Verdict == parity.Qualified:
 		return nil
 	case report.Verdict == parity.InsufficientEvidence:
-		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", tooLittle(report.Coverage))
+		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", describeMissingCoverage(report.Coverage))
 	}
 	return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ")
 }
 
-// tooLittle says what a comparison was asked to find and did not.
-func tooLittle(c parity.CoverageFacts) string {
+// describeMissingCoverage says what a comparison was asked to find and did not.
+func describeMissingCoverage(c parity.CoverageFacts) string {
 	var lacks []string
 	if c.Operations < c.MinimumOperations {
 		lacks = append(lacks, fmt.Sprintf("only %d of the %d required operations were committed after cursor %s", c.Operations, c.MinimumOperations, c.Since))
@@ -103,7 +103,7 @@ func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 		return err
 	}
 	if ref.Kind == authority.KindLegacy {
-		a.Head = headOf(a.Proved)
+		a.Head = headLoader(a.Proved)
 		return nil
 	}
 	a.View = a.Proved
@@ -127,17 +127,17 @@ func (a *Arm) Close() (err error) {
 	return err
 }
 
-// headOf is the head of an arm that has no journal of its own.
-func headOf(view authority.View) func(context.Context) (authority.Canonical, error) {
+// headLoader is the head of an arm that has no journal of its own.
+func headLoader(view authority.View) func(context.Context) (authority.Canonical, error) {
 	return func(ctx context.Context) (authority.Canonical, error) {
 		head, err := view.Load(ctx)
 		return head.Projection, err
 	}
 }
 
-// throughFiles lets all arms be compared as legacy files can show them, where one of
+// compareAsMarkdown lets all arms be compared as legacy files can show them, where one of
 // them is legacy files.
-func throughFiles(arms []parity.Arm) {
+func compareAsMarkdown(arms []parity.Arm) {
 	if !slices.ContainsFunc(arms, func(a parity.Arm) bool { return a.Head != nil }) {
 		return
 	}
@@ -147,9 +147,9 @@ func throughFiles(arms []parity.Arm) {
 	}
 }
 
-// bytesOf hashes what a store keeps, to see that a comparison left it alone. A source
+// fileHasher hashes what a store keeps, to see that a comparison left it alone. A source
 // that LoopX writes to meanwhile changes by itself, and is not watched.
-func bytesOf(ref Ref) func(context.Context) (authority.Digest, error) {
+func fileHasher(ref Ref) func(context.Context) (authority.Digest, error) {
 	if ref.Access != AccessUntouched || ref.Moving || ref.Path == "" {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 
 // BindAgain binds both ends of a promotion by what the stores hold, for a record from before they were compared. Without the
 // retired source as it was there is no way back: then the record is closed, the Goal goes on, and bound is false.
-func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (bound bool, err error) {
+func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned bool, err error) {
 	m := record.Manifest
 	if m.Source.Cursor != 0 && m.Target.Cursor == m.Source.Cursor {
 		return true, nil // by this record
@@ -20,12 +20,12 @@ func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (bound bo
 	if err != nil {
 		return false, err
 	}
-	source, lost := g.Prove(ctx, retired, nil, authority.Bookmark{})
-	switch refused := hold.AsRefusal(lost); {
-	case lost == nil:
+	source, sourceErr := g.Prove(ctx, retired, nil, authority.Bookmark{})
+	switch refused := hold.AsRefusal(sourceErr); {
+	case sourceErr == nil:
 	case refused.Kind == hold.KindUnreachable, refused.Kind == hold.KindInterrupted, refused.Kind == hold.KindUsage,
 		refused.Reason == "store_identity_mismatch": // no server, or another one, says nothing of the old store
-		return false, lost
+		return false, sourceErr
 	}
 	inPlace, err := g.Store(m, Target).Ref(OwnPlace, AccessUntouched)
 	if err != nil {
@@ -42,7 +42,7 @@ func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (bound bo
 	if err != nil {
 		return false, err
 	}
-	if lost != nil || source.End.Cursor == 0 || source.Identity != m.Source.Identity || rows.Digest() != source.Logical {
+	if sourceErr != nil || source.End.Cursor == 0 || source.Identity != m.Source.Identity || rows.Digest() != source.Logical {
 		m.Phase = manifest.PhaseAborted // as the closed record says
 		return false, g.Folder.Close(record)
 	}

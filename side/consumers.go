@@ -30,7 +30,7 @@ func Consumers(g *Goal, m *manifest.Manifest, head authority.Head) (all []manife
 	if shown, found := Displayed(g, m, head); found {
 		all = append(all, manifest.Consumer{Name: Display, Cursor: shown})
 	}
-	if cursor, found := planned(filepath.Join(g.Place.Root(), "goals", g.Place.GoalID(), "runs", "index.jsonl")); found {
+	if cursor, found := runHistoryCursor(filepath.Join(g.Place.Root(), "goals", g.Place.GoalID(), "runs", "index.jsonl")); found {
 		all = append(all, manifest.Consumer{Name: RunHistory, Cursor: min(cursor, head.Cursor)})
 	}
 	return all
@@ -59,7 +59,7 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 	case all:
 		return head.Cursor, true
 	case len(marks) == 0:
-		at, found := imported(g.Folder, m, authority.DigestOf(state))
+		at, found := importCursor(g.Folder, m, authority.DigestOf(state))
 		if found && at != head.Cursor && legacy.Brings(state, g.Place.GoalID(), head.Projection) {
 			at = head.Cursor
 		}
@@ -67,15 +67,15 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 	}
 	shown := head.Cursor
 	for _, mark := range marks {
-		shown = min(shown, rowOf(mark.Revision))
+		shown = min(shown, cursorOfRevision(mark.Revision))
 	}
 	return shown, true
 }
 
-// imported is where a state file was last imported as it is. The Goal may have moved on since: then the record of the
+// importCursor is where a state file was last imported as it is. The Goal may have moved on since: then the record of the
 // import is closed.
-func imported(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) (at authority.Cursor, found bool) {
-	for _, r := range imports(f, m) {
+func importCursor(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) (at authority.Cursor, found bool) {
+	for _, r := range importManifests(f, m) {
 		if r.Kept.State == state && r.Source.Cursor > at {
 			at, found = r.Source.Cursor, true
 		}
@@ -83,8 +83,8 @@ func imported(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) 
 	return at, found
 }
 
-// imports are the manifests of the migrations that kept legacy files.
-func imports(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
+// importManifests are the manifests of the migrations that kept legacy files.
+func importManifests(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
 	records := []*manifest.Manifest{m}
 	if now, err := f.Load(); err == nil { // a migration that is planned has no record yet
 		records = append(records, now.Manifest)
@@ -98,8 +98,8 @@ func imports(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
 	return slices.DeleteFunc(records, func(r *manifest.Manifest) bool { return r == nil || r.Kept == nil })
 }
 
-// rowOf is the cursor in a revision: that of a journal has a digest behind it.
-func rowOf(revision authority.Revision) authority.Cursor {
+// cursorOfRevision is the cursor in a revision: that of a journal has a digest behind it.
+func cursorOfRevision(revision authority.Revision) authority.Cursor {
 	parts := strings.Split(string(revision), ":")
 	text := parts[len(parts)-1]
 	if parts[0] == string(authority.KindFile) && len(parts) > 1 {
@@ -112,8 +112,8 @@ func rowOf(revision authority.Revision) authority.Cursor {
 	return cursor
 }
 
-// planned is the newest commit that the run history names. Only its end is read, since it grows with every run.
-func planned(index string) (authority.Cursor, bool) {
+// runHistoryCursor is the newest commit that the run history names. Only its end is read, since it grows with every run.
+func runHistoryCursor(index string) (authority.Cursor, bool) {
 	const end = 1 << 20
 	text, err := lastBytes(index, end)
 	if err != nil {
@@ -165,7 +165,7 @@ func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head 
 		return holds
 	}
 	first, found := Displayed(g, m, head)
-	for until := time.Now().Add(staysAfter); found; { // a write of LoopX commits first, and shows it a moment later
+	for until := time.Now().Add(gracePeriod); found; { // a write of LoopX commits first, and shows it a moment later
 		shown, _ := Displayed(g, m, head)
 		if shown > first || shown == head.Cursor {
 			return holds
@@ -178,7 +178,7 @@ func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head 
 		select {
 		case <-ctx.Done():
 			return holds
-		case <-time.After(staysAfter / 20):
+		case <-time.After(gracePeriod / 20):
 		}
 	}
 	return holds

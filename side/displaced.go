@@ -13,12 +13,12 @@ import (
 // an old one at its place. One that is a beginning of the source's history, or empty, is displaced: it
 // is kept beside the retired source for as long as the target stands there, and comes back afterwards.
 
-func (s file) displaced() string {
-	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.ownPlace(AccessUntouched).Path))
+func (s baseStore) displacedPath() string {
+	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.defaultRef(AccessUntouched).Path))
 }
 
-// inTheWay names what stands at LoopX's place and cannot be displaced.
-func (s file) inTheWay(ctx context.Context, inPlace Ref) (string, error) {
+// findObstacle names what stands at LoopX's place and cannot be displaced.
+func (s baseStore) findObstacle(ctx context.Context, inPlace Ref) (string, error) {
 	where, err := s.Taken(ctx)
 	if where == "" || err != nil {
 		return where, err
@@ -34,14 +34,14 @@ func (s file) inTheWay(ctx context.Context, inPlace Ref) (string, error) {
 	return where, err
 }
 
-// replace moves the target from another place to LoopX's, and what stands there out of the way. A target
+// installFrom moves the target from another place to LoopX's, and what stands there out of the way. A target
 // that is not at the other place was moved before the step died. A database that somebody has open
 // is an error, and stays where it is.
-func (s file) replace(ctx context.Context, from string) error {
+func (s baseStore) installFrom(ctx context.Context, from string) error {
 	if there, err := Exists(from); err != nil || !there {
 		return err
 	}
-	inPlace := s.ownPlace(AccessWrite)
+	inPlace := s.defaultRef(AccessWrite)
 	inPlace.Identity = "" // that of the old store
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
@@ -50,24 +50,24 @@ func (s file) replace(ctx context.Context, from string) error {
 			return err
 		}
 	}
-	if err := moveOnce(inPlace.Path, s.displaced()); err != nil {
+	if err := moveOnce(inPlace.Path, s.displacedPath()); err != nil {
 		return err
 	}
 	return moveOnce(from, inPlace.Path)
 }
 
-// returnOver brings a target back that was set aside.
-func (s file) returnOver(ctx context.Context) error {
-	aside, err := s.path(Quarantine)
+// installFromQuarantine brings a target back that was set aside.
+func (s baseStore) installFromQuarantine(ctx context.Context) error {
+	aside, err := s.pathAt(Quarantine)
 	if err != nil {
 		return err
 	}
-	return s.replace(ctx, aside)
+	return s.installFrom(ctx, aside)
 }
 
-// displaces reports whether what stands at LoopX's place beside a target that is somewhere else would
+// canDisplace reports whether what stands at LoopX's place beside a target that is somewhere else would
 // be displaced. Without a selector, and with one that names the target, LoopX takes it for the authority.
-func displaces(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
+func canDisplace(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	v := fence.ReadSelector(g.Place)
 	if v.State != fence.SelectorFrozen && (v.State != fence.SelectorSelection || v.Selection.StoreIdentity == m.Target.Identity) {
 		return false
@@ -76,8 +76,10 @@ func displaces(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	return err == nil && where == ""
 }
 
-// comeBack puts the old store back to where it stood.
-func (s file) comeBack() error { return moveOnce(s.displaced(), s.ownPlace(AccessUntouched).Path) }
+// restoreDisplaced puts the old store back to where it stood.
+func (s baseStore) restoreDisplaced() error {
+	return moveOnce(s.displacedPath(), s.defaultRef(AccessUntouched).Path)
+}
 
 // Begins reports whether one store holds the beginning, or all, of another's history. An empty one does.
 func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
@@ -97,28 +99,28 @@ func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
 }
 
 // Taken lets a database pass that the target can displace.
-func (s sqlite) Taken(ctx context.Context) (string, error) {
-	inPlace := s.ownPlace(AccessUntouched)
+func (s sqliteStore) Taken(ctx context.Context) (string, error) {
+	inPlace := s.defaultRef(AccessUntouched)
 	inPlace.Identity = ""
-	return s.inTheWay(ctx, inPlace)
+	return s.findObstacle(ctx, inPlace)
 }
 
 // Enter displaces what LoopX had left at the target's place.
-func (s sqlite) Enter(ctx context.Context) error {
+func (s sqliteStore) Enter(ctx context.Context) error {
 	if s.end == Source {
-		return s.file.Enter(ctx)
+		return s.baseStore.Enter(ctx)
 	}
-	staged, err := s.path(Staged)
+	staged, err := s.pathAt(Staged)
 	if err != nil {
 		return err
 	}
-	return s.replace(ctx, staged)
+	return s.installFrom(ctx, staged)
 }
 
 // Return displaces it once more.
-func (s sqlite) Return(ctx context.Context) error {
+func (s sqliteStore) Return(ctx context.Context) error {
 	if s.end == Source {
-		return s.file.Return(ctx)
+		return s.baseStore.Return(ctx)
 	}
-	return s.returnOver(ctx)
+	return s.installFromQuarantine(ctx)
 }

@@ -15,7 +15,7 @@ import (
 
 // saveEditedState saves a state file that is neither the one that a rollback found nor the one that it
 // rendered. An editor can write it between a kill and the resume or abort that replaces it again.
-func (s files) saveEditedState() error {
+func (s markdownStore) saveEditedState() error {
 	live, err := system.ReadFile(s.g.Registration.StateFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -23,12 +23,12 @@ func (s files) saveEditedState() error {
 	if err != nil {
 		return err
 	}
-	for _, path := range []string{s.before(), s.staged()} {
-		if known, err := readKept(path, authority.Digest{}); err != nil || bytes.Equal(known.Files.State, live) {
+	for _, path := range []string{s.preRollbackCopyPath(), s.stagedCopyPath()} {
+		if known, err := readSavedCopy(path, authority.Digest{}); err != nil || bytes.Equal(known.Files.State, live) {
 			return err
 		}
 	}
-	path := strings.TrimSuffix(s.before(), ".json") + "-" + authority.DigestOf(live).String()[:16] + ".json"
+	path := strings.TrimSuffix(s.preRollbackCopyPath(), ".json") + "-" + authority.DigestOf(live).String()[:16] + ".json"
 	edited := legacy.Kept{Files: legacy.Files{Goal: s.g.Place.GoalID(), State: live}, OperationID: s.m.Rollback.OperationID}
 	if _, err := s.g.WriteKept(path, edited); err != nil {
 		return err

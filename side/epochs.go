@@ -19,17 +19,17 @@ import (
 
 // Return brings a store back to LoopX's place. A journal passes over the epochs where it rests: at LoopX's place LoopX's lock of it
 // is held.
-func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, bound manifest.Binding) error {
-	if resting, is := from.(journal); is && acceptsLoss(m) {
+func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinned manifest.Binding) error {
+	if resting, is := from.(journalStore); is && acceptsLoss(m) {
 		now, err := resting.Now(AccessWrite)
 		if err != nil {
 			return err
 		}
 		if now.Path != g.Place.Journal() { // else it has come back, and did so before
-			if err := g.Holds(ctx, now, bound); err != nil {
+			if err := g.Holds(ctx, now, pinned); err != nil {
 				return err
 			}
-			if err := passOver(ctx, g, m).commit(ctx, now); err != nil {
+			if err := newEpochSkip(ctx, g, m).commitTo(ctx, now); err != nil {
 				return err
 			}
 		}
@@ -38,26 +38,26 @@ func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, boun
 }
 
 // GoesOn proves that a store has what was bound of it, and makes it fit to be the authority again.
-func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fence string, bound manifest.Binding) error {
+func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fence string, pinned manifest.Binding) error {
 	inPlace, err := from.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
 		return err
 	}
-	if err := g.Holds(ctx, inPlace, bound); err != nil || !acceptsLoss(m) {
+	if err := g.Holds(ctx, inPlace, pinned); err != nil || !acceptsLoss(m) {
 		return err
 	}
 	switch s := from.(type) {
-	case server:
-		return passOver(ctx, g, m).fenced(ctx, s, fence)
-	case sqlite: // the selector is frozen, and LoopX's locks are held
+	case postgresStore:
+		return newEpochSkip(ctx, g, m).commitBehindFence(ctx, s, fence)
+	case sqliteStore: // the selector is frozen, and LoopX's locks are held
 		inPlace.Access = AccessWrite
-		if err := g.lift(ctx, inPlace, fence); err != nil {
+		if err := g.liftFence(ctx, inPlace, fence); err != nil {
 			return err
 		}
-		if err := passOver(ctx, g, m).commit(ctx, inPlace); err != nil {
+		if err := newEpochSkip(ctx, g, m).commitTo(ctx, inPlace); err != nil {
 			return err
 		}
-		return g.engage(ctx, inPlace, fence)
+		return g.engageFence(ctx, inPlace, fence)
 	}
 	return nil // LoopX 0.5 counts by its own files, and forgets a lease that ended
 }
@@ -72,15 +72,15 @@ func acceptsLoss(m *manifest.Manifest) bool {
 // issuedEpochs are the epochs that the store which is given up gave out: those in its head, if that can be read, and those
 // that were seen there before it lost them.
 func issuedEpochs(ctx context.Context, g *Goal, m *manifest.Manifest) map[string]int64 {
-	given, bound := Target, m.Target
+	abandoned, pinned := Target, m.Target
 	if m.Rollback != nil {
-		given, bound = Source, m.Source
+		abandoned, pinned = Source, m.Source
 	}
 	epochs := map[string]int64{}
-	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == bound.Identity {
+	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == pinned.Identity {
 		maps.Copy(epochs, seen.Epochs)
 	}
-	ref, err := g.Store(m, given).Ref(OwnPlace, AccessUntouched)
+	ref, err := g.Store(m, abandoned).Ref(OwnPlace, AccessUntouched)
 	if err != nil {
 		return epochs
 	}
@@ -92,19 +92,19 @@ func issuedEpochs(ctx context.Context, g *Goal, m *manifest.Manifest) map[string
 	return epochs
 }
 
-// passing is the transaction that passes over epochs.
-type passing struct {
+// epochSkip is the transaction that passes over epochs.
+type epochSkip struct {
 	g         *Goal
 	operation string
 	epochs    map[string]int64
 }
 
-// passOver is for a store that comes back.
-func passOver(ctx context.Context, g *Goal, m *manifest.Manifest) passing {
-	return passing{g, passedBy(m.Intent.OperationID), issuedEpochs(ctx, g, m)}
+// newEpochSkip is for a store that comes back.
+func newEpochSkip(ctx context.Context, g *Goal, m *manifest.Manifest) epochSkip {
+	return epochSkip{g, epochSkipID(m.Intent.OperationID), issuedEpochs(ctx, g, m)}
 }
 
-func passedBy(operation string) string {
+func epochSkipID(operation string) string {
 	return "loopx-migrate:lease-epochs:" + authority.DigestOf([]byte(operation)).String()[:32]
 }
 
@@ -113,7 +113,7 @@ func PassOver(ctx context.Context, g *Goal, live Ref, operation string, epochs m
 	const tries = 10
 	live.Access = AccessWrite
 	for range tries {
-		err = passing{g, passedBy(operation), epochs}.commit(ctx, live)
+		err = epochSkip{g, epochSkipID(operation), epochs}.commitTo(ctx, live)
 		if !errors.Is(err, authority.ErrConflict) {
 			return err
 		}
@@ -121,27 +121,27 @@ func PassOver(ctx context.Context, g *Goal, live Ref, operation string, epochs m
 	return err
 }
 
-// over is the transaction after a head, and whether there is anything to pass over.
-func (t passing) over(now authority.Head) (authority.Transaction, bool) {
+// buildTransaction is the transaction after a head, and whether there is anything to pass over.
+func (e epochSkip) buildTransaction(now authority.Head) (authority.Transaction, bool) {
 	next := head.Of(now.Projection)
-	if !next.PassOver(t.epochs, t.g.now()) {
+	if !next.PassOver(e.epochs, e.g.now()) {
 		return authority.Transaction{}, false
 	}
 	event := canonical.Map{}
 	event.SetText("schema_version", "loopx_migrate_lease_epochs_v1")
-	event.SetText("goal_id", t.g.Place.GoalID())
-	event.SetText("operation_id", t.operation)
-	said := authority.Canonical(canonical.List(event.Spell()))
-	return authority.Transaction{Cursor: now.Cursor + 1, OperationID: t.operation, Events: said, Receipts: said, Projection: next.Spell()}, true
+	event.SetText("goal_id", e.g.Place.GoalID())
+	event.SetText("operation_id", e.operation)
+	events := authority.Canonical(canonical.List(event.Spell()))
+	return authority.Transaction{Cursor: now.Cursor + 1, OperationID: e.operation, Events: events, Receipts: events, Projection: next.Spell()}, true
 }
 
-func (t passing) commit(ctx context.Context, to Ref) error {
-	return t.g.With(ctx, to, func(store History) error {
+func (e epochSkip) commitTo(ctx context.Context, to Ref) error {
+	return e.g.With(ctx, to, func(store History) error {
 		now, err := store.Load(ctx)
 		if err != nil {
 			return err
 		}
-		tx, needed := t.over(now)
+		tx, needed := e.buildTransaction(now)
 		if !needed {
 			return nil
 		}
@@ -151,31 +151,31 @@ func (t passing) commit(ctx context.Context, to Ref) error {
 	})
 }
 
-// fenced is commit in a server, where agents of other hosts are kept out by the fence alone: the Goal takes the
+// commitBehindFence is commit in a server, where agents of other hosts are kept out by the fence alone: the Goal takes the
 // transaction as a candidate does, from the importer only. A run that died may have left it one.
-func (t passing) fenced(ctx context.Context, s server, fence string) error {
-	to := s.ownPlace(AccessWrite)
+func (e epochSkip) commitBehindFence(ctx context.Context, s postgresStore, fence string) error {
+	to := s.defaultRef(AccessWrite)
 	to.CandidateID = fence
-	return s.with(ctx, func(store History, standing Standing) error {
+	return s.withServer(ctx, func(store History, server Standing) error {
 		now, err := store.Load(ctx)
 		if err != nil {
 			return err
 		}
 		end := now.Cursor
-		if tx, needed := t.over(now); needed {
-			if err := standing.RecallCandidate(ctx, fence, authority.Applied{Cursor: now.Cursor, Revision: now.Revision}); err != nil {
+		if tx, needed := e.buildTransaction(now); needed {
+			if err := server.RecallCandidate(ctx, fence, authority.Applied{Cursor: now.Cursor, Revision: now.Revision}); err != nil {
 				return err
 			}
-			if err := appendOne(ctx, t.g, to, tx); err != nil {
+			if err := appendOne(ctx, e.g, to, tx); err != nil {
 				return err
 			}
 			end = tx.Cursor
 		}
-		glance, err := t.g.Stores.Glance(ctx, to)
+		glance, err := e.g.Stores.Glance(ctx, to)
 		if err != nil || glance.Candidate != fence {
 			return err
 		}
-		return standing.FenceCandidateOf(ctx, fence, end)
+		return server.FenceCandidateOf(ctx, fence, end)
 	})
 }
 

@@ -21,7 +21,7 @@ func (g *Goal) appendInto(ctx context.Context, to Ref, rows Rows) (err error) {
 	if err != nil {
 		return err
 	}
-	for tx, err := range g.rows(ctx, rows, at) {
+	for tx, err := range g.readRows(ctx, rows, at) {
 		if err != nil {
 			return err
 		}
@@ -33,19 +33,19 @@ func (g *Goal) appendInto(ctx context.Context, to Ref, rows Rows) (err error) {
 	if err := candidate.Seal(ctx); err != nil {
 		return err
 	}
-	return endsAt(at, rows.Through)
+	return checkEndCursor(at, rows.Through)
 }
 
-func endsAt(got, end authority.Cursor) error {
+func checkEndCursor(got, end authority.Cursor) error {
 	if got == end {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "export_short", "the source ends at cursor %s, the target at %s", got, end)
 }
 
-// rows are the transactions after a cursor, proved as they pass. They are read from the
+// readRows are the transactions after a cursor, proved as they pass. They are read from the
 // nearest row that was proved before.
-func (g *Goal) rows(ctx context.Context, rows Rows, after authority.Cursor) iter.Seq2[authority.Transaction, error] {
+func (g *Goal) readRows(ctx context.Context, rows Rows, after authority.Cursor) iter.Seq2[authority.Transaction, error] {
 	var from *authority.Bookmark
 	for _, b := range rows.Proved {
 		if b.Cursor > 0 && b.Cursor <= after && (from == nil || b.Cursor > from.Cursor) {

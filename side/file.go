@@ -16,44 +16,44 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// file is a store that is one file: it moves by being renamed.
-type file struct {
-	g   *Goal
-	m   *manifest.Manifest
-	b   manifest.Binding
-	end End
+// baseStore is a store that is one file: it moves by being renamed.
+type baseStore struct {
+	g       *Goal
+	m       *manifest.Manifest
+	binding manifest.Binding
+	end     End
 }
 
 // Traits: a file is read and built while it is live.
-func (s file) Traits() Traits { return Traits{Follows: true, Ahead: true} }
+func (s baseStore) Traits() Traits { return Traits{Follows: true, Ahead: true} }
 
-func (s file) ownPlace(access Access) Ref {
-	ref := s.g.Ref(s.b.Kind, access)
-	ref.Identity, ref.Format, ref.Proved = s.b.Identity, s.b.Format, s.proved()
+func (s baseStore) defaultRef(access Access) Ref {
+	ref := s.g.Ref(s.binding.Kind, access)
+	ref.Identity, ref.Format, ref.Proved = s.binding.Identity, s.binding.Format, s.verifiedThrough()
 	return ref
 }
 
-// proved is the last row that is known to be proved: the one that was bound, or, of a store that a command
+// verifiedThrough is the last row that is known to be proved: the one that was bound, or, of a store that a command
 // takes out of use, the one that its plan went through.
-func (s file) proved() authority.Cursor {
+func (s baseStore) verifiedThrough() authority.Cursor {
 	leaves := s.end == Source && s.m.Promotion == nil || s.end == Target && s.m.Rollback != nil
 	if !leaves || s.m.Intent == nil {
-		return s.b.Cursor
+		return s.binding.Cursor
 	}
-	return max(s.b.Cursor, s.m.Intent.Through.Cursor)
+	return max(s.binding.Cursor, s.m.Intent.Through.Cursor)
 }
 
 // Ref names the file, wherever it is.
-func (s file) Ref(place Place, access Access) (Ref, error) {
-	ref := s.ownPlace(access)
-	path, err := s.path(place)
+func (s baseStore) Ref(place Place, access Access) (Ref, error) {
+	ref := s.defaultRef(access)
+	path, err := s.pathAt(place)
 	ref.Path = path
 	return ref, err
 }
 
-// path is where the store lies in a place.
-func (s file) path(place Place) (string, error) {
-	inPlace, id := s.ownPlace(AccessUntouched).Path, s.m.MigrationID
+// pathAt is where the store lies in a place.
+func (s baseStore) pathAt(place Place) (string, error) {
+	inPlace, id := s.defaultRef(AccessUntouched).Path, s.m.MigrationID
 	base := filepath.Base(inPlace)
 	switch {
 	case place == OwnPlace:
@@ -61,24 +61,24 @@ func (s file) path(place Place) (string, error) {
 	case place == Retired:
 		return filepath.Join(s.g.Folder.Retired(id), base), nil
 	case place == Discarded:
-		return s.aside(s.episode() + "-"), nil
+		return s.quarantinePath(s.attemptName() + "-"), nil
 	case place == Quarantine:
-		return s.aside(""), nil
+		return s.quarantinePath(""), nil
 	case s.end == Source:
 		return filepath.Join(s.g.Folder.Staging(id), "export", base), nil
-	case s.b.Elsewhere:
+	case s.binding.Elsewhere:
 		host, err := s.g.Folder.LoadHost()
 		return host.Targets[id], err
 	}
 	return filepath.Join(s.g.Folder.Staging(id), base), nil
 }
 
-func (s file) aside(prefix string) string {
-	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), prefix+filepath.Base(s.ownPlace(AccessUntouched).Path))
+func (s baseStore) quarantinePath(prefix string) string {
+	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), prefix+filepath.Base(s.defaultRef(AccessUntouched).Path))
 }
 
-// episode names one of several tries, so that what they discard has names of its own.
-func (s file) episode() string {
+// attemptName names one of several tries, so that what they discard has names of its own.
+func (s baseStore) attemptName() string {
 	if s.end == Source && s.m.Intent != nil {
 		return "export-" + authority.DigestOf([]byte(s.m.Intent.OperationID)).String()[:16]
 	}
@@ -89,14 +89,14 @@ func (s file) episode() string {
 }
 
 // Now looks at the places in the order in which a store leaves them.
-func (s file) Now(access Access) (Ref, error) {
+func (s baseStore) Now(access Access) (Ref, error) {
 	places := []Place{Retired, OwnPlace}
 	if s.end == Target {
 		places = []Place{Staged, Quarantine, OwnPlace}
 	}
 	for _, place := range places {
 		ref, err := s.Ref(place, access)
-		if err != nil || s.b.Elsewhere {
+		if err != nil || s.binding.Elsewhere {
 			return ref, err
 		}
 		if there, err := Exists(ref.Path); there || err != nil {
@@ -107,8 +107,8 @@ func (s file) Now(access Access) (Ref, error) {
 }
 
 // Taken names whatever stands at LoopX's place.
-func (s file) Taken(context.Context) (string, error) {
-	inPlace := s.ownPlace(AccessUntouched).Path
+func (s baseStore) Taken(context.Context) (string, error) {
+	inPlace := s.defaultRef(AccessUntouched).Path
 	there, err := Exists(inPlace)
 	if !there {
 		return "", err
@@ -118,7 +118,7 @@ func (s file) Taken(context.Context) (string, error) {
 
 // Close engages nothing: a file has no fence inside unless its kind brings one. What stands there counts from now on, and
 // the last writer may have died before it synced the name of what it wrote.
-func (s file) Close(context.Context, string, func() error) error {
+func (s baseStore) Close(context.Context, string, func() error) error {
 	if err := faultio.SyncDir(s.g.Place.FileDir()); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -126,10 +126,10 @@ func (s file) Close(context.Context, string, func() error) error {
 }
 
 // Open has nothing to lift, as Close has nothing to engage.
-func (s file) Open(context.Context, string) error { return nil }
+func (s baseStore) Open(context.Context, string) error { return nil }
 
 // Load copies into the candidate, or appends to a copy of the retired store.
-func (s file) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
+func (s baseStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	staged, err := s.Ref(Staged, AccessUntouched)
 	if err != nil {
 		return authority.Lineage{}, err
@@ -137,8 +137,8 @@ func (s file) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	return s.g.CopyInto(ctx, rows, staged)
 }
 
-// publisher is a candidate that collects rows in memory and writes them when it is sealed.
-type publisher interface {
+// batchingCandidate is a candidate that collects rows in memory and writes them when it is sealed.
+type batchingCandidate interface {
 	WatchPublishes(func(done, total uint64))
 }
 
@@ -163,7 +163,7 @@ func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authori
 		g.Tell(Progress{Act: "copy", Arm: string(to.Kind), Done: done, Total: total})
 	}
 	var watch bootstrap.Watch
-	if p, ok := candidate.(publisher); ok {
+	if p, ok := candidate.(batchingCandidate); ok {
 		p.WatchPublishes(tell)
 	} else {
 		tell(0, 0)
@@ -181,18 +181,18 @@ func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authori
 
 // Enter moves the store to LoopX's place. What somebody put there is moved out of the way
 // where that was accepted by name.
-func (s file) Enter(context.Context) error {
-	staged, err := s.path(Staged)
+func (s baseStore) Enter(context.Context) error {
+	staged, err := s.pathAt(Staged)
 	if err != nil {
 		return err
 	}
-	inPlace := s.ownPlace(AccessUntouched).Path
+	inPlace := s.defaultRef(AccessUntouched).Path
 	built, err := Exists(staged)
 	if err != nil {
 		return err
 	}
-	if built && s.end == Source && acceptedAt(s.m, s.g.Place.Rel(inPlace)) {
-		if err := moveOnce(inPlace, s.aside("found-")); err != nil {
+	if built && s.end == Source && acceptedRetiredWrite(s.m, s.g.Place.Rel(inPlace)) {
+		if err := moveOnce(inPlace, s.quarantinePath("found-")); err != nil {
 			return err
 		}
 	}
@@ -200,23 +200,23 @@ func (s file) Enter(context.Context) error {
 }
 
 // Leave takes the store from where it is: built, or at LoopX's place if it is the one there.
-func (s file) Leave(ctx context.Context, to Place) error {
-	if s.b.Elsewhere {
+func (s baseStore) Leave(ctx context.Context, to Place) error {
+	if s.binding.Elsewhere {
 		return nil // it stands where the operator wanted it; it never was in LoopX's place
 	}
-	return s.leave(to, func() (bool, error) { return s.entered(ctx) })
+	return s.moveTo(to, func() (bool, error) { return s.isInstalled(ctx) })
 }
 
-func (s file) leave(to Place, entered func() (bool, error)) error {
-	path, err := s.path(to)
+func (s baseStore) moveTo(to Place, entered func() (bool, error)) error {
+	path, err := s.pathAt(to)
 	if err != nil {
 		return err
 	}
-	inPlace := s.ownPlace(AccessUntouched).Path
+	inPlace := s.defaultRef(AccessUntouched).Path
 	if to == Retired {
 		return moveOnce(inPlace, path)
 	}
-	from, err := s.path(Staged)
+	from, err := s.pathAt(Staged)
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (s file) leave(to Place, entered func() (bool, error)) error {
 	if from == path {
 		return nil
 	}
-	if path, err = s.vacant(from, path, to); err != nil {
+	if path, err = s.freeDestination(from, path, to); err != nil {
 		return err
 	}
 	for _, suffix := range []string{"", "-wal", "-shm"} { // a load that died has a log beside it
@@ -245,81 +245,81 @@ func (s file) leave(to Place, entered func() (bool, error)) error {
 	return nil
 }
 
-// vacant is where a store goes if its place in the quarantine is taken, as it is when a manifest from
+// freeDestination is where a store goes if its place in the quarantine is taken, as it is when a manifest from
 // before a rollback was restored over the runtime root. Only a staged copy gives way: it has no commits of its own.
-func (s file) vacant(from, path string, to Place) (string, error) {
+func (s baseStore) freeDestination(from, path string, to Place) (string, error) {
 	staged, errStaged := Exists(from)
 	taken, errTaken := Exists(path)
-	if to == Quarantine && staged && taken && from != s.ownPlace(AccessUntouched).Path {
-		return s.path(Discarded)
+	if to == Quarantine && staged && taken && from != s.defaultRef(AccessUntouched).Path {
+		return s.pathAt(Discarded)
 	}
 	if to == Discarded && staged && taken { // a resumed command is undone a second time
-		return s.aside(s.episode() + "-" + strconv.FormatInt(s.g.now().UnixMilli(), 10) + "-"), nil
+		return s.quarantinePath(s.attemptName() + "-" + strconv.FormatInt(s.g.now().UnixMilli(), 10) + "-"), nil
 	}
 	return path, errors.Join(errStaged, errTaken)
 }
 
 // List takes the digest of the whole file.
-func (s file) List(_ context.Context, place Place) error {
-	if s.b.Elsewhere || place == Staged || place == Retired {
+func (s baseStore) List(_ context.Context, place Place) error {
+	if s.binding.Elsewhere || place == Staged || place == Retired {
 		return nil
 	}
-	path, err := s.path(place)
+	path, err := s.pathAt(place)
 	if err != nil {
 		return err
 	}
-	return s.list(path)
+	return s.recordQuarantinedFile(path)
 }
 
-// entered reports whether what stands at LoopX's place is this store and no other. A source
+// isInstalled reports whether what stands at LoopX's place is this store and no other. A source
 // is moved there only after it was proved, and whatever stands there before is not ours.
-func (s file) entered(ctx context.Context) (bool, error) {
+func (s baseStore) isInstalled(ctx context.Context) (bool, error) {
 	if s.end == Source {
 		return s.m.Phase == manifest.PhaseExported, nil
 	}
-	ref := s.ownPlace(AccessUntouched)
+	ref := s.defaultRef(AccessUntouched)
 	if there, err := Exists(ref.Path); err != nil || !there {
 		return false, err
 	}
 	there, err := s.g.Stores.Glance(ctx, ref)
-	return err == nil && there.Identity == s.b.Identity, err
+	return err == nil && there.Identity == s.binding.Identity, err
 }
 
 // Return moves the store back to LoopX's place from where it rests.
-func (s file) Return(context.Context) error {
+func (s baseStore) Return(context.Context) error {
 	rest := Quarantine
 	if s.end == Source {
 		rest = Retired
 	}
-	path, err := s.path(rest)
+	path, err := s.pathAt(rest)
 	if err != nil {
 		return err
 	}
-	return moveOnce(path, s.ownPlace(AccessUntouched).Path)
+	return moveOnce(path, s.defaultRef(AccessUntouched).Path)
 }
 
 // Settle sets the retired store aside, of which a copy has come back.
-func (s file) Settle(ctx context.Context) error {
+func (s baseStore) Settle(ctx context.Context) error {
 	if s.end == Target {
 		return nil
 	}
-	retired, err := s.path(Retired)
+	retired, err := s.pathAt(Retired)
 	if err != nil {
 		return err
 	}
-	if err := moveOnce(retired, s.aside("retired-")); err != nil {
+	if err := moveOnce(retired, s.quarantinePath("retired-")); err != nil {
 		return err
 	}
 	for _, name := range []string{"retired-", "found-"} {
-		if err := unread(ctx, s.g, s.m, s.b.Kind, s.list(s.aside(name))); err != nil {
+		if err := recordUnreadable(ctx, s.g, s.m, s.binding.Kind, s.recordQuarantinedFile(s.quarantinePath(name))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// list puts a file of the quarantine on record, once, if it is there.
-func (s file) list(path string) error {
+// recordQuarantinedFile puts a file of the quarantine on record, once, if it is there.
+func (s baseStore) recordQuarantinedFile(path string) error {
 	digest, size, err := DigestFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -327,16 +327,16 @@ func (s file) list(path string) error {
 	if err != nil {
 		return err
 	}
-	s.note(manifest.Quarantined{Where: s.g.Place.Rel(path), SHA256: digest, Bytes: size})
+	s.recordQuarantined(manifest.Quarantined{Where: s.g.Place.Rel(path), SHA256: digest, Bytes: size})
 	return nil
 }
 
-// note puts something that was taken out of use on record, once.
-func (s file) note(q manifest.Quarantined) {
+// recordQuarantined puts something that was taken out of use on record, once.
+func (s baseStore) recordQuarantined(q manifest.Quarantined) {
 	if slices.ContainsFunc(s.m.Quarantine, func(listed manifest.Quarantined) bool { return listed.Where == q.Where }) {
 		return
 	}
-	q.Kind, q.Identity, q.At = s.b.Kind, s.b.Identity, s.g.now()
+	q.Kind, q.Identity, q.At = s.binding.Kind, s.binding.Identity, s.g.now()
 	if s.m.Intent != nil {
 		q.Why = s.m.Intent.Command
 	}
@@ -368,11 +368,11 @@ func moveOnce(from, to string) error {
 // Rebuilds reports whether the rollback of a migration accepted that the retired source was
 // written to: the source is then built anew from the target's first row on, which gives a
 // journal the same revisions.
-func Rebuilds(m *manifest.Manifest) bool { return acceptedAt(m, "") }
+func Rebuilds(m *manifest.Manifest) bool { return acceptedRetiredWrite(m, "") }
 
-// acceptedAt reports whether this rollback accepted a write on a retired store, by name when
+// acceptedRetiredWrite reports whether this rollback accepted a write on a retired store, by name when
 // a record is given.
-func acceptedAt(m *manifest.Manifest, record string) bool {
+func acceptedRetiredWrite(m *manifest.Manifest, record string) bool {
 	var operation string
 	switch {
 	case m.Rollback != nil:

@@ -17,22 +17,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// files are the legacy files. They never move: a freeze keeps a copy of them in one
+// markdownStore are the legacy files. They never move: a freeze keeps a copy of them in one
 // document, which is the source from then on, and puts up the writer fence behind the
 // frozen selector; a rollback writes them anew.
-type files struct{ file }
+type markdownStore struct{ baseStore }
 
 // Traits: legacy files have no history to follow.
-func (s files) Traits() Traits { return Traits{Files: true} }
+func (s markdownStore) Traits() Traits { return Traits{Files: true} }
 
-func (s files) kept() string { return filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "files.json") }
+func (s markdownStore) frozenCopyPath() string {
+	return filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "files.json")
+}
 
-func (s files) staged() string {
+func (s markdownStore) stagedCopyPath() string {
 	return filepath.Join(s.g.Folder.Staging(s.m.MigrationID), "return", "files.json")
 }
 
-// before is where the files are kept that a rollback replaced.
-func (s files) before() string {
+// preRollbackCopyPath is where the files are kept that a rollback replaced.
+func (s markdownStore) preRollbackCopyPath() string {
 	operation := authority.DigestOf([]byte(s.m.Rollback.OperationID)).String()[:16]
 	return filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "before-rollback-"+operation+".json")
 }
@@ -40,18 +42,18 @@ func (s files) before() string {
 // Ref: the copy that a freeze kept, once there is one; nothing is read from the live files after
 // it, since prose may go on being written there. Of what is built to come back the head
 // alone is compared: its history stays in an archive.
-func (s files) Ref(place Place, _ Access) (Ref, error) {
-	ref := Ref{Kind: s.b.Kind, Goal: s.g.Place.GoalID(), Identity: s.b.Identity}
-	ref.Live.FirstRules = s.firstRules()
+func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
+	ref := Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Identity: s.binding.Identity}
+	ref.Live.FirstRules = s.usesFirstRules()
 	if place == Staged {
-		ref.Path = s.staged()
+		ref.Path = s.stagedCopyPath()
 		return ref, nil
 	}
 	if s.m.Fence == nil || s.m.Kept == nil {
 		r := s.g.Registration
-		ref.Live = LegacyFiles{Root: s.g.Place.Root(), StateFile: r.StateFile, EventLogs: r.EventLogs, Mode: modeOf(s.m)}
+		ref.Live = LegacyFiles{Root: s.g.Place.Root(), StateFile: r.StateFile, EventLogs: r.EventLogs, Mode: targetHandoffMode(s.m)}
 	} else {
-		ref.Path = s.kept()
+		ref.Path = s.frozenCopyPath()
 	}
 	if s.m.Retained != nil {
 		ref.Retained = filepath.Join(s.g.Place.Root(), filepath.FromSlash(s.m.Retained.Where))
@@ -59,8 +61,8 @@ func (s files) Ref(place Place, _ Access) (Ref, error) {
 	return ref, nil
 }
 
-// modeOf is the handoff mode that a migration takes its Goal to, empty where the Goal keeps its own.
-func modeOf(m *manifest.Manifest) string {
+// targetHandoffMode is the handoff mode that a migration takes its Goal to, empty where the Goal keeps its own.
+func targetHandoffMode(m *manifest.Manifest) string {
 	if m.Mode == nil {
 		return ""
 	}
@@ -68,21 +70,21 @@ func modeOf(m *manifest.Manifest) string {
 }
 
 // Now is always the same: legacy files are written in place.
-func (s files) Now(access Access) (Ref, error) { return s.Ref(OwnPlace, access) }
+func (s markdownStore) Now(access Access) (Ref, error) { return s.Ref(OwnPlace, access) }
 
 // Taken names nothing: they stand where they stood.
-func (s files) Taken(context.Context) (string, error) { return "", nil }
+func (s markdownStore) Taken(context.Context) (string, error) { return "", nil }
 
 // Return has nothing to move.
-func (s files) Return(context.Context) error { return nil }
+func (s markdownStore) Return(context.Context) error { return nil }
 
 // Settle has nothing to set aside.
-func (s files) Settle(context.Context) error { return nil }
+func (s markdownStore) Settle(context.Context) error { return nil }
 
 // List: legacy files are written back, and never out of use.
-func (s files) List(context.Context, Place) error { return nil }
+func (s markdownStore) List(context.Context, Place) error { return nil }
 
-func (s files) writerFence() (fence.ColdImport, bool) {
+func (s markdownStore) writerFence() (fence.ColdImport, bool) {
 	if s.m.Fence == nil || s.m.Fence.Import == nil {
 		return fence.ColdImport{}, false
 	}
@@ -93,19 +95,19 @@ func (s files) writerFence() (fence.ColdImport, bool) {
 // selector, since an engaged fence alone would send LoopX to an empty store. A run that died
 // before the fence stood may have let writers in since: the files are then kept anew.
 // Afterwards they are compared with what was kept.
-func (s files) Close(_ context.Context, _ string, save func() error) error {
-	writers, _ := s.writerFence()
-	standing, err := writers.Standing(s.g.Place)
+func (s markdownStore) Close(_ context.Context, _ string, save func() error) error {
+	writerFence, _ := s.writerFence()
+	engaged, err := writerFence.Standing(s.g.Place)
 	if err != nil {
 		return err
 	}
-	if !standing {
-		if err := s.keep(writers, save); err != nil {
+	if !engaged {
+		if err := s.saveCopyIfChanged(writerFence, save); err != nil {
 			return err
 		}
-		engage := writers.Engage
-		if s.oldestFormats() {
-			engage = writers.EngageOldest
+		engage := writerFence.Engage
+		if s.usesOldestFormats() {
+			engage = writerFence.EngageOldest
 		}
 		if err := engage(s.g.Place); err != nil {
 			return err
@@ -122,35 +124,35 @@ func (s files) Close(_ context.Context, _ string, save func() error) error {
 	return nil
 }
 
-func (s files) oldestFormats() bool { return s.m.Intent != nil && s.m.Intent.OldestFormats }
+func (s markdownStore) usesOldestFormats() bool { return s.m.Intent != nil && s.m.Intent.OldestFormats }
 
 // KeepAhead copies the files before the freeze. Close then writes nothing unless they have changed.
-func (s files) KeepAhead() error {
+func (s markdownStore) KeepAhead() error {
 	live, err := s.g.LoadFiles()
 	if err != nil {
 		return err
 	}
-	live.Mode = modeOf(s.m)
-	return s.writeKept(s.toKeep(live, fence.ColdImport{OperationID: s.m.Intent.OperationID, Plan: s.m.Intent.PlanDigest}))
+	live.Mode = targetHandoffMode(s.m)
+	return s.writeFrozenCopy(s.newCopy(live, fence.ColdImport{OperationID: s.m.Intent.OperationID, Plan: s.m.Intent.PlanDigest}))
 }
 
-func (s files) toKeep(live legacy.Files, writers fence.ColdImport) legacy.Kept {
-	return legacy.Kept{Files: live, OperationID: writers.OperationID, Plan: writers.Plan, OldestContract: s.oldestFormats()}
+func (s markdownStore) newCopy(live legacy.Files, writerFence fence.ColdImport) legacy.Kept {
+	return legacy.Kept{Files: live, OperationID: writerFence.OperationID, Plan: writerFence.Plan, OldestContract: s.usesOldestFormats()}
 }
 
-// isKept reports whether the manifest binds a document with this content. Lock files may differ.
-func (s files) isKept(want legacy.Kept) bool {
+// hasSavedCopy reports whether the manifest binds a document with this content. Lock files may differ.
+func (s markdownStore) hasSavedCopy(want legacy.Kept) bool {
 	if s.m.Kept == nil || s.m.Kept.Files != want.Files.Digest() {
 		return false
 	}
-	have, err := readKept(s.kept(), s.m.Kept.SHA256)
+	have, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	same := func(a, b legacy.LeaseEntry) bool { return a.Name == b.Name && bytes.Equal(a.Bytes, b.Bytes) }
 	return err == nil && have.OperationID == want.OperationID && have.Plan == want.Plan && have.OldestContract == want.OldestContract &&
 		have.Files.Mode == want.Files.Mode && slices.EqualFunc(have.Files.Validations, want.Files.Validations, same)
 }
 
-// keep binds a document of the files as they are under the locks, and saves the manifest if that is a new one.
-func (s files) keep(writers fence.ColdImport, save func() error) error {
+// saveCopyIfChanged binds a document of the files as they are under the locks, and saves the manifest if that is a new one.
+func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func() error) error {
 	live, err := FilesStill(s.g, s.m)
 	if found := hold.AsRefusal(err); err != nil && len(found.Holds) > 0 {
 		refusal := hold.Refuse(hold.KindUnproved, found.Reason, "the Markdown files were written behind the frozen selector, "+
@@ -161,28 +163,28 @@ func (s files) keep(writers fence.ColdImport, save func() error) error {
 	if err != nil {
 		return err
 	}
-	kept := s.toKeep(live, writers)
-	if s.isKept(kept) {
+	kept := s.newCopy(live, writerFence)
+	if s.hasSavedCopy(kept) {
 		return nil
 	}
-	if err := s.writeKept(kept); err != nil {
+	if err := s.writeFrozenCopy(kept); err != nil {
 		return err
 	}
 	return save()
 }
 
-func (s files) writeKept(kept legacy.Kept) (err error) {
-	s.m.Kept, err = s.g.WriteKept(s.kept(), kept)
+func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
+	s.m.Kept, err = s.g.WriteKept(s.frozenCopyPath(), kept)
 	if err == nil { // kept by this release: no need to find that out while writers wait
-		lastRuling.Store(&ruling{kept: s.m.Kept.SHA256})
+		lastImportRules.Store(&importRules{kept: s.m.Kept.SHA256})
 	}
 	return err
 }
 
 // Open takes the writer fence away.
-func (s files) Open(context.Context, string) error {
-	if writers, engaged := s.writerFence(); engaged {
-		return writers.Lift(s.g.Place)
+func (s markdownStore) Open(context.Context, string) error {
+	if writerFence, engaged := s.writerFence(); engaged {
+		return writerFence.Lift(s.g.Place)
 	}
 	return nil
 }
@@ -191,7 +193,7 @@ func (s files) Open(context.Context, string) error {
 func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) {
 	text, err := kept.Encode()
 	if err == nil {
-		err = readable(path, text)
+		err = checkReadableSize(path, text)
 	}
 	if err != nil {
 		return nil, err
@@ -206,8 +208,8 @@ func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) 
 		State: authority.DigestOf(kept.Files.State), Leases: len(kept.Files.Leases)}, nil
 }
 
-// readKept reads a document of kept files, and proves it where its digest is known.
-func readKept(path string, digest authority.Digest) (legacy.Kept, error) {
+// readSavedCopy reads a document of kept files, and proves it where its digest is known.
+func readSavedCopy(path string, digest authority.Digest) (legacy.Kept, error) {
 	text, err := system.ReadFile(path)
 	if err != nil {
 		return legacy.Kept{}, err
@@ -255,7 +257,7 @@ func FilesStill(g *Goal, m *manifest.Manifest) (legacy.Files, error) {
 	if err != nil {
 		return live, err
 	}
-	live.Mode = modeOf(m)
+	live.Mode = targetHandoffMode(m)
 	goal := legacy.Inspect(live, g.now())
 	holds := hold.Files(goal, g.Place.GoalID(), g.Registration)
 	if head, err := goal.Projection(); err == nil {

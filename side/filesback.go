@@ -20,71 +20,71 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// wayBack is a head as legacy files, over the files that are there.
-type wayBack struct {
-	live  legacy.Files // as they are
-	files legacy.Files // as they will be
-	back  legacy.Returned
-	holds []hold.Hold
-	// restored are lease files that were written behind the fence, and are replaced.
-	restored []string
+// rollbackFiles is a head as legacy files, over the files that are there.
+type rollbackFiles struct {
+	live     legacy.Files // as they are
+	result   legacy.Files // as they will be
+	rendered legacy.Returned
+	holds    []hold.Hold
+	// restoredLeases are lease files that were written behind the fence, and are replaced.
+	restoredLeases []string
 }
 
-// wayBack makes the legacy files of a head. What cannot be expressed, and what the operator
+// renderRollback makes the legacy files of a head. What cannot be expressed, and what the operator
 // has to accept, is in holds; with a hold that stands files are not made.
-func (s files) wayBack(head authority.Canonical) (w wayBack, err error) {
-	kept, err := readKept(s.kept(), s.m.Kept.SHA256)
+func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles, err error) {
+	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
-		return w, &hold.Refusal{Kind: hold.KindUnproved, Reason: "kept_files_damaged",
+		return r, &hold.Refusal{Kind: hold.KindUnproved, Reason: "kept_files_damaged",
 			Sentence: "the copy of the Markdown files is not what was kept at the freeze", Err: err}
 	}
-	if w.live, err = s.g.LoadFiles(); err != nil {
-		return w, err
+	if r.live, err = s.g.LoadFiles(); err != nil {
+		return r, err
 	}
 	if FilesAreNewer(s.g, s.m, authority.DigestOf(head)) {
-		w.files = kept.Files // what the store is compared with; nothing is written
-		w.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
+		r.result = kept.Files // what the store is compared with; nothing is written
+		r.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
 			Detail: "the Markdown files hold newer work, and the store is as it was imported; accepted, the files stay as they are"}}
-		return w, nil
+		return r, nil
 	}
-	w.live.FirstRules = s.firstRules()
-	known := append(w.live.Declarations(), kept.Files.Declarations()...)
-	base := w.live
+	r.live.FirstRules = s.usesFirstRules()
+	known := append(r.live.Declarations(), kept.Files.Declarations()...)
+	base := r.live
 	base.Mode = kept.Files.Mode
-	base.State, base.StateMissing, w.holds = s.base(kept.Files, w.live, head, known)
-	if !sameLeases(kept.Files, w.live) {
+	base.State, base.StateMissing, r.holds = s.chooseBaseState(kept.Files, r.live, head, known)
+	if !sameLeases(kept.Files, r.live) {
 		names, written := restoreLeases(&base, kept.Files)
-		w.restored, w.holds = names, append(w.holds, written)
+		r.restoredLeases, r.holds = names, append(r.holds, written)
 	}
-	w.back, err = legacy.Return(base, head, known, s.g.now())
+	r.rendered, err = legacy.Return(base, head, known, s.g.now())
 	if err != nil {
-		w.holds = append(w.holds, hold.Inexpressible(err, s.g.Place.GoalID())...)
-		return w, nil
+		r.holds = append(r.holds, hold.Inexpressible(err, s.g.Place.GoalID())...)
+		return r, nil
 	}
-	for _, finding := range w.back.Findings {
-		w.holds = append(w.holds, hold.OfFinding(finding, s.g.Place.GoalID()))
+	for _, finding := range r.rendered.Findings {
+		r.holds = append(r.holds, hold.OfFinding(finding, s.g.Place.GoalID()))
 	}
-	w.files = base.With(w.back)
-	if !bytes.Equal(w.files.State, w.live.State) {
-		w.holds = append(w.holds, Irreplaceable(s.g)...)
+	r.result = base.With(r.rendered)
+	if !bytes.Equal(r.result.State, r.live.State) {
+		r.holds = append(r.holds, Irreplaceable(s.g)...)
 	}
-	if strays := legacy.Strays(w.live.State, w.files.State, head); len(strays) > 0 && !slices.ContainsFunc(w.holds, edited) {
-		w.holds = append(w.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
+	if strays := legacy.Strays(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, coversStateEdit) {
+		r.holds = append(r.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: fmt.Sprintf("%d Todo(s) in the state file are not in the store (first at line %d); "+
 				"accepted, they are left out, and the file as it is stays in the migration's folder", len(strays), strays[0])})
 	}
-	w.files.Mode = canonical.Text(canonical.Member(head, "handoff_mode")) // what both sides are compared by
-	return w, nil
+	r.result.Mode = canonical.Text(canonical.Member(head, "handoff_mode")) // what both sides are compared by
+	return r, nil
 }
 
 const stateFileEdited = "state_file_edited"
 
-func edited(h hold.Hold) bool { return h.Code == stateFileEdited || h.Code == NewerFilesKept }
+func coversStateEdit(h hold.Hold) bool { return h.Code == stateFileEdited || h.Code == NewerFilesKept }
 
-// base chooses the state file that a head is written into. The live one without its display, since
+// chooseBaseState chooses the state file that a head is written into. The live one without its display, since
 // prose is written there after a promotion too; but not if rows that no head has are gone from
 // it: then the kept one, when no prose differs.
-func (s files) base(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
+func (s markdownStore) chooseBaseState(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
 	kept.State = legacy.WithLineEndsOf(live.State, kept.State)
 	if string(live.State) == string(kept.State) {
 		return live.State, live.StateMissing, nil
@@ -114,27 +114,27 @@ func sameLeases(kept, live legacy.Files) bool {
 // HoldsBack is what stands against a way back: a target that somebody has open, and what the source
 // cannot take of a head, where its kind can hold less than a history.
 func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authority.Head) ([]hold.Hold, error) {
-	open := Leaving(ctx, g, m, Target, head)
-	s, legacyFiles := g.Store(m, Source).(files)
-	if !legacyFiles {
-		return open, nil
+	found := Leaving(ctx, g, m, Target, head)
+	s, isMarkdown := g.Store(m, Source).(markdownStore)
+	if !isMarkdown {
+		return found, nil
 	}
-	way, err := s.wayBack(head.Projection)
+	rollback, err := s.renderRollback(head.Projection)
 	if err != nil {
 		return nil, err
 	}
-	if changed := g.strayWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(way.holds, edited) {
-		open = append(open, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
+	if changed := g.findStrayWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, coversStateEdit) {
+		found = append(found, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: "a writer of the state file " + describeStray(legacy.Stray{Changed: changed}) +
 				"; accepted, the store's version wins, and the file as it is stays in the migration's folder"})
 	}
-	room, err := g.roomToReturn(way, head.Projection)
+	room, err := g.checkRollbackSpace(rollback, head.Projection)
 	if err != nil {
 		return nil, err
 	}
-	open = append(open, room...)
-	open = append(open, hold.OpenWork(head.Projection, g.now())...)
-	holds := append(append(open, way.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
+	found = append(found, room...)
+	found = append(found, hold.OpenWork(head.Projection, g.now())...)
+	holds := append(append(found, rollback.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
 	if head.Cursor > m.Target.Cursor { // an earlier rollback has asked about the receipts before the import
 		holds = append(holds, hold.Hold{Code: "receipts_not_replayable", Record: g.Place.GoalID(), Acceptable: true,
@@ -145,30 +145,30 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 
 // Load keeps the target's history in an archive and makes the legacy files of its head, in
 // the migration's folder.
-func (s files) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
-	head, err := s.retain(ctx, rows.From)
+func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
+	head, err := s.archiveHistory(ctx, rows.From)
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	way, err := s.wayBack(head.Projection)
+	rollback, err := s.renderRollback(head.Projection)
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	if left := hold.Unaccepted(way.holds, s.m.Accepted, true); len(left) > 0 {
+	if left := hold.Unaccepted(rollback.holds, s.m.Accepted, true); len(left) > 0 {
 		return authority.Lineage{}, hold.Refuse(hold.KindUnproved, left[0].Code,
 			"there is a new hold since the preview, %s: %s; abort undoes the rollback", left[0].Record, left[0].Detail)
 	}
-	changed := way.restored
-	for _, lease := range way.back.Leases {
+	changed := rollback.restoredLeases
+	for _, lease := range rollback.rendered.Leases {
 		changed = append(changed, lease.Name)
 	}
-	_, err = s.g.WriteKept(s.staged(), legacy.Kept{Files: way.files, OperationID: s.m.Rollback.OperationID,
-		Over: way.live.Digest(), Changed: changed})
+	_, err = s.g.WriteKept(s.stagedCopyPath(), legacy.Kept{Files: rollback.result, OperationID: s.m.Rollback.OperationID,
+		Over: rollback.live.Digest(), Changed: changed})
 	return authority.Lineage{}, err
 }
 
-// retain writes the target's history as LoopX's archive, proves it, and returns the head.
-func (s files) retain(ctx context.Context, target Ref) (head authority.Head, err error) {
+// archiveHistory writes the target's history as LoopX's archive, proves it, and returns the head.
+func (s markdownStore) archiveHistory(ctx context.Context, target Ref) (head authority.Head, err error) {
 	from := s.m.Rollback.RolledBackFrom
 	path := s.g.Folder.Retained(s.m.MigrationID, from.Cursor)
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -201,14 +201,14 @@ func (s files) retain(ctx context.Context, target Ref) (head authority.Head, err
 // Stale reports whether a source was changed since what is to come back was made over it, by
 // a run that died before it began to replace it. The caller holds LoopX's locks.
 func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
-	s, legacyFiles := g.Store(m, Source).(files)
-	if !legacyFiles {
+	s, isMarkdown := g.Store(m, Source).(markdownStore)
+	if !isMarkdown {
 		return false, nil
 	}
-	if begun, err := Exists(s.before()); err != nil || begun {
+	if begun, err := Exists(s.preRollbackCopyPath()); err != nil || begun {
 		return false, err
 	}
-	staged, err := readKept(s.staged(), authority.Digest{})
+	staged, err := readSavedCopy(s.stagedCopyPath(), authority.Digest{})
 	if err != nil {
 		return false, err
 	}
@@ -218,23 +218,23 @@ func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
 
 // Enter writes the legacy files, the lease files first, and reads them back. What they
 // replace is kept before the first of them is written.
-func (s files) Enter(context.Context) error {
-	staged, err := readKept(s.staged(), authority.Digest{})
-	if err != nil || s.keepsNewer(staged) {
+func (s markdownStore) Enter(context.Context) error {
+	staged, err := readSavedCopy(s.stagedCopyPath(), authority.Digest{})
+	if err != nil || s.keepsNewerFiles(staged) {
 		return err
 	}
-	if begun, err := Exists(s.before()); err != nil {
+	if begun, err := Exists(s.preRollbackCopyPath()); err != nil {
 		return err
 	} else if !begun {
 		live, err := s.g.LoadFiles()
 		if err != nil {
 			return err
 		}
-		if _, err := s.g.WriteKept(s.before(), legacy.Kept{Files: live, OperationID: s.m.Rollback.OperationID}); err != nil {
+		if _, err := s.g.WriteKept(s.preRollbackCopyPath(), legacy.Kept{Files: live, OperationID: s.m.Rollback.OperationID}); err != nil {
 			return err
 		}
 	}
-	if err := s.put(staged.Files, staged.Changed); err != nil {
+	if err := s.writeFiles(staged.Files, staged.Changed); err != nil {
 		return err
 	}
 	live, err := s.g.LoadFiles()
@@ -248,25 +248,25 @@ func (s files) Enter(context.Context) error {
 	return nil
 }
 
-// put writes the state file and the named lease files as they are in files; one that files
+// writeFiles writes the state file and the named lease files as they are in files; one that files
 // do not have is taken away. What stands there already is no write.
-func (s files) put(as legacy.Files, leases []string) error {
-	if err := s.putLeases(as, leases); err != nil {
+func (s markdownStore) writeFiles(files legacy.Files, leases []string) error {
+	if err := s.writeLeases(files, leases); err != nil {
 		return err
 	}
-	return PutFile(s.g.Registration.StateFile, as.State)
+	return PutFile(s.g.Registration.StateFile, files.State)
 }
 
-func (s files) putLeases(as legacy.Files, leases []string) error {
+func (s markdownStore) writeLeases(files legacy.Files, leases []string) error {
 	if err := s.saveEditedState(); err != nil {
 		return err
 	}
-	entries, changed := leasesByName(as), false
+	entries, changed := leasesByName(files), false
 	for _, name := range leases {
 		path := filepath.Join(s.g.Place.LeaseDir(), name)
-		put := dropUnsettled
+		put := removeWithoutFolderSync
 		if entry, there := entries[name]; there {
-			put = func(path string) (bool, error) { return putUnsettled(path, entry.Bytes) }
+			put = func(path string) (bool, error) { return putWithoutFolderSync(path, entry.Bytes) }
 		}
 		written, err := put(path)
 		if err != nil {
@@ -285,8 +285,8 @@ func (s files) putLeases(as legacy.Files, leases []string) error {
 	return nil
 }
 
-// dropUnsettled removes a file if it exists, without the sync of the folder.
-func dropUnsettled(path string) (removed bool, err error) {
+// removeWithoutFolderSync removes a file if it exists, without the sync of the folder.
+func removeWithoutFolderSync(path string) (removed bool, err error) {
 	if there, err := Exists(path); err != nil || !there {
 		return false, err
 	}
@@ -295,24 +295,24 @@ func dropUnsettled(path string) (removed bool, err error) {
 
 // Leave puts the files back that a rollback had replaced. After a promotion they stay where
 // they are, as a display.
-func (s files) Leave(_ context.Context, to Place) error {
+func (s markdownStore) Leave(_ context.Context, to Place) error {
 	if to == Retired || s.m.Rollback == nil {
 		return nil // it died before anything was exported
 	}
-	before, err := readKept(s.before(), authority.Digest{})
+	before, err := readSavedCopy(s.preRollbackCopyPath(), authority.Digest{})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	staged, err := readKept(s.staged(), authority.Digest{})
+	staged, err := readSavedCopy(s.stagedCopyPath(), authority.Digest{})
 	if err != nil {
 		return err
 	}
 	// A later edit exists nowhere else: agents may have worked since an undo that could not get this far.
 	if live, err := system.ReadFile(s.g.Registration.StateFile); err == nil && !bytes.Equal(live, staged.Files.State) {
-		return s.putLeases(before.Files, staged.Changed)
+		return s.writeLeases(before.Files, staged.Changed)
 	}
-	return s.put(before.Files, staged.Changed)
+	return s.writeFiles(before.Files, staged.Changed)
 }

@@ -8,26 +8,26 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// ruling is which import rules turn a document of kept files into a recorded head.
-type ruling struct {
+// importRules is which import rules turn a document of kept files into a recorded head.
+type importRules struct {
 	kept, head authority.Digest
 	first      bool
 }
 
-// lastRuling spares a command from projecting the same files for each of its steps.
-var lastRuling atomic.Pointer[ruling]
+// lastImportRules spares a command from projecting the same files for each of its steps.
+var lastImportRules atomic.Pointer[importRules]
 
-// firstRules reports whether the recorded head is the one that the first release made of the kept
+// usesFirstRules reports whether the recorded head is the one that the first release made of the kept
 // files. Its manifests carry no version of the rules, so the digest has to tell.
-func (s files) firstRules() bool {
+func (s markdownStore) usesFirstRules() bool {
 	if s.m.Kept == nil || s.m.Mode != nil || s.m.Source.HeadDigest.IsZero() {
 		return false
 	}
-	now := ruling{kept: s.m.Kept.SHA256, head: s.m.Source.HeadDigest}
-	if last := lastRuling.Load(); last != nil && last.kept == now.kept && (last.head == now.head || last.head.IsZero()) {
+	now := importRules{kept: s.m.Kept.SHA256, head: s.m.Source.HeadDigest}
+	if last := lastImportRules.Load(); last != nil && last.kept == now.kept && (last.head == now.head || last.head.IsZero()) {
 		return last.first
 	}
-	kept, err := readKept(s.kept(), now.kept)
+	kept, err := readSavedCopy(s.frozenCopyPath(), now.kept)
 	if err != nil {
 		return false // reported by whoever opens them
 	}
@@ -36,6 +36,6 @@ func (s files) firstRules() bool {
 		head, err := legacy.Inspect(kept.Files, time.Time{}).Projection()
 		now.first = err == nil && authority.DigestOf(head) == now.head
 	}
-	lastRuling.Store(&now)
+	lastImportRules.Store(&now)
 	return now.first
 }

@@ -23,7 +23,7 @@ func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	if last := len(m.Verdicts) - 1; last < 0 || !m.Verdicts[last].Passed {
 		return nil, nil
 	}
-	candidate = proofOf(m.Target)
+	candidate = recordedProof(m.Target)
 	read := *candidate
 	read.Identity, read.Logical, read.End = m.Source.Identity, m.Copied.TargetDigest, m.Copied.Bookmark
 	return &read, candidate
@@ -32,14 +32,14 @@ func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 // FollowedCandidate is Followed for the candidate alone, nil also where Changed shows an edit. That spares a follower
 // a second reading; it is no proof.
 func FollowedCandidate(ctx context.Context, g *Goal, m *manifest.Manifest) *Proof {
-	if _, candidate := Followed(m); candidate != nil && unchanged(ctx, g, m) {
+	if _, candidate := Followed(m); candidate != nil && candidateUnchanged(ctx, g, m) {
 		return candidate
 	}
 	return nil
 }
 
-// unchanged reports whether the candidate is what it was when it was proved last. One that cannot be asked now is not.
-func unchanged(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
+// candidateUnchanged reports whether the candidate is what it was when it was proved last. One that cannot be asked now is not.
+func candidateUnchanged(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	now := Changed(ctx, g, m)
 	return now != "" && now == m.Following.Candidate
 }
@@ -52,28 +52,28 @@ func Changed(ctx context.Context, g *Goal, m *manifest.Manifest) string {
 		return ""
 	}
 	if staged.Path == "" {
-		said, _ := Ask(ctx, g.Stores, staged, func(store History, ctx context.Context) (string, error) {
+		mark, _ := Ask(ctx, g.Stores, staged, func(store History, ctx context.Context) (string, error) {
 			sealed, able := store.(Sealed)
 			if !able {
 				return "without versions", nil
 			}
 			return sealed.Versions(ctx)
 		})
-		return said
+		return mark
 	}
 	info, err := os.Stat(staged.Path)
 	if err != nil {
 		return ""
 	}
-	said := fmt.Sprintf("%d bytes, %d ns", info.Size(), info.ModTime().UnixNano())
+	mark := fmt.Sprintf("%d bytes, %d ns", info.Size(), info.ModTime().UnixNano())
 	if log, err := os.Stat(staged.Path + "-wal"); err == nil && log.Size() > 0 {
-		said += ", with a log" // which a finished copy never has
+		mark += ", with a log" // which a finished copy never has
 	}
-	return said
+	return mark
 }
 
-// proofOf is what was proved of a store when it was bound.
-func proofOf(b manifest.Binding) *Proof {
+// recordedProof is what was proved of a store when it was bound.
+func recordedProof(b manifest.Binding) *Proof {
 	return &Proof{Fields: b.FieldManifest, Lineage: authority.Lineage{Format: b.Format, Identity: b.Identity, Transactions: b.Transactions,
 		Events: b.Events, Receipts: b.Receipts, Bytes: b.Bytes, Logical: b.LogicalDigest, End: b.End}}
 }
@@ -85,8 +85,8 @@ func CatchUp(ctx context.Context, g *Goal, m *manifest.Manifest) error {
 	if err != nil {
 		return err
 	}
-	target, earlier := g.Store(m, Target), proofOf(m.Target)
-	if !unchanged(ctx, g, m) {
+	target, earlier := g.Store(m, Target), recordedProof(m.Target)
+	if !candidateUnchanged(ctx, g, m) {
 		earlier = nil
 	}
 	copied, err := target.Load(ctx, Rows{From: source, Proved: []authority.Bookmark{m.Copied.Bookmark}})
@@ -137,16 +137,16 @@ func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, on
 // Parity compares source and candidate of a migration, check by check. A live source is compared as far as it was
 // copied, and a coverage gate counts only what was committed since the candidate follows it.
 func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (parity.Report, error) {
-	return compareEnds(ctx, g, m, options, nil)
+	return compareSourceAndTarget(ctx, g, m, options, nil)
 }
 
 // ProveByParity is Parity and ProveCandidate with one audit of the candidate.
 func ProveByParity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (candidate Proof, report parity.Report, err error) {
-	report, err = compareEnds(ctx, g, m, options, &candidate)
+	report, err = compareSourceAndTarget(ctx, g, m, options, &candidate)
 	return candidate, report, err
 }
 
-func compareEnds(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options, candidate *Proof) (parity.Report, error) {
+func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options, candidate *Proof) (parity.Report, error) {
 	target, err := g.Store(m, Target).Ref(Staged, AccessUntouched)
 	if err != nil {
 		return parity.Report{}, err
@@ -168,10 +168,10 @@ func compareEnds(ctx context.Context, g *Goal, m *manifest.Manifest, options par
 	names := []string{string(source.Kind), string(target.Kind)}
 	report, err := Patiently(ctx, source, func(source Ref) (parity.Report, error) {
 		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // a candidate that follows is written, too
-			return g.compare(ctx, options, names, []Ref{source, target}, candidate)
+			return g.compareStores(ctx, options, names, []Ref{source, target}, candidate)
 		})
 	})
-	return report, damaged(target.Kind, err)
+	return report, explainDamagedCandidate(target.Kind, err)
 }
 
 // Found is what a plan binds of a comparison: the report, or only its verdict while the source is live and may grow.

@@ -52,9 +52,9 @@ func (g *Goal) Ref(kind authority.Kind, access Access) Ref {
 	return r
 }
 
-// server is the URL of the database server, without a password: as it was given, or
+// serverURL is the URL of the database server, without a password: as it was given, or
 // as a migration remembered it for this host.
-func (g *Goal) server() (string, error) {
+func (g *Goal) serverURL() (string, error) {
 	if g.Server != "" {
 		return g.Server, nil
 	}
@@ -69,7 +69,7 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 		if s.Provider == authority.KindPostgreSQL {
 			ref.Tenant = s.TenantID
 			var err error
-			if ref.Server, err = g.server(); err != nil {
+			if ref.Server, err = g.serverURL(); err != nil {
 				return "", err
 			}
 		}
@@ -77,9 +77,9 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 		return glance.Identity, err
 	})
 	// These say nothing against the store, and must not be reported as a damaged one.
-	if said, is := errors.AsType[*authority.Error](o.SelectedErr); is &&
-		(said.Reason == "postgres_objects_newer" || said.Reason == "invalid_connection_string") {
-		return o, hold.Refuse(hold.KindRefused, string(said.Reason), "%s", said.Detail)
+	if refused, is := errors.AsType[*authority.Error](o.SelectedErr); is &&
+		(refused.Reason == "postgres_objects_newer" || refused.Reason == "invalid_connection_string") {
+		return o, hold.Refuse(hold.KindRefused, string(refused.Reason), "%s", refused.Detail)
 	}
 	return o, err
 }
@@ -114,17 +114,17 @@ func (g *Goal) Reread(ctx context.Context, ref Ref, from *authority.Bookmark,
 // Closing joins the error of a Close to the one that a function returns.
 func Closing(c io.Closer, err *error) { *err = errors.Join(*err, c.Close()) }
 
-// rests is how long the first try waits for a database that another connection has locked.
-const rests = time.Second
+// firstTryWait is how long the first try waits for a database that another connection has locked.
+const firstTryWait = time.Second
 
 // Patiently repeats a read of an untouched database as a live one if it was unavailable. A single call of a
 // store does that by itself; a view that was written meanwhile cannot.
 func Patiently[T any](ctx context.Context, ref Ref, read func(Ref) (T, error)) (T, error) {
-	asked := ref
+	firstTry := ref
 	if ref.Kind == authority.KindSQLite && ref.Access == AccessUntouched {
-		asked.Wait = rests
+		firstTry.Wait = firstTryWait
 	}
-	found, err := read(asked)
+	found, err := read(firstTry)
 	_, reason := authority.ReasonOf(err)
 	refused, _ := errors.AsType[*authority.Error](err)
 	busy := reason == authority.ReasonReadUnavailable && refused.Kind == ref.Kind && ref.Kind == authority.KindSQLite && ref.Access == AccessUntouched

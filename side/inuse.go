@@ -13,49 +13,49 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// staysAfter is how long a process may have a database open until it counts as one that stays. A
+// gracePeriod is how long a process may have a database open until it counts as one that stays. A
 // command of LoopX has it open for moments.
-const staysAfter = 2 * time.Second
+const gracePeriod = 2 * time.Second
 
 // KeptOpen names the processes that keep the authority open and do nothing. A database is never
 // moved while somebody has it open, so that they would hold up whatever leaves it behind its fence.
 func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (holds []hold.Hold) {
-	old, is := g.Store(m, live).(sqlite)
+	old, is := g.Store(m, live).(sqliteStore)
 	if !is {
 		return nil
 	}
-	database := old.ownPlace(AccessUntouched).Path
+	database := old.defaultRef(AccessUntouched).Path
 	last := system.DatabaseUsers(database)
 	stay := slices.Clone(last)
-	for until := time.Now().Add(staysAfter); len(stay) > 0 && time.Now().Before(until); {
+	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(staysAfter / 20):
+		case <-time.After(gracePeriod / 20):
 		}
 		now := system.DatabaseUsers(database) // a busy system leaves one out now and then, but not twice
 		stay = slices.DeleteFunc(stay, func(pid int) bool { return !slices.Contains(now, pid) && !slices.Contains(last, pid) })
 		last = now
 	}
 	for _, pid := range stay {
-		holds = append(holds, hold.Hold{Code: "database_open", Record: process(pid),
+		holds = append(holds, hold.Hold{Code: "database_open", Record: describeProcess(pid),
 			Detail: "it keeps the database open, and would delay the move while nobody can write: stop it"})
 	}
 	return holds
 }
 
-func process(pid int) string {
+func describeProcess(pid int) string {
 	if pid <= 0 {
 		return "another process"
 	}
 	return fmt.Sprintf("%s[%d]", system.Name(pid), pid)
 }
 
-// inTheWayOf names who has a database open that could not be closed for good.
-func inTheWayOf(database string, err error) error {
+// explainOpenDatabase names who has a database open that could not be closed for good.
+func explainOpenDatabase(database string, err error) error {
 	var names []string
 	for _, pid := range system.DatabaseUsers(database) {
-		names = append(names, process(pid))
+		names = append(names, describeProcess(pid))
 	}
 	if _, reason := authority.ReasonOf(err); reason != authority.ReasonWriteUnavailable || len(names) == 0 {
 		return err

@@ -11,24 +11,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// journal is a file journal, which has no fence inside. Its identity stands in a file beside it
+// journalStore is a file journal, which has no fence inside. Its identity stands in a file beside it
 // that all journals of the folder share: a target takes the one that is there, and brings one
 // where there is none.
-type journal struct{ file }
+type journalStore struct{ baseStore }
 
 // Traits: a journal has no fence inside.
-func (s journal) Traits() Traits { return Traits{Follows: true, Ahead: true, Bare: true} }
+func (s journalStore) Traits() Traits { return Traits{Follows: true, Ahead: true, Bare: true} }
 
 // Ref: a target that is not at LoopX's place has an identity file of its own, so that nothing of
 // LoopX's place is needed to read it, or what became of it.
-func (s journal) Ref(place Place, access Access) (Ref, error) {
-	ref, err := s.file.Ref(place, access)
+func (s journalStore) Ref(place Place, access Access) (Ref, error) {
+	ref, err := s.baseStore.Ref(place, access)
 	if s.end == Source || place == OwnPlace {
 		ref.Identity = "" // the folder's, which is looked at by itself
 		return ref, err
 	}
-	staged, failed := s.path(Staged)
-	ref.IdentityFile = beside(staged, s.g.Place.StoreIdentity())
+	staged, failed := s.pathAt(Staged)
+	ref.IdentityFile = inSameFolder(staged, s.g.Place.StoreIdentity())
 	if err == nil {
 		err = failed
 	}
@@ -36,8 +36,8 @@ func (s journal) Ref(place Place, access Access) (Ref, error) {
 }
 
 // Now names the identity file beside a journal that stands where it was built or set aside.
-func (s journal) Now(access Access) (Ref, error) {
-	ref, err := s.file.Now(access)
+func (s journalStore) Now(access Access) (Ref, error) {
+	ref, err := s.baseStore.Now(access)
 	if err != nil {
 		return ref, err
 	}
@@ -50,13 +50,13 @@ func (s journal) Now(access Access) (Ref, error) {
 	return ref, nil
 }
 
-// beside is the place of a file's namesake beside another file.
-func beside(path, namesake string) string {
-	return filepath.Join(filepath.Dir(path), filepath.Base(namesake))
+// inSameFolder is the place of a file's namesake beside another file.
+func inSameFolder(path, other string) string {
+	return filepath.Join(filepath.Dir(path), filepath.Base(other))
 }
 
 // Taken lets a journal pass that is a beginning of the source's history.
-func (s journal) Taken(ctx context.Context) (string, error) {
+func (s journalStore) Taken(ctx context.Context) (string, error) {
 	inPlace, err := s.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
 		return "", err
@@ -65,10 +65,10 @@ func (s journal) Taken(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if s.b.Identity != "" && identity != "" && identity != s.b.Identity {
+	if s.binding.Identity != "" && identity != "" && identity != s.binding.Identity {
 		return s.g.Place.Rel(inPlace.IdentityFile), nil
 	}
-	return s.inTheWay(ctx, inPlace)
+	return s.findObstacle(ctx, inPlace)
 }
 
 // folderIdentity is the identity that the journals of a folder share, empty where there
@@ -89,7 +89,7 @@ func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path strin
 	case authority.KindFile:
 		ref := g.Ref(b.Kind, AccessUntouched)
 		if path != "" {
-			ref.Path, ref.IdentityFile = path, beside(path, ref.IdentityFile)
+			ref.Path, ref.IdentityFile = path, inSameFolder(path, ref.IdentityFile)
 		}
 		return g.folderIdentity(ctx, ref)
 	case authority.KindPostgreSQL:
@@ -103,14 +103,14 @@ func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path strin
 	return "", nil
 }
 
-// entered reports whether the target was built and is neither where it was built nor set
+// isInstalled reports whether the target was built and is neither where it was built nor set
 // aside. The identity does not tell: a displaced journal has the same.
-func (s journal) entered() (bool, error) {
+func (s journalStore) isInstalled() (bool, error) {
 	if s.end == Source {
 		return s.m.Phase == manifest.PhaseExported, nil
 	}
 	for _, place := range []Place{Staged, Quarantine, Discarded} {
-		path, err := s.path(place)
+		path, err := s.pathAt(place)
 		if err != nil {
 			return false, err
 		}
@@ -123,7 +123,7 @@ func (s journal) entered() (bool, error) {
 
 // Load of a source that comes back appends to a copy of the retired journal, in its format. A copy that
 // does not verify was being written when a run died, and is made again.
-func (s journal) Load(ctx context.Context, rows Rows) (lineage authority.Lineage, err error) {
+func (s journalStore) Load(ctx context.Context, rows Rows) (lineage authority.Lineage, err error) {
 	if s.end == Target {
 		staged, err := s.Ref(Staged, AccessUntouched)
 		if err != nil {
@@ -132,8 +132,8 @@ func (s journal) Load(ctx context.Context, rows Rows) (lineage authority.Lineage
 		return s.g.CopyInto(ctx, rows, staged)
 	}
 	err = s.loadExport(ctx, rows)
-	if errors.Is(err, errTorn) {
-		staged, failed := s.path(Staged)
+	if errors.Is(err, errTornExport) {
+		staged, failed := s.pathAt(Staged)
 		if err = failed; err == nil {
 			err = atomicfile.Remove(staged)
 		}
@@ -144,42 +144,42 @@ func (s journal) Load(ctx context.Context, rows Rows) (lineage authority.Lineage
 	return lineage, err
 }
 
-func (s journal) loadExport(ctx context.Context, rows Rows) error {
-	export, err := s.export()
+func (s journalStore) loadExport(ctx context.Context, rows Rows) error {
+	export, err := s.stageRetiredCopy()
 	if err != nil {
 		return err
 	}
 	export.Identity = ""
-	if rewrites(s.m) {
-		export.Format = rewrittenAs(s.m)
+	if rewritesJournal(s.m) {
+		export.Format = rewriteFormat(s.m)
 	}
 	return s.g.With(ctx, export, func(journal History) error {
 		if extender, able := journal.(Extender); able && rows.Onto != nil {
-			return s.extend(ctx, extender, rows)
+			return s.extendExport(ctx, extender, rows)
 		}
-		return s.append(ctx, journal, rows)
+		return s.appendToExport(ctx, journal, rows)
 	})
 }
 
-// extend writes only what came since the export was proved.
-func (s journal) extend(ctx context.Context, journal Extender, rows Rows) error {
+// extendExport writes only what came since the export was proved.
+func (s journalStore) extendExport(ctx context.Context, journal Extender, rows Rows) error {
 	end := rows.Onto.End
-	revisions, err := journal.Extend(ctx, end, s.g.rows(ctx, rows, end.Cursor))
+	revisions, err := journal.Extend(ctx, end, s.g.readRows(ctx, rows, end.Cursor))
 	if err != nil {
 		return err
 	}
-	return endsAt(end.Cursor+authority.Cursor(len(revisions)), rows.Through)
+	return checkEndCursor(end.Cursor+authority.Cursor(len(revisions)), rows.Through)
 }
 
-// errTorn is the answer of an export that does not verify.
-var errTorn = errors.New("the export was written in part")
+// errTornExport is the answer of an export that does not verify.
+var errTornExport = errors.New("the export was written in part")
 
-func (s journal) append(ctx context.Context, journal History, rows Rows) error {
+func (s journalStore) appendToExport(ctx context.Context, journal History, rows Rows) error {
 	head, err := journal.Load(ctx)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonProtocolViolation {
-		return errors.Join(errTorn, err)
+		return errors.Join(errTornExport, err)
 	}
-	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || rewrites(s.m)) && class == authority.ClassMissing) {
+	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || rewritesJournal(s.m)) && class == authority.ClassMissing) {
 		return err
 	}
 	if head.Cursor == rows.Through {
@@ -187,51 +187,51 @@ func (s journal) append(ctx context.Context, journal History, rows Rows) error {
 	}
 	appender, able := journal.(Appender)
 	if !able {
-		return hold.Refuse(hold.KindRefused, "source_cannot_append", "the %s store takes no bulk append", s.b.Kind)
+		return hold.Refuse(hold.KindRefused, "source_cannot_append", "the %s store takes no bulk append", s.binding.Kind)
 	}
 	at := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	revisions, err := appender.Append(ctx, at, s.g.rows(ctx, rows, head.Cursor))
+	revisions, err := appender.Append(ctx, at, s.g.readRows(ctx, rows, head.Cursor))
 	if err != nil {
 		return err
 	}
-	return endsAt(head.Cursor+authority.Cursor(len(revisions)), rows.Through)
+	return checkEndCursor(head.Cursor+authority.Cursor(len(revisions)), rows.Through)
 }
 
 // Enter gives the folder its identity first, where it has none.
-func (s journal) Enter(ctx context.Context) error {
+func (s journalStore) Enter(ctx context.Context) error {
 	if s.end == Source {
-		return s.file.Enter(ctx)
+		return s.baseStore.Enter(ctx)
 	}
-	staged, err := s.path(Staged)
+	staged, err := s.pathAt(Staged)
 	if err != nil {
 		return err
 	}
 	if there, err := Exists(staged); err != nil || !there {
 		return err // it was moved before the step died
 	}
-	if err := s.g.Stores.AdoptIdentity(s.ownPlace(AccessUntouched)); err != nil {
+	if err := s.g.Stores.AdoptIdentity(s.defaultRef(AccessUntouched)); err != nil {
 		return err
 	}
-	return s.replace(ctx, staged)
+	return s.installFrom(ctx, staged)
 }
 
 // Leave brings back what the target had displaced.
-func (s journal) Leave(_ context.Context, to Place) error {
-	if s.b.Elsewhere {
+func (s journalStore) Leave(_ context.Context, to Place) error {
+	if s.binding.Elsewhere {
 		return nil
 	}
-	if err := s.leave(to, s.entered); err != nil || s.end == Source {
+	if err := s.moveTo(to, s.isInstalled); err != nil || s.end == Source {
 		return err
 	}
-	return s.comeBack()
+	return s.restoreDisplaced()
 }
 
 // Return displaces once more what LoopX had left there.
-func (s journal) Return(ctx context.Context) error {
+func (s journalStore) Return(ctx context.Context) error {
 	if s.end == Source {
-		return s.file.Return(ctx)
+		return s.baseStore.Return(ctx)
 	}
-	return s.returnOver(ctx)
+	return s.installFromQuarantine(ctx)
 }
 
 // LongestPrint is no less than what one row takes in a journal of either format: a
@@ -248,7 +248,7 @@ func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, lon
 	if onto.Kind != authority.KindFile || onto.Bytes+longest <= g.Stores.JournalLimit() {
 		return nil, nil
 	}
-	err := g.measure(ctx, rows, onto)
+	err := g.measureJournal(ctx, rows, onto)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonCapacity {
 		detail := "the journal would be longer than LoopX can read, 512 MiB of text"
 		if onto.Format == authority.FormatFileV0 {
@@ -259,7 +259,7 @@ func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, lon
 	return nil, err
 }
 
-func (g *Goal) measure(ctx context.Context, rows Ref, onto manifest.Binding) error {
+func (g *Goal) measureJournal(ctx context.Context, rows Ref, onto manifest.Binding) error {
 	var journal Measure
 	var newest authority.Canonical
 	return g.With(ctx, rows, func(store History) error {

@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// leadOf is who this runtime root is to a server, and what its record knows there.
-func leadOf(f *manifest.Folder, m *manifest.Manifest) (lead authority.Lead) {
+// ownerIdentity is who this runtime root is to a server, and what its record knows there.
+func ownerIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authority.Lead) {
 	host, err := f.LoadHost()
 	if err != nil || host.Place == nil {
 		return lead // nobody: the server refuses to change what somebody leads
@@ -62,19 +62,19 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 		there = manifest.Binding{Kind: snap.Manifest.Target.Kind, Tenant: snap.Manifest.Target.Tenant}
 	}
 	if there.Tenant == "" {
-		return upToDate(ctx, g, snap)
+		return checkManifestCurrent(ctx, g, snap)
 	}
-	err = mayMove(ctx, g, there, snap.Lead())
+	err = checkOwnership(ctx, g, there, snap.Lead())
 	if moves == Stays && err != nil && hold.AsRefusal(err).Reason != hold.LedElsewhere {
 		return nil // what is begun can be ended without more than that
 	}
 	return err
 }
 
-// upToDate refuses every command on a record from before the last step of this runtime root in the server:
+// checkManifestCurrent refuses every command on a record from before the last step of this runtime root in the server:
 // the root was restored from a backup, and the Goal may be live there. So it may be where another root took the
 // lead while this one was taking the Goal out of the server.
-func upToDate(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
+func checkManifestCurrent(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
 	if !snap.Manifest.Served() {
 		return nil
 	}
@@ -82,7 +82,7 @@ func upToDate(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
 	if there.Tenant == "" {
 		there = snap.Manifest.Source
 	}
-	err := mayMove(ctx, g, there, snap.Lead())
+	err := checkOwnership(ctx, g, there, snap.Lead())
 	if err == nil {
 		return nil
 	}
@@ -104,11 +104,11 @@ func leavesServer(m *manifest.Manifest) bool {
 // next run changes is then another step, and a backup from before it can be told.
 func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 	for _, end := range []End{Source, Target} {
-		s, is := g.Store(m, end).(server)
+		s, is := g.Store(m, end).(postgresStore)
 		if !is || m.Lead == nil {
 			continue
 		}
-		ref := s.ownPlace(AccessUntouched)
+		ref := s.defaultRef(AccessUntouched)
 		seen, err := g.Stores.Glance(ctx, ref)
 		if err == nil && seen.Lead == ref.Lead.Root && seen.LeadStep == m.Lead.Step {
 			m.Lead.Done(seen.LeadEpoch)
@@ -118,69 +118,69 @@ func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 
 // Bystanders says whom a move of the Goal concerns in a server beside this host: the hosts that use it
 // there, and other tenants with a Goal of this name. A side that is not in a server is left empty.
-func Bystanders(ctx context.Context, g *Goal, from, to manifest.Binding) (said []string, err error) {
+func Bystanders(ctx context.Context, g *Goal, from, to manifest.Binding) (notes []string, err error) {
 	if to.Tenant != "" {
 		if others := Misnamed(ctx, g, to); others != "" {
-			said = append(said, "tenant "+to.Tenant+" gets a goal of its own: the server has one of this name under "+others)
+			notes = append(notes, "tenant "+to.Tenant+" gets a goal of its own: the server has one of this name under "+others)
 		}
 	}
 	left, err := Left(ctx, g, from)
 	if left != "" {
-		said = append(said, left)
+		notes = append(notes, left)
 	}
-	return said, err
+	return notes, err
 }
 
 // Left says what becomes of the other hosts that use a Goal in a server when it is taken out of there; it
 // is empty where nobody else does.
-func Left(ctx context.Context, g *Goal, there manifest.Binding) (said string, err error) {
+func Left(ctx context.Context, g *Goal, there manifest.Binding) (note string, err error) {
 	if there.Tenant == "" {
 		return "", nil
 	}
 	err = g.With(ctx, g.Live(there, AccessUntouched), func(store History) error {
-		led, able := store.(Led)
+		owned, able := store.(Led)
 		if !able {
 			return nil
 		}
-		names, err := led.Users(ctx)
+		names, err := owned.Users(ctx)
 		if len(names) > 0 {
-			said = strings.Join(names, ", ") + ": agents on these other hosts lose access to the Goal"
+			note = strings.Join(names, ", ") + ": agents on these other hosts lose access to the Goal"
 		}
 		return err
 	})
 	if _, reason := authority.ReasonOf(err); reason == "not_installed" {
 		return "run pg install again to see whether other hosts use the goal there", nil
 	}
-	return said, err
+	return note, err
 }
 
 // Misnamed names the other tenants under which a server has a Goal of this name, empty for none: the one
 // that was given may be mistyped. Nothing depends on it, and an error says nothing.
 func Misnamed(ctx context.Context, g *Goal, to manifest.Binding) (others string) {
 	_ = g.With(ctx, g.Live(to, AccessUntouched), func(store History) (err error) {
-		if led, able := store.(Led); able {
-			others, err = led.Tenants(ctx)
+		if owned, able := store.(Led); able {
+			others, err = owned.Tenants(ctx)
 		}
 		return err
 	})
 	return others
 }
 
-// askingTime is how long a server is asked who leads. One that is away must keep nobody from giving up.
-const askingTime = 3 * time.Second
+// serverQueryTimeout is how long a server is asked who leads. One that is away must keep nobody from giving up.
+const serverQueryTimeout = 3 * time.Second
 
-// mayMove asks the server. Whatever else is the matter there the plan says.
-func mayMove(ctx context.Context, g *Goal, there manifest.Binding, lead *manifest.Lead) error {
+// checkOwnership asks the server. Whatever else is the matter there the plan says.
+func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *manifest.Lead) error {
 	ref := g.Live(there, AccessWrite)
-	ref.Lead = leadOf(g.Folder, &manifest.Manifest{Lead: lead})
+	ref.Lead = ownerIdentity(g.Folder, &manifest.Manifest{Lead: lead})
 	if ref.Lead.Root == "" {
 		ref.Lead.Root = "unknown" // it is not one that leads anything
 	}
-	ctx, cancel := context.WithTimeout(ctx, askingTime)
+	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout)
 	defer cancel()
 	err := g.With(ctx, ref, func(store History) error {
-		if led, able := store.(Led); able {
-			return led.Leads(ctx)
+		if owned, able := store.(Led); able {
+			return owned.Leads(ctx)
 		}
 		return nil
 	})
@@ -188,12 +188,12 @@ func mayMove(ctx context.Context, g *Goal, there manifest.Binding, lead *manifes
 	if !errors.As(err, &refused) || refused.Class != authority.ClassConflict {
 		return nil //nolint:nilerr // see above
 	}
-	said := refused.Detail
+	detail := refused.Detail
 	if now, err := g.Stores.Glance(ctx, ref); err == nil && refused.Reason == hold.LedElsewhere {
-		said = "the Goal is owned by " + now.LeadName + ", whose last step there was on " + now.LeadAt.UTC().Format("2006-01-02 15:04 MST")
+		detail = "the Goal is owned by " + now.LeadName + ", whose last step there was on " + now.LeadAt.UTC().Format("2006-01-02 15:04 MST")
 		if now.Went != "" {
-			said = hold.Gone(now.Went) + "; " + said
+			detail = hold.Gone(now.Went) + "; " + detail
 		}
 	}
-	return hold.Refuse(hold.KindRefused, string(refused.Reason), "%s", said)
+	return hold.Refuse(hold.KindRefused, string(refused.Reason), "%s", detail)
 }

@@ -21,7 +21,7 @@ type LiveProof struct {
 // ProveLive audits a live store, whose rows another one is to take, and finds the revision at the
 // bound cursor, which is the end of the history when none is bound yet.
 func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (found LiveProof, err error) {
-	unholdable := g.unholdable(onto, inPlace.Goal)
+	checkRow := g.rowChecker(onto, inPlace.Goal)
 	rows := authority.NewLogicalHash()
 	err = g.With(ctx, inPlace, func(store History) error {
 		found.Lineage, err = g.Audit(ctx, store, nil, func(row authority.Row) error {
@@ -32,7 +32,7 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 				found.At = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision, Logical: rows.State()}
 			}
 			if row.Cursor > onto.Cursor {
-				found.Oversized = append(found.Oversized, unholdable(row)...)
+				found.Oversized = append(found.Oversized, checkRow(row)...)
 				found.Longest += LongestPrint(row)
 			}
 			found.Head = append(found.Head[:0], row.Projection...)

@@ -57,23 +57,23 @@ func OtherProject(g *Goal, m *manifest.Manifest) error {
 		return err
 	}
 	// A copy of runtime root and project leaves the recorded file where it was.
-	if moved := host.RuntimeRoot != g.Place.Root() || !pathname.Exists(host.StateFile); moved && g.descends(m) {
+	if moved := host.RuntimeRoot != g.Place.Root() || !pathname.Exists(host.StateFile); moved && g.descendsFromImport(m) {
 		return nil
 	}
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: "two_state_files", Err: fmt.Errorf("imported: %s\nnamed now: %s", host.StateFile, named),
 		Sentence: "the store of this Goal id was made from another project's state file: run the command in that project, or remove that file if it is a leftover copy"}
 }
 
-// descends reports whether the state file can be a later version of an imported one. It is true
+// descendsFromImport reports whether the state file can be a later version of an imported one. It is true
 // where there is nothing to compare.
-func (g *Goal) descends(m *manifest.Manifest) bool {
+func (g *Goal) descendsFromImport(m *manifest.Manifest) bool {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err != nil {
 		return true
 	}
-	all := imports(g.Folder, m)
+	all := importManifests(g.Folder, m)
 	for _, one := range all {
-		kept, err := readKept(filepath.Join(g.Place.Root(), filepath.FromSlash(one.Kept.Where)), one.Kept.SHA256)
+		kept, err := readSavedCopy(filepath.Join(g.Place.Root(), filepath.FromSlash(one.Kept.Where)), one.Kept.SHA256)
 		if err != nil || legacy.Related(kept.Files.State, state) {
 			return true
 		}

@@ -21,13 +21,13 @@ func FilesAreNewer(g *Goal, m *manifest.Manifest, stored authority.Digest) bool 
 	if m == nil || m.Kept == nil || stored != m.Source.HeadDigest {
 		return false
 	}
-	s, legacyFiles := g.Store(m, Source).(files)
-	if !legacyFiles {
+	s, isMarkdown := g.Store(m, Source).(markdownStore)
+	if !isMarkdown {
 		return false
 	}
-	kept, errKept := readKept(s.kept(), m.Kept.SHA256)
+	kept, errKept := readSavedCopy(s.frozenCopyPath(), m.Kept.SHA256)
 	live, errLive := g.LoadFiles()
-	if errKept != nil || errLive != nil || live.Digest() == m.Kept.Files || rendered(live.State) != 0 {
+	if errKept != nil || errLive != nil || live.Digest() == m.Kept.Files || renderedCursor(live.State) != 0 {
 		return false
 	}
 	live.Mode = kept.Files.Mode
@@ -54,8 +54,8 @@ func leasesByName(f legacy.Files) map[string]legacy.LeaseEntry {
 	return entries
 }
 
-// keepsNewer reports whether this rollback was accepted to write no legacy file.
-func (s files) keepsNewer(staged legacy.Kept) bool {
+// keepsNewerFiles reports whether this rollback was accepted to write no legacy file.
+func (s markdownStore) keepsNewerFiles(staged legacy.Kept) bool {
 	return staged.Files.Digest() == s.m.Kept.Files && FilesAreNewer(s.g, s.m, s.m.Rollback.RolledBackFrom.HeadDigest) &&
 		slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == NewerFilesKept })
 }

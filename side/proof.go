@@ -79,19 +79,19 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 	if earlier != nil {
 		from = &earlier.End
 	}
-	pass := &passes{through: through, rows: authority.NewLogicalHash()}
+	prefix := &prefixCheck{through: through, rows: authority.NewLogicalHash()}
 	p.Lineage, err = g.AuditAgain(ctx, store, from, func(row authority.Row) error {
-		pass.row(row)
+		prefix.addRow(row)
 		p.Head = append(p.Head[:0], row.Projection...)
 		return nil
 	})
-	if err == nil && (!pass.passed() || p.End.Cursor < through.Cursor) {
+	if err == nil && (!prefix.matches() || p.End.Cursor < through.Cursor) {
 		err = hold.Refuse(hold.KindUnproved, "history_rewritten",
 			"the history no longer passes through cursor %s as it did when it was planned", through.Cursor)
 	}
 	p.Fields = head.FieldManifest(p.Head)
 	if earlier != nil {
-		p.Lineage = joined(earlier.Lineage, p.Lineage)
+		p.Lineage = joinLineages(earlier.Lineage, p.Lineage)
 		if len(p.Head) == 0 {
 			p.Fields, p.Head = earlier.Fields, earlier.Head
 		}
@@ -102,11 +102,11 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 // ProveCandidate is Prove of a copy where it is built.
 func (g *Goal) ProveCandidate(ctx context.Context, staged Ref, earlier *Proof) (Proof, error) {
 	p, err := g.Prove(ctx, staged, earlier, authority.Bookmark{})
-	return p, damaged(staged.Kind, err)
+	return p, explainDamagedCandidate(staged.Kind, err)
 }
 
-// damaged is the refusal of a copy, which is of that kind, where it does not verify: it is nothing to go on with.
-func damaged(candidate authority.Kind, err error) error {
+// explainDamagedCandidate is the refusal of a copy, which is of that kind, where it does not verify: it is nothing to go on with.
+func explainDamagedCandidate(candidate authority.Kind, err error) error {
 	refused, is := errors.AsType[*authority.Error](err)
 	if !is || refused.Kind != candidate || refused.Class != authority.ClassFailed || hold.AsRefusal(err).Kind != hold.KindRefused {
 		return err
@@ -115,9 +115,9 @@ func damaged(candidate authority.Kind, err error) error {
 		Sentence: "the copy was damaged or changed since it was made; abort and begin again"}
 }
 
-// joined is the lineage of a whole history whose beginning was proved earlier. An
+// joinLineages is the lineage of a whole history whose beginning was proved earlier. An
 // audit from a bookmark counts only what it read.
-func joined(before, tail authority.Lineage) authority.Lineage {
+func joinLineages(before, tail authority.Lineage) authority.Lineage {
 	if tail.Transactions == uint64(tail.End.Cursor) {
 		return tail // it was read from the beginning after all
 	}
@@ -127,38 +127,38 @@ func joined(before, tail authority.Lineage) authority.Lineage {
 	return tail
 }
 
-// passes is an audit's proof that a history goes through a place that was bound.
-type passes struct {
-	through authority.Bookmark
-	seen    authority.Revision
-	rows    *authority.LogicalHash // through that place
-	whole   bool                   // it was read from its beginning, and not on from a bookmark behind the place
+// prefixCheck is an audit's proof that a history goes through a place that was bound.
+type prefixCheck struct {
+	through   authority.Bookmark
+	revision  authority.Revision
+	rows      *authority.LogicalHash // through that place
+	fromStart bool                   // it was read from its beginning, and not on from a bookmark behind the place
 }
 
-func (p *passes) row(row authority.Row) {
-	p.whole = p.whole || row.Cursor == 1
-	if p.whole && row.Cursor <= p.through.Cursor {
+func (p *prefixCheck) addRow(row authority.Row) {
+	p.fromStart = p.fromStart || row.Cursor == 1
+	if p.fromStart && row.Cursor <= p.through.Cursor {
 		p.rows.Add(row)
 	}
 	if row.Cursor == p.through.Cursor {
-		p.seen = row.Revision
+		p.revision = row.Revision
 	}
 }
 
-// passed is false for a history that was read from its beginning and does not pass through.
-func (p *passes) passed() bool {
-	if !p.whole || p.through.Cursor == 0 {
+// matches is false for a history that was read from its beginning and does not pass through.
+func (p *prefixCheck) matches() bool {
+	if !p.fromStart || p.through.Cursor == 0 {
 		return true
 	}
-	bound, err := authority.ResumeLogicalHash(p.through.Logical)
+	pinned, err := authority.ResumeLogicalHash(p.through.Logical)
 	unbound := len(p.through.Logical) == 0 // by an earlier release
-	return p.seen == p.through.Revision && (unbound || err == nil && bound.Digest() == p.rows.Digest())
+	return p.revision == p.through.Revision && (unbound || err == nil && pinned.Digest() == p.rows.Digest())
 }
 
 // Through audits a store and returns the digest of its rows through a cursor, with the
 // lineage of all of them. The digest is zero when the store ends before.
 func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d authority.Digest, l authority.Lineage, err error) {
-	if known, ok := g.recalledLineage(ctx, ref, cursor); ok {
+	if known, ok := g.cachedLineage(ctx, ref, cursor); ok {
 		return known.Logical, known, nil
 	}
 	rows := authority.NewLogicalHash()
@@ -176,47 +176,47 @@ func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d
 
 // Holds proves that a store has what was bound, through the bound cursor. Commits that came
 // after it are its own.
-func (g *Goal) Holds(ctx context.Context, ref Ref, bound manifest.Binding) error {
-	through, lineage, err := g.Through(ctx, ref, bound.Cursor)
-	if err == nil && through == bound.LogicalDigest && lineage.Identity == bound.Identity {
+func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) error {
+	through, lineage, err := g.Through(ctx, ref, pinned.Cursor)
+	if err == nil && through == pinned.LogicalDigest && lineage.Identity == pinned.Identity {
 		return nil
 	}
 	if err != nil && ctx.Err() != nil { // whoever stopped the reading has not found anything
 		return err
 	}
 	refusal := hold.Refuse(hold.KindUnproved, "store_not_as_bound",
-		"the %s store does not hold what was recorded through cursor %s; it was not made the authority", ref.Kind, bound.Cursor)
+		"the %s store does not hold what was recorded through cursor %s; it was not made the authority", ref.Kind, pinned.Cursor)
 	refusal.Err = err
 	return refusal
 }
 
 // EndsAsBound refuses a store that does not end where it was bound: somebody wrote behind
 // the fence, or it was restored.
-func (g *Goal) EndsAsBound(ctx context.Context, ref Ref, bound manifest.Binding) error {
-	if g.endsAt(ctx, ref, bound) {
+func (g *Goal) EndsAsBound(ctx context.Context, ref Ref, pinned manifest.Binding) error {
+	if g.endsAtPinnedCommit(ctx, ref, pinned) {
 		return nil
 	}
-	lineage, err := g.Reread(ctx, ref, &bound.End, nil)
+	lineage, err := g.Reread(ctx, ref, &pinned.End, nil)
 	if err != nil {
 		return err
 	}
-	return SameEnd(bound, lineage)
+	return SameEnd(pinned, lineage)
 }
 
-// endsAt asks a store one cheap question. Where the answer is no, an audit says what is wrong.
-func (g *Goal) endsAt(ctx context.Context, ref Ref, bound manifest.Binding) bool {
+// endsAtPinnedCommit asks a store one cheap question. Where the answer is no, an audit says what is wrong.
+func (g *Goal) endsAtPinnedCommit(ctx context.Context, ref Ref, pinned manifest.Binding) bool {
 	now, err := g.Stores.Glance(ctx, ref)
-	return err == nil && now.Identity == bound.Identity && now.End == authority.Applied{Cursor: bound.Cursor, Revision: bound.Revision}
+	return err == nil && now.Identity == pinned.Identity && now.End == authority.Applied{Cursor: pinned.Cursor, Revision: pinned.Revision}
 }
 
 // SameEnd refuses a source that is not where it was bound.
-func SameEnd(bound manifest.Binding, found authority.Lineage) error {
-	if bound.Identity == found.Identity && bound.Cursor == found.End.Cursor && bound.Revision == found.End.Revision && bound.LogicalDigest == found.Logical {
+func SameEnd(pinned manifest.Binding, found authority.Lineage) error {
+	if pinned.Identity == found.Identity && pinned.Cursor == found.End.Cursor && pinned.Revision == found.End.Revision && pinned.LogicalDigest == found.Logical {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen",
 		"the %s store was pinned at cursor %s and now ends at %s: somebody wrote behind the fence",
-		bound.Kind, bound.Cursor, found.End.Cursor)
+		pinned.Kind, pinned.Cursor, found.End.Cursor)
 }
 
 // DigestFile is SHA-256 and size of a file of any length.
@@ -237,23 +237,23 @@ func DigestFile(path string) (d authority.Digest, size int64, err error) {
 // logical digest.
 func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cursor authority.Cursor, logical authority.Digest) (p Proof, err error) {
 	g.Tell(Progress{Act: "verify", Arm: string(ref.Kind)})
-	if known, ok := g.recalledProof(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {
+	if known, ok := g.cachedProof(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {
 		return known, nil
 	}
 	rows := authority.NewLogicalHash()
-	var bound authority.Revision
+	var pinned authority.Revision
 	p.Lineage, err = g.Reread(ctx, ref, nil, func(row authority.Row) error {
 		if row.Cursor <= cursor {
 			rows.Add(row)
 		}
 		if row.Cursor == source.Cursor {
-			bound = row.Revision
+			pinned = row.Revision
 		}
 		p.Head = append(p.Head[:0], row.Projection...)
 		return nil
 	})
 	p.Fields = head.FieldManifest(p.Head)
-	if err == nil && (p.End.Cursor < cursor || p.Identity != source.Identity || rows.Digest() != logical || bound != source.Revision) {
+	if err == nil && (p.End.Cursor < cursor || p.Identity != source.Identity || rows.Digest() != logical || pinned != source.Revision) {
 		err = hold.Refuse(hold.KindUnproved, "read_back_differs", "the restored source does not hold what the target held")
 	}
 	return p, err

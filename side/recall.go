@@ -10,48 +10,48 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// recaller is a store that recognises, by reading all its bytes, that this process has audited them.
-type recaller interface {
+// auditCache is a store that recognises, by reading all its bytes, that this process has audited them.
+type auditCache interface {
 	Recall(context.Context) (authority.View, bool)
 }
 
-var errNotRecalled = errors.New("the store needs an audit")
+var errNotCached = errors.New("the store needs an audit")
 
-// recalled asks a view of an audited store that ends at cursor. Whatever makes it return false,
+// withCachedAudit asks a view of an audited store that ends at cursor. Whatever makes it return false,
 // the caller audits the store, which names the cause.
-func (g *Goal) recalled(ctx context.Context, ref Ref, cursor authority.Cursor, ask func(authority.View) error) bool {
+func (g *Goal) withCachedAudit(ctx context.Context, ref Ref, cursor authority.Cursor, ask func(authority.View) error) bool {
 	return g.With(ctx, ref, func(store History) (err error) {
-		known, ok := store.(recaller)
+		known, ok := store.(auditCache)
 		if !ok {
-			return errNotRecalled
+			return errNotCached
 		}
 		view, ok := known.Recall(ctx)
 		if !ok {
-			return errNotRecalled
+			return errNotCached
 		}
 		defer Closing(view, &err)
 		if view.Lineage().End.Cursor != cursor {
-			return errNotRecalled
+			return errNotCached
 		}
 		return ask(view)
 	}) == nil
 }
 
-// recalledLineage is recalled for a caller that needs no row.
-func (g *Goal) recalledLineage(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
-	ok = g.recalled(ctx, ref, cursor, func(view authority.View) error {
+// cachedLineage is recalled for a caller that needs no row.
+func (g *Goal) cachedLineage(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
+	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
 		l = view.Lineage()
 		return nil
 	})
 	return l, ok
 }
 
-// recalledProof is recalled with the head, for a history that passes through the end of source.
-func (g *Goal) recalledProof(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
-	ok = g.recalled(ctx, ref, cursor, func(view authority.View) error {
+// cachedProof is recalled with the head, for a history that passes through the end of source.
+func (g *Goal) cachedProof(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
+	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
 		page, err := view.Scan(ctx, source.Cursor-1, 1)
 		if err != nil || len(page.Transactions) != 1 || page.Transactions[0].Revision != source.Revision {
-			return errNotRecalled
+			return errNotCached
 		}
 		newest, err := view.Load(ctx)
 		p = Proof{Lineage: view.Lineage(), Head: bytes.Clone(newest.Projection), Fields: head.FieldManifest(newest.Projection)}
@@ -61,7 +61,7 @@ func (g *Goal) recalledProof(ctx context.Context, ref Ref, cursor authority.Curs
 }
 
 // Revisions proves that a store is what was bound, and shows the revision of each row once, in order.
-func (g *Goal) Revisions(ctx context.Context, ref Ref, bound manifest.Binding, show func(authority.Cursor, authority.Revision) error) error {
+func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, show func(authority.Cursor, authority.Revision) error) error {
 	var shown authority.Cursor
 	next := func(row authority.Transaction) error {
 		if row.Cursor <= shown {
@@ -73,10 +73,10 @@ func (g *Goal) Revisions(ctx context.Context, ref Ref, bound manifest.Binding, s
 		}
 		return err
 	}
-	if g.recalled(ctx, ref, bound.Cursor, func(view authority.View) error {
+	if g.withCachedAudit(ctx, ref, pinned.Cursor, func(view authority.View) error {
 		outliner, ok := view.(authority.Outliner)
-		if !ok || SameEnd(bound, view.Lineage()) != nil {
-			return errNotRecalled
+		if !ok || SameEnd(pinned, view.Lineage()) != nil {
+			return errNotCached
 		}
 		const pageRows = 64
 		for more := true; more; {
@@ -97,5 +97,5 @@ func (g *Goal) Revisions(ctx context.Context, ref Ref, bound manifest.Binding, s
 	if err != nil {
 		return err
 	}
-	return SameEnd(bound, lineage)
+	return SameEnd(pinned, lineage)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// gone is the problem of a file that is nowhere.
-const gone = "it is gone, and no prune is on record"
+// problemGone is the problem of a file that is nowhere.
+const problemGone = "it is gone, and no prune is on record"
 
 // RecordProof is what proving a manifest against both stores has shown.
 type RecordProof struct {
@@ -59,35 +59,35 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 		return proof, err
 	}
 	for _, end := range []End{Source, Target} {
-		bound, name := m.Source, "source"
+		pinned, name := m.Source, "source"
 		if end == Target {
-			bound, name = m.Target, "target"
+			pinned, name = m.Target, "target"
 		}
 		store := g.Store(m, end)
 		ref, err := store.Now(AccessUntouched)
 		if err != nil {
 			return proof, err
 		}
-		if bound.Cursor == 0 {
+		if pinned.Cursor == 0 {
 			continue
 		}
-		if ref.Path != "" && prunedEnd(m, end, ref) {
-			proof.Sides = append(proof.Sides, SideProof{Side: name, Kind: bound.Kind, Pruned: true})
+		if ref.Path != "" && wasPruned(m, end, ref) {
+			proof.Sides = append(proof.Sides, SideProof{Side: name, Kind: pinned.Kind, Pruned: true})
 			continue
 		}
-		if served, is := store.(server); is {
-			if ref, err = served.found(ctx, ref); err != nil {
+		if postgres, is := store.(postgresStore); is {
+			if ref, err = postgres.findQuarantine(ctx, ref); err != nil {
 				return proof, err
 			}
 		}
-		found, err := proveSide(ctx, g, name, bound, ref)
+		found, err := verifyAgainstManifest(ctx, g, name, pinned, ref)
 		if err != nil {
 			return proof, err
 		}
 		proof.Sides = append(proof.Sides, found)
 	}
 	for _, q := range m.Quarantine {
-		found, err := proveQuarantined(ctx, g, m, q)
+		found, err := verifyQuarantined(ctx, g, m, q)
 		if err != nil {
 			return proof, err
 		}
@@ -96,9 +96,9 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	return proof, nil
 }
 
-// prunedEnd reports whether prune has removed the store that a migration left behind. Only
+// wasPruned reports whether prune has removed the store that a migration left behind. Only
 // release 0.4.0 and earlier removed Markdown files.
-func prunedEnd(m *manifest.Manifest, end End, ref Ref) bool {
+func wasPruned(m *manifest.Manifest, end End, ref Ref) bool {
 	if end == Source {
 		return m.Final() && (m.Kept == nil || !pathname.Exists(ref.Path))
 	}
@@ -106,18 +106,18 @@ func prunedEnd(m *manifest.Manifest, end End, ref Ref) bool {
 	return step != nil && step.Phase.Closed() && !m.Target.Elsewhere
 }
 
-// proveQuarantined reads what was set aside again: a file to the last byte, the rows in a
+// verifyQuarantined reads what was set aside again: a file to the last byte, the rows in a
 // database to the seal that was recorded.
-func proveQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
+func verifyQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
 	found := SideProof{Side: "quarantine", Kind: q.Kind, Where: q.Where}
 	if id, rows := strings.CutPrefix(q.Where, string(q.Kind)+":"); rows {
-		return proveRows(ctx, g, quarantined(g, m, q.Kind, id), q, found)
+		return verifyQuarantinedRows(ctx, g, quarantineRef(g, m, q.Kind, id), q, found)
 	}
 	digest, size, err := DigestFile(filepath.Join(g.Place.Root(), filepath.FromSlash(q.Where)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if found.Pruned = m.Pruned("quarantine") != nil; !found.Pruned {
-			found.Problem = gone
+			found.Problem = problemGone
 		}
 		return found, nil
 	case err != nil:
@@ -128,19 +128,19 @@ func proveQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q mani
 	return found, nil
 }
 
-// quarantined is what a database keeps of one side of a migration under an id.
-func quarantined(g *Goal, m *manifest.Manifest, kind authority.Kind, id string) Ref {
+// quarantineRef is what a database keeps of one side of a migration under an id.
+func quarantineRef(g *Goal, m *manifest.Manifest, kind authority.Kind, id string) Ref {
 	b := m.Source
 	if m.Target.Kind == kind {
 		b = m.Target
 	}
-	return server{file{g: g, m: m, b: b}}.quarantined(id)
+	return postgresStore{baseStore{g: g, m: m, binding: b}}.quarantineRef(id)
 }
 
-// proveRows audits what a database keeps set aside. The audit proves every row up to the
+// verifyQuarantinedRows audits what a database keeps set aside. The audit proves every row up to the
 // last seal, and the record holds which seal that was, so that rows and checksums that were
 // rewritten together are seen as well.
-func proveRows(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, found SideProof) (_ SideProof, err error) {
+func verifyQuarantinedRows(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, found SideProof) (_ SideProof, err error) {
 	store, err := g.Stores.Open(ctx, ref)
 	if err != nil {
 		return found, err
@@ -169,11 +169,11 @@ func proveRows(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, fo
 	return found, err
 }
 
-// proveSide audits one store from its beginning and compares its rows through N with
+// verifyAgainstManifest audits one store from its beginning and compares its rows through N with
 // what was bound. Damage is a finding of the proof, not an error of it.
-func proveSide(ctx context.Context, g *Goal, side string, bound manifest.Binding, ref Ref) (_ SideProof, err error) {
-	found := SideProof{Side: side, Kind: bound.Kind, Where: g.Where(ref)}
-	if bound.Elsewhere {
+func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned manifest.Binding, ref Ref) (_ SideProof, err error) {
+	found := SideProof{Side: side, Kind: pinned.Kind, Where: g.Where(ref)}
+	if pinned.Elsewhere {
 		found.Where = "elsewhere"
 	}
 	store, err := g.Stores.Open(ctx, ref)
@@ -183,7 +183,7 @@ func proveSide(ctx context.Context, g *Goal, side string, bound manifest.Binding
 	defer Closing(store, &err)
 	through := authority.NewLogicalHash()
 	lineage, err := g.Audit(ctx, store, nil, func(row authority.Row) error {
-		if row.Cursor <= bound.Cursor {
+		if row.Cursor <= pinned.Cursor {
 			through.Add(row)
 			found.RetainedPrefix = row.Cursor
 		}
@@ -196,16 +196,16 @@ func proveSide(ctx context.Context, g *Goal, side string, bound manifest.Binding
 	if err != nil {
 		return found, err
 	}
-	found.Later = uint64(max(lineage.End.Cursor, bound.Cursor) - bound.Cursor)
+	found.Later = uint64(max(lineage.End.Cursor, pinned.Cursor) - pinned.Cursor)
 	switch {
 	case lineage.Identity == "" && lineage.End.Cursor == 0:
-		found.Problem = gone
-	case lineage.Identity != bound.Identity:
+		found.Problem = problemGone
+	case lineage.Identity != pinned.Identity:
 		found.Problem = "it is another incarnation than the one that was recorded"
-	case lineage.End.Cursor < bound.Cursor:
-		found.Problem = "it ends at cursor " + lineage.End.Cursor.String() + ", before the recorded cursor " + bound.Cursor.String()
-	case through.Digest() != bound.LogicalDigest:
-		found.Problem = "its rows through cursor " + bound.Cursor.String() + " are not the ones that were recorded"
+	case lineage.End.Cursor < pinned.Cursor:
+		found.Problem = "it ends at cursor " + lineage.End.Cursor.String() + ", before the recorded cursor " + pinned.Cursor.String()
+	case through.Digest() != pinned.LogicalDigest:
+		found.Problem = "its rows through cursor " + pinned.Cursor.String() + " are not the ones that were recorded"
 	}
 	return found, nil
 }

@@ -22,7 +22,7 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	if info, err := os.Stat(g.Registration.StateFile); err == nil && strings.HasPrefix(string(source.Identity), string(authority.KindLegacy)) {
 		size += info.Size() // its prose is kept too
 	}
-	holds, err := g.noSpace(diskspace.ForMigration(size), "the migration and a rollback")
+	holds, err := g.checkDiskSpace(diskspace.ForMigration(size), "the migration and a rollback")
 	if err != nil {
 		return nil, err
 	}
@@ -37,18 +37,18 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	return holds, nil
 }
 
-// roomToReturn holds a rollback to the legacy files that would fill the disk while the Goal is frozen. It
+// checkRollbackSpace holds a rollback to the legacy files that would fill the disk while the Goal is frozen. It
 // counts only what is certain to be written: the head in an archive, and copies of the old and the new files.
-func (g *Goal) roomToReturn(way wayBack, head authority.Canonical) ([]hold.Hold, error) {
+func (g *Goal) checkRollbackSpace(rollback rollbackFiles, head authority.Canonical) ([]hold.Hold, error) {
 	const records = 64 << 10 // the selector, the manifest and the outcome
-	size := len(way.live.State) + len(way.files.State)
-	for _, lease := range slices.Concat(way.live.Leases, way.files.Leases) {
+	size := len(rollback.live.State) + len(rollback.result.State)
+	for _, lease := range slices.Concat(rollback.live.Leases, rollback.result.Leases) {
 		size += len(lease.Bytes)
 	}
-	return g.noSpace(uint64(base64.StdEncoding.EncodedLen(size)+len(head)+records), "the rollback")
+	return g.checkDiskSpace(uint64(base64.StdEncoding.EncodedLen(size)+len(head)+records), "the rollback")
 }
 
-func (g *Goal) noSpace(needed uint64, purpose string) ([]hold.Hold, error) {
+func (g *Goal) checkDiskSpace(needed uint64, purpose string) ([]hold.Hold, error) {
 	space, err := diskspace.Check(Nearest(g.Folder.Dir()), needed)
 	if err != nil || !space.Short() {
 		return nil, err
@@ -56,9 +56,9 @@ func (g *Goal) noSpace(needed uint64, purpose string) ([]hold.Hold, error) {
 	return []hold.Hold{{Code: "no_space", Record: g.Place.Rel(g.Folder.Dir()), Detail: "the disk is too full for " + purpose + ": " + space.String()}}, nil
 }
 
-// unholdable names what a store cannot hold exactly of each transaction of a Goal. It is shown all of
+// rowChecker names what a store cannot hold exactly of each transaction of a Goal. It is shown all of
 // them in their order, since some stores have a limit for the whole.
-func (g *Goal) unholdable(target manifest.Binding, goal string) func(authority.Row) []hold.Hold {
+func (g *Goal) rowChecker(target manifest.Binding, goal string) func(authority.Row) []hold.Hold {
 	switch target.Kind {
 	case authority.KindSQLite:
 		return hold.UnholdableInSQLite

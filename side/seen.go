@@ -24,20 +24,20 @@ func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen m
 		return short, nil, nil
 	case len(seen.Operations) > 0:
 		// Seals differ too after the same commits were migrated again, so the operations decide.
-		operations, err = absent(ctx, g, ref, seen.Operations, now.End.Cursor+short-seen.Cursor)
+		operations, err = missingOperations(ctx, g, ref, seen.Operations, now.End.Cursor+short-seen.Cursor)
 		return max(short, authority.Cursor(len(operations))), operations, err
 	case short > 0, seen.Mark == "":
 		return short, nil, nil
 	case ref.Kind == authority.KindFile:
-		if found, err := mentions(ref.Path, []byte(seen.Mark)); found || err != nil {
+		if found, err := journalHasRevision(ref.Path, []byte(seen.Mark)); found || err != nil {
 			return 0, nil, err
 		}
 	}
 	return 1, nil, nil
 }
 
-// absent returns the operations that a server lacks, of those that were its newest some commits ago.
-func absent(ctx context.Context, g *Goal, ref Ref, operations []string, since authority.Cursor) (lost []string, err error) {
+// missingOperations returns the operations that a server lacks, of those that were its newest some commits ago.
+func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []string, since authority.Cursor) (lost []string, err error) {
 	const meanwhile = 1000 // commits that agents may add before the query runs
 	ref.Identity = ""
 	err = g.With(ctx, ref, func(store History) error {
@@ -52,9 +52,9 @@ func absent(ctx context.Context, g *Goal, ref Ref, operations []string, since au
 	return lost, err
 }
 
-// mentions searches a journal for a revision, from its end. A revision is a digest of the whole
+// journalHasRevision searches a journal for a revision, from its end. A revision is a digest of the whole
 // history before it, so only a journal with that history contains it.
-func mentions(path string, revision []byte) (found bool, err error) {
+func journalHasRevision(path string, revision []byte) (found bool, err error) {
 	file, err := system.Open(path)
 	if err != nil {
 		return false, err
@@ -87,7 +87,7 @@ func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	case m.Served():
 		return m.Source
 	}
-	if url, err := g.server(); err != nil || url == "" {
+	if url, err := g.serverURL(); err != nil || url == "" {
 		return manifest.Binding{}
 	}
 	there := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: g.Tenant}

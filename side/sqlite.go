@@ -11,32 +11,32 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 )
 
-// sqlite is a file that has a fence of its own and may have a log beside it.
-type sqlite struct{ file }
+// sqliteStore is a file that has a fence of its own and may have a log beside it.
+type sqliteStore struct{ baseStore }
 
 // Close engages the triggers.
-func (s sqlite) Close(ctx context.Context, fence string, _ func() error) error {
-	return s.g.engage(ctx, s.ownPlace(AccessWrite), fence)
+func (s sqliteStore) Close(ctx context.Context, fence string, _ func() error) error {
+	return s.g.engageFence(ctx, s.defaultRef(AccessWrite), fence)
 }
 
 // Open drops the triggers.
-func (s sqlite) Open(ctx context.Context, fence string) error {
-	inPlace := s.ownPlace(AccessWrite)
+func (s sqliteStore) Open(ctx context.Context, fence string) error {
+	inPlace := s.defaultRef(AccessWrite)
 	if there, err := Exists(inPlace.Path); err != nil || !there || fence == "" {
 		return err
 	}
-	return s.g.lift(ctx, inPlace, fence)
+	return s.g.liftFence(ctx, inPlace, fence)
 }
 
 // Load of a source that comes back takes the rows into a copy of the retired database. The
 // copy's fence is lifted: it is behind the frozen selector, in a place where nobody looks.
-func (s sqlite) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
+func (s sqliteStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	if s.end == Target {
-		return s.file.Load(ctx, rows)
+		return s.baseStore.Load(ctx, rows)
 	}
-	export, err := s.export()
+	export, err := s.stageRetiredCopy()
 	if err == nil && export.Access != AccessCreate {
-		err = s.g.lift(ctx, export, "")
+		err = s.g.liftFence(ctx, export, "")
 	}
 	if err != nil {
 		return authority.Lineage{}, err
@@ -44,21 +44,21 @@ func (s sqlite) Load(ctx context.Context, rows Rows) (authority.Lineage, error) 
 	return authority.Lineage{}, s.g.appendInto(ctx, export, rows)
 }
 
-// export puts a copy of the retired store where the returning one is built. A retired store
+// stageRetiredCopy puts a copy of the retired store where the returning one is built. A retired store
 // that was accepted as written to is not used.
-func (s file) export() (Ref, error) {
+func (s baseStore) stageRetiredCopy() (Ref, error) {
 	ref, err := s.Ref(Staged, AccessWrite)
 	if err != nil {
 		return ref, err
 	}
-	if Rebuilds(s.m) || rewrites(s.m) {
+	if Rebuilds(s.m) || rewritesJournal(s.m) {
 		ref.Access = AccessCreate
 		return ref, atomicfile.MkdirAll(filepath.Dir(ref.Path), 0o700)
 	}
 	if there, err := Exists(ref.Path); err != nil || there {
 		return ref, err
 	}
-	retired, err := s.path(Retired)
+	retired, err := s.pathAt(Retired)
 	if err != nil {
 		return ref, err
 	}
@@ -66,26 +66,26 @@ func (s file) export() (Ref, error) {
 }
 
 // Leave empties the log first: one file is moved, and holds everything.
-func (s sqlite) Leave(ctx context.Context, to Place) error {
+func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 	mine := to == Retired
-	if !mine && !s.b.Elsewhere {
+	if !mine && !s.binding.Elsewhere {
 		var err error
-		if mine, err = s.entered(ctx); err != nil {
+		if mine, err = s.isInstalled(ctx); err != nil {
 			return err
 		}
 	}
-	inPlace := s.ownPlace(AccessWrite)
+	inPlace := s.defaultRef(AccessWrite)
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
 	} else if mine && there {
 		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !damage.Is(err)) { // a damaged one moves with its log
-			return inTheWayOf(inPlace.Path, err)
+			return explainOpenDatabase(inPlace.Path, err)
 		}
 	}
-	if err := s.file.Leave(ctx, to); err != nil || s.end == Source || s.b.Elsewhere {
+	if err := s.baseStore.Leave(ctx, to); err != nil || s.end == Source || s.binding.Elsewhere {
 		return err
 	}
-	return s.comeBack()
+	return s.restoreDisplaced()
 }
 
 // withFencer opens a store that can be fenced inside, and closes it.
@@ -99,9 +99,9 @@ func (g *Goal) withFencer(ctx context.Context, ref Ref, do func(History, Fencer)
 	})
 }
 
-// engage engages a fence at the head the store has now. A writer that commits between the
+// engageFence engages a fence at the head the store has now. A writer that commits between the
 // look and the fence makes the first try fail, and is then in the head.
-func (g *Goal) engage(ctx context.Context, ref Ref, fence string) error {
+func (g *Goal) engageFence(ctx context.Context, ref Ref, fence string) error {
 	return g.withFencer(ctx, ref, func(store History, fencer Fencer) (err error) {
 		const tries = 10
 		for range tries {
@@ -118,8 +118,8 @@ func (g *Goal) engage(ctx context.Context, ref Ref, fence string) error {
 	})
 }
 
-// lift takes a fence away, whichever stands when none is named.
-func (g *Goal) lift(ctx context.Context, ref Ref, fence string) error {
+// liftFence takes a fence away, whichever stands when none is named.
+func (g *Goal) liftFence(ctx context.Context, ref Ref, fence string) error {
 	return g.withFencer(ctx, ref, func(_ History, fencer Fencer) error {
 		id, engaged, err := fencer.Fence(ctx)
 		if err != nil || !engaged {

@@ -39,48 +39,48 @@ type Stand struct {
 func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand {
 	store := g.Store(m, end)
 	inPlace, err := store.Ref(OwnPlace, AccessUntouched)
-	seen := Stand{Name: g.Where(inPlace), Err: err}
+	result := Stand{Name: g.Where(inPlace), Err: err}
 	if err != nil {
-		return seen
+		return result
 	}
-	if legacyFiles, is := store.(files); is {
-		return legacyFiles.stand(seen)
+	if markdown, is := store.(markdownStore); is {
+		return markdown.locate(result)
 	}
 	if inPlace.Path == "" {
-		seen.At = []Place{OwnPlace}
-		return ask(ctx, g, inPlace, seen, m)
+		result.At = []Place{OwnPlace}
+		return queryStore(ctx, g, inPlace, result, m)
 	}
 	var found []Ref
-	for _, place := range whereabouts(m, end) {
+	for _, place := range possiblePlaces(m, end) {
 		ref, err := store.Ref(place, AccessUntouched)
 		there := false
 		if err == nil {
 			there, err = Exists(ref.Path)
 		}
 		if err != nil {
-			seen.Err = err
-			return seen
+			result.Err = err
+			return result
 		}
 		if there {
-			found, seen.At = append(found, ref), append(seen.At, place)
+			found, result.At = append(found, ref), append(result.At, place)
 		}
 	}
 	// A backup laid over a later root brings a staged copy back beside the quarantined one; LoopX sees neither.
-	if len(found) > 1 && end == Target && (!slices.Contains(seen.At, OwnPlace) || displaces(ctx, g, m)) {
-		found, seen.At = found[:1], seen.At[:1]
+	if len(found) > 1 && end == Target && (!slices.Contains(result.At, OwnPlace) || canDisplace(ctx, g, m)) {
+		found, result.At = found[:1], result.At[:1]
 	}
 	switch len(found) {
 	case 0:
-		return seen
+		return result
 	case 1:
-		seen.Name = g.Where(found[0])
+		result.Name = g.Where(found[0])
 	}
-	return ask(ctx, g, found[0], seen, m)
+	return queryStore(ctx, g, found[0], result, m)
 }
 
-// whereabouts are the places where one end of a migration may be, in the order in which it leaves
+// possiblePlaces are the places where one end of a migration may be, in the order in which it leaves
 // them.
-func whereabouts(m *manifest.Manifest, end End) []Place {
+func possiblePlaces(m *manifest.Manifest, end End) []Place {
 	switch {
 	case end == Target:
 		return []Place{Staged, Quarantine, OwnPlace}
@@ -90,43 +90,43 @@ func whereabouts(m *manifest.Manifest, end End) []Place {
 	return []Place{Retired, OwnPlace}
 }
 
-// ask takes what a store answers to one question. Of a server it also compares the last step there with m.
-func ask(ctx context.Context, g *Goal, ref Ref, seen Stand, m *manifest.Manifest) Stand {
+// queryStore takes what a store answers to one question. Of a server it also compares the last step there with m.
+func queryStore(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest.Manifest) Stand {
 	known, _ := g.Folder.Seen() // a damaged file is a state of its own, and says nothing against this store
 	ref.Marked = known.Cursor
 	glance, err := g.Stores.Glance(ctx, ref)
-	if seen.Mark = glance.Mark; ref.Kind == authority.KindFile {
-		seen.Mark = string(glance.End.Revision)
+	if result.Mark = glance.Mark; ref.Kind == authority.KindFile {
+		result.Mark = string(glance.End.Revision)
 	}
-	if err == nil && seen.At[0] == OwnPlace && glance.Candidate == "" {
-		seen.Missing, _, err = Missing(ctx, g, ref, glance, known)
+	if err == nil && result.At[0] == OwnPlace && glance.Candidate == "" {
+		result.Missing, _, err = Missing(ctx, g, ref, glance, known)
 	}
-	seen.Other = ref.Kind == authority.KindSQLite && seen.Missing > 0 && glance.End.Cursor >= known.Cursor
-	seen.Asked, seen.Err = true, err
-	seen.Identity, seen.End, seen.Fence, seen.Lacks = glance.Identity, glance.End, glance.Fence, glance.Lacks
-	seen.Lead, seen.LeadName, seen.Went = glance.Lead, glance.LeadName, glance.Went
-	if seen.Fence == "" && glance.Candidate != "" {
-		seen.Fence = glance.Candidate // only the importer writes
+	result.Other = ref.Kind == authority.KindSQLite && result.Missing > 0 && glance.End.Cursor >= known.Cursor
+	result.Asked, result.Err = true, err
+	result.Identity, result.End, result.Fence, result.Lacks = glance.Identity, glance.End, glance.Fence, glance.Lacks
+	result.Lead, result.LeadName, result.Went = glance.Lead, glance.LeadName, glance.Went
+	if result.Fence == "" && glance.Candidate != "" {
+		result.Fence = glance.Candidate // only the importer writes
 	}
 	root, _, err := g.Folder.Root()
 	own := err == nil && root.ID != "" && root.ID == glance.Lead
 	older := own && m.Lead != nil && glance.LeadEpoch < m.Lead.Epoch
-	seen.Ahead = older || own && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
-	seen.Rewound = older && glance.LeadStep != "" // after a claim, earlier releases kept the epoch of the lost server
-	seen.Superseded = !own && g.Folder.Supersedes(root, glance.Lead)
-	return seen
+	result.Ahead = older || own && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
+	result.Rewound = older && glance.LeadStep != "" // after a claim, earlier releases kept the epoch of the lost server
+	result.Superseded = !own && g.Folder.Supersedes(root, glance.Lead)
+	return result
 }
 
-// stand: legacy files have no head. Their end is the bound one while they say what was kept of
+// locate: legacy files have no head. Their end is the bound one while they say what was kept of
 // them, and one cursor more when they do not.
-func (s files) stand(seen Stand) Stand {
-	seen.At, seen.Name = []Place{OwnPlace}, "legacy files"
-	seen.Asked, seen.Identity, seen.End = true, s.b.Identity, authority.Applied{Cursor: s.b.Cursor, Revision: s.b.Revision}
+func (s markdownStore) locate(result Stand) Stand {
+	result.At, result.Name = []Place{OwnPlace}, "legacy files"
+	result.Asked, result.Identity, result.End = true, s.binding.Identity, authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
 	if s.g.Registration.StateFile == "" {
-		return seen // LoopX knows where they are, and nothing is known against them
+		return result // LoopX knows where they are, and nothing is known against them
 	}
 	if back := s.m.Rollback; back != nil && (s.m.Phase == manifest.PhaseExported || s.m.Phase == manifest.PhaseRolledBack) {
-		seen.End = authority.Applied{Cursor: back.RolledBackFrom.Cursor}
+		result.End = authority.Applied{Cursor: back.RolledBackFrom.Cursor}
 	}
 	frozen, load := s.m.Kept != nil && s.m.Promotion == nil, s.g.AdmitFiles
 	if frozen {
@@ -135,9 +135,9 @@ func (s files) stand(seen Stand) Stand {
 	live, err := load()
 	tooLarge := errors.Is(err, system.ErrTooLong) // LoopX has no such limits, so that is no damage
 	if err != nil && !tooLarge {
-		seen.Err = err
+		result.Err = err
 	} else if frozen && (tooLarge || live.Digest() != s.m.Kept.Files) {
-		seen.End = authority.Applied{Cursor: s.b.Cursor + 1}
+		result.End = authority.Applied{Cursor: s.binding.Cursor + 1}
 	}
-	return seen
+	return result
 }

@@ -18,7 +18,7 @@ func Irreplaceable(g *Goal) []hold.Hold {
 	switch {
 	case path == "":
 	case system.MountPoint(path):
-		return []hold.Hold{{Code: "state_file_mounted", Record: "state_file", Local: path, Detail: mounted}}
+		return []hold.Hold{{Code: "state_file_mounted", Record: "state_file", Local: path, Detail: stateFileMounted}}
 	case system.Unwritable(Nearest(filepath.Dir(path))):
 		return []hold.Hold{{Code: "no_permission", Record: "state_file", Local: filepath.Dir(path),
 			Detail: "the state file is in a folder that this user cannot write to"}}
@@ -26,20 +26,20 @@ func Irreplaceable(g *Goal) []hold.Hold {
 	return nil
 }
 
-const mounted = "the state file is a mount point and cannot be replaced"
+const stateFileMounted = "the state file is a mount point and cannot be replaced"
 
 // PutFile writes a file with the owner and mode it has, or a new one for its owner alone.
 func PutFile(path string, text []byte) error {
-	written, err := putUnsettled(path, text)
+	written, err := putWithoutFolderSync(path, text)
 	if err != nil || !written {
 		return err
 	}
 	return atomicfile.Settle(path)
 }
 
-// putUnsettled is PutFile without the sync of the folder. A file that already has the text is not written.
-func putUnsettled(path string, text []byte) (written bool, err error) {
-	if err := readable(path, text); err != nil {
+// putWithoutFolderSync is PutFile without the sync of the folder. A file that already has the text is not written.
+func putWithoutFolderSync(path string, text []byte) (written bool, err error) {
+	if err := checkReadableSize(path, text); err != nil {
 		return false, err
 	}
 	now, err := system.ReadFile(path)
@@ -54,13 +54,13 @@ func putUnsettled(path string, text []byte) (written bool, err error) {
 		err = atomicfile.ReplaceUnsettled(path, info, text)
 	}
 	if errors.Is(err, syscall.EBUSY) { // where the system does not show mount points
-		return false, &hold.Refusal{Kind: hold.KindRefused, Reason: "state_file_mounted", Sentence: mounted, Err: err}
+		return false, &hold.Refusal{Kind: hold.KindRefused, Reason: "state_file_mounted", Sentence: stateFileMounted, Err: err}
 	}
 	return err == nil, err
 }
 
-// readable refuses to write a file that could not be read again.
-func readable(path string, text []byte) error {
+// checkReadableSize refuses to write a file that could not be read again.
+func checkReadableSize(path string, text []byte) error {
 	if len(text) > system.MaxFile {
 		return system.TooLarge(path, system.MiB(system.MaxFile))
 	}

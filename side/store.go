@@ -47,12 +47,12 @@ func List(ctx context.Context, g *Goal, m *manifest.Manifest, store Store, place
 	if err != nil {
 		return err
 	}
-	return unread(ctx, g, m, ref.Kind, store.List(ctx, place))
+	return recordUnreadable(ctx, g, m, ref.Kind, store.List(ctx, place))
 }
 
-// unread puts on record that a store out of use could not be read. It is kept all the same, and the Goal is live without
+// recordUnreadable puts on record that a store out of use could not be read. It is kept all the same, and the Goal is live without
 // it, so that no command stays unfinished for it.
-func unread(ctx context.Context, g *Goal, m *manifest.Manifest, kind authority.Kind, err error) error {
+func recordUnreadable(ctx context.Context, g *Goal, m *manifest.Manifest, kind authority.Kind, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -115,16 +115,16 @@ func (g *Goal) Store(m *manifest.Manifest, end End) Store {
 	if end == Target {
 		binding = m.Target
 	}
-	f := file{g: g, m: m, b: binding, end: end}
+	f := baseStore{g: g, m: m, binding: binding, end: end}
 	switch binding.Kind {
 	case authority.KindSQLite:
-		return sqlite{f}
+		return sqliteStore{f}
 	case authority.KindPostgreSQL:
-		return server{f}
+		return postgresStore{f}
 	case authority.KindLegacy:
-		return files{f}
+		return markdownStore{f}
 	case authority.KindFile:
-		return journal{f}
+		return journalStore{f}
 	}
 	return f
 }

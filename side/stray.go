@@ -18,7 +18,7 @@ const WorkOutside = "work_outside_authority"
 // StrayWork is the hold for work that LoopX 0.5 or an editor wrote to the legacy files of a Goal in
 // a store, or that a restored store has lost. There is none where the files cannot be read.
 func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authority.Head) []hold.Hold {
-	stray := g.strayWork(ctx, live, head)
+	stray := g.findStrayWork(ctx, live, head)
 	if stray.None() {
 		return nil
 	}
@@ -26,12 +26,12 @@ func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authori
 		Detail: "the Markdown files hold work that the store lacks: " + describeStray(stray)}}
 }
 
-func (g *Goal) strayWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
+func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
 	files, err := g.LoadFiles()
 	if err != nil || len(head.Projection) == 0 {
 		return legacy.Stray{}
 	}
-	if _, untouched := imported(g.Folder, nil, authority.DigestOf(files.State)); untouched {
+	if _, untouched := importCursor(g.Folder, nil, authority.DigestOf(files.State)); untouched {
 		files.State = nil // only its leases can be new
 	}
 	if legacy.StrayWork(files, g.now(), head.Projection).None() {
@@ -39,12 +39,12 @@ func (g *Goal) strayWork(ctx context.Context, live manifest.Binding, head author
 	}
 	// LoopX commits before it renders. If the store has moved on, the files may be ahead of head.
 	ref := Beside(g, live)
-	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && rendered(files.State) > head.Cursor {
+	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && renderedCursor(files.State) > head.Cursor {
 		return legacy.Stray{}
 	}
 	heads := []authority.Canonical{head.Projection}
 	err = g.With(ctx, ref, func(store History) error {
-		for _, cursor := range g.origins(files.State) {
+		for _, cursor := range g.baselineCursors(files.State) {
 			if cursor == 0 || cursor >= head.Cursor {
 				continue
 			}
@@ -64,23 +64,23 @@ func (g *Goal) strayWork(ctx context.Context, live manifest.Binding, head author
 	return legacy.StrayWork(files, g.now(), heads...)
 }
 
-// rendered is the commit that a state file was last rendered from, 0 for none.
-func rendered(state []byte) (cursor authority.Cursor) {
+// renderedCursor is the commit that a state file was last rendered from, 0 for none.
+func renderedCursor(state []byte) (cursor authority.Cursor) {
 	marks, _ := legacy.Watermarks(state) // an unreadable file shows none
 	for _, mark := range marks {
-		cursor = max(cursor, rowOf(mark.Revision))
+		cursor = max(cursor, cursorOfRevision(mark.Revision))
 	}
 	return cursor
 }
 
-// origins are the commits that the legacy files may rightly still show: the last import, which is
+// baselineCursors are the commits that the legacy files may rightly still show: the last import, which is
 // the first commit where LoopX made it, and the last display.
-func (g *Goal) origins(state []byte) []authority.Cursor {
+func (g *Goal) baselineCursors(state []byte) []authority.Cursor {
 	last := authority.Cursor(1)
-	for _, m := range imports(g.Folder, nil) {
+	for _, m := range importManifests(g.Folder, nil) {
 		last = max(last, m.Source.Cursor)
 	}
-	return slices.Compact([]authority.Cursor{last, rendered(state)})
+	return slices.Compact([]authority.Cursor{last, renderedCursor(state)})
 }
 
 func describeStray(s legacy.Stray) string {

@@ -33,9 +33,9 @@ type Trail interface {
 	Reserve(ctx context.Context, operations []string) (int, error)
 }
 
-// shared are the commands that a server is told of. It is set for those that are done for every host when one
+// sharedCommands are the commands that a server is told of. It is set for those that are done for every host when one
 // has done them. An adoption also changes what its own host has, and another one must not take it for its own.
-var shared = map[string]bool{"freeze": true, "import": true, "compare": true, "promote": true, "abort": true, "cutover": true,
+var sharedCommands = map[string]bool{"freeze": true, "import": true, "compare": true, "promote": true, "abort": true, "cutover": true,
 	"rollback": true, "resume": true, "upgrade-head": true, "rebind": true, "adopt": false}
 
 // Outcomes are what the commands of a Goal answered, in its folder and in its server.
@@ -45,14 +45,14 @@ type Outcomes struct{ *Goal }
 // operation. It is nil for one that is new, or is to be finished.
 func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.Digest) (*manifest.Outcome, error) {
 	stored, err := g.Folder.Outcome(c)
-	if err != nil || stored != nil || !shared[c.Kind] {
+	if err != nil || stored != nil || !sharedCommands[c.Kind] {
 		return stored, err
 	}
 	snap, err := g.Folder.Load()
 	if err != nil || snap.Manifest.Knows(c.Principal, c.OperationID) {
 		return nil, nil //nolint:nilerr // whoever reads the record says what is the matter with it
 	}
-	e := g.entry(ctx, cmp.Or(g.tenant(snap.Manifest), g.Tenant), c)
+	e := g.serverEntry(ctx, cmp.Or(g.tenantOf(snap.Manifest), g.Tenant), c)
 	if e == nil || e.Exit == nil && e.Fingerprint == content {
 		return nil, nil
 	}
@@ -65,9 +65,9 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	return o, nil
 }
 
-// entry asks the server. One that cannot be asked knows nothing: the folder is all there is then.
-func (g Outcomes) entry(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
-	_ = g.trail(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
+// serverEntry asks the server. One that cannot be asked knows nothing: the folder is all there is then.
+func (g Outcomes) serverEntry(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
+	_ = g.withTrail(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
 		e, err = t.Entry(ctx, c.Principal, c.OperationID)
 		if err != nil {
 			e = nil
@@ -80,19 +80,19 @@ func (g Outcomes) entry(ctx context.Context, tenant string, c manifest.Command) 
 // Keep stores what a command answered, in the server first.
 func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outcome) error {
 	snap, err := g.Folder.Load()
-	_, told := shared[c.Kind]
-	if err == nil && told && c.Arguments["detach"] == "" {
-		o.Tenant = g.tenant(snap.Manifest)
+	_, sendToServer := sharedCommands[c.Kind]
+	if err == nil && sendToServer && c.Arguments["detach"] == "" {
+		o.Tenant = g.tenantOf(snap.Manifest)
 	}
 	if o.Tenant != "" {
-		g.tell(ctx, snap.Manifest, o)
+		g.sendOutcomes(ctx, snap.Manifest, o)
 	}
 	return g.Folder.StoreOutcome(c, o)
 }
 
-// tell sends every outcome that the server may lack. The command did what it did whatever comes of that, so
+// sendOutcomes sends every outcome that the server may lack. The command did what it did whatever comes of that, so
 // nothing fails with it; the next one sends them again.
-func (g Outcomes) tell(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
+func (g Outcomes) sendOutcomes(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
 	before, err := g.Folder.Outcomes()
 	if err != nil {
 		before = nil // one of them cannot be trusted, and the newest is
@@ -102,24 +102,24 @@ func (g Outcomes) tell(ctx context.Context, m *manifest.Manifest, newest manifes
 		if o.Tenant != newest.Tenant {
 			continue
 		}
-		answers = append(answers, authority.Entry{Exit: &o.Exit, Reason: o.ReasonCode, Phase: string(o.Phase), Facts: public(o.Facts), At: o.At,
+		answers = append(answers, authority.Entry{Exit: &o.Exit, Reason: o.ReasonCode, Phase: string(o.Phase), Facts: withoutPaths(o.Facts), At: o.At,
 			Operation: authority.Operation{Principal: o.Principal, ID: o.OperationID, Command: o.Command, Fingerprint: o.Fingerprint, Migration: o.MigrationID}})
 	}
 	if m == nil {
 		m = &manifest.Manifest{}
 	}
-	_ = g.trail(context.WithoutCancel(ctx), newest.Tenant, leadOf(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
+	_ = g.withTrail(context.WithoutCancel(ctx), newest.Tenant, ownerIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
 		return t.Keep(ctx, answers)
 	})
 }
 
-// trail opens the Goal in its server, as whoever it is.
-func (g Outcomes) trail(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
-	url, err := g.server()
+// withTrail opens the Goal in its server, as whoever it is.
+func (g Outcomes) withTrail(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
+	url, err := g.serverURL()
 	if err != nil || url == "" || tenant == "" {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, askingTime)
+	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout)
 	defer cancel()
 	ref := Ref{Kind: authority.KindPostgreSQL, Goal: g.Place.GoalID(), Server: url, Tenant: tenant, Lead: lead, Access: access}
 	return g.With(ctx, ref, func(store History) error {
@@ -130,8 +130,8 @@ func (g Outcomes) trail(ctx context.Context, tenant string, lead authority.Lead,
 	})
 }
 
-// tenant is the one that the record moves the Goal into or out of, or that the selector names.
-func (g Outcomes) tenant(m *manifest.Manifest) string {
+// tenantOf is the one that the record moves the Goal into or out of, or that the selector names.
+func (g Outcomes) tenantOf(m *manifest.Manifest) string {
 	if m.Served() {
 		return cmp.Or(m.Target.Tenant, m.Source.Tenant)
 	}
@@ -141,13 +141,13 @@ func (g Outcomes) tenant(m *manifest.Manifest) string {
 	return ""
 }
 
-// public are the facts without those that hold a path: they stay on their host.
-func public(facts map[string]string) map[string]string {
-	told := map[string]string{}
+// withoutPaths are the facts without those that hold a path: they stay on their host.
+func withoutPaths(facts map[string]string) map[string]string {
+	result := map[string]string{}
 	for name, value := range facts {
 		if !strings.HasPrefix(value, "/") && !strings.Contains(value, ":/") {
-			told[name] = value
+			result[name] = value
 		}
 	}
-	return told
+	return result
 }

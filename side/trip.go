@@ -29,8 +29,8 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 		return nil, nil
 	}
 	source := g.Store(m, Source)
-	if kept, legacyFiles := source.(files); legacyFiles {
-		return kept.tripped()
+	if markdown, isMarkdown := source.(markdownStore); isMarkdown {
+		return markdown.findForbiddenWrites()
 	}
 	switch m.Phase {
 	case manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified, manifest.PhasePromoted:
@@ -63,13 +63,13 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 	return trips, err
 }
 
-// tripped: until the promotion the legacy files must say what was kept of them; prose may
+// findForbiddenWrites: until the promotion the legacy files must say what was kept of them; prose may
 // change. Afterwards they are display, and only what was kept is watched.
-func (s files) tripped() ([]Trip, error) {
+func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
 	if s.m.Kept == nil || s.m.Phase.Closed() || s.m.Phase == manifest.PhasePlanned || s.m.Final() {
 		return nil, nil
 	}
-	kept, err := readKept(s.kept(), s.m.Kept.SHA256)
+	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
 		return []Trip{{Where: s.m.Kept.Where, Detail: "the copy of the Markdown files is not what was kept"}}, nil //nolint:nilerr // named as a trip
 	}
@@ -95,12 +95,12 @@ func (s files) tripped() ([]Trip, error) {
 // TripAt looks at the source, wherever it stands: at all of its rows, or only whether it still
 // ends where it was bound. A store that does not is audited from there, to name the write.
 func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole bool) ([]Trip, error) {
-	if !whole && g.endsAt(ctx, ref, m.Source) {
+	if !whole && g.endsAtPinnedCommit(ctx, ref, m.Source) {
 		return nil, nil
 	}
 	from := &m.Source.End
 	if whole {
-		if known, ok := g.recalledLineage(ctx, ref, m.Source.Cursor); ok && known.Logical == m.Source.LogicalDigest {
+		if known, ok := g.cachedLineage(ctx, ref, m.Source.Cursor); ok && known.Logical == m.Source.LogicalDigest {
 			return nil, nil
 		}
 		from = nil

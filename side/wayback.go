@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// rewrittenAs is the other format in which the rollback that was begun writes the journal, or "". It
+// rewriteFormat is the other format in which the rollback that was begun writes the journal, or "". It
 // is built anew then, from the target's first row on, and has the same revisions.
-func rewrittenAs(m *manifest.Manifest) authority.Format {
+func rewriteFormat(m *manifest.Manifest) authority.Format {
 	switch {
 	case m.Intent == nil:
 	case m.Intent.UpgradeJournal:
@@ -22,7 +22,7 @@ func rewrittenAs(m *manifest.Manifest) authority.Format {
 	return ""
 }
 
-func rewrites(m *manifest.Manifest) bool { return rewrittenAs(m) != "" }
+func rewritesJournal(m *manifest.Manifest) bool { return rewriteFormat(m) != "" }
 
 // Returning is the source as the plan of a way back has to measure it: one that is upgraded takes
 // every row, and not only those that came since.
@@ -56,12 +56,12 @@ func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, er
 		if err != nil || head.Cursor < m.Target.Cursor {
 			return err
 		}
-		each, err := g.newest(ctx, target, m.Source, head)
-		if err != nil || each == 0 {
+		perCommit, err := g.estimateCommitSize(ctx, target, m.Source, head)
+		if err != nil || perCommit == 0 {
 			return err
 		}
-		limit, size := g.Stores.JournalLimit(), m.Source.Bytes+each*int64(head.Cursor-m.Source.Cursor)
-		room = Room{Commits: max(0, (limit-size)/each), Full: int(min(100, 100*size/max(limit, 1)))}
+		limit, size := g.Stores.JournalLimit(), m.Source.Bytes+perCommit*int64(head.Cursor-m.Source.Cursor)
+		room = Room{Commits: max(0, (limit-size)/perCommit), Full: int(min(100, 100*size/max(limit, 1)))}
 		return nil
 	})
 	return room, err
@@ -80,8 +80,8 @@ func Beside(g *Goal, live manifest.Binding) Ref {
 	return ref
 }
 
-// newest is about what one of the newest commits takes in a journal. Of long ones a few are measured.
-func (g *Goal) newest(ctx context.Context, target History, journal manifest.Binding, head authority.Head) (int64, error) {
+// estimateCommitSize is about what one of the newest commits takes in a journal. Of long ones a few are measured.
+func (g *Goal) estimateCommitSize(ctx context.Context, target History, journal manifest.Binding, head authority.Head) (int64, error) {
 	const period, quick = 64, 256 << 10 // format v1 has a whole state in every 64th row
 	state := int64(len(head.Projection))
 	rows := min(head.Cursor-1, authority.Cursor(min(period, max(2, quick/state))))
@@ -95,18 +95,18 @@ func (g *Goal) newest(ctx context.Context, target History, journal manifest.Bind
 	if err != nil {
 		return 0, err
 	}
-	whole := int64(0)
+	fullStates := int64(0)
 	for _, row := range rest {
 		if err := measure.Add(row); err != nil {
 			return 0, err
 		}
 		if journal.Format == authority.FormatFileV1 && row.Cursor%period == 1 {
-			whole += state
+			fullStates += state
 		}
 	}
-	each := (measure.Rows() - whole) / int64(len(rest))
+	perCommit := (measure.Rows() - fullStates) / int64(len(rest))
 	if journal.Format == authority.FormatFileV1 {
-		each += state / period
+		perCommit += state / period
 	}
-	return each, nil
+	return perCommit, nil
 }
