@@ -7,16 +7,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Anchor is a logical digest that was kept outside a store. Whoever can rewrite a
-// database can rewrite its rows and every digest beside them, but not this one.
+// Anchor is the digest of a history up to a cursor, kept outside the store. An attacker who
+// rewrites a database can also rewrite every checksum in it, but not the anchor.
 type Anchor struct {
-	cursor  authority.Cursor // zero: there is none to check
+	cursor  authority.Cursor // zero if there is nothing to check
 	digest  authority.Digest
 	through *authority.LogicalHash
 	seen    authority.Cursor
 }
 
-// ParseAnchor reads an anchor as verify prints it. Without one every store holds.
+// ParseAnchor parses an anchor in the form that verify prints. Empty text gives an anchor that
+// every store satisfies.
 func ParseAnchor(text string) (*Anchor, error) {
 	a := &Anchor{through: authority.NewLogicalHash()}
 	if text == "" {
@@ -33,7 +34,7 @@ func ParseAnchor(text string) (*Anchor, error) {
 	return a, nil
 }
 
-// Add takes the next row of the store.
+// Add feeds the store's next commit to the check.
 func (a *Anchor) Add(row authority.Row) {
 	if row.Cursor <= a.cursor {
 		a.through.Add(row)
@@ -41,8 +42,8 @@ func (a *Anchor) Add(row authority.Row) {
 	}
 }
 
-// Check refuses a store whose rows through the anchor's cursor are not those it was
-// made of.
+// Check returns a refusal unless the commits added, up to the anchor's cursor, have the anchor's
+// digest.
 func (a *Anchor) Check() error {
 	if a.cursor == 0 || a.seen == a.cursor && a.through.Digest() == a.digest {
 		return nil

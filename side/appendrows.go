@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// appendInto appends rows to a database that is built, in its own revisions. One that a dead
-// run left is continued.
+// appendInto appends commits to the database that a rollback is rebuilding, which assigns its own
+// revisions. It continues where an interrupted run stopped.
 func (g *Goal) appendInto(ctx context.Context, to Ref, rows Rows) (err error) {
 	candidate, err := g.Stores.Candidate(ctx, to)
 	if err != nil {
@@ -43,8 +43,8 @@ func checkEndCursor(got, end authority.Cursor) error {
 	return hold.Refuse(hold.KindUnproved, "export_short", "the source ends at cursor %s, the target at %s", got, end)
 }
 
-// readRows are the transactions after a cursor, proved as they pass. They are read from the
-// nearest row that was proved before.
+// readRows yields the commits of rows.From from the cursor after, exclusive, up to rows.Through,
+// and verifies them as it reads. Reading starts at the nearest position that was verified before.
 func (g *Goal) readRows(ctx context.Context, rows Rows, after authority.Cursor) iter.Seq2[authority.Transaction, error] {
 	var from *authority.Bookmark
 	for _, b := range rows.Proved {

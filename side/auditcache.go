@@ -10,15 +10,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// auditCache is a store that recognises, by reading all its bytes, that this process has audited them.
+// auditCache is a store that can recognize, by reading all its bytes, that this process has already
+// verified them.
 type auditCache interface {
 	Recall(context.Context) (authority.View, bool)
 }
 
 var errNotCached = errors.New("the store needs an audit")
 
-// withCachedAudit asks a view of an audited store that ends at cursor. Whatever makes it return false,
-// the caller audits the store, which names the cause.
+// withCachedAudit calls ask with a snapshot of the store, if this process has already verified the
+// store and it ends at cursor. It returns false on any failure; the caller then audits the store,
+// which reports the cause.
 func (g *Goal) withCachedAudit(ctx context.Context, ref Ref, cursor authority.Cursor, ask func(authority.View) error) bool {
 	return g.With(ctx, ref, func(store History) (err error) {
 		known, ok := store.(auditCache)
@@ -37,7 +39,8 @@ func (g *Goal) withCachedAudit(ctx context.Context, ref Ref, cursor authority.Cu
 	}) == nil
 }
 
-// cachedLineage is recalled for a caller that needs no row.
+// cachedLineage returns the lineage from an earlier audit by this process, if the store is
+// unchanged and ends at cursor.
 func (g *Goal) cachedLineage(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
 	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
 		l = view.Lineage()
@@ -46,7 +49,8 @@ func (g *Goal) cachedLineage(ctx context.Context, ref Ref, cursor authority.Curs
 	return l, ok
 }
 
-// cachedProof is recalled with the head, for a history that passes through the end of source.
+// cachedProof is like cachedLineage, but also returns the head, and requires the history to contain
+// the last commit of source.
 func (g *Goal) cachedProof(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
 	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
 		page, err := view.Scan(ctx, source.Cursor-1, 1)
@@ -60,7 +64,7 @@ func (g *Goal) cachedProof(ctx context.Context, ref Ref, cursor authority.Cursor
 	return p, ok
 }
 
-// Revisions proves that a store is what was bound, and shows the revision of each row once, in order.
+// Revisions verifies that a store matches pinned, and calls show once for each commit, in order.
 func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, show func(authority.Cursor, authority.Revision) error) error {
 	var shown authority.Cursor
 	next := func(row authority.Transaction) error {

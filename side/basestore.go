@@ -16,7 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// baseStore is a store that is one file: it moves by being renamed.
+// baseStore implements Store for a single file that moves by rename. Every kind of store embeds it
+// and overrides the methods that differ.
 type baseStore struct {
 	g       *Goal
 	m       *manifest.Manifest
@@ -24,7 +25,7 @@ type baseStore struct {
 	end     End
 }
 
-// Traits: a file is read and built while it is live.
+// Traits reports that a file can be read and pre-copied while the Goal is live.
 func (s baseStore) Traits() Traits { return Traits{Follows: true, Ahead: true} }
 
 func (s baseStore) defaultRef(access Access) Ref {
@@ -33,8 +34,9 @@ func (s baseStore) defaultRef(access Access) Ref {
 	return ref
 }
 
-// verifiedThrough is the last row that is known to be proved: the one that was bound, or, of a store that a command
-// takes out of use, the one that its plan went through.
+// verifiedThrough returns the last cursor known to be verified. That is the one in the manifest's
+// binding or, for the store that the running command takes out of use, the one that its plan
+// verified, if later.
 func (s baseStore) verifiedThrough() authority.Cursor {
 	leaves := s.end == Source && s.m.Promotion == nil || s.end == Target && s.m.Rollback != nil
 	if !leaves || s.m.Intent == nil {
@@ -43,7 +45,7 @@ func (s baseStore) verifiedThrough() authority.Cursor {
 	return max(s.binding.Cursor, s.m.Intent.Through.Cursor)
 }
 
-// Ref names the file, wherever it is.
+// Ref returns a reference to the file in the given location.
 func (s baseStore) Ref(place Place, access Access) (Ref, error) {
 	ref := s.defaultRef(access)
 	path, err := s.pathAt(place)
@@ -51,7 +53,7 @@ func (s baseStore) Ref(place Place, access Access) (Ref, error) {
 	return ref, err
 }
 
-// pathAt is where the store lies in a place.
+// pathAt returns the store's path in the given location.
 func (s baseStore) pathAt(place Place) (string, error) {
 	inPlace, id := s.defaultRef(AccessUntouched).Path, s.m.MigrationID
 	base := filepath.Base(inPlace)
@@ -77,7 +79,8 @@ func (s baseStore) quarantinePath(prefix string) string {
 	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), prefix+filepath.Base(s.defaultRef(AccessUntouched).Path))
 }
 
-// attemptName names one of several tries, so that what they discard has names of its own.
+// attemptName identifies the current attempt at a migration or rollback, so that the files that
+// different attempts discard get different names.
 func (s baseStore) attemptName() string {
 	if s.end == Source && s.m.Intent != nil {
 		return "export-" + authority.DigestOf([]byte(s.m.Intent.OperationID)).String()[:16]
@@ -88,7 +91,7 @@ func (s baseStore) attemptName() string {
 	return strconv.FormatInt(s.m.Fence.FrozenAt.UnixMilli(), 10)
 }
 
-// Now looks at the places in the order in which a store leaves them.
+// Now returns the first location in which the file exists, trying the default location last.
 func (s baseStore) Now(access Access) (Ref, error) {
 	places := []Place{Retired, OwnPlace}
 	if s.end == Target {
@@ -106,7 +109,7 @@ func (s baseStore) Now(access Access) (Ref, error) {
 	return s.Ref(places[len(places)-1], access)
 }
 
-// Taken names whatever stands at LoopX's place.
+// Taken returns the path of the default location if any file is there.
 func (s baseStore) Taken(context.Context) (string, error) {
 	inPlace := s.defaultRef(AccessUntouched).Path
 	there, err := Exists(inPlace)
@@ -116,8 +119,8 @@ func (s baseStore) Taken(context.Context) (string, error) {
 	return s.g.Place.Rel(inPlace), err
 }
 
-// Close engages nothing: a file has no fence inside unless its kind brings one. What stands there counts from now on, and
-// the last writer may have died before it synced the name of what it wrote.
+// Close only syncs the journal's folder, because a plain file has no fence of its own. The file's
+// content is final from now on, and the last writer may have died between its rename and its sync.
 func (s baseStore) Close(context.Context, string, func() error) error {
 	if err := faultio.SyncDir(s.g.Place.FileDir()); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -125,10 +128,10 @@ func (s baseStore) Close(context.Context, string, func() error) error {
 	return nil
 }
 
-// Open has nothing to lift, as Close has nothing to engage.
+// Open does nothing, because a plain file has no fence to lift.
 func (s baseStore) Open(context.Context, string) error { return nil }
 
-// Load copies into the candidate, or appends to a copy of the retired store.
+// Load copies the commits into the candidate in staging.
 func (s baseStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	staged, err := s.Ref(Staged, AccessUntouched)
 	if err != nil {
@@ -137,13 +140,14 @@ func (s baseStore) Load(ctx context.Context, rows Rows) (authority.Lineage, erro
 	return s.g.CopyInto(ctx, rows, staged)
 }
 
-// batchingCandidate is a candidate that collects rows in memory and writes them when it is sealed.
+// batchingCandidate is a candidate that collects commits in memory and writes them when it is
+// sealed, so it reports its own progress.
 type batchingCandidate interface {
 	WatchPublishes(func(done, total uint64))
 }
 
-// CopyInto brings a candidate to the end of another history and returns that history's.
-// It reports a "copy" as soon as the target may have changed.
+// CopyInto copies the commits that the candidate to lacks from rows.From, and returns the lineage
+// of rows.From. It reports "copy" progress as soon as the candidate may have changed.
 func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authority.Lineage, err error) {
 	if to.Path != "" {
 		if err := g.Stores.Suits(Nearest(filepath.Dir(to.Path))); err != nil {
@@ -179,8 +183,8 @@ func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authori
 	return lineage, err
 }
 
-// Enter moves the store to LoopX's place. What somebody put there is moved out of the way
-// where that was accepted by name.
+// Enter moves the store from staging to its default location. In a rollback, an unexpected file
+// there is quarantined first, if the operator accepted the hold for that path.
 func (s baseStore) Enter(context.Context) error {
 	staged, err := s.pathAt(Staged)
 	if err != nil {
@@ -199,10 +203,10 @@ func (s baseStore) Enter(context.Context) error {
 	return moveOnce(staged, inPlace)
 }
 
-// Leave takes the store from where it is: built, or at LoopX's place if it is the one there.
+// Leave moves the store out of staging, or out of the default location if it was installed there.
 func (s baseStore) Leave(ctx context.Context, to Place) error {
 	if s.binding.Elsewhere {
-		return nil // it stands where the operator wanted it; it never was in LoopX's place
+		return nil // the operator chose its path, and it never was at the default location
 	}
 	return s.moveTo(to, func() (bool, error) { return s.isInstalled(ctx) })
 }
@@ -237,7 +241,7 @@ func (s baseStore) moveTo(to Place, entered func() (bool, error)) error {
 	if path, err = s.freeDestination(from, path, to); err != nil {
 		return err
 	}
-	for _, suffix := range []string{"", "-wal", "-shm"} { // a load that died has a log beside it
+	for _, suffix := range []string{"", "-wal", "-shm"} { // an interrupted copy leaves SQLite's log files behind
 		if err := moveOnce(from+suffix, path+suffix); err != nil {
 			return err
 		}
@@ -245,21 +249,22 @@ func (s baseStore) moveTo(to Place, entered func() (bool, error)) error {
 	return nil
 }
 
-// freeDestination is where a store goes if its place in the quarantine is taken, as it is when a manifest from
-// before a rollback was restored over the runtime root. Only a staged copy gives way: it has no commits of its own.
+// freeDestination returns path, or another name in the quarantine if path is taken. That happens
+// when a manifest from before a rollback was restored over the runtime root. Only a staged copy is
+// diverted from Quarantine to Discarded, because it has no commits of its own.
 func (s baseStore) freeDestination(from, path string, to Place) (string, error) {
 	staged, errStaged := Exists(from)
 	taken, errTaken := Exists(path)
 	if to == Quarantine && staged && taken && from != s.defaultRef(AccessUntouched).Path {
 		return s.pathAt(Discarded)
 	}
-	if to == Discarded && staged && taken { // a resumed command is undone a second time
+	if to == Discarded && staged && taken { // a resumed command is being undone for the second time
 		return s.quarantinePath(s.attemptName() + "-" + strconv.FormatInt(s.g.now().UnixMilli(), 10) + "-"), nil
 	}
 	return path, errors.Join(errStaged, errTaken)
 }
 
-// List takes the digest of the whole file.
+// List records the digest of the whole file in the manifest.
 func (s baseStore) List(_ context.Context, place Place) error {
 	if s.binding.Elsewhere || place == Staged || place == Retired {
 		return nil
@@ -271,8 +276,9 @@ func (s baseStore) List(_ context.Context, place Place) error {
 	return s.recordQuarantinedFile(path)
 }
 
-// isInstalled reports whether what stands at LoopX's place is this store and no other. A source
-// is moved there only after it was proved, and whatever stands there before is not ours.
+// isInstalled reports whether the file at the default location is this store. A rollback moves the
+// source there only after verifying it, so a file that is there in an earlier phase is something
+// else.
 func (s baseStore) isInstalled(ctx context.Context) (bool, error) {
 	if s.end == Source {
 		return s.m.Phase == manifest.PhaseExported, nil
@@ -285,7 +291,7 @@ func (s baseStore) isInstalled(ctx context.Context) (bool, error) {
 	return err == nil && there.Identity == s.binding.Identity, err
 }
 
-// Return moves the store back to LoopX's place from where it rests.
+// Return moves a retired source or a quarantined target back to the default location.
 func (s baseStore) Return(context.Context) error {
 	rest := Quarantine
 	if s.end == Source {
@@ -298,7 +304,7 @@ func (s baseStore) Return(context.Context) error {
 	return moveOnce(path, s.defaultRef(AccessUntouched).Path)
 }
 
-// Settle sets the retired store aside, of which a copy has come back.
+// Settle quarantines the retired source after a rollback has installed a copy of it.
 func (s baseStore) Settle(ctx context.Context) error {
 	if s.end == Target {
 		return nil
@@ -318,7 +324,7 @@ func (s baseStore) Settle(ctx context.Context) error {
 	return nil
 }
 
-// recordQuarantinedFile puts a file of the quarantine on record, once, if it is there.
+// recordQuarantinedFile adds a quarantined file and its digest to the manifest, if the file exists.
 func (s baseStore) recordQuarantinedFile(path string) error {
 	digest, size, err := DigestFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -331,7 +337,8 @@ func (s baseStore) recordQuarantinedFile(path string) error {
 	return nil
 }
 
-// recordQuarantined puts something that was taken out of use on record, once.
+// recordQuarantined adds q to the manifest's quarantine list, unless its location is already
+// listed.
 func (s baseStore) recordQuarantined(q manifest.Quarantined) {
 	if slices.ContainsFunc(s.m.Quarantine, func(listed manifest.Quarantined) bool { return listed.Where == q.Where }) {
 		return
@@ -343,7 +350,8 @@ func (s baseStore) recordQuarantined(q manifest.Quarantined) {
 	s.m.Quarantine = append(s.m.Quarantine, q)
 }
 
-// moveOnce moves a file to a place that is empty, or sees that it was moved already.
+// moveOnce renames a file without overwriting another. It does nothing if from does not exist, so
+// it can be repeated after a crash.
 func moveOnce(from, to string) error {
 	there, err := Exists(to)
 	if err != nil {
@@ -357,7 +365,7 @@ func moveOnce(from, to string) error {
 		return hold.Refuse(hold.KindUnproved, "both_places_taken", "%s is both at its old place and at its new one; "+
 			"nothing is ever overwritten: find out which one is right, and move the other away", filepath.Base(from))
 	case !here:
-		return nil // it was moved, or it never was there; what must be there is read back
+		return nil // already moved, or never there; callers read back the files that must exist
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err
@@ -365,13 +373,13 @@ func moveOnce(from, to string) error {
 	return atomicfile.Move(from, to)
 }
 
-// Rebuilds reports whether the rollback of a migration accepted that the retired source was
-// written to: the source is then built anew from the target's first row on, which gives a
-// journal the same revisions.
+// Rebuilds reports whether the operator accepted, for this rollback, that the retired source was
+// written to. The source is then rebuilt from the target's whole history, which gives a journal the
+// same revisions as before.
 func Rebuilds(m *manifest.Manifest) bool { return acceptedRetiredWrite(m, "") }
 
-// acceptedRetiredWrite reports whether this rollback accepted a write on a retired store, by name when
-// a record is given.
+// acceptedRetiredWrite reports whether the operator accepted a write to the retired source for this
+// rollback. If record is not empty, the acceptance must name it.
 func acceptedRetiredWrite(m *manifest.Manifest, record string) bool {
 	var operation string
 	switch {

@@ -18,13 +18,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Compare views stores side by side, hashes meanwhile what they keep, and asks them the same
-// questions.
+// Compare reads the stores in parallel and runs the same parity checks on each. It also hashes
+// their files, to show that the comparison did not change them.
 func (g *Goal) Compare(ctx context.Context, options parity.Options, names []string, refs ...Ref) (parity.Report, error) {
 	return g.compareStores(ctx, options, names, refs, nil)
 }
 
-// compareStores also stores in last, unless that is nil, what the view of the last store has proved.
+// compareStores implements Compare. If last is not nil, it receives the verification result of the
+// last store.
 func (g *Goal) compareStores(ctx context.Context, options parity.Options, names []string, refs []Ref, last *Proof) (_ parity.Report, err error) {
 	arms, errs := make([]Arm, len(refs)), make([]error, 2*len(refs))
 	var views sync.WaitGroup
@@ -59,7 +60,8 @@ func (g *Goal) compareStores(ctx context.Context, options parity.Options, names 
 	return parity.Compare(ctx, compared, options)
 }
 
-// Unqualified is the refusal of a comparison that did not pass, nil for one that did and for none.
+// Unqualified returns the refusal for a comparison that did not pass. It returns nil if the
+// comparison passed or report is nil.
 func Unqualified(report *parity.Report) error {
 	switch {
 	case report == nil || report.Verdict == parity.Qualified:
@@ -70,7 +72,8 @@ func Unqualified(report *parity.Report) error {
 	return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ")
 }
 
-// describeMissingCoverage says what a comparison was asked to find and did not.
+// describeMissingCoverage says which required operations or kinds of event a comparison did not
+// find.
 func describeMissingCoverage(c parity.CoverageFacts) string {
 	var lacks []string
 	if c.Operations < c.MinimumOperations {
@@ -85,16 +88,17 @@ func describeMissingCoverage(c parity.CoverageFacts) string {
 	return strings.Join(lacks, "; ")
 }
 
-// Arm is a side of a comparison with what has to be closed behind it.
+// Arm is one store in a comparison, with the handles that must be closed afterwards.
 type Arm struct {
 	parity.Arm
-	// Proved is the view that Open made, whether or not it is compared row by row.
+	// Proved is the verified snapshot that Open made. It is set even for Markdown files, of which
+	// only the head is compared.
 	Proved authority.View
 	store  History
 }
 
-// Open views the store. A view that can decide on a commit itself spares the store
-// from proving the whole history again for each.
+// Open opens the store and takes a verified snapshot. Trial commits are checked against the
+// snapshot if it supports that, because the store would verify its whole history again for each.
 func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 	if a.store, err = g.Stores.Open(ctx, ref); err != nil {
 		return err
@@ -116,7 +120,7 @@ func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 	return nil
 }
 
-// Close closes the view before its store.
+// Close closes the snapshot and then the store.
 func (a *Arm) Close() (err error) {
 	if a.Proved != nil {
 		err = a.Proved.Close()
@@ -127,7 +131,7 @@ func (a *Arm) Close() (err error) {
 	return err
 }
 
-// headLoader is the head of an arm that has no journal of its own.
+// headLoader returns a function that reads the head of a store that has no history.
 func headLoader(view authority.View) func(context.Context) (authority.Canonical, error) {
 	return func(ctx context.Context) (authority.Canonical, error) {
 		head, err := view.Load(ctx)
@@ -135,8 +139,8 @@ func headLoader(view authority.View) func(context.Context) (authority.Canonical,
 	}
 }
 
-// compareAsMarkdown lets all arms be compared as legacy files can show them, where one of
-// them is legacy files.
+// compareAsMarkdown limits the comparison of all arms to what Markdown files can express, if one
+// arm is Markdown files.
 func compareAsMarkdown(arms []parity.Arm) {
 	if !slices.ContainsFunc(arms, func(a parity.Arm) bool { return a.Head != nil }) {
 		return
@@ -147,8 +151,8 @@ func compareAsMarkdown(arms []parity.Arm) {
 	}
 }
 
-// fileHasher hashes what a store keeps, to see that a comparison left it alone. A source
-// that LoopX writes to meanwhile changes by itself, and is not watched.
+// fileHasher returns a function that hashes a store's file, to check that a comparison did not
+// change it. It returns nil for a store that has no file or may be written meanwhile.
 func fileHasher(ref Ref) func(context.Context) (authority.Digest, error) {
 	if ref.Access != AccessUntouched || ref.Moving || ref.Path == "" {
 		return nil

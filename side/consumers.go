@@ -17,15 +17,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// The consumers that LoopX 2.1.1 has: whoever keeps a cursor of what was committed, to go on from there.
+// The consumers in LoopX 2.1.1. A consumer reads a Goal's commits and remembers the cursor from
+// which to continue.
 const (
 	Display    = "display"     // the Todo sections of the state file
-	RunHistory = "run_history" // each refresh of the state names the commit that it planned over
+	RunHistory = "run_history" // each refresh of the state records the commit that it read
 )
 
-// Consumers are those who follow the commits of a Goal, each with the last one that he has taken. Cursors are the
-// same in every store that a Goal goes to, so that who reads by cursor goes on at the same place. One that keeps no
-// cursor, or an unreadable one, is left out: nothing is decided by it.
+// Consumers lists the readers of a Goal's commits, each with the last commit that it has processed.
+// Cursors are the same in every store, so a consumer continues at the same commit after a
+// migration. A consumer whose cursor is missing or unreadable is omitted, because no decision
+// depends on the list.
 func Consumers(g *Goal, m *manifest.Manifest, head authority.Head) (all []manifest.Consumer) {
 	if shown, found := Displayed(g, m, head); found {
 		all = append(all, manifest.Consumer{Name: Display, Cursor: shown})
@@ -36,17 +38,18 @@ func Consumers(g *Goal, m *manifest.Manifest, head authority.Head) (all []manife
 	return all
 }
 
-// ConsumersIn are the consumers of a Goal in the target that has it now.
+// ConsumersIn returns the [Consumers] of a Goal whose target is now the authority.
 func ConsumersIn(ctx context.Context, g *Goal, m *manifest.Manifest) []manifest.Consumer {
 	head, err := Ask(ctx, g.Stores, Beside(g, m.Target), History.Load)
 	if err != nil {
-		return nil // the target was proved; who reads it is no part of that
+		return nil // the list is only informative, and the target is already verified
 	}
 	return Consumers(g, m, head)
 }
 
-// Displayed is the last commit that the state file shows. LoopX writes it with each change of a Todo, and names the
-// revision there. A file that nobody wrote since it was imported shows that import. The record may be nil.
+// Displayed returns the last commit that the state file shows. LoopX renders the file after each
+// change of a Todo and writes the revision into it. A file that is unchanged since its import shows
+// that import. m may be nil.
 func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cursor, bool) {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err != nil {
@@ -72,8 +75,8 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 	return shown, true
 }
 
-// importCursor is where a state file was last imported as it is. The Goal may have moved on since: then the record of the
-// import is closed.
+// importCursor returns the cursor of the latest import of a state file with this digest. It also
+// searches closed manifests, because the Goal may have been migrated again since.
 func importCursor(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) (at authority.Cursor, found bool) {
 	for _, r := range importManifests(f, m) {
 		if r.Kept.State == state && r.Source.Cursor > at {
@@ -83,13 +86,14 @@ func importCursor(f *manifest.Folder, m *manifest.Manifest, state authority.Dige
 	return at, found
 }
 
-// importManifests are the manifests of the migrations that kept legacy files.
+// importManifests returns the current and closed manifests of the migrations that imported Markdown
+// files.
 func importManifests(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
 	records := []*manifest.Manifest{m}
-	if now, err := f.Load(); err == nil { // a migration that is planned has no record yet
+	if now, err := f.Load(); err == nil { // m may belong to a planned migration, and differ from the saved manifest
 		records = append(records, now.Manifest)
 	}
-	closed, _ := f.Closed() // nothing is decided by what cannot be read
+	closed, _ := f.Closed() // no decision depends on a manifest that cannot be read
 	for _, id := range closed {
 		if earlier, err := f.LoadClosed(id); err == nil {
 			records = append(records, earlier.Manifest)
@@ -98,7 +102,8 @@ func importManifests(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manif
 	return slices.DeleteFunc(records, func(r *manifest.Manifest) bool { return r == nil || r.Kept == nil })
 }
 
-// cursorOfRevision is the cursor in a revision: that of a journal has a digest behind it.
+// cursorOfRevision extracts the cursor from a revision, or returns 0. The cursor is the last part,
+// except in a journal's revision, where a digest follows it.
 func cursorOfRevision(revision authority.Revision) authority.Cursor {
 	parts := strings.Split(string(revision), ":")
 	text := parts[len(parts)-1]
@@ -112,7 +117,8 @@ func cursorOfRevision(revision authority.Revision) authority.Cursor {
 	return cursor
 }
 
-// runHistoryCursor is the newest commit that the run history names. Only its end is read, since it grows with every run.
+// runHistoryCursor returns the newest commit that the run history names. It reads only the end of
+// the file, which grows with every run.
 func runHistoryCursor(index string) (authority.Cursor, bool) {
 	const end = 1 << 20
 	text, err := lastBytes(index, end)
@@ -150,9 +156,12 @@ func lastBytes(path string, n int64) (_ []byte, err error) {
 	return io.ReadAll(io.NewSectionReader(file, max(0, info.Size()-n), n))
 }
 
-// Leaving is what would stay behind if a Goal left its live store now: a process that has that open, and commits that
-// the state file does not show. LoopX shows them with its next write of a Todo, whichever file or database the Goal
-// is in then. Only for one in PostgreSQL its command line shows nothing any more, and there alone that is a hold.
+// Leaving returns the holds against moving a Goal out of its live store: processes that keep the
+// store open, stores on another file system, and work that is only in the Markdown files.
+//
+// A state file that lags behind the store is a hold only for a move to PostgreSQL. With any other
+// store LoopX renders the file again at its next change of a Todo, but its command line does not
+// render a Goal in PostgreSQL.
 func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head authority.Head) []hold.Hold {
 	holds, to := append(KeptOpen(ctx, g, m, live), OtherMount(g, m)...), m.Target.Kind
 	if live == Target {
@@ -165,7 +174,7 @@ func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head 
 		return holds
 	}
 	first, found := Displayed(g, m, head)
-	for until := time.Now().Add(gracePeriod); found; { // a write of LoopX commits first, and shows it a moment later
+	for until := time.Now().Add(gracePeriod); found; { // LoopX commits first, and renders the state file a moment later
 		shown, _ := Displayed(g, m, head)
 		if shown > first || shown == head.Cursor {
 			return holds

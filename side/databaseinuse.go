@@ -13,12 +13,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// gracePeriod is how long a process may have a database open until it counts as one that stays. A
-// command of LoopX has it open for moments.
+// gracePeriod is how long to wait for a LoopX command in flight. Such a command closes the database
+// and renders the state file within moments.
 const gracePeriod = 2 * time.Second
 
-// KeptOpen names the processes that keep the authority open and do nothing. A database is never
-// moved while somebody has it open, so that they would hold up whatever leaves it behind its fence.
+// KeptOpen returns a hold for each process that keeps the live SQLite database open for longer than
+// a LoopX command does. An open database is never moved, so such a process would prolong the
+// downtime.
 func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (holds []hold.Hold) {
 	old, is := g.Store(m, live).(sqliteStore)
 	if !is {
@@ -33,7 +34,7 @@ func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (hol
 			return nil
 		case <-time.After(gracePeriod / 20):
 		}
-		now := system.DatabaseUsers(database) // a busy system leaves one out now and then, but not twice
+		now := system.DatabaseUsers(database) // a busy system may omit a process from one listing, but not from two
 		stay = slices.DeleteFunc(stay, func(pid int) bool { return !slices.Contains(now, pid) && !slices.Contains(last, pid) })
 		last = now
 	}
@@ -51,7 +52,8 @@ func describeProcess(pid int) string {
 	return fmt.Sprintf("%s[%d]", system.Name(pid), pid)
 }
 
-// explainOpenDatabase names who has a database open that could not be closed for good.
+// explainOpenDatabase names the processes that have a database open, if err says that they
+// prevented its checkpoint. It returns other errors unchanged.
 func explainOpenDatabase(database string, err error) error {
 	var names []string
 	for _, pid := range system.DatabaseUsers(database) {

@@ -9,15 +9,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// LoopX's own migration leaves the store that it came from where it stood. So a target may find
-// an old one at its place. One that is a beginning of the source's history, or empty, is displaced: it
-// is kept beside the retired source for as long as the target stands there, and comes back afterwards.
+// LoopX's own migration leaves its source at the default location, so a later target of the same
+// kind may find an old store there. If the old store is empty or a prefix of the source's history,
+// the target displaces it: the old store is kept next to the retired source, and is put back when
+// the target is taken out of use.
 
 func (s baseStore) displacedPath() string {
 	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.defaultRef(AccessUntouched).Path))
 }
 
-// findObstacle names what stands at LoopX's place and cannot be displaced.
+// findObstacle returns the path of a store at the default location that the target may not
+// displace, because it is not a prefix of the source's history. It returns "" if there is none.
 func (s baseStore) findObstacle(ctx context.Context, inPlace Ref) (string, error) {
 	where, err := s.Taken(ctx)
 	if where == "" || err != nil {
@@ -34,15 +36,15 @@ func (s baseStore) findObstacle(ctx context.Context, inPlace Ref) (string, error
 	return where, err
 }
 
-// installFrom moves the target from another place to LoopX's, and what stands there out of the way. A target
-// that is not at the other place was moved before the step died. A database that somebody has open
-// is an error, and stays where it is.
+// installFrom moves the target from the path from to the default location, after moving any old
+// store there aside. If from does not exist, an interrupted run has already moved it. An old
+// database that a process has open causes an error and is not moved.
 func (s baseStore) installFrom(ctx context.Context, from string) error {
 	if there, err := Exists(from); err != nil || !there {
 		return err
 	}
 	inPlace := s.defaultRef(AccessWrite)
-	inPlace.Identity = "" // that of the old store
+	inPlace.Identity = "" // the old store has another identity
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
 	} else if there {
@@ -56,7 +58,7 @@ func (s baseStore) installFrom(ctx context.Context, from string) error {
 	return moveOnce(from, inPlace.Path)
 }
 
-// installFromQuarantine brings a target back that was set aside.
+// installFromQuarantine moves a quarantined target back to the default location.
 func (s baseStore) installFromQuarantine(ctx context.Context) error {
 	aside, err := s.pathAt(Quarantine)
 	if err != nil {
@@ -65,8 +67,9 @@ func (s baseStore) installFromQuarantine(ctx context.Context) error {
 	return s.installFrom(ctx, aside)
 }
 
-// canDisplace reports whether what stands at LoopX's place beside a target that is somewhere else would
-// be displaced. Without a selector, and with one that names the target, LoopX takes it for the authority.
+// canDisplace reports whether the file at the target's default location is an old store that the
+// target would displace. It returns false if there is no selector or the selector names the target,
+// because LoopX then takes that file for the authority.
 func canDisplace(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	v := fence.ReadSelector(g.Place)
 	if v.State != fence.SelectorFrozen && (v.State != fence.SelectorSelection || v.Selection.StoreIdentity == m.Target.Identity) {
@@ -76,16 +79,17 @@ func canDisplace(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	return err == nil && where == ""
 }
 
-// restoreDisplaced puts the old store back to where it stood.
+// restoreDisplaced moves the old store that the target displaced back to the default location.
 func (s baseStore) restoreDisplaced() error {
 	return moveOnce(s.displacedPath(), s.defaultRef(AccessUntouched).Path)
 }
 
-// Begins reports whether one store holds the beginning, or all, of another's history. An empty one does.
+// Begins reports whether the history of first is a prefix of the history of whole, or equal to it.
+// An empty history is a prefix of any.
 func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
 	beginning, err := g.Prove(ctx, first, nil, authority.Bookmark{})
 	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassUnavailable {
-		return false, nil // whatever it is, it is not that
+		return false, nil // a damaged or unreadable store does not count as a prefix
 	}
 	if err != nil {
 		return false, err
@@ -98,14 +102,15 @@ func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
 	return err == nil && through == beginning.Logical, err
 }
 
-// Taken lets a database pass that the target can displace.
+// Taken names a database at the default location, unless the target may displace it.
 func (s sqliteStore) Taken(ctx context.Context) (string, error) {
 	inPlace := s.defaultRef(AccessUntouched)
 	inPlace.Identity = ""
 	return s.findObstacle(ctx, inPlace)
 }
 
-// Enter displaces what LoopX had left at the target's place.
+// Enter installs the database. A target displaces any old database that LoopX left at the default
+// location.
 func (s sqliteStore) Enter(ctx context.Context) error {
 	if s.end == Source {
 		return s.baseStore.Enter(ctx)
@@ -117,7 +122,8 @@ func (s sqliteStore) Enter(ctx context.Context) error {
 	return s.installFrom(ctx, staged)
 }
 
-// Return displaces it once more.
+// Return moves the database back to the default location. A target again displaces any old database
+// there.
 func (s sqliteStore) Return(ctx context.Context) error {
 	if s.end == Source {
 		return s.baseStore.Return(ctx)

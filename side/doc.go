@@ -1,16 +1,16 @@
-// Package side is what each kind of store does in the steps of a migration: how it is closed,
-// loaded, brought into LoopX's place, taken out of it, and opened. A [Store] is the source or the
-// target; package cutover runs the steps and knows no kinds. A [Goal] is where everything of one
-// Goal lies, and how its stores are read and verified.
+// Package side implements the steps of a migration for each kind of store: Markdown files, a JSON
+// journal, SQLite and PostgreSQL. Package cutover decides the order of the steps and never asks for
+// a store's kind.
 //
-// The files, by job:
+// A [Store] is one side of a migration, the source or the target. It can be copied into, fenced,
+// installed at its default location, retired and quarantined. A [Goal] knows the locations of one
+// Goal's stores, and opens, verifies and compares them through the drivers behind [Stores].
 //
-//	naming and opening stores    goal.go, ref.go, store.go, stand.go, location.go
-//	the steps, by kind of store  file.go (what the next two share), journal.go, sqlite.go, server.go
-//	Markdown and lease files     files.go, filesback.go, firstrules.go, newerfiles.go, statefile.go
-//	verification                 proof.go, arms.go, live.go, followed.go, recall.go, anchor.go, record.go
-//	holds before a move          room.go, inuse.go, consumers.go, stray.go, displaced.go
-//	rollback                     wayback.go, export.go, trip.go
-//	after a crash or a restore   harden.go, bindagain.go, seen.go, lost.go, epochs.go
-//	ownership and permission     lead.go, grants.go, trail.go
+// A row is one commit of a history. A store is pinned when the manifest records its last commit and
+// the digest of its history (a [manifest.Binding]); later steps check the store against that
+// record. The saved copy is the single file in which a freeze preserves the Markdown files.
+//
+// Exported names are permanent, and some differ from the manual's terms. To prove is to verify, to
+// bind is to pin, and to lead is to own. Note that [Store.Close] fences a store, [Store.Open] lifts
+// the fence, and [Store.Load] writes to the store.
 package side

@@ -12,177 +12,190 @@ import (
 // Access says how a store is opened.
 type Access int
 
-// The ways to open a store.
+// The access modes.
 const (
-	// AccessUntouched reads and leaves not one byte changed, also on a read-only mount.
+	// AccessUntouched reads without changing a byte on disk. It works on a read-only mount.
 	AccessUntouched Access = iota
 	// AccessLive reads a store that LoopX may be writing, as LoopX itself would.
 	AccessLive
-	// AccessWrite may append to a store that is there.
+	// AccessWrite may append to an existing store.
 	AccessWrite
-	// AccessCreate may begin a store in the format of the reference.
+	// AccessCreate may create the store, in the format that Ref.Format names.
 	AccessCreate
 )
 
-// Ref names a store to be opened.
+// Ref identifies a store and says how to open it.
 type Ref struct {
 	Kind     authority.Kind
 	Goal     string
-	Path     string             // document or database
-	Identity authority.Identity // expected, when known
-	// IdentityFile is the file store's identity file, which is shared by the Goals
-	// of its folder and stays there when a journal is moved.
+	Path     string             // of a journal, a SQLite database or a saved copy of Markdown files
+	Identity authority.Identity // the expected identity, if known
+	// IdentityFile holds a journal's identity. All journals in a folder share the file, so it stays
+	// when a journal is moved.
 	IdentityFile string
-	Format       authority.Format // of a store that AccessCreate begins
-	// Tenant and CandidateID name a Goal in a database server, and the candidate it may be.
+	Format       authority.Format // of a store that AccessCreate creates
+	// Tenant is the Goal's namespace in a server. CandidateID is the id under which the importer
+	// may write to the Goal there while it is a candidate.
 	Tenant      string
 	CandidateID string
-	Server      string           // URL without a password; for NoKV the file that says how it is reached
-	Workbench   string           // of NoKV
-	Lead        authority.Lead   // who asks the server
-	Marked      authority.Cursor // of the transaction whose digest a glance is to answer
-	Proved      authority.Cursor // up to which rows are not counted again: the store was proved or seen up to there
-	Quarantine  string           // id under which a database keeps the Goal set aside; it is read only
-	// Live is where the legacy files are, for KindLegacy without a Path of kept ones.
+	Server      string           // URL without a password; for NoKV, the file with the connection settings
+	Workbench   string           // the workbench of a NoKV store
+	Lead        authority.Lead   // the runtime root on whose behalf the server is asked
+	Marked      authority.Cursor // the commit whose digest Stores.Glance returns as Marked
+	Proved      authority.Cursor // rows up to here were verified or seen before, and are not counted again
+	Quarantine  string           // id of a quarantined Goal in a server, which is opened read-only
+	// Live locates the live Markdown files. It is used for KindLegacy unless Path names a saved
+	// copy.
 	Live LegacyFiles
-	// Retained is the archive that the history of legacy files begins with, empty for none.
+	// Retained is the archive of the history that an earlier rollback to Markdown files saved, or
+	// "". A new history continues from it.
 	Retained string
-	// Moving says that LoopX may write the store meanwhile, so that its bytes prove nothing.
+	// Moving means that the store may be written while it is read, so a comparison does not check
+	// that its bytes stayed the same.
 	Moving bool
-	// Wait is how long to wait for a database to rest, zero for as long as LoopX does.
+	// Wait is how long to wait for a locked database. Zero waits as long as LoopX does.
 	Wait   time.Duration
 	Access Access
 }
 
-// LegacyFiles are the places of the files before any store.
+// LegacyFiles locates a Goal's Markdown files.
 type LegacyFiles struct {
 	Root       string // the runtime root
 	StateFile  string
 	EventLogs  map[string]string // by registry key
 	Mode       string            // as in legacy.Files
-	FirstRules bool              // as in legacy.Files; it applies to kept files too
+	FirstRules bool              // as in legacy.Files; it also applies to a saved copy
 }
 
-// History is a store that can be audited and viewed.
+// History is an open store whose history can be verified and read as a snapshot.
 type History interface {
 	authority.Store
 	authority.Auditor
 	authority.Viewer
 }
 
-// Stores opens stores. Only the command line knows the drivers.
+// Stores opens stores of every kind. The caller supplies it, so that this package does not import
+// the database drivers.
 type Stores interface {
 	Open(ctx context.Context, ref Ref) (History, error)
-	// Begin opens a store of a new Goal for writing, and makes it where it is not there. One that is there must
-	// have the identity of the reference; a database says so when it is first used. In a PostgreSQL server LoopX's
-	// schema is installed already.
+	// Begin opens the store of a new Goal for writing, and creates it if needed. An existing store
+	// must have the identity in ref; a database reports a mismatch on first use. In PostgreSQL,
+	// LoopX's schema must already be installed.
 	Begin(ctx context.Context, ref Ref) (History, error)
-	// Glance asks a store one cheap question, whoever writes it: nothing is copied or proved,
-	// and any identity is an answer. A store that does not answer is authority.ErrUnavailable;
-	// legacy files cannot be asked.
+	// Glance reads a store's identity, last commit and fence cheaply, even while the store is
+	// written. It verifies nothing and accepts any identity. It returns authority.ErrUnavailable if
+	// the store does not answer, and does not support Markdown files.
 	Glance(ctx context.Context, ref Ref) (authority.Glance, error)
-	// Candidate opens a store under construction, and makes it if it is not there.
+	// Candidate opens a store for copying into it, and creates it if needed.
 	Candidate(ctx context.Context, ref Ref) (bootstrap.Candidate, error)
-	// Settle brings a database into one file that can be moved: no log beside it has content.
+	// Settle checkpoints a SQLite database's write-ahead log, so that the database can be moved as
+	// one file.
 	Settle(ctx context.Context, ref Ref) error
-	// Unholdable names what a store of that kind cannot hold exactly of one transaction.
+	// Unholdable lists the parts of a commit that this kind of store cannot represent exactly.
 	Unholdable(ref Ref, row authority.Row) authority.Findings
-	// AdoptIdentity gives the folder of a journal the identity of the reference, unless it
-	// has that already; authority.ReasonForeignStore if it has another.
+	// AdoptIdentity writes the identity in ref to the identity file of a journal's folder, unless
+	// it is there already. It fails with authority.ReasonForeignStore if the folder has another
+	// identity.
 	AdoptIdentity(ref Ref) error
-	// JournalLimit is the longest journal LoopX reads, in UTF-16 units.
+	// JournalLimit is the length of the longest journal that LoopX can read, in UTF-16 units.
 	JournalLimit() int64
-	// Measure begins to measure a journal of the reference's format that is size bytes long
-	// and ends there with this projection; zero values are a journal that is begun.
+	// Measure starts to compute how a journal in ref's format would grow. The journal has size
+	// bytes, the last commit end and the head newest; zero values mean a new journal.
 	Measure(ref Ref, size int64, end authority.Applied, newest authority.Canonical) (Measure, error)
-	// Suits refuses a place whose file system lacks what durability needs.
+	// Suits returns an error if the file system of dir cannot provide durable writes.
 	Suits(dir string) error
 }
 
-// Progress is one sign of life of long work.
+// Progress is one progress report of a long operation.
 type Progress struct {
-	Act   string // verify, copy, compare
+	Act   string // "verify", "copy" or "compare"
 	Arm   string
-	Done  uint64 // rows
-	Total uint64 // rows, 0 when unknown
-	// Beside is set where a store is opened to be compared with the others.
+	Done  uint64 // commits
+	Total uint64 // commits, or 0 if unknown
+	// Beside is set while the store is read for a comparison with other stores.
 	Beside bool
 }
 
-// Fencer is a store that can hold a fence inside itself, so that a writer who ignores
-// every file is still refused.
+// Fencer is a store with a fence of its own, which refuses even a writer that ignores the selector
+// and the lock files.
 type Fencer interface {
-	// EngageFence engages the fence in the transaction that proves the head to be the
-	// expected one. The same fence again is no write.
+	// EngageFence checks that the head is the expected one and engages the fence, in one
+	// transaction. Engaging the same fence again writes nothing.
 	EngageFence(ctx context.Context, fenceID string, expected authority.Applied) error
 	Fence(ctx context.Context) (fenceID string, engaged bool, err error)
 	LiftFence(ctx context.Context, fenceID string) error
 }
 
-// Standing is a store whose candidate, authority, retired state and quarantine are all
-// in one database: nothing is moved as a file, and who may write is a row in it.
+// Standing is a store in a server. Its Goal is not moved like a file: a row in the database says
+// whether the Goal is a candidate, open or fenced, and the quarantine is in the same database.
 type Standing interface {
 	Fencer
-	// ReleaseCandidate lets everybody write to a candidate whose head is the expected one.
+	// ReleaseCandidate opens a candidate to all writers, if its head is the expected one.
 	ReleaseCandidate(ctx context.Context, candidateID string, expected authority.Applied) error
-	// RecallCandidate makes a Goal that is fenced or released under an id a candidate of
-	// that id again: only the importer writes. A released one must have the expected head,
-	// else it is refused and goes on as it is.
+	// RecallCandidate turns a Goal that was fenced or released under candidateID back into a
+	// candidate, to which only the importer can write. A released Goal must have the expected head;
+	// otherwise the call fails and the Goal stays open.
 	RecallCandidate(ctx context.Context, candidateID string, expected authority.Applied) error
-	// FenceCandidateOf makes a candidate, or one that was released at that cursor and took no
-	// commit since, a fenced Goal under that id.
+	// FenceCandidateOf fences a candidate under candidateID. It also fences a released candidate,
+	// if that still ends at the cursor released.
 	FenceCandidateOf(ctx context.Context, candidateID string, released authority.Cursor) error
-	// SetAside moves the Goal into the quarantine of the database, BringBack out of it.
+	// SetAside moves the Goal into the database's quarantine, and BringBack moves it out again.
 	SetAside(ctx context.Context, fenceID string) (string, error)
 	BringBack(ctx context.Context, quarantineID string) (string, error)
 }
 
-// Led is a store in a server, where one runtime root may change who writes to a Goal.
+// Led is a store in a server whose Goal is owned by one runtime root. Only the owner may fence,
+// open or move the Goal.
 type Led interface {
-	// Leads refuses what any change of who may write would be refused for now.
+	// Leads returns the error with which the server would now refuse to fence or open the Goal. It
+	// changes nothing.
 	Leads(ctx context.Context) error
-	// Had reports whether the database had an identity before its present one.
+	// Had reports whether id is a former identity of the database.
 	Had(ctx context.Context, id authority.Identity) (bool, error)
-	// Claim makes the root of the Ref lead the Goal, which nobody leads, or it itself with an older
-	// record. With take it takes the lead from another one.
+	// Claim makes the runtime root in Ref.Lead the owner of a Goal that has none, or renews its
+	// ownership if its manifest is outdated. With take it takes ownership from another runtime
+	// root.
 	Claim(ctx context.Context, take bool) error
-	// Confirm makes every clone of the record outdated that was made before the last change.
+	// Confirm tells the server that the manifest has recorded the last change of the fence. From
+	// then on the server treats older copies of the manifest as outdated.
 	Confirm(ctx context.Context) error
-	// Aside is the id of what was set aside under the fence that stands there, empty for nothing.
+	// Aside returns the id of the quarantine that was made under the current fence, or "".
 	Aside(ctx context.Context) (string, error)
-	// Use puts the root of the Ref on the list of those that use the Goal, or takes it off; Users names them,
-	// without the one that leads.
+	// Use adds the runtime root in Ref.Lead to the Goal's users, or removes it. Users lists them,
+	// without the owner.
 	Use(ctx context.Context, uses bool) error
 	Users(ctx context.Context) ([]string, error)
-	// Tenants names the other tenants under which a Goal of this name takes writes there.
+	// Tenants names the other tenants that have a writable Goal with the same id.
 	Tenants(ctx context.Context) (string, error)
-	// AdoptRows seals the rows that have no seal, as they stand.
+	// AdoptRows adds checksums to the rows that have none, and accepts their content as it is.
 	AdoptRows(ctx context.Context) error
 }
 
-// Sealed is a store whose rows are chained by seals beside them.
+// Sealed is a store that chains a checksum, called a seal, over its commits.
 type Sealed interface {
-	// LastSeal is the newest seal and its cursor, zero values when there is none.
+	// LastSeal returns the newest checksum and its cursor, or zero values if there is none.
 	LastSeal(ctx context.Context) (authority.Cursor, authority.Digest, error)
-	// Versions is a mark that changes with any edit of its rows, and costs much less than to read them.
+	// Versions returns a token that changes whenever a row is edited. It costs much less than
+	// reading the rows.
 	Versions(ctx context.Context) (string, error)
 }
 
-// Appender is a store that takes many transactions as one durable replace.
+// Appender is a store that can append many commits in one atomic, durable write.
 type Appender interface {
 	Append(ctx context.Context, expected authority.Applied, rows iter.Seq2[authority.Transaction, error]) ([]authority.Revision, error)
 }
 
-// Extender is a store that takes them behind an end that was proved, in no more time than they need by
-// themselves. One that was killed meanwhile does not verify.
+// Extender is a store that can append commits after a verified last commit, in a time that does not
+// depend on the length of the history. The append is not atomic: after a kill the store fails
+// verification.
 type Extender interface {
 	Extend(ctx context.Context, end authority.Bookmark, rows iter.Seq2[authority.Transaction, error]) ([]authority.Revision, error)
 }
 
-// Measure adds up how long a journal would become. Add refuses with ReasonCapacity the row
-// that makes it longer than LoopX can read.
+// Measure computes how long a journal would become. Add fails with ReasonCapacity at the commit
+// that makes the journal longer than LoopX can read.
 type Measure interface {
 	Add(row authority.Transaction) error
-	// Rows is the length of the rows that were added, and of those that were there.
+	// Rows returns the total length of the rows, both added and already present.
 	Rows() int64
 }

@@ -13,9 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Followed is what is proved of a live source and of the candidate that follows it: both were read in
-// full and compared, and hold the same rows up to where the candidate ends. Both are nil where nothing
-// follows, or the last comparison did not pass. Neither is read now, so no authority may be moved on their word.
+// Followed returns what the manifest records of a live source and the candidate that follows it:
+// both were read in full, and agree up to the candidate's last commit. The results are nil if no
+// candidate follows the source or the last comparison failed. Followed reads neither store, so its
+// results are not enough to promote the candidate.
 func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	if m == nil || m.Phase != manifest.PhasePlanned || m.Following == nil || m.Copied == nil {
 		return nil, nil
@@ -29,8 +30,9 @@ func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	return &read, candidate
 }
 
-// FollowedCandidate is Followed for the candidate alone, nil also where Changed shows an edit. That spares a follower
-// a second reading; it is no proof.
+// FollowedCandidate returns the candidate's result from [Followed], or nil if [Changed] shows that
+// the candidate was edited. That saves a follower from reading the candidate again, but is no
+// verification.
 func FollowedCandidate(ctx context.Context, g *Goal, m *manifest.Manifest) *Proof {
 	if _, candidate := Followed(m); candidate != nil && candidateUnchanged(ctx, g, m) {
 		return candidate
@@ -38,14 +40,16 @@ func FollowedCandidate(ctx context.Context, g *Goal, m *manifest.Manifest) *Proo
 	return nil
 }
 
-// candidateUnchanged reports whether the candidate is what it was when it was proved last. One that cannot be asked now is not.
+// candidateUnchanged reports whether the candidate looks as it did when it was last verified. It
+// returns false if the candidate cannot be examined.
 func candidateUnchanged(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	now := Changed(ctx, g, m)
 	return now != "" && now == m.Following.Candidate
 }
 
-// Changed is the size and the time of the last change of a candidate's file, as the record has them, and in a server
-// the versions of its rows. It is empty where they cannot be had now.
+// Changed returns a token that changes when the candidate is edited: the size and modification time
+// of its file, or the versions of its rows in a server. It returns "" if the candidate cannot be
+// examined.
 func Changed(ctx context.Context, g *Goal, m *manifest.Manifest) string {
 	staged, err := g.Store(m, Target).Ref(Staged, AccessUntouched)
 	if err != nil {
@@ -67,19 +71,20 @@ func Changed(ctx context.Context, g *Goal, m *manifest.Manifest) string {
 	}
 	mark := fmt.Sprintf("%d bytes, %d ns", info.Size(), info.ModTime().UnixNano())
 	if log, err := os.Stat(staged.Path + "-wal"); err == nil && log.Size() > 0 {
-		mark += ", with a log" // which a finished copy never has
+		mark += ", with a log" // a finished copy never has one
 	}
 	return mark
 }
 
-// recordedProof is what was proved of a store when it was bound.
+// recordedProof returns the verification result that the manifest recorded for a store.
 func recordedProof(b manifest.Binding) *Proof {
 	return &Proof{Fields: b.FieldManifest, Lineage: authority.Lineage{Format: b.Format, Identity: b.Identity, Transactions: b.Transactions,
 		Events: b.Events, Receipts: b.Receipts, Bytes: b.Bytes, Logical: b.LogicalDigest, End: b.End}}
 }
 
-// CatchUp brings the candidate of a live source to the source's end, reads back what it took, and writes into the
-// record how far it has come. What was copied and proved before is not read again.
+// CatchUp copies the new commits of a live source into its candidate, reads them back, and records
+// the progress in m. Commits that were verified before are read again only if the candidate was
+// edited.
 func CatchUp(ctx context.Context, g *Goal, m *manifest.Manifest) error {
 	source, err := g.Store(m, Source).Ref(OwnPlace, AccessLive)
 	if err != nil {
@@ -111,7 +116,7 @@ func CatchUp(ctx context.Context, g *Goal, m *manifest.Manifest) error {
 	return nil
 }
 
-// CannotFollow refuses to follow a source that is frozen.
+// CannotFollow returns the refusal to follow a frozen source, or nil if follow is false.
 func CannotFollow(follow bool) error {
 	if !follow {
 		return nil
@@ -119,8 +124,8 @@ func CannotFollow(follow bool) error {
 	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen: nothing is committed that could be followed")
 }
 
-// ProveOn is ProveLive of the source of a migration. Where a candidate follows it, a plan binds the cursor that the
-// candidate had reached at the preview.
+// ProveOn is ProveLive for the source of a migration. If a candidate follows the source, the plan
+// records the cursor that the candidate had reached at the preview, instead of the source's last.
 func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, onto manifest.Binding, through authority.Cursor) (LiveProof, error) {
 	earlier, _ := Followed(m)
 	if earlier == nil || inPlace.Kind != m.Source.Kind {
@@ -134,13 +139,14 @@ func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, on
 	return found, err
 }
 
-// Parity compares source and candidate of a migration, check by check. A live source is compared as far as it was
-// copied, and a coverage gate counts only what was committed since the candidate follows it.
+// Parity compares the source and the candidate of a migration. A live source is compared only as
+// far as it was copied. Required operations and events count only if they were committed after the
+// candidate began to follow the source.
 func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (parity.Report, error) {
 	return compareSourceAndTarget(ctx, g, m, options, nil)
 }
 
-// ProveByParity is Parity and ProveCandidate with one audit of the candidate.
+// ProveByParity does the work of Parity and ProveCandidate, but reads the candidate only once.
 func ProveByParity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (candidate Proof, report parity.Report, err error) {
 	report, err = compareSourceAndTarget(ctx, g, m, options, &candidate)
 	return candidate, report, err
@@ -167,14 +173,15 @@ func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, 
 	}
 	names := []string{string(source.Kind), string(target.Kind)}
 	report, err := Patiently(ctx, source, func(source Ref) (parity.Report, error) {
-		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // a candidate that follows is written, too
+		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // a follower may be writing the candidate
 			return g.compareStores(ctx, options, names, []Ref{source, target}, candidate)
 		})
 	})
 	return report, explainDamagedCandidate(target.Kind, err)
 }
 
-// Found is what a plan binds of a comparison: the report, or only its verdict while the source is live and may grow.
+// Found returns what a plan records of a comparison: the digest of the report, or only the verdict
+// while the source is live, because new commits change the report.
 func Found(m *manifest.Manifest, report parity.Report) (map[string]string, error) {
 	if m.Phase == manifest.PhasePlanned {
 		return map[string]string{"verdict": string(report.Verdict)}, nil

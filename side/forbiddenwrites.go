@@ -13,17 +13,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Trip is a write on a store that nobody may write to.
+// Trip describes a change to a store that is fenced or retired, and therefore must not change.
 type Trip struct {
 	Where       string
-	Cursor      authority.Cursor // of the first row that should not be there
+	Cursor      authority.Cursor // of the first unexpected commit
 	OperationID string
 	Detail      string
 }
 
-// Tripped looks at the store that nobody may write to now: the source, which a freeze fenced
-// and a promotion retired. While a step is unfinished it is at neither place for certain. What
-// was changed before its end is seen only where all of it is read.
+// Tripped checks whether the source has changed since a freeze fenced it or a promotion retired it.
+// It checks nothing during an unfinished command, when the source's location is uncertain. Edits
+// before the last commit are found only with whole, which reads the entire history.
 func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([]Trip, error) {
 	if m == nil || m.Intent != nil {
 		return nil, nil
@@ -42,14 +42,14 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 		return nil, err
 	}
 	var trips []Trip
-	if !m.Final() || ref.Path == "" { // prune removes no rows of a server
+	if !m.Final() || ref.Path == "" { // prune removes no rows from a server
 		trips, err = g.TripAt(ctx, m, ref, whole)
 	}
 	if err != nil || m.Phase != manifest.PhasePromoted || ref.Path == "" {
 		return trips, err
 	}
 	if v := fence.ReadSelector(g.Place).Selection; v != nil && v.Provider == m.Source.Kind && v.StoreIdentity != m.Target.Identity {
-		return trips, nil // LoopX's own migration brought the Goal there
+		return trips, nil // LoopX's own migration has moved the Goal there
 	}
 	inPlace, err := source.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
@@ -63,15 +63,16 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 	return trips, err
 }
 
-// findForbiddenWrites: until the promotion the legacy files must say what was kept of them; prose may
-// change. Afterwards they are display, and only what was kept is watched.
+// findForbiddenWrites checks the saved copy of the Markdown files. Until the promotion it also
+// checks that the live files have the same Todos and leases as the copy; prose may change. After
+// the promotion LoopX renders into the live files, so they are not checked.
 func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
 	if s.m.Kept == nil || s.m.Phase.Closed() || s.m.Phase == manifest.PhasePlanned || s.m.Final() {
 		return nil, nil
 	}
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
-		return []Trip{{Where: s.m.Kept.Where, Detail: "the copy of the Markdown files is not what was kept"}}, nil //nolint:nilerr // named as a trip
+		return []Trip{{Where: s.m.Kept.Where, Detail: "the copy of the Markdown files is not what was kept"}}, nil //nolint:nilerr // reported as a change, not as an error
 	}
 	if s.m.Promotion != nil || s.g.Registration.StateFile == "" {
 		return nil, nil
@@ -92,8 +93,9 @@ func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
 	return []Trip{{Where: "legacy files", Detail: "Todos or leases were written behind the fence"}}, nil
 }
 
-// TripAt looks at the source, wherever it stands: at all of its rows, or only whether it still
-// ends where it was bound. A store that does not is audited from there, to name the write.
+// TripAt checks the source at ref for changes since the manifest recorded it. With whole it reads
+// the entire history. Otherwise it checks only the last commit and, if that differs, reads the
+// newer commits to name the first.
 func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole bool) ([]Trip, error) {
 	if !whole && g.endsAtPinnedCommit(ctx, ref, m.Source) {
 		return nil, nil
@@ -116,7 +118,7 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole 
 	})
 	class, reason := authority.ReasonOf(err)
 	switch {
-	case ctx.Err() != nil: // whoever stopped the look is no writer
+	case ctx.Err() != nil: // an interrupted read is no evidence of a write
 		return nil, ctx.Err()
 	case errors.Is(err, authority.ErrMissing) || err == nil && lineage.End.Cursor == 0:
 		return []Trip{{Where: where, Detail: "the store that is fenced or retired is gone"}}, nil

@@ -16,16 +16,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Goal is where one Goal's stores and its record lie, and what opens them.
+// Goal holds the locations of one Goal's stores and migration folder, and the drivers that open the
+// stores.
 type Goal struct {
 	Place  authority.Place
 	Folder *manifest.Folder
 	Stores Stores
-	// Registration is what the registry says of the Goal; empty without a registry.
+	// Registration is the Goal's entry in the registry. It is empty without a registry.
 	Registration fence.Registration
-	// Server is the URL of a database server as it was given now, without a password.
+	// Server is the PostgreSQL URL given for this command, without a password.
 	Server string
-	// Tenant is the one that was given now, for a Goal that nothing here places in a server.
+	// Tenant is the tenant given for this command. It is used when neither the selector nor the
+	// manifest names one.
 	Tenant string
 	Clock  func() time.Time
 	Watch  func(Progress)
@@ -33,14 +35,14 @@ type Goal struct {
 
 func (g *Goal) now() time.Time { return g.Clock().UTC().Truncate(time.Millisecond) }
 
-// Tell passes a sign of life on.
+// Tell reports progress to Watch, if that is set.
 func (g *Goal) Tell(p Progress) {
 	if g.Watch != nil {
 		g.Watch(p)
 	}
 }
 
-// Ref names the store of a kind at LoopX's own place.
+// Ref returns a reference to the store of the given kind at its default location.
 func (g *Goal) Ref(kind authority.Kind, access Access) Ref {
 	r := Ref{Kind: kind, Goal: g.Place.GoalID(), Access: access}
 	switch kind {
@@ -52,8 +54,8 @@ func (g *Goal) Ref(kind authority.Kind, access Access) Ref {
 	return r
 }
 
-// serverURL is the URL of the database server, without a password: as it was given, or
-// as a migration remembered it for this host.
+// serverURL returns the PostgreSQL URL without a password: the one given for this command, or else
+// the one that a migration saved for this host.
 func (g *Goal) serverURL() (string, error) {
 	if g.Server != "" {
 		return g.Server, nil
@@ -62,7 +64,8 @@ func (g *Goal) serverURL() (string, error) {
 	return host.Postgres, err
 }
 
-// Observe reads fence, selector and places, fresh.
+// Observe reads the writer fence, the selector and the store locations afresh, to determine which
+// store is the authority.
 func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 	o, err := fence.Observe(ctx, g.Place, func(ctx context.Context, s fence.Selection) (authority.Identity, error) {
 		ref := g.Ref(s.Provider, AccessUntouched)
@@ -76,7 +79,7 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 		glance, err := g.Stores.Glance(ctx, ref)
 		return glance.Identity, err
 	})
-	// These say nothing against the store, and must not be reported as a damaged one.
+	// These errors are not the store's fault, and must not be reported as damage.
 	if refused, is := errors.AsType[*authority.Error](o.SelectedErr); is &&
 		(refused.Reason == "postgres_objects_newer" || refused.Reason == "invalid_connection_string") {
 		return o, hold.Refuse(hold.KindRefused, string(refused.Reason), "%s", refused.Detail)
@@ -84,7 +87,8 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 	return o, err
 }
 
-// Ask opens a store for one question. The store comes first, so that History.Load is one.
+// Ask opens a store, calls question and closes the store. The store is question's first parameter
+// so that a method expression such as History.Load can be passed.
 func Ask[T any](ctx context.Context, stores Stores, ref Ref,
 	question func(History, context.Context) (T, error)) (answer T, err error) {
 	store, err := stores.Open(ctx, ref)
@@ -95,7 +99,7 @@ func Ask[T any](ctx context.Context, stores Stores, ref Ref,
 	return question(store, ctx)
 }
 
-// With opens a store for as long as do runs.
+// With opens a store, calls do and closes the store.
 func (g *Goal) With(ctx context.Context, ref Ref, do func(History) error) error {
 	_, err := Ask(ctx, g.Stores, ref, func(store History, _ context.Context) (struct{}, error) {
 		return struct{}{}, do(store)
@@ -103,7 +107,7 @@ func (g *Goal) With(ctx context.Context, ref Ref, do func(History) error) error 
 	return err
 }
 
-// Reread is AuditAgain of a store that is opened for it.
+// Reread opens a store and verifies it with [Goal.AuditAgain].
 func (g *Goal) Reread(ctx context.Context, ref Ref, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	return Ask(ctx, g.Stores, ref, func(store History, ctx context.Context) (authority.Lineage, error) {
@@ -111,14 +115,16 @@ func (g *Goal) Reread(ctx context.Context, ref Ref, from *authority.Bookmark,
 	})
 }
 
-// Closing joins the error of a Close to the one that a function returns.
+// Closing closes c and joins any error to *err. It is meant to be deferred.
 func Closing(c io.Closer, err *error) { *err = errors.Join(*err, c.Close()) }
 
-// firstTryWait is how long the first try waits for a database that another connection has locked.
+// firstTryWait is how long the first attempt of Patiently waits for a database that another
+// connection has locked.
 const firstTryWait = time.Second
 
-// Patiently repeats a read of an untouched database as a live one if it was unavailable. A single call of a
-// store does that by itself; a view that was written meanwhile cannot.
+// Patiently calls read, and calls it again with AccessLive if a SQLite database was too busy for
+// AccessUntouched. The driver falls back like this for a single call, but cannot for a snapshot
+// whose database is written while it is in use.
 func Patiently[T any](ctx context.Context, ref Ref, read func(Ref) (T, error)) (T, error) {
 	firstTry := ref
 	if ref.Kind == authority.KindSQLite && ref.Access == AccessUntouched {
@@ -135,7 +141,8 @@ func Patiently[T any](ctx context.Context, ref Ref, read func(Ref) (T, error)) (
 	return found, err
 }
 
-// Where names a store as it may be shared: relative to the runtime root, or its kind.
+// Where describes a store's location without an absolute path, so that it can be shared: the path
+// relative to the runtime root, or the kind of a store in a server.
 func (g *Goal) Where(ref Ref) string {
 	if ref.Quarantine != "" {
 		return string(ref.Kind) + ":" + ref.Quarantine
@@ -146,7 +153,7 @@ func (g *Goal) Where(ref Ref) string {
 	return g.Place.Rel(ref.Path)
 }
 
-// Exists reports whether anything stands at a path.
+// Exists reports whether path exists. It does not follow a final symbolic link.
 func Exists(path string) (bool, error) {
 	_, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -155,7 +162,7 @@ func Exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// Nearest is the closest folder above a path that exists already.
+// Nearest returns dir if it exists, or else its closest existing ancestor.
 func Nearest(dir string) string {
 	for {
 		if there, err := Exists(dir); err != nil || there || dir == filepath.Dir(dir) {
@@ -165,7 +172,7 @@ func Nearest(dir string) string {
 	}
 }
 
-// copyFile copies a file to a place that may have no folder yet, durably.
+// copyFile copies a file durably, and creates the destination's folder if needed.
 func copyFile(from, to string) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err

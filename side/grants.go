@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Authorize refuses a principal that holds no grant now. The owner of the runtime root
-// holds the first one, and nothing takes it from him; every other stands in grants.json.
-// Grants that cannot be trusted are nobody's.
+// Authorize returns a refusal unless principal may change the Goal now. The user who owns the
+// runtime root always may; every other principal needs a grant in grants.json. A grants file that
+// cannot be trusted grants nothing.
 func Authorize(g *Goal, principal string) error {
 	owner, err := manifest.OwnerOf(g.Place.Root())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -41,8 +41,8 @@ func Authorize(g *Goal, principal string) error {
 	return refusal
 }
 
-// Denied says in a preview that this principal may not execute it, rather than after
-// the line was pasted.
+// Denied returns a hold if principal may not execute a plan, so that the operator learns this from
+// the preview and not from the execution.
 func Denied(g *Goal, principal string) ([]hold.Hold, error) {
 	err := Authorize(g, principal)
 	if err == nil {

@@ -11,20 +11,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// journalStore is a file journal, which has no fence inside. Its identity stands in a file beside it
-// that all journals of the folder share: a target takes the one that is there, and brings one
-// where there is none.
+// journalStore is a JSON journal. It has no fence of its own. Its identity is in a separate file
+// that all journals of the folder share: a target takes the folder's identity, or supplies one if
+// the folder has none.
 type journalStore struct{ baseStore }
 
-// Traits: a journal has no fence inside.
+// Traits adds that a journal has no fence of its own.
 func (s journalStore) Traits() Traits { return Traits{Follows: true, Ahead: true, Bare: true} }
 
-// Ref: a target that is not at LoopX's place has an identity file of its own, so that nothing of
-// LoopX's place is needed to read it, or what became of it.
+// Ref gives a target outside the default location its own identity file, in staging. A staged or
+// quarantined target can thus be read without any file from the default location.
 func (s journalStore) Ref(place Place, access Access) (Ref, error) {
 	ref, err := s.baseStore.Ref(place, access)
 	if s.end == Source || place == OwnPlace {
-		ref.Identity = "" // the folder's, which is looked at by itself
+		ref.Identity = "" // the identity is the folder's, which is checked separately
 		return ref, err
 	}
 	staged, failed := s.pathAt(Staged)
@@ -35,7 +35,8 @@ func (s journalStore) Ref(place Place, access Access) (Ref, error) {
 	return ref, err
 }
 
-// Now names the identity file beside a journal that stands where it was built or set aside.
+// Now returns the journal's current location, with the identity file in staging if the journal is
+// staged or quarantined.
 func (s journalStore) Now(access Access) (Ref, error) {
 	ref, err := s.baseStore.Now(access)
 	if err != nil {
@@ -50,12 +51,13 @@ func (s journalStore) Now(access Access) (Ref, error) {
 	return ref, nil
 }
 
-// inSameFolder is the place of a file's namesake beside another file.
+// inSameFolder returns the path that a file named like other would have in the folder of path.
 func inSameFolder(path, other string) string {
 	return filepath.Join(filepath.Dir(path), filepath.Base(other))
 }
 
-// Taken lets a journal pass that is a beginning of the source's history.
+// Taken names the folder's identity file if it has another identity, or an existing journal unless
+// that is a prefix of the source's history.
 func (s journalStore) Taken(ctx context.Context) (string, error) {
 	inPlace, err := s.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
@@ -71,8 +73,8 @@ func (s journalStore) Taken(ctx context.Context) (string, error) {
 	return s.findObstacle(ctx, inPlace)
 }
 
-// folderIdentity is the identity that the journals of a folder share, empty where there
-// is none yet.
+// folderIdentity returns the identity that the journals of a folder share, or "" if there is none
+// yet.
 func (g *Goal) folderIdentity(ctx context.Context, ref Ref) (authority.Identity, error) {
 	there, err := Exists(ref.IdentityFile)
 	if !there {
@@ -81,9 +83,9 @@ func (g *Goal) folderIdentity(ctx context.Context, ref Ref) (authority.Identity,
 	return Ask(ctx, g.Stores, ref, History.Identity)
 }
 
-// GivenIdentity is the identity that a place gives to every store in it: that of a database
-// server, or of a folder of journals. It is empty where a store brings its own. The path is
-// that of a store outside of LoopX's places.
+// GivenIdentity returns the identity that a new store must take from its surroundings: that of the
+// PostgreSQL database, or of a folder of journals. It returns "" if the store gets an identity of
+// its own. path is the location of a journal outside the default location, or "".
 func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path string) (authority.Identity, error) {
 	switch b.Kind {
 	case authority.KindFile:
@@ -103,8 +105,9 @@ func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path strin
 	return "", nil
 }
 
-// isInstalled reports whether the target was built and is neither where it was built nor set
-// aside. The identity does not tell: a displaced journal has the same.
+// isInstalled reports whether the journal at the default location is this store. A target is
+// installed if it was built and is in no other location. Identities cannot decide this, because an
+// old journal in the same folder has the same one.
 func (s journalStore) isInstalled() (bool, error) {
 	if s.end == Source {
 		return s.m.Phase == manifest.PhaseExported, nil
@@ -121,8 +124,8 @@ func (s journalStore) isInstalled() (bool, error) {
 	return s.m.Copied != nil, nil
 }
 
-// Load of a source that comes back appends to a copy of the retired journal, in its format. A copy that
-// does not verify was being written when a run died, and is made again.
+// Load copies into a staged target or, in a rollback, appends to a copy of the retired journal. A
+// copy that fails verification was left half written by a crash, and is made again.
 func (s journalStore) Load(ctx context.Context, rows Rows) (lineage authority.Lineage, err error) {
 	if s.end == Target {
 		staged, err := s.Ref(Staged, AccessUntouched)
@@ -161,7 +164,7 @@ func (s journalStore) loadExport(ctx context.Context, rows Rows) error {
 	})
 }
 
-// extendExport writes only what came since the export was proved.
+// extendExport appends only the commits that came after the staged journal was last verified.
 func (s journalStore) extendExport(ctx context.Context, journal Extender, rows Rows) error {
 	end := rows.Onto.End
 	revisions, err := journal.Extend(ctx, end, s.g.readRows(ctx, rows, end.Cursor))
@@ -171,7 +174,7 @@ func (s journalStore) extendExport(ctx context.Context, journal Extender, rows R
 	return checkEndCursor(end.Cursor+authority.Cursor(len(revisions)), rows.Through)
 }
 
-// errTornExport is the answer of an export that does not verify.
+// errTornExport means that the journal staged for a rollback fails verification.
 var errTornExport = errors.New("the export was written in part")
 
 func (s journalStore) appendToExport(ctx context.Context, journal History, rows Rows) error {
@@ -197,7 +200,8 @@ func (s journalStore) appendToExport(ctx context.Context, journal History, rows 
 	return checkEndCursor(head.Cursor+authority.Cursor(len(revisions)), rows.Through)
 }
 
-// Enter gives the folder its identity first, where it has none.
+// Enter installs the journal. For a target it first writes the folder's identity file, if there is
+// none.
 func (s journalStore) Enter(ctx context.Context) error {
 	if s.end == Source {
 		return s.baseStore.Enter(ctx)
@@ -207,7 +211,7 @@ func (s journalStore) Enter(ctx context.Context) error {
 		return err
 	}
 	if there, err := Exists(staged); err != nil || !there {
-		return err // it was moved before the step died
+		return err // an interrupted run has already moved it
 	}
 	if err := s.g.Stores.AdoptIdentity(s.defaultRef(AccessUntouched)); err != nil {
 		return err
@@ -215,7 +219,7 @@ func (s journalStore) Enter(ctx context.Context) error {
 	return s.installFrom(ctx, staged)
 }
 
-// Leave brings back what the target had displaced.
+// Leave moves the journal, and puts back the old journal that a target had displaced.
 func (s journalStore) Leave(_ context.Context, to Place) error {
 	if s.binding.Elsewhere {
 		return nil
@@ -226,7 +230,8 @@ func (s journalStore) Leave(_ context.Context, to Place) error {
 	return s.restoreDisplaced()
 }
 
-// Return displaces once more what LoopX had left there.
+// Return moves the journal back to the default location. A target again displaces any old journal
+// there.
 func (s journalStore) Return(ctx context.Context) error {
 	if s.end == Source {
 		return s.baseStore.Return(ctx)
@@ -234,16 +239,17 @@ func (s journalStore) Return(ctx context.Context) error {
 	return s.installFromQuarantine(ctx)
 }
 
-// LongestPrint is no less than what one row takes in a journal of either format: a
-// delta, or a projection, and never twice both.
+// LongestPrint returns an upper bound on the bytes that one commit takes in a journal of either
+// format. A row holds a delta or a whole head, and twice the size of the head covers either.
 func LongestPrint(row authority.Row) int64 {
 	const keys, escaped = 256, 6
 	return int64(2*len(row.Projection) + len(row.Events) + len(row.Receipts) + escaped*len(row.OperationID) + keys)
 }
 
-// TooLong holds a store back that would grow past what LoopX can read of its kind, when it
-// takes the rows of another one after its own end. Only a journal can; longest is what these
-// rows take at most, and a journal that cannot be too long is not measured.
+// TooLong returns a hold if the journal onto would grow beyond what LoopX can read once it has
+// received the newer commits of rows. Other kinds of store have no such limit. longest is an upper
+// bound on the size of those commits; the exact size is measured only if the bound exceeds the
+// limit.
 func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, longest int64) ([]hold.Hold, error) {
 	if onto.Kind != authority.KindFile || onto.Bytes+longest <= g.Stores.JournalLimit() {
 		return nil, nil

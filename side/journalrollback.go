@@ -9,8 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// rewriteFormat is the other format in which the rollback that was begun writes the journal, or "". It
-// is built anew then, from the target's first row on, and has the same revisions.
+// rewriteFormat returns the format to which the running rollback converts the journal, or "" if the
+// format stays. A converted journal is rebuilt from the target's whole history, and has the same
+// revisions as before.
 func rewriteFormat(m *manifest.Manifest) authority.Format {
 	switch {
 	case m.Intent == nil:
@@ -24,8 +25,8 @@ func rewriteFormat(m *manifest.Manifest) authority.Format {
 
 func rewritesJournal(m *manifest.Manifest) bool { return rewriteFormat(m) != "" }
 
-// Returning is the source as the plan of a way back has to measure it: one that is upgraded takes
-// every row, and not only those that came since.
+// Returning returns the source as a rollback's plan must measure it. A journal whose format is
+// upgraded counts as empty, because it receives every commit and not only the new ones.
 func Returning(m *manifest.Manifest, upgrade bool) (manifest.Binding, error) {
 	b := m.Source
 	switch {
@@ -39,14 +40,15 @@ func Returning(m *manifest.Manifest, upgrade bool) (manifest.Binding, error) {
 	return b, nil
 }
 
-// Room is what a journal can still take before LoopX cannot read it any more.
+// Room is how much a journal can still grow before LoopX can no longer read it.
 type Room struct {
-	Commits int64 // about as many as the newest ones are long
-	Full    int   // percent
+	Commits int64 // an estimate, based on the size of the newest commits
+	Full    int   // percent of the limit that is used
 }
 
-// BackRoom says how long a way back to a journal stays open. It goes by the newest commits of the
-// target and proves nothing. The zero value is a way back that has no such end, or none at all.
+// BackRoom estimates how many more commits the target can take before a rollback to a journal would
+// exceed LoopX's size limit. It samples the newest commits and verifies nothing. It returns the
+// zero value if no rollback is possible or the source has no such limit.
 func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, err error) {
 	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() || m.Source.Kind != authority.KindFile {
 		return room, nil
@@ -67,8 +69,9 @@ func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, er
 	return room, err
 }
 
-// Beside names the authority for a quick look. While others have a database open it is read as they
-// read it: a copy of all of it would cost more than the look is worth. What an earlier look saw is not counted again.
+// Beside returns a reference for a quick read of the authority while agents use it. A database with
+// a non-empty log is read with AccessLive, because AccessUntouched would copy all of it first.
+// Commits that this host has already seen are not counted again.
 func Beside(g *Goal, live manifest.Binding) Ref {
 	ref := g.Live(live, AccessUntouched)
 	if log, err := os.Stat(ref.Path + "-wal"); ref.Path != "" && err == nil && log.Size() != 0 {
@@ -80,9 +83,10 @@ func Beside(g *Goal, live manifest.Binding) Ref {
 	return ref
 }
 
-// estimateCommitSize is about what one of the newest commits takes in a journal. Of long ones a few are measured.
+// estimateCommitSize returns the average journal size of the target's newest commits. It samples
+// fewer commits if the head is large.
 func (g *Goal) estimateCommitSize(ctx context.Context, target History, journal manifest.Binding, head authority.Head) (int64, error) {
-	const period, quick = 64, 256 << 10 // format v1 has a whole state in every 64th row
+	const period, quick = 64, 256 << 10 // format v1 stores the whole head in every 64th row
 	state := int64(len(head.Projection))
 	rows := min(head.Cursor-1, authority.Cursor(min(period, max(2, quick/state))))
 	page, err := target.Scan(ctx, head.Cursor-rows-1, int(rows)+1)

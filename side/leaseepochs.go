@@ -13,19 +13,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// A lease's epoch never falls: a resource that saw a higher one refuses whoever has a lower one. A store that comes back without
-// the commits of another one would give epochs out again. So it passes over those that are known, in a transaction of
-// its own, before anybody can write to it.
+// A lease epoch must never decrease, because a resource that has seen a higher epoch refuses a
+// holder with a lower one. A store that becomes the authority again without the other store's
+// commits would issue the same epochs a second time. It therefore skips the epochs known to be
+// issued, in a commit of its own, before it is opened for writes.
 
-// Return brings a store back to LoopX's place. A journal passes over the epochs where it rests: at LoopX's place LoopX's lock of it
-// is held.
+// Return moves a store back to its default location, like [Store.Return]. If commits are being
+// given up, a journal first skips the lease epochs that they issued. It cannot do so after the
+// move, because the caller holds LoopX's lock on the default location.
 func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinned manifest.Binding) error {
 	if resting, is := from.(journalStore); is && acceptsLoss(m) {
 		now, err := resting.Now(AccessWrite)
 		if err != nil {
 			return err
 		}
-		if now.Path != g.Place.Journal() { // else it has come back, and did so before
+		if now.Path != g.Place.Journal() { // otherwise an earlier run has skipped the epochs and moved the journal
 			if err := g.Holds(ctx, now, pinned); err != nil {
 				return err
 			}
@@ -37,7 +39,8 @@ func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinn
 	return from.Return(ctx)
 }
 
-// GoesOn proves that a store has what was bound of it, and makes it fit to be the authority again.
+// GoesOn prepares a store to be the authority again after an undo. It verifies the store against
+// pinned and, if commits are being given up, skips the lease epochs that they issued.
 func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fence string, pinned manifest.Binding) error {
 	inPlace, err := from.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
@@ -49,7 +52,7 @@ func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fenc
 	switch s := from.(type) {
 	case postgresStore:
 		return newEpochSkip(ctx, g, m).commitBehindFence(ctx, s, fence)
-	case sqliteStore: // the selector is frozen, and LoopX's locks are held
+	case sqliteStore: // lifting the fence is safe: the selector is frozen, and LoopX's locks are held
 		inPlace.Access = AccessWrite
 		if err := g.liftFence(ctx, inPlace, fence); err != nil {
 			return err
@@ -59,18 +62,18 @@ func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fenc
 		}
 		return g.engageFence(ctx, inPlace, fence)
 	}
-	return nil // LoopX 0.5 counts by its own files, and forgets a lease that ended
+	return nil // Return handles a journal; with Markdown files, LoopX 0.5 counts epochs itself and forgets ended leases
 }
 
-// acceptsLoss reports whether the command under way accepted that commits are lost.
+// acceptsLoss reports whether the operator accepted a loss of commits for the running command.
 func acceptsLoss(m *manifest.Manifest) bool {
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
 		return a.OperationID == m.Intent.OperationID && (a.Hold == hold.CommitsLost || a.Hold == hold.TargetRewound)
 	})
 }
 
-// issuedEpochs are the epochs that the store which is given up gave out: those in its head, if that can be read, and those
-// that were seen there before it lost them.
+// issuedEpochs returns the highest lease epoch of each Todo in the store that is being abandoned.
+// It combines the store's head, if readable, with the epochs that this host saw there earlier.
 func issuedEpochs(ctx context.Context, g *Goal, m *manifest.Manifest) map[string]int64 {
 	abandoned, pinned := Target, m.Target
 	if m.Rollback != nil {
@@ -92,14 +95,14 @@ func issuedEpochs(ctx context.Context, g *Goal, m *manifest.Manifest) map[string
 	return epochs
 }
 
-// epochSkip is the transaction that passes over epochs.
+// epochSkip is a commit that raises lease epochs above those that were already issued.
 type epochSkip struct {
 	g         *Goal
 	operation string
 	epochs    map[string]int64
 }
 
-// newEpochSkip is for a store that comes back.
+// newEpochSkip returns the commit that skips the lease epochs of the store that is being abandoned.
 func newEpochSkip(ctx context.Context, g *Goal, m *manifest.Manifest) epochSkip {
 	return epochSkip{g, epochSkipID(m.Intent.OperationID), issuedEpochs(ctx, g, m)}
 }
@@ -108,7 +111,8 @@ func epochSkipID(operation string) string {
 	return "loopx-migrate:lease-epochs:" + authority.DigestOf([]byte(operation)).String()[:32]
 }
 
-// PassOver is for a store that lost commits and takes writes: whoever commits at the same time goes first.
+// PassOver raises the lease epochs of a live store that has lost commits above the given ones. It
+// retries if an agent commits at the same time.
 func PassOver(ctx context.Context, g *Goal, live Ref, operation string, epochs map[string]int64) (err error) {
 	const tries = 10
 	live.Access = AccessWrite
@@ -121,7 +125,8 @@ func PassOver(ctx context.Context, g *Goal, live Ref, operation string, epochs m
 	return err
 }
 
-// buildTransaction is the transaction after a head, and whether there is anything to pass over.
+// buildTransaction returns the commit that follows the head now, and false if no epoch needs to be
+// skipped.
 func (e epochSkip) buildTransaction(now authority.Head) (authority.Transaction, bool) {
 	next := head.Of(now.Projection)
 	if !next.PassOver(e.epochs, e.g.now()) {
@@ -151,8 +156,9 @@ func (e epochSkip) commitTo(ctx context.Context, to Ref) error {
 	})
 }
 
-// commitBehindFence is commit in a server, where agents of other hosts are kept out by the fence alone: the Goal takes the
-// transaction as a candidate does, from the importer only. A run that died may have left it one.
+// commitBehindFence is commitTo for a server, where the fence must not be lifted: nothing else
+// keeps out agents on other hosts. The Goal becomes a candidate, takes the commit from the
+// importer, and is fenced again. An interrupted run may have left it a candidate.
 func (e epochSkip) commitBehindFence(ctx context.Context, s postgresStore, fence string) error {
 	to := s.defaultRef(AccessWrite)
 	to.CandidateID = fence

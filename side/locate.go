@@ -10,32 +10,33 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Stand is where a store was found and what it answers to one question. It is no audit.
+// Stand is a store's current location and status, from one cheap query. Nothing in it is verified.
 type Stand struct {
-	// At are the places where something stands that may be the store, in the order in which it
-	// leaves them. A store in a server is always at LoopX's place.
+	// At lists the locations that hold a file which may be the store, with the default location
+	// last. A store in a server is always at its default location.
 	At   []Place
-	Name string // where it is, as a hold names it: LoopX's place if it is in two, or nowhere
-	// Asked is whether the store was asked; Err is why it did not answer.
+	Name string // the location for messages: the default location if the store is in several or in none
+	// Asked reports whether the store was queried. Err is why it could not be located or queried.
 	Asked      bool
 	Err        error
 	Identity   authority.Identity
 	End        authority.Applied
-	Fence      string // id of the fence inside it, empty for none
-	Lacks      string // the right that its server refused
-	Mark       string // digest of its newest commit, where it keeps one
-	Other      bool   // it has another commit than this host saw there
-	Lead       string // id of the runtime root that leads the Goal in a server
+	Fence      string // id of the store's own fence, or ""
+	Lacks      string // the privilege that the server denied
+	Mark       string // digest of the newest commit, if the store keeps one
+	Other      bool   // a commit that this host saw there was replaced by another
+	Lead       string // id of the runtime root that owns the Goal in a server
 	LeadName   string
-	Went       authority.Kind   // where that root took a Goal that is fenced there
-	Ahead      bool             // the server's last step for this runtime root is not the manifest's
-	Missing    authority.Cursor // how many commits it lacks at least, of those that this host saw there
-	Rewound    bool             // Ahead, and the server is the older of the two
+	Went       authority.Kind   // the kind of store to which the owner moved a Goal that is fenced in the server
+	Ahead      bool             // the server and the manifest disagree on this runtime root's last change
+	Missing    authority.Cursor // at least this many commits that this host saw there are missing
+	Rewound    bool             // Ahead is set, and the server is older than the manifest
 	Superseded bool             // this runtime root took ownership from the one that Lead names
 }
 
-// Stands looks where one end of a migration is, and asks it. A source that comes back is
-// looked for where it is built, or at LoopX's place, as soon as the record says that it is complete.
+// Stands locates the source or the target of a migration and queries its status. Once the manifest
+// says that a rollback has rebuilt the source, it looks for the source in staging instead of among
+// the retired stores.
 func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand {
 	store := g.Store(m, end)
 	inPlace, err := store.Ref(OwnPlace, AccessUntouched)
@@ -65,7 +66,8 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 			found, result.At = append(found, ref), append(result.At, place)
 		}
 	}
-	// A backup laid over a later root brings a staged copy back beside the quarantined one; LoopX sees neither.
+	// Restoring a backup over a newer runtime root can leave both a staged and a quarantined copy.
+	// LoopX uses neither, so that is no conflict.
 	if len(found) > 1 && end == Target && (!slices.Contains(result.At, OwnPlace) || canDisplace(ctx, g, m)) {
 		found, result.At = found[:1], result.At[:1]
 	}
@@ -78,8 +80,8 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 	return queryStore(ctx, g, found[0], result, m)
 }
 
-// possiblePlaces are the places where one end of a migration may be, in the order in which it leaves
-// them.
+// possiblePlaces lists the locations in which the source or the target may be in the manifest's
+// phase, with the default location last.
 func possiblePlaces(m *manifest.Manifest, end End) []Place {
 	switch {
 	case end == Target:
@@ -90,9 +92,10 @@ func possiblePlaces(m *manifest.Manifest, end End) []Place {
 	return []Place{Retired, OwnPlace}
 }
 
-// queryStore takes what a store answers to one question. Of a server it also compares the last step there with m.
+// queryStore fills in result from one cheap query of the store. For a server it also compares the
+// last ownership change there with the one in m.
 func queryStore(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest.Manifest) Stand {
-	known, _ := g.Folder.Seen() // a damaged file is a state of its own, and says nothing against this store
+	known, _ := g.Folder.Seen() // damage to this file is reported separately, and is not the store's fault
 	ref.Marked = known.Cursor
 	glance, err := g.Stores.Glance(ctx, ref)
 	if result.Mark = glance.Mark; ref.Kind == authority.KindFile {
@@ -106,7 +109,7 @@ func queryStore(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest
 	result.Identity, result.End, result.Fence, result.Lacks = glance.Identity, glance.End, glance.Fence, glance.Lacks
 	result.Lead, result.LeadName, result.Went = glance.Lead, glance.LeadName, glance.Went
 	if result.Fence == "" && glance.Candidate != "" {
-		result.Fence = glance.Candidate // only the importer writes
+		result.Fence = glance.Candidate // a candidate counts as fenced: only the importer can write
 	}
 	root, _, err := g.Folder.Root()
 	own := err == nil && root.ID != "" && root.ID == glance.Lead
@@ -117,13 +120,14 @@ func queryStore(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest
 	return result
 }
 
-// locate: legacy files have no head. Their end is the bound one while they say what was kept of
-// them, and one cursor more when they do not.
+// locate reports the status of the Markdown files. They have no commits, so it reports the last
+// commit that the manifest records, or one cursor more if frozen files no longer match their saved
+// copy.
 func (s markdownStore) locate(result Stand) Stand {
 	result.At, result.Name = []Place{OwnPlace}, "legacy files"
 	result.Asked, result.Identity, result.End = true, s.binding.Identity, authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
 	if s.g.Registration.StateFile == "" {
-		return result // LoopX knows where they are, and nothing is known against them
+		return result // the path is unknown here, which is no evidence of a problem
 	}
 	if back := s.m.Rollback; back != nil && (s.m.Phase == manifest.PhaseExported || s.m.Phase == manifest.PhaseRolledBack) {
 		result.End = authority.Applied{Cursor: back.RolledBackFrom.Cursor}
@@ -133,7 +137,7 @@ func (s markdownStore) locate(result Stand) Stand {
 		load = s.g.LoadFiles
 	}
 	live, err := load()
-	tooLarge := errors.Is(err, system.ErrTooLong) // LoopX has no such limits, so that is no damage
+	tooLarge := errors.Is(err, system.ErrTooLong) // LoopX has no size limit, so a large file is not damaged
 	if err != nil && !tooLarge {
 		result.Err = err
 	} else if frozen && (tooLarge || live.Digest() != s.m.Kept.Files) {

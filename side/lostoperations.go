@@ -10,14 +10,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// An agent whose commit was lost may hold a receipt for it, or ask again. A server that goes on without that
-// commit refuses the operation then: run as if it were new, it would be done twice. Files and SQLite cannot.
+// An agent whose commit was lost may hold a receipt for it, or may retry it. If the store treated
+// the retry as new, the operation would take effect twice. A server that continues without the
+// commit therefore reserves the operation id, and refuses it from then on. Journals and SQLite
+// cannot do that.
 
-// rememberedOperations is how many operations a host knows by their ids when a server loses them.
+// rememberedOperations is how many of a server's newest operation ids a host keeps, in case the
+// server loses them.
 const rememberedOperations = 100
 
-// Remember keeps the newest commit that was seen in a store, with its leases, and the last operations of a server.
-// It reads the lease epochs unless newest has them.
+// Remember saves the newest commit that this host has seen in the authority, so that a later loss
+// of commits is noticed. It adds the lease epochs, unless newest has them, and a server's newest
+// operation ids.
 func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 	before, err := g.Folder.Seen()
 	if err == nil && before.Covers(newest) {
@@ -25,7 +29,7 @@ func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 	}
 	hasEpochs := newest.Epochs != nil
 	if err == nil && before.Identity == newest.Identity && !hasEpochs {
-		newest.Epochs = before.Epochs // where the head cannot be read now, these are known still
+		newest.Epochs = before.Epochs // keep the known epochs in case the head cannot be read now
 	}
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile { // loading a journal reads all of it
 		live := Beside(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
@@ -42,7 +46,8 @@ func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 	return g.Folder.Remember(newest)
 }
 
-// Reserve has a server refuse operations whose commits it lost. It returns how many were not refused before.
+// Reserve makes a server refuse the operations whose commits were lost. It returns how many were
+// not reserved before.
 func Reserve(ctx context.Context, g *Goal, survivor Ref, operations []string) (n int, err error) {
 	if survivor.Kind != authority.KindPostgreSQL || len(operations) == 0 {
 		return 0, nil
@@ -59,8 +64,9 @@ func Reserve(ctx context.Context, g *Goal, survivor Ref, operations []string) (n
 	return n, err
 }
 
-// ReserveRest reserves, in the store that goes on, what the other end of a migration took after it was opened and
-// is given up with. One that cannot be read keeps its operations to itself.
+// ReserveRest is called when a store that took commits after it was opened is abandoned. It makes
+// the surviving store, if that is a server, refuse the operations of those commits. Operations that
+// cannot be read from the abandoned store are not reserved.
 func ReserveRest(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error) {
 	surviving, abandoned, pinned := Source, Target, m.Target.Cursor
 	if m.Rollback != nil {
@@ -81,7 +87,8 @@ func ReserveRest(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error
 	return Reserve(ctx, g, survivor, operations)
 }
 
-// operationsAfter are the operations of a store after a cursor, as far as they can be read.
+// operationsAfter returns the operation ids of a store's commits after cursor, as far as they can
+// be read.
 func operationsAfter(ctx context.Context, g *Goal, ref Ref, cursor authority.Cursor) (operations []string) {
 	_ = g.With(ctx, ref, func(store History) error {
 		for more := true; more; {

@@ -17,12 +17,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// markdownStore are the legacy files. They never move: a freeze keeps a copy of them in one
-// document, which is the source from then on, and puts up the writer fence behind the
-// frozen selector; a rollback writes them anew.
+// markdownStore is a Goal's Markdown files, which never move. A freeze saves a copy of them in one
+// file, which serves as the source from then on, and engages the writer fence. A rollback rewrites
+// them in place.
 type markdownStore struct{ baseStore }
 
-// Traits: legacy files have no history to follow.
+// Traits reports that Markdown files have no history.
 func (s markdownStore) Traits() Traits { return Traits{Files: true} }
 
 func (s markdownStore) frozenCopyPath() string {
@@ -33,15 +33,15 @@ func (s markdownStore) stagedCopyPath() string {
 	return filepath.Join(s.g.Folder.Staging(s.m.MigrationID), "return", "files.json")
 }
 
-// preRollbackCopyPath is where the files are kept that a rollback replaced.
+// preRollbackCopyPath returns where a rollback saves the files that it replaces.
 func (s markdownStore) preRollbackCopyPath() string {
 	operation := authority.DigestOf([]byte(s.m.Rollback.OperationID)).String()[:16]
 	return filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "before-rollback-"+operation+".json")
 }
 
-// Ref: the copy that a freeze kept, once there is one; nothing is read from the live files after
-// it, since prose may go on being written there. Of what is built to come back the head
-// alone is compared: its history stays in an archive.
+// Ref returns the live files before the freeze and their saved copy after it, because prose in the
+// live files may still be edited. For Staged it returns the files that a rollback has rendered.
+// That reference names no archive, because only their head is compared.
 func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
 	ref := Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Identity: s.binding.Identity}
 	ref.Live.FirstRules = s.usesFirstRules()
@@ -61,7 +61,8 @@ func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
 	return ref, nil
 }
 
-// targetHandoffMode is the handoff mode that a migration takes its Goal to, empty where the Goal keeps its own.
+// targetHandoffMode returns the handoff mode to which the migration switches the Goal, or "" if the
+// mode stays.
 func targetHandoffMode(m *manifest.Manifest) string {
 	if m.Mode == nil {
 		return ""
@@ -69,19 +70,19 @@ func targetHandoffMode(m *manifest.Manifest) string {
 	return m.Mode.To
 }
 
-// Now is always the same: legacy files are written in place.
+// Now always returns the default location, because Markdown files do not move.
 func (s markdownStore) Now(access Access) (Ref, error) { return s.Ref(OwnPlace, access) }
 
-// Taken names nothing: they stand where they stood.
+// Taken never reports an obstacle, because Markdown files are rewritten in place.
 func (s markdownStore) Taken(context.Context) (string, error) { return "", nil }
 
-// Return has nothing to move.
+// Return does nothing, because Markdown files do not move.
 func (s markdownStore) Return(context.Context) error { return nil }
 
-// Settle has nothing to set aside.
+// Settle does nothing, because Markdown files leave no retired store to quarantine.
 func (s markdownStore) Settle(context.Context) error { return nil }
 
-// List: legacy files are written back, and never out of use.
+// List does nothing, because Markdown files are never quarantined.
 func (s markdownStore) List(context.Context, Place) error { return nil }
 
 func (s markdownStore) writerFence() (fence.ColdImport, bool) {
@@ -91,10 +92,10 @@ func (s markdownStore) writerFence() (fence.ColdImport, bool) {
 	return fence.ColdImport{OperationID: s.m.Fence.Import.OperationID, Plan: s.m.Fence.Import.PlanDigest}, true
 }
 
-// Close keeps the files and engages the writer fence, under all locks and behind the frozen
-// selector, since an engaged fence alone would send LoopX to an empty store. A run that died
-// before the fence stood may have let writers in since: the files are then kept anew.
-// Afterwards they are compared with what was kept.
+// Close saves a copy of the files, engages the writer fence, and checks that the files still match
+// the copy. The caller holds all of LoopX's locks and has frozen the selector: the writer fence
+// alone would send LoopX to an empty store. If an earlier run died before engaging the fence,
+// writers may have changed the files since, so the copy is refreshed.
 func (s markdownStore) Close(_ context.Context, _ string, save func() error) error {
 	writerFence, _ := s.writerFence()
 	engaged, err := writerFence.Standing(s.g.Place)
@@ -126,7 +127,8 @@ func (s markdownStore) Close(_ context.Context, _ string, save func() error) err
 
 func (s markdownStore) usesOldestFormats() bool { return s.m.Intent != nil && s.m.Intent.OldestFormats }
 
-// KeepAhead copies the files before the freeze. Close then writes nothing unless they have changed.
+// KeepAhead saves the copy of the files before the freeze, so that Close need not write it during
+// the downtime unless the files have changed.
 func (s markdownStore) KeepAhead() error {
 	live, err := s.g.LoadFiles()
 	if err != nil {
@@ -140,7 +142,8 @@ func (s markdownStore) newCopy(live legacy.Files, writerFence fence.ColdImport) 
 	return legacy.Kept{Files: live, OperationID: writerFence.OperationID, Plan: writerFence.Plan, OldestContract: s.usesOldestFormats()}
 }
 
-// hasSavedCopy reports whether the manifest binds a document with this content. Lock files may differ.
+// hasSavedCopy reports whether the manifest records a saved copy with this content. Lock files may
+// differ.
 func (s markdownStore) hasSavedCopy(want legacy.Kept) bool {
 	if s.m.Kept == nil || s.m.Kept.Files != want.Files.Digest() {
 		return false
@@ -151,7 +154,8 @@ func (s markdownStore) hasSavedCopy(want legacy.Kept) bool {
 		have.Files.Mode == want.Files.Mode && slices.EqualFunc(have.Files.Validations, want.Files.Validations, same)
 }
 
-// saveCopyIfChanged binds a document of the files as they are under the locks, and saves the manifest if that is a new one.
+// saveCopyIfChanged reads the files under LoopX's locks. Unless the manifest already records a copy
+// with that content, it writes one and saves the manifest.
 func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func() error) error {
 	live, err := FilesStill(s.g, s.m)
 	if found := hold.AsRefusal(err); err != nil && len(found.Holds) > 0 {
@@ -175,13 +179,13 @@ func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func
 
 func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
 	s.m.Kept, err = s.g.WriteKept(s.frozenCopyPath(), kept)
-	if err == nil { // kept by this release: no need to find that out while writers wait
+	if err == nil { // this release's import rules apply; cache that, so that writers need not wait for the test
 		lastImportRules.Store(&importRules{kept: s.m.Kept.SHA256})
 	}
 	return err
 }
 
-// Open takes the writer fence away.
+// Open lifts the writer fence.
 func (s markdownStore) Open(context.Context, string) error {
 	if writerFence, engaged := s.writerFence(); engaged {
 		return writerFence.Lift(s.g.Place)
@@ -189,7 +193,8 @@ func (s markdownStore) Open(context.Context, string) error {
 	return nil
 }
 
-// WriteKept writes a document of kept files.
+// WriteKept saves a copy of Markdown files as one file at path, and returns its entry for the
+// manifest.
 func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) {
 	text, err := kept.Encode()
 	if err == nil {
@@ -208,7 +213,8 @@ func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) 
 		State: authority.DigestOf(kept.Files.State), Leases: len(kept.Files.Leases)}, nil
 }
 
-// readSavedCopy reads a document of kept files, and proves it where its digest is known.
+// readSavedCopy reads a saved copy of Markdown files, and checks it against digest unless that is
+// zero.
 func readSavedCopy(path string, digest authority.Digest) (legacy.Kept, error) {
 	text, err := system.ReadFile(path)
 	if err != nil {
@@ -220,20 +226,22 @@ func readSavedCopy(path string, digest authority.Digest) (legacy.Kept, error) {
 	return legacy.DecodeKept(text)
 }
 
-// SuggestMode is the handoff mode to ask for when the Goal leaves its files, empty where it can keep its own.
+// SuggestMode returns the handoff mode to request when the Goal is migrated from its Markdown
+// files, or "" if it can keep its mode.
 func SuggestMode(g *Goal) string {
 	live, err := g.AdmitFiles()
 	if err != nil {
-		return "" // whoever asks for more will hear of it
+		return "" // the preview reports the error
 	}
 	return hold.SuggestMode(live)
 }
 
-// LoadFiles reads the live legacy files, whatever their size. Who holds their lock is of no interest to a
-// caller that holds it itself.
+// LoadFiles reads the live Markdown files, whatever their size. It does not report loopx-migrate
+// itself as the holder of their lock.
 func (g *Goal) LoadFiles() (legacy.Files, error) { return g.loadFiles(legacy.LoadUnlimited) }
 
-// AdmitFiles is LoadFiles for a migration that has not begun: it refuses files beyond the limits.
+// AdmitFiles is LoadFiles for a migration that has not begun: it refuses files that exceed the size
+// limits.
 func (g *Goal) AdmitFiles() (legacy.Files, error) { return g.loadFiles(legacy.Load) }
 
 func (g *Goal) loadFiles(load func(authority.Place, string, map[string]string) (legacy.Files, error)) (legacy.Files, error) {
@@ -250,8 +258,8 @@ func (g *Goal) loadFiles(load func(authority.Place, string, map[string]string) (
 	return live, err
 }
 
-// FilesStill reads the live files again, under the locks, and refuses unless everything
-// that stands against them was accepted.
+// FilesStill reads the live Markdown files again, and returns a refusal if they now have a hold
+// that the operator has not accepted. The caller holds LoopX's locks.
 func FilesStill(g *Goal, m *manifest.Manifest) (legacy.Files, error) {
 	live, err := g.LoadFiles()
 	if err != nil {

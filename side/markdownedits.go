@@ -13,8 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// saveEditedState saves a state file that is neither the one that a rollback found nor the one that it
-// rendered. An editor can write it between a kill and the resume or abort that replaces it again.
+// saveEditedState saves a copy of the state file if it is neither the version that the rollback
+// found nor the one that it rendered. An editor can change the file between a kill and the resume
+// or abort that replaces it again.
 func (s markdownStore) saveEditedState() error {
 	live, err := system.ReadFile(s.g.Registration.StateFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -8,17 +8,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// importRules is which import rules turn a document of kept files into a recorded head.
+// importRules caches whether the first release's import rules produced a recorded head from a saved
+// copy of Markdown files. Both are identified by their digests.
 type importRules struct {
 	kept, head authority.Digest
 	first      bool
 }
 
-// lastImportRules spares a command from projecting the same files for each of its steps.
+// lastImportRules saves a command from importing the same files again in each of its steps.
 var lastImportRules atomic.Pointer[importRules]
 
-// usesFirstRules reports whether the recorded head is the one that the first release made of the kept
-// files. Its manifests carry no version of the rules, so the digest has to tell.
+// usesFirstRules reports whether the Markdown files were imported by the rules of the first
+// release. That release recorded no version of its rules, so this applies them to the saved copy
+// and compares the digest of the head.
 func (s markdownStore) usesFirstRules() bool {
 	if s.m.Kept == nil || s.m.Mode != nil || s.m.Source.HeadDigest.IsZero() {
 		return false
@@ -29,7 +31,7 @@ func (s markdownStore) usesFirstRules() bool {
 	}
 	kept, err := readSavedCopy(s.frozenCopyPath(), now.kept)
 	if err != nil {
-		return false // reported by whoever opens them
+		return false // opening the copy reports the error
 	}
 	if !kept.OldestContract {
 		kept.Files.FirstRules = true

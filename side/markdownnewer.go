@@ -12,11 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// NewerFilesKept is the hold of a rollback that leaves the legacy files as they are.
+// NewerFilesKept is the code of the hold for a rollback that leaves the Markdown files unchanged,
+// because they contain newer work.
 const NewerFilesKept = "newer_files_kept"
 
-// FilesAreNewer reports whether a rollback would keep the legacy files as they are: the store's head
-// is still the imported one, and the files have all of its Todos and more work.
+// FilesAreNewer reports whether a rollback would leave the Markdown files unchanged. It would if
+// the store's head, whose digest is stored, is still the imported one, and the files contain all of
+// its Todos and leases as well as newer work.
 func FilesAreNewer(g *Goal, m *manifest.Manifest, stored authority.Digest) bool {
 	if m == nil || m.Kept == nil || stored != m.Source.HeadDigest {
 		return false
@@ -54,14 +56,16 @@ func leasesByName(f legacy.Files) map[string]legacy.LeaseEntry {
 	return entries
 }
 
-// keepsNewerFiles reports whether this rollback was accepted to write no legacy file.
+// keepsNewerFiles reports whether the operator accepted that this rollback leaves newer Markdown
+// files unchanged.
 func (s markdownStore) keepsNewerFiles(staged legacy.Kept) bool {
 	return staged.Files.Digest() == s.m.Kept.Files && FilesAreNewer(s.g, s.m, s.m.Rollback.RolledBackFrom.HeadDigest) &&
 		slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == NewerFilesKept })
 }
 
-// restoreLeases puts the lease files of base back to the kept ones. It returns the names that differ,
-// and their hold. Only plain files can be saved and replaced.
+// restoreLeases replaces the lease files in base by those of the saved copy. It returns the names
+// that differ, and a hold for them. The hold cannot be accepted if one is a link or a folder,
+// because only regular files can be saved and replaced.
 func restoreLeases(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) {
 	h := hold.Hold{Code: "lease_files_written", Record: "task-leases", Acceptable: true,
 		Detail: "lease files were written since the freeze; accepted, the store's leases replace them, and a copy stays in the migration's folder"}

@@ -20,18 +20,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// rollbackFiles is a head as legacy files, over the files that are there.
+// rollbackFiles is the result of rendering the target's head into the Markdown files for a
+// rollback.
 type rollbackFiles struct {
-	live     legacy.Files // as they are
-	result   legacy.Files // as they will be
+	live     legacy.Files // the files before the rollback
+	result   legacy.Files // the files after the rollback
 	rendered legacy.Returned
 	holds    []hold.Hold
-	// restoredLeases are lease files that were written behind the fence, and are replaced.
+	// restoredLeases names the lease files that were written despite the fence, and that the
+	// rollback replaces.
 	restoredLeases []string
 }
 
-// renderRollback makes the legacy files of a head. What cannot be expressed, and what the operator
-// has to accept, is in holds; with a hold that stands files are not made.
+// renderRollback renders head into the Markdown files, in memory. The holds report what Markdown
+// cannot express and what the operator must accept. If head cannot be rendered at all, the result
+// has no files.
 func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles, err error) {
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
@@ -42,7 +45,7 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 		return r, err
 	}
 	if FilesAreNewer(s.g, s.m, authority.DigestOf(head)) {
-		r.result = kept.Files // what the store is compared with; nothing is written
+		r.result = kept.Files // only for the comparison with the store; nothing is written
 		r.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
 			Detail: "the Markdown files hold newer work, and the store is as it was imported; accepted, the files stay as they are"}}
 		return r, nil
@@ -73,7 +76,7 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 			Detail: fmt.Sprintf("%d Todo(s) in the state file are not in the store (first at line %d); "+
 				"accepted, they are left out, and the file as it is stays in the migration's folder", len(strays), strays[0])})
 	}
-	r.result.Mode = canonical.Text(canonical.Member(head, "handoff_mode")) // what both sides are compared by
+	r.result.Mode = canonical.Text(canonical.Member(head, "handoff_mode")) // files and store are compared in the head's mode
 	return r, nil
 }
 
@@ -81,9 +84,10 @@ const stateFileEdited = "state_file_edited"
 
 func coversStateEdit(h hold.Hold) bool { return h.Code == stateFileEdited || h.Code == NewerFilesKept }
 
-// chooseBaseState chooses the state file that a head is written into. The live one without its display, since
-// prose is written there after a promotion too; but not if rows that no head has are gone from
-// it: then the kept one, when no prose differs.
+// chooseBaseState chooses the state file into which a rollback renders the head. It prefers the
+// live file, without the Todo sections rendered since the promotion, because its prose may have
+// been edited. It falls back to the saved copy if the live file has lost Todo lines that were never
+// imported, or cannot take the head. The fallback is a hold if the prose differs.
 func (s markdownStore) chooseBaseState(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
 	kept.State = legacy.WithLineEndsOf(live.State, kept.State)
 	if string(live.State) == string(kept.State) {
@@ -111,8 +115,8 @@ func sameLeases(kept, live legacy.Files) bool {
 	return bare(kept) == bare(live)
 }
 
-// HoldsBack is what stands against a way back: a target that somebody has open, and what the source
-// cannot take of a head, where its kind can hold less than a history.
+// HoldsBack returns the holds against a rollback: those of [Leaving] and, if the source is Markdown
+// files, what they cannot express of head or would lose.
 func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authority.Head) ([]hold.Hold, error) {
 	found := Leaving(ctx, g, m, Target, head)
 	s, isMarkdown := g.Store(m, Source).(markdownStore)
@@ -136,15 +140,14 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	found = append(found, hold.OpenWork(head.Projection, g.now())...)
 	holds := append(append(found, rollback.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
-	if head.Cursor > m.Target.Cursor { // an earlier rollback has asked about the receipts before the import
+	if head.Cursor > m.Target.Cursor { // an earlier rollback has already asked about receipts from before the import
 		holds = append(holds, hold.Hold{Code: "receipts_not_replayable", Record: g.Place.GoalID(), Acceptable: true,
 			Detail: "Markdown holds no receipts: they go to an archive that LoopX does not replay from; a later migration begins with it"})
 	}
 	return holds, nil
 }
 
-// Load keeps the target's history in an archive and makes the legacy files of its head, in
-// the migration's folder.
+// Load archives the target's history and renders its head as Markdown files, in staging.
 func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	head, err := s.archiveHistory(ctx, rows.From)
 	if err != nil {
@@ -167,7 +170,8 @@ func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	return authority.Lineage{}, err
 }
 
-// archiveHistory writes the target's history as LoopX's archive, proves it, and returns the head.
+// archiveHistory writes the target's history in LoopX's archive format, verifies the archive and
+// returns the target's head.
 func (s markdownStore) archiveHistory(ctx context.Context, target Ref) (head authority.Head, err error) {
 	from := s.m.Rollback.RolledBackFrom
 	path := s.g.Folder.Retained(s.m.MigrationID, from.Cursor)
@@ -198,8 +202,9 @@ func (s markdownStore) archiveHistory(ctx context.Context, target Ref) (head aut
 	return head, nil
 }
 
-// Stale reports whether a source was changed since what is to come back was made over it, by
-// a run that died before it began to replace it. The caller holds LoopX's locks.
+// Stale reports whether the live Markdown files have changed since a rollback staged their
+// replacement, which must then be rendered again. It returns false once the replacement has begun.
+// The caller holds LoopX's locks.
 func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
 	s, isMarkdown := g.Store(m, Source).(markdownStore)
 	if !isMarkdown {
@@ -216,8 +221,8 @@ func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
 	return live.Digest() != staged.Over, err
 }
 
-// Enter writes the legacy files, the lease files first, and reads them back. What they
-// replace is kept before the first of them is written.
+// Enter writes the staged Markdown files in place, lease files first, and reads them back. Before
+// the first write it saves a copy of the files that it replaces.
 func (s markdownStore) Enter(context.Context) error {
 	staged, err := readSavedCopy(s.stagedCopyPath(), authority.Digest{})
 	if err != nil || s.keepsNewerFiles(staged) {
@@ -248,8 +253,8 @@ func (s markdownStore) Enter(context.Context) error {
 	return nil
 }
 
-// writeFiles writes the state file and the named lease files as they are in files; one that files
-// do not have is taken away. What stands there already is no write.
+// writeFiles writes the state file and the named lease files from files, and removes the named
+// lease files that files lacks. Files that already have the right content are not written.
 func (s markdownStore) writeFiles(files legacy.Files, leases []string) error {
 	if err := s.writeLeases(files, leases); err != nil {
 		return err
@@ -277,15 +282,16 @@ func (s markdownStore) writeLeases(files legacy.Files, leases []string) error {
 	if len(leases) == 0 {
 		return nil
 	}
-	// One sync serves all files, also those of a run that died before its own. Where nothing had to be
-	// written it may fail: an undo must not depend on a folder that the rollback could not write.
+	// One sync covers all lease files, including those of a run that died before its sync. Its error
+	// is ignored if nothing was written: an undo must not depend on a folder that the rollback could
+	// not write.
 	if err := faultio.SyncDir(s.g.Place.LeaseDir()); changed {
 		return err
 	}
 	return nil
 }
 
-// removeWithoutFolderSync removes a file if it exists, without the sync of the folder.
+// removeWithoutFolderSync removes a file if it exists. The caller syncs the folder.
 func removeWithoutFolderSync(path string) (removed bool, err error) {
 	if there, err := Exists(path); err != nil || !there {
 		return false, err
@@ -293,11 +299,11 @@ func removeWithoutFolderSync(path string) (removed bool, err error) {
 	return true, faultio.Remove(path)
 }
 
-// Leave puts the files back that a rollback had replaced. After a promotion they stay where
-// they are, as a display.
+// Leave restores the files that an undone rollback had replaced. Retiring them does nothing: after
+// a promotion LoopX still renders its Todos into them.
 func (s markdownStore) Leave(_ context.Context, to Place) error {
 	if to == Retired || s.m.Rollback == nil {
-		return nil // it died before anything was exported
+		return nil // retired files stay, and a rollback that is not recorded has written nothing
 	}
 	before, err := readSavedCopy(s.preRollbackCopyPath(), authority.Digest{})
 	if errors.Is(err, fs.ErrNotExist) {
@@ -310,7 +316,8 @@ func (s markdownStore) Leave(_ context.Context, to Place) error {
 	if err != nil {
 		return err
 	}
-	// A later edit exists nowhere else: agents may have worked since an undo that could not get this far.
+	// Keep a state file that was edited since, because the edit exists nowhere else. Agents may
+	// have worked after an earlier undo failed before this point.
 	if live, err := system.ReadFile(s.g.Registration.StateFile); err == nil && !bytes.Equal(live, staged.Files.State) {
 		return s.writeLeases(before.Files, staged.Changed)
 	}

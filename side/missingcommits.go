@@ -12,8 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Missing counts the commits that a store lacks at least, of those that this host saw there, and
-// names their operations where it knows them. now is a glance with Ref.Marked at the cursor of seen.
+// Missing returns a lower bound on the number of commits that this host saw in a store and that the
+// store now lacks, with their operation ids if known. now must come from Stores.Glance with
+// Ref.Marked set to seen.Cursor.
 func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
 	if seen.Identity != now.Identity || now.End.Cursor == 0 && !now.Open { // quarantined rows are not missing
 		return 0, nil, nil
@@ -23,7 +24,8 @@ func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen m
 	case seen.Mark != "" && (seen.Mark == now.Marked || seen.Mark == string(now.End.Revision)):
 		return short, nil, nil
 	case len(seen.Operations) > 0:
-		// Seals differ too after the same commits were migrated again, so the operations decide.
+		// Checksums also differ when the same commits were migrated again, so compare the operation
+		// ids.
 		operations, err = missingOperations(ctx, g, ref, seen.Operations, now.End.Cursor+short-seen.Cursor)
 		return max(short, authority.Cursor(len(operations))), operations, err
 	case short > 0, seen.Mark == "":
@@ -36,7 +38,8 @@ func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen m
 	return 1, nil, nil
 }
 
-// missingOperations returns the operations that a server lacks, of those that were its newest some commits ago.
+// missingOperations returns those of the operations that the server lacks. They were its newest
+// before since further commits, so only the end of the history is searched.
 func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []string, since authority.Cursor) (lost []string, err error) {
 	const meanwhile = 1000 // commits that agents may add before the query runs
 	ref.Identity = ""
@@ -52,8 +55,8 @@ func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []strin
 	return lost, err
 }
 
-// journalHasRevision searches a journal for a revision, from its end. A revision is a digest of the whole
-// history before it, so only a journal with that history contains it.
+// journalHasRevision searches a journal for a revision, from its end. A revision is a digest of the
+// whole history before it, so only a journal with that history contains it.
 func journalHasRevision(path string, revision []byte) (found bool, err error) {
 	file, err := system.Open(path)
 	if err != nil {
@@ -74,9 +77,9 @@ func journalHasRevision(path string, revision []byte) (found bool, err error) {
 	return found, err
 }
 
-// InServer names the Goal in PostgreSQL: as the selector or the manifest, which may be nil, has it,
-// or else by the configured tenant or that of an earlier migration. Tenant is empty if none is known.
-// Identity is empty unless the selector or the manifest names the server.
+// InServer returns the Goal's location in PostgreSQL according to the selector or else the
+// manifest, which may be nil. Failing both, it uses the configured tenant or that of an earlier
+// migration, and leaves Identity empty. Tenant is empty if none is known.
 func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.TenantID != "" {
 		return manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}

@@ -10,39 +10,42 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// The outcome of a command that changes a Goal in a server stands there as well as in the Goal's folder, so
-// that a retry finds it from another host, after a failover, and after the folder was lost. Three rules hold
-// the two together:
+// The outcome of a command that changes a Goal in a server is stored in the server as well as in
+// the migration folder. A retry thus finds it from another host, after a failover, or after the
+// folder was lost. Three rules keep the two consistent:
 //
-//   - The server begins a row in the transaction that first changes who may write to the Goal.
-//   - The folder comes first in reading and last in writing: the step is on record, then the server has its
-//     answer, then the outcome is written. A command that died between any two of them is finished by the same
-//     line, which finds its step on record; to tell the server again changes nothing.
-//   - What a server that was away has not got, it gets with the next outcome.
+//   - The server creates its entry in the first transaction that changes the Goal's fence.
+//   - The folder is read first and written last: the manifest records the step, then the server
+//     stores the outcome, then the folder does. After a crash in between, repeating the command finds
+//     its step in the manifest and finishes. Sending an outcome twice changes nothing.
+//   - Outcomes that an unreachable server missed are sent with the next one.
 
-// Trail is a store in a server that keeps what commands did to its Goal.
+// Trail is a store in a server that keeps a log of the commands that changed its Goal, and can
+// refuse lost operations.
 type Trail interface {
-	// Entry is what the server keeps of an operation, nil for nothing.
+	// Entry returns the server's log entry for an operation, or nil.
 	Entry(ctx context.Context, principal, operation string) (*authority.Entry, error)
-	// Keep has the server keep answers; those that it has stay as they are.
+	// Keep stores outcomes in the server. Outcomes that it already has stay unchanged.
 	Keep(ctx context.Context, answered []authority.Entry) error
-	// Newest are the operation ids of the last commits, the newest first.
+	// Newest returns the operation ids of the last commits, newest first.
 	Newest(ctx context.Context, limit int) ([]string, error)
-	// Reserve refuses the commit of these operations from now on, but for those that have one, and returns how
-	// many were not reserved before.
+	// Reserve makes the server refuse future commits with these operation ids, except ids that are
+	// already committed. It returns how many were not reserved before.
 	Reserve(ctx context.Context, operations []string) (int, error)
 }
 
-// sharedCommands are the commands that a server is told of. It is set for those that are done for every host when one
-// has done them. An adoption also changes what its own host has, and another one must not take it for its own.
+// sharedCommands lists the commands whose outcomes are sent to the server. The value is true if
+// another host may replay the outcome. It is false for adopt, which also changes its own host and
+// so must run on each.
 var sharedCommands = map[string]bool{"freeze": true, "import": true, "compare": true, "promote": true, "abort": true, "cutover": true,
 	"rollback": true, "resume": true, "upgrade-head": true, "rebind": true, "adopt": false}
 
-// Outcomes are what the commands of a Goal answered, in its folder and in its server.
+// Outcomes reads and writes the stored outcomes of a Goal's commands, in the migration folder and
+// in the server.
 type Outcomes struct{ *Goal }
 
-// Of finds what an operation answered: in the folder, or in the server if nothing here knows the
-// operation. It is nil for one that is new, or is to be finished.
+// Of returns an operation's stored outcome from the migration folder, or from the server if this
+// host does not know the operation. It returns nil for a new or unfinished operation.
 func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.Digest) (*manifest.Outcome, error) {
 	stored, err := g.Folder.Outcome(c)
 	if err != nil || stored != nil || !sharedCommands[c.Kind] {
@@ -50,7 +53,7 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	}
 	snap, err := g.Folder.Load()
 	if err != nil || snap.Manifest.Knows(c.Principal, c.OperationID) {
-		return nil, nil //nolint:nilerr // whoever reads the record says what is the matter with it
+		return nil, nil //nolint:nilerr // the command reports an unreadable manifest when it reads it
 	}
 	e := g.serverEntry(ctx, cmp.Or(g.tenantOf(snap.Manifest), g.Tenant), c)
 	if e == nil || e.Exit == nil && e.Fingerprint == content {
@@ -65,7 +68,8 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	return o, nil
 }
 
-// serverEntry asks the server. One that cannot be asked knows nothing: the folder is all there is then.
+// serverEntry returns the server's log entry for an operation. It returns nil on any error, so that
+// only the migration folder counts while the server is unreachable.
 func (g Outcomes) serverEntry(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
 	_ = g.withTrail(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
 		e, err = t.Entry(ctx, c.Principal, c.OperationID)
@@ -77,7 +81,7 @@ func (g Outcomes) serverEntry(ctx context.Context, tenant string, c manifest.Com
 	return e
 }
 
-// Keep stores what a command answered, in the server first.
+// Keep stores a command's outcome, first in the server and then in the migration folder.
 func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outcome) error {
 	snap, err := g.Folder.Load()
 	_, sendToServer := sharedCommands[c.Kind]
@@ -90,12 +94,12 @@ func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outco
 	return g.Folder.StoreOutcome(c, o)
 }
 
-// sendOutcomes sends every outcome that the server may lack. The command did what it did whatever comes of that, so
-// nothing fails with it; the next one sends them again.
+// sendOutcomes sends the server every outcome that it may lack. Errors are ignored, because the
+// command has already taken effect and the next command sends the outcomes again.
 func (g Outcomes) sendOutcomes(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
 	before, err := g.Folder.Outcomes()
 	if err != nil {
-		before = nil // one of them cannot be trusted, and the newest is
+		before = nil // an older outcome cannot be trusted, so send only the newest
 	}
 	var answers []authority.Entry
 	for _, o := range append(before, newest) {
@@ -113,7 +117,8 @@ func (g Outcomes) sendOutcomes(ctx context.Context, m *manifest.Manifest, newest
 	})
 }
 
-// withTrail opens the Goal in its server, as whoever it is.
+// withTrail opens the Goal in its server, whatever the server's identity, and calls do with its
+// command log. It does nothing if no server or tenant is known.
 func (g Outcomes) withTrail(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
 	url, err := g.serverURL()
 	if err != nil || url == "" || tenant == "" {
@@ -130,7 +135,8 @@ func (g Outcomes) withTrail(ctx context.Context, tenant string, lead authority.L
 	})
 }
 
-// tenantOf is the one that the record moves the Goal into or out of, or that the selector names.
+// tenantOf returns the tenant that the migration moves the Goal into or out of, or else the one
+// that the selector names.
 func (g Outcomes) tenantOf(m *manifest.Manifest) string {
 	if m.Served() {
 		return cmp.Or(m.Target.Tenant, m.Source.Tenant)
@@ -141,7 +147,8 @@ func (g Outcomes) tenantOf(m *manifest.Manifest) string {
 	return ""
 }
 
-// withoutPaths are the facts without those that hold a path: they stay on their host.
+// withoutPaths returns the facts that contain no absolute path or URL, because those must not leave
+// this host.
 func withoutPaths(facts map[string]string) map[string]string {
 	result := map[string]string{}
 	for name, value := range facts {

@@ -12,11 +12,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// ownerIdentity is who this runtime root is to a server, and what its record knows there.
+// ownerIdentity returns how this runtime root identifies itself to a server: its id and name, the
+// last change there that the manifest knows, and the running command.
 func ownerIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authority.Lead) {
 	host, err := f.LoadHost()
 	if err != nil || host.Place == nil {
-		return lead // nobody: the server refuses to change what somebody leads
+		return lead // anonymous: the server then refuses to change a Goal that has an owner
 	}
 	lead.Root, lead.Name = host.Place.ID, host.Place.Name
 	if m.Lead != nil {
@@ -28,24 +29,26 @@ func ownerIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authority.Lea
 	return lead
 }
 
-// Moves is what a command is about to do with a Goal in a server.
+// Moves says whether a command moves a Goal into or out of a server.
 type Moves int
 
-// The moves. Leaves is out of the server that the selector names, Enters into the record's target. What
-// stays mends or ends something, and is refused only where another root leads.
+// Leaves moves the Goal out of the server that the selector names, and Enters moves it into the
+// manifest's target. Stays is for all other commands, such as those that repair or finish a
+// migration. Of the selected server's objections, only that another runtime root owns the Goal
+// stops them.
 const (
 	Stays Moves = iota
 	Leaves
 	Enters
 )
 
-// Leads refuses what would change a Goal in a server from a copy of the runtime root that leads it
-// there, and every move that the server would refuse, before anything is frozen. The server compares
-// all of it again in each change.
+// Leads checks, before anything is frozen, that this runtime root may change the Goal in its
+// server. It refuses a copy of the owning runtime root, and every move that the server would
+// refuse. The server repeats these checks in each change.
 func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	snap, err := g.Folder.Load()
 	if err != nil {
-		return nil //nolint:nilerr // whoever reads the record says what is the matter with it
+		return nil //nolint:nilerr // the command reports an unreadable manifest when it reads it
 	}
 	root, copied, err := g.Folder.Root()
 	if err != nil {
@@ -66,14 +69,15 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	}
 	err = checkOwnership(ctx, g, there, snap.Lead())
 	if moves == Stays && err != nil && hold.AsRefusal(err).Reason != hold.LedElsewhere {
-		return nil // what is begun can be ended without more than that
+		return nil // a command that has begun can still be finished or undone
 	}
 	return err
 }
 
-// checkManifestCurrent refuses every command on a record from before the last step of this runtime root in the server:
-// the root was restored from a backup, and the Goal may be live there. So it may be where another root took the
-// lead while this one was taking the Goal out of the server.
+// checkManifestCurrent refuses every command if the manifest is older than this runtime root's last
+// change in the server. The runtime root was then restored from a backup, and the Goal may be live
+// in the server. The same danger exists if another runtime root took ownership while this one was
+// moving the Goal out of the server.
 func checkManifestCurrent(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
 	if !snap.Manifest.Served() {
 		return nil
@@ -92,7 +96,8 @@ func checkManifestCurrent(ctx context.Context, g *Goal, snap manifest.Snapshot) 
 	return nil
 }
 
-// leavesServer reports whether a step is open that takes the Goal out of a server.
+// leavesServer reports whether an unfinished migration or rollback is moving the Goal out of a
+// server.
 func leavesServer(m *manifest.Manifest) bool {
 	if m.Rollback != nil {
 		return m.Target.Tenant != "" && m.Phase != manifest.PhaseRolledBack
@@ -100,8 +105,9 @@ func leavesServer(m *manifest.Manifest) bool {
 	return m.Source.Tenant != "" && m.Fence != nil && m.Promotion == nil && m.Phase != manifest.PhaseAborted
 }
 
-// TakeUp has the record know the change that a run made in a server and died before it saved. What the
-// next run changes is then another step, and a backup from before it can be told.
+// TakeUp records in m a change that an interrupted run made in the server but did not save in the
+// manifest. The next change then gets a new step id, so that the server can recognize a backup from
+// before it as outdated.
 func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 	for _, end := range []End{Source, Target} {
 		s, is := g.Store(m, end).(postgresStore)
@@ -116,8 +122,9 @@ func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 	}
 }
 
-// Bystanders says whom a move of the Goal concerns in a server beside this host: the hosts that use it
-// there, and other tenants with a Goal of this name. A side that is not in a server is left empty.
+// Bystanders returns notes for a plan about others in the server whom a move concerns: hosts that
+// use the Goal there, and other tenants that have a Goal with the same id. from or to has no tenant
+// if it is not in a server.
 func Bystanders(ctx context.Context, g *Goal, from, to manifest.Binding) (notes []string, err error) {
 	if to.Tenant != "" {
 		if others := Misnamed(ctx, g, to); others != "" {
@@ -131,8 +138,8 @@ func Bystanders(ctx context.Context, g *Goal, from, to manifest.Binding) (notes 
 	return notes, err
 }
 
-// Left says what becomes of the other hosts that use a Goal in a server when it is taken out of there; it
-// is empty where nobody else does.
+// Left returns a note that names the other hosts that lose access when the Goal is moved out of its
+// server, or "" if there are none.
 func Left(ctx context.Context, g *Goal, there manifest.Binding) (note string, err error) {
 	if there.Tenant == "" {
 		return "", nil
@@ -154,8 +161,9 @@ func Left(ctx context.Context, g *Goal, there manifest.Binding) (note string, er
 	return note, err
 }
 
-// Misnamed names the other tenants under which a server has a Goal of this name, empty for none: the one
-// that was given may be mistyped. Nothing depends on it, and an error says nothing.
+// Misnamed names the other tenants that have a Goal with the same id, as a hint that the given
+// tenant may be mistyped. It returns "" if there are none. No decision depends on it, so errors are
+// ignored.
 func Misnamed(ctx context.Context, g *Goal, to manifest.Binding) (others string) {
 	_ = g.With(ctx, g.Live(to, AccessUntouched), func(store History) (err error) {
 		if owned, able := store.(Led); able {
@@ -166,15 +174,17 @@ func Misnamed(ctx context.Context, g *Goal, to manifest.Binding) (others string)
 	return others
 }
 
-// serverQueryTimeout is how long a server is asked who leads. One that is away must keep nobody from giving up.
+// serverQueryTimeout limits the queries for ownership and stored outcomes. An unreachable server
+// must not block an abort.
 const serverQueryTimeout = 3 * time.Second
 
-// checkOwnership asks the server. Whatever else is the matter there the plan says.
+// checkOwnership asks the server whether this runtime root may fence or open the Goal. It returns
+// only conflicts; the plan reports any other problem with the server.
 func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *manifest.Lead) error {
 	ref := g.Live(there, AccessWrite)
 	ref.Lead = ownerIdentity(g.Folder, &manifest.Manifest{Lead: lead})
 	if ref.Lead.Root == "" {
-		ref.Lead.Root = "unknown" // it is not one that leads anything
+		ref.Lead.Root = "unknown" // an id that owns no Goal
 	}
 	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout)
 	defer cancel()
@@ -186,7 +196,7 @@ func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *
 	})
 	var refused *authority.Error
 	if !errors.As(err, &refused) || refused.Class != authority.ClassConflict {
-		return nil //nolint:nilerr // see above
+		return nil //nolint:nilerr // the plan reports errors other than conflicts
 	}
 	detail := refused.Detail
 	if now, err := g.Stores.Glance(ctx, ref); err == nil && refused.Reason == hold.LedElsewhere {

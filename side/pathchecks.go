@@ -12,8 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// OtherMount holds a migration whose stores are on another file system than its own folder. They
-// move between the two by rename, so that a crash never leaves a store in both.
+// OtherMount returns a hold for each store that is on another file system than the migration
+// folder. Stores move between the two by rename, so that a crash never leaves a store in both
+// locations.
 func OtherMount(g *Goal, m *manifest.Manifest) (holds []hold.Hold) {
 	own := Nearest(pathname.Resolve(g.Folder.Dir(), ""))
 	for _, kind := range []authority.Kind{m.Source.Kind, m.Target.Kind} {
@@ -31,8 +32,9 @@ func OtherMount(g *Goal, m *manifest.Manifest) (holds []hold.Hold) {
 	return holds
 }
 
-// StateFileOf is the state file that a migration of legacy files continues with: the recorded one, or
-// the one named now if the project was renamed. It refuses another project's file, and a folder that is gone.
+// StateFileOf returns the state file with which a migration of Markdown files continues: the one
+// named for this command, or else the recorded one. They differ if the project was renamed. It
+// refuses another project's state file, and one whose folder is gone.
 func StateFileOf(g *Goal, m *manifest.Manifest) (string, error) {
 	named := g.Registration.StateFile
 	host, err := g.Folder.LoadHost()
@@ -49,14 +51,16 @@ func StateFileOf(g *Goal, m *manifest.Manifest) (string, error) {
 	return named, OtherProject(g, m)
 }
 
-// OtherProject refuses a state file that the Goal's store was not imported from. m may be nil.
+// OtherProject returns a refusal if the Goal's store was imported from another project's state file
+// than the one named now. m may be nil.
 func OtherProject(g *Goal, m *manifest.Manifest) error {
 	named := g.Registration.StateFile
 	host, err := g.Folder.LoadHost()
 	if err != nil || named == "" || host.StateFile == "" || pathname.Same(named, pathname.Resolve(host.StateFile, "")) {
 		return err
 	}
-	// A copy of runtime root and project leaves the recorded file where it was.
+	// The paths also differ after the project was moved, or was copied together with the runtime
+	// root. Then the content decides.
 	if moved := host.RuntimeRoot != g.Place.Root() || !pathname.Exists(host.StateFile); moved && g.descendsFromImport(m) {
 		return nil
 	}
@@ -64,8 +68,8 @@ func OtherProject(g *Goal, m *manifest.Manifest) error {
 		Sentence: "the store of this Goal id was made from another project's state file: run the command in that project, or remove that file if it is a leftover copy"}
 }
 
-// descendsFromImport reports whether the state file can be a later version of an imported one. It is true
-// where there is nothing to compare.
+// descendsFromImport reports whether the state file may be a later version of one that was
+// imported. It returns true if there is nothing to compare with.
 func (g *Goal) descendsFromImport(m *manifest.Manifest) bool {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err != nil {

@@ -12,21 +12,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// postgresStore is a store in a database server: its candidate, authority, retired state and
-// quarantine are all in one database, and who may write is a row in it.
+// postgresStore is a Goal in a PostgreSQL server. It does not move like a file: a row in the
+// database says whether the Goal is a candidate, open or fenced, and the quarantine is in the same
+// database.
 type postgresStore struct{ baseStore }
 
-// Traits: what a server has taken it keeps.
+// Traits reports that commits cannot be removed from a server again.
 func (s postgresStore) Traits() Traits { return Traits{Follows: true, Fixed: true} }
 
 func (s postgresStore) fenceID() string { return "loopx-migrate:" + s.m.MigrationID }
 
-// isOwnFence reports whether a fence is one of this migration.
+// isOwnFence reports whether a fence id belongs to this migration or its rollback.
 func (s postgresStore) isOwnFence(fence string) bool {
 	return fence == s.fenceID() || fence == s.fenceID()+":rollback"
 }
 
-// pinnedHead is the head that the record binds: a Goal that was released had this one.
+// pinnedHead returns the store's last commit according to the manifest. A candidate had this head
+// when it was opened for writes.
 func (s postgresStore) pinnedHead() authority.Applied {
 	return authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
 }
@@ -34,13 +36,14 @@ func (s postgresStore) pinnedHead() authority.Applied {
 func (s postgresStore) defaultRef(access Access) Ref {
 	url, err := s.g.serverURL()
 	if err != nil {
-		url = "" // the opener then says that no server is known
+		url = "" // opening the reference then reports that no server is known
 	}
 	return Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Server: url, Tenant: s.binding.Tenant, Identity: s.binding.Identity,
 		CandidateID: s.fenceID(), Lead: ownerIdentity(s.g.Folder, s.m), Access: access}
 }
 
-// Ref: the Goal stands in one place, but for a quarantine.
+// Ref returns the same reference for every location except Quarantine, because a Goal does not move
+// within the server.
 func (s postgresStore) Ref(place Place, access Access) (Ref, error) {
 	ref := s.defaultRef(access)
 	if place == Quarantine {
@@ -49,7 +52,8 @@ func (s postgresStore) Ref(place Place, access Access) (Ref, error) {
 	return ref, nil
 }
 
-// Now is the quarantine after a migration that is over.
+// Now returns the quarantine for the target of a migration that was aborted or rolled back, and the
+// default location otherwise.
 func (s postgresStore) Now(access Access) (Ref, error) {
 	if s.end == Target && (s.m.Phase == manifest.PhaseRolledBack || s.m.Phase == manifest.PhaseAborted) {
 		return s.Ref(Quarantine, access)
@@ -57,7 +61,8 @@ func (s postgresStore) Now(access Access) (Ref, error) {
 	return s.Ref(OwnPlace, access)
 }
 
-// findQuarantine asks the server for a quarantine that the record does not name: it was away when the Goal went there.
+// findQuarantine asks the server for the target's quarantine id if the manifest lacks it. That
+// happens when the server was unreachable at the end of the rollback.
 func (s postgresStore) findQuarantine(ctx context.Context, now Ref) (Ref, error) {
 	if s.m.Phase != manifest.PhaseRolledBack || s.end == Source || now.Quarantine != "" {
 		return now, nil
@@ -82,20 +87,20 @@ func (s postgresStore) withServer(ctx context.Context, do func(History, Standing
 	})
 }
 
-// Taken asks the server: a Goal that has a head there already is in the way.
+// Taken names the tenant if the server already has a Goal with this id there.
 func (s postgresStore) Taken(ctx context.Context) (string, error) {
 	_, err := Ask(ctx, s.g.Stores, s.defaultRef(AccessUntouched), History.Load)
 	if errors.Is(err, authority.ErrMissing) {
 		return "", nil
 	}
-	if err == nil && s.binding.Identity != "" { // a plan for a migration whose candidate this is
+	if err == nil && s.binding.Identity != "" { // the Goal there is this migration's own candidate
 		return "", nil
 	}
 	return "tenant " + s.binding.Tenant, err
 }
 
-// Load of a source that comes back makes the fenced Goal a candidate again, which takes the
-// tail from the importer alone.
+// Load copies into the target's candidate. In a rollback it turns the fenced source back into a
+// candidate, to which only the importer can write, and appends the newer commits.
 func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	if s.end == Target {
 		access := AccessUntouched
@@ -113,7 +118,7 @@ func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	return authority.Lineage{}, s.g.appendInto(ctx, s.defaultRef(AccessWrite), rows)
 }
 
-// Close engages the fence row.
+// Close fences the Goal by changing its fence row.
 func (s postgresStore) Close(ctx context.Context, fence string, _ func() error) error {
 	return s.g.With(ctx, s.defaultRef(AccessWrite), func(store History) error {
 		if direct, able := store.(interface {
@@ -125,8 +130,9 @@ func (s postgresStore) Close(ctx context.Context, fence string, _ func() error) 
 	})
 }
 
-// AwaitServer takes and releases the locks that a change of the fence needs, and so waits for transactions
-// in flight. It refuses what such a change would be refused for. A store outside a server is not asked.
+// AwaitServer waits for transactions in flight, by taking and releasing the locks that a change of
+// the fence needs. It returns the error with which such a change would be refused. It does nothing
+// for a store outside a server.
 func AwaitServer(ctx context.Context, store Store) error {
 	s, is := store.(postgresStore)
 	if !is {
@@ -140,8 +146,8 @@ func AwaitServer(ctx context.Context, store Store) error {
 	})
 }
 
-// Enter has nothing to move: a candidate stands in its place, and takes no writer before it
-// is opened. A source must have come as far as the target.
+// Enter moves nothing: a candidate is already in LoopX's tables, and refuses writers until it is
+// opened. In a rollback it checks that the source has all commits of the target.
 func (s postgresStore) Enter(ctx context.Context) error {
 	if s.end == Target {
 		return nil
@@ -155,7 +161,8 @@ func (s postgresStore) Enter(ctx context.Context) error {
 	})
 }
 
-// Open lifts the fence, or lets everybody write to a candidate that ends where it was bound.
+// Open lifts the named fence. Without a fence id it opens the candidate to all writers, provided
+// that it ends at the cursor that the manifest records.
 func (s postgresStore) Open(ctx context.Context, fence string) error {
 	if fence != "" {
 		return s.g.liftFence(ctx, s.defaultRef(AccessWrite), fence)
@@ -165,7 +172,8 @@ func (s postgresStore) Open(ctx context.Context, fence string) error {
 		end = s.m.Rollback.RolledBackFrom.Cursor
 	}
 	return s.withServer(ctx, func(_ History, server Standing) error {
-		// Loaded rows have their cursor as their revision. If this one has another, the refusal names it.
+		// The revision of a copied commit follows from its cursor. If the last commit has another
+		// revision, the error names it for the second attempt.
 		loaded := authority.Applied{Cursor: end, Revision: authority.Revision(string(s.binding.Identity) + ":" + end.String())}
 		err := server.ReleaseCandidate(ctx, s.fenceID(), loaded)
 		if found, is := errors.AsType[*authority.Error](err); is && found.Reason == authority.ReasonRevisionMismatch && found.Current.Cursor == end {
@@ -175,8 +183,10 @@ func (s postgresStore) Open(ctx context.Context, fence string) error {
 	})
 }
 
-// Leave: a retired Goal stays where it is, fenced. A candidate stays one. What another
-// migration fenced is not this one's: a copy of a runtime root must not take it away.
+// Leave takes the Goal out of use. A retired Goal stays in its tables, fenced, and a staged one
+// becomes a candidate again. The source of an aborted rollback is fenced again, and a target is
+// quarantined. Leave refuses a Goal that another migration has fenced, so that a copy of the
+// runtime root cannot take it away.
 func (s postgresStore) Leave(ctx context.Context, to Place) error {
 	switch {
 	case to == Retired:
@@ -188,7 +198,8 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 	}
 	return s.withServer(ctx, func(store History, server Standing) error {
 		if s.m.Phase == manifest.PhaseExported && s.m.Intent != nil && s.m.Intent.Command == "rollback" {
-			// Writers wait, and the server checks the fence itself. Only another fence or none needs a closer look.
+			// Writers are waiting, so try the move first: the server checks the fence itself. Only
+			// a missing or different fence needs the checks below.
 			_, err := server.SetAside(ctx, s.fenceID()+":rollback")
 			if err == nil || !errors.Is(err, authority.ErrMissing) && !strings.Contains(err.Error(), authority.FenceMessage) {
 				return err
@@ -205,7 +216,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 		}
 		if engaged && !s.isOwnFence(id) {
 			if !there {
-				return nil // an earlier migration's fence over an empty place
+				return nil // an earlier migration left its fence, but no rows
 			}
 			return hold.Refuse(hold.KindConflict, "fence_held",
 				"the goal in the server is fenced by %s, not by this migration; its rows were left alone", id)
@@ -220,16 +231,17 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 		}
 		kept, err := server.SetAside(ctx, id)
 		if errors.Is(err, authority.ErrMissing) && !engaged {
-			return nil // there never was a candidate
+			return nil // no candidate was ever created
 		}
 		if err != nil || engaged {
 			return err
 		}
-		return s.recordQuarantinedRows(ctx, kept) // the place of a candidate is open now, and does not tell where it went
+		return s.recordQuarantinedRows(ctx, kept) // record it now: no fence remains by which List could find it
 	})
 }
 
-// List finds a fenced Goal by the fence that still stands over its empty place.
+// List records a quarantined target in the manifest. It finds the quarantine by the fence that
+// stays engaged after the Goal's rows were moved.
 func (s postgresStore) List(ctx context.Context, place Place) error {
 	if s.end == Source || place == Staged {
 		return nil
@@ -248,8 +260,8 @@ func (s postgresStore) List(ctx context.Context, place Place) error {
 	})
 }
 
-// recallCandidate makes the Goal a candidate again. Without a row there is nothing to recall: a
-// standing without a Goal would be taken for a candidate to continue with.
+// recallCandidate makes the Goal a candidate again. It does nothing if the Goal has no commits,
+// because a fence row without a Goal would be mistaken for a candidate to continue.
 func (s postgresStore) recallCandidate(ctx context.Context) error {
 	return s.withServer(ctx, func(store History, server Standing) error {
 		if _, err := store.Load(ctx); errors.Is(err, authority.ErrMissing) {
@@ -259,11 +271,11 @@ func (s postgresStore) recallCandidate(ctx context.Context) error {
 	})
 }
 
-// refenceSource fences a source that was to come back. The rows it took are the target's and cannot
-// be taken out of a history again: it is bound where it stands now.
+// refenceSource fences the source again when a rollback is undone. The commits that it has received
+// from the target cannot be removed from its history, so the manifest records its new last commit.
 func (s postgresStore) refenceSource(ctx context.Context) error {
 	if s.m.Phase == manifest.PhasePromoted {
-		return nil // nothing was loaded yet, and the fence stands as it stood
+		return nil // nothing was copied yet, and the fence is unchanged
 	}
 	err := s.withServer(ctx, func(_ History, server Standing) error {
 		return server.FenceCandidateOf(ctx, s.fenceID(), s.m.Rollback.RolledBackFrom.Cursor)
@@ -284,16 +296,16 @@ func (s postgresStore) refenceSource(ctx context.Context) error {
 	return nil
 }
 
-// Return brings the rows back from the quarantine.
+// Return brings a target's rows back from the quarantine.
 func (s postgresStore) Return(ctx context.Context) error {
 	if s.end == Source {
 		return nil
 	}
 	return s.withServer(ctx, func(store History, server Standing) error {
 		if _, err := store.Load(ctx); !errors.Is(err, authority.ErrMissing) {
-			return err // it was brought back, or never was set aside
+			return err // the rows are back already, or were never quarantined
 		}
-		kept, err := server.SetAside(ctx, s.fenceID()+":rollback") // set aside already, it says under which id
+		kept, err := server.SetAside(ctx, s.fenceID()+":rollback") // already quarantined, so this only returns the id
 		if err != nil {
 			return err
 		}
@@ -302,8 +314,8 @@ func (s postgresStore) Return(ctx context.Context) error {
 	})
 }
 
-// Settle has nothing to set aside. Of a target that was released it tells the server that this is on
-// record. The Goal is live whatever comes of that, so nothing may fail with it.
+// Settle tells the server that the manifest has recorded the opening of the target. The Goal is
+// live whether or not that succeeds, so errors are ignored.
 func (s postgresStore) Settle(ctx context.Context) error {
 	if s.end == Source {
 		return nil
@@ -317,14 +329,14 @@ func (s postgresStore) Settle(ctx context.Context) error {
 	return nil
 }
 
-// quarantineRef is what the database keeps under an id.
+// quarantineRef returns a reference to the quarantined Goal with the given id.
 func (s postgresStore) quarantineRef(id string) Ref {
 	ref := s.defaultRef(AccessUntouched)
 	ref.CandidateID, ref.Quarantine = "", id
 	return ref
 }
 
-// lastQuarantineID is the id of the record's last quarantine of this store, empty when there is none.
+// lastQuarantineID returns the id of this store's latest quarantine in the manifest, or "".
 func (s postgresStore) lastQuarantineID() string {
 	for _, q := range slices.Backward(s.m.Quarantine) {
 		if id, ours := strings.CutPrefix(q.Where, string(s.binding.Kind)+":"); ours && q.Kind == s.binding.Kind {
@@ -343,7 +355,7 @@ func (s postgresStore) recordQuarantinedRows(ctx context.Context, kept string) e
 	return nil
 }
 
-// lastSeal opens a store in a server and asks for the end of its chain.
+// lastSeal opens a store in a server and returns the last checksum of its chain, with the cursor.
 func lastSeal(ctx context.Context, g *Goal, ref Ref) (at authority.Cursor, seal authority.Digest, err error) {
 	err = g.With(ctx, ref, func(store History) (err error) {
 		sealed, able := store.(Sealed)

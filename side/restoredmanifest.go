@@ -9,12 +9,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// BindAgain binds both ends of a promotion by what the stores hold, for a record from before they were compared. Without the
-// retired source as it was there is no way back: then the record is closed, the Goal goes on, and bound is false.
+// BindAgain completes a manifest that was restored from before the promotion: it records the last
+// commits of source and target from what the stores contain. If the retired source is missing or
+// changed, no rollback is possible. BindAgain then closes the manifest and returns false, and the
+// Goal stays in the target.
 func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned bool, err error) {
 	m := record.Manifest
 	if m.Source.Cursor != 0 && m.Target.Cursor == m.Source.Cursor {
-		return true, nil // by this record
+		return true, nil // the manifest already records both
 	}
 	retired, err := g.Store(m, Source).Now(AccessUntouched)
 	if err != nil {
@@ -24,7 +26,7 @@ func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned b
 	switch refused := hold.AsRefusal(sourceErr); {
 	case sourceErr == nil:
 	case refused.Kind == hold.KindUnreachable, refused.Kind == hold.KindInterrupted, refused.Kind == hold.KindUsage,
-		refused.Reason == "store_identity_mismatch": // no server, or another one, says nothing of the old store
+		refused.Reason == "store_identity_mismatch": // an unreachable or wrong server does not show that the source is lost
 		return false, sourceErr
 	}
 	inPlace, err := g.Store(m, Target).Ref(OwnPlace, AccessUntouched)
@@ -43,10 +45,10 @@ func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned b
 		return false, err
 	}
 	if sourceErr != nil || source.End.Cursor == 0 || source.Identity != m.Source.Identity || rows.Digest() != source.Logical {
-		m.Phase = manifest.PhaseAborted // as the closed record says
+		m.Phase = manifest.PhaseAborted // the phase that the closed manifest records
 		return false, g.Folder.Close(record)
 	}
-	if m.Fence == nil && !g.Store(m, Source).Traits().Files { // what the selector said before is not on record: it named the source
+	if m.Fence == nil && !g.Store(m, Source).Traits().Files { // the original selector was not recorded, but it must have named the source
 		text, err := fence.SelectionText(fence.Selection{Provider: m.Source.Kind, GoalID: m.GoalID, StoreIdentity: source.Identity, TenantID: m.Source.Tenant})
 		if err != nil {
 			return false, err

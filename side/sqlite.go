@@ -11,15 +11,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 )
 
-// sqliteStore is a file that has a fence of its own and may have a log beside it.
+// sqliteStore is a SQLite database: a file that has a fence of its own and may have a write-ahead
+// log.
 type sqliteStore struct{ baseStore }
 
-// Close engages the triggers.
+// Close fences the database with triggers.
 func (s sqliteStore) Close(ctx context.Context, fence string, _ func() error) error {
 	return s.g.engageFence(ctx, s.defaultRef(AccessWrite), fence)
 }
 
-// Open drops the triggers.
+// Open drops the fence's triggers.
 func (s sqliteStore) Open(ctx context.Context, fence string) error {
 	inPlace := s.defaultRef(AccessWrite)
 	if there, err := Exists(inPlace.Path); err != nil || !there || fence == "" {
@@ -28,8 +29,8 @@ func (s sqliteStore) Open(ctx context.Context, fence string) error {
 	return s.g.liftFence(ctx, inPlace, fence)
 }
 
-// Load of a source that comes back takes the rows into a copy of the retired database. The
-// copy's fence is lifted: it is behind the frozen selector, in a place where nobody looks.
+// Load copies into a staged target or, in a rollback, appends to a copy of the retired database.
+// Lifting that copy's fence is safe, because LoopX never opens a file in staging.
 func (s sqliteStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
 	if s.end == Target {
 		return s.baseStore.Load(ctx, rows)
@@ -44,8 +45,9 @@ func (s sqliteStore) Load(ctx context.Context, rows Rows) (authority.Lineage, er
 	return authority.Lineage{}, s.g.appendInto(ctx, export, rows)
 }
 
-// stageRetiredCopy puts a copy of the retired store where the returning one is built. A retired store
-// that was accepted as written to is not used.
+// stageRetiredCopy copies the retired source to staging for a rollback, unless the copy exists. If
+// the source is to be rebuilt or written in another format, it copies nothing and returns a
+// reference with AccessCreate.
 func (s baseStore) stageRetiredCopy() (Ref, error) {
 	ref, err := s.Ref(Staged, AccessWrite)
 	if err != nil {
@@ -65,7 +67,8 @@ func (s baseStore) stageRetiredCopy() (Ref, error) {
 	return ref, copyFile(retired, ref.Path)
 }
 
-// Leave empties the log first: one file is moved, and holds everything.
+// Leave checkpoints the write-ahead log first, so that the one file that is moved contains every
+// commit.
 func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 	mine := to == Retired
 	if !mine && !s.binding.Elsewhere {
@@ -78,7 +81,7 @@ func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
 	} else if mine && there {
-		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !damage.Is(err)) { // a damaged one moves with its log
+		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !damage.Is(err)) { // a damaged database moves with its log
 			return explainOpenDatabase(inPlace.Path, err)
 		}
 	}
@@ -88,7 +91,7 @@ func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 	return s.restoreDisplaced()
 }
 
-// withFencer opens a store that can be fenced inside, and closes it.
+// withFencer opens a store that has a fence of its own, calls do and closes the store.
 func (g *Goal) withFencer(ctx context.Context, ref Ref, do func(History, Fencer) error) error {
 	return g.With(ctx, ref, func(store History) error {
 		fencer, able := store.(Fencer)
@@ -99,8 +102,8 @@ func (g *Goal) withFencer(ctx context.Context, ref Ref, do func(History, Fencer)
 	})
 }
 
-// engageFence engages a fence at the head the store has now. A writer that commits between the
-// look and the fence makes the first try fail, and is then in the head.
+// engageFence engages a store's own fence at its current head. If a writer commits between reading
+// the head and engaging the fence, it tries again with the new head.
 func (g *Goal) engageFence(ctx context.Context, ref Ref, fence string) error {
 	return g.withFencer(ctx, ref, func(store History, fencer Fencer) (err error) {
 		const tries = 10
@@ -118,7 +121,7 @@ func (g *Goal) engageFence(ctx context.Context, ref Ref, fence string) error {
 	})
 }
 
-// liftFence takes a fence away, whichever stands when none is named.
+// liftFence lifts the fence with the given id, or any engaged fence if the id is empty.
 func (g *Goal) liftFence(ctx context.Context, ref Ref, fence string) error {
 	return g.withFencer(ctx, ref, func(_ History, fencer Fencer) error {
 		id, engaged, err := fencer.Fence(ctx)

@@ -12,7 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Irreplaceable is what keeps a new file from being renamed onto the state file, by LoopX or by this program.
+// Irreplaceable returns a hold if the state file cannot be replaced by a rename, which is how both
+// LoopX and this program write it.
 func Irreplaceable(g *Goal) []hold.Hold {
 	path := g.Registration.StateFile
 	switch {
@@ -28,7 +29,8 @@ func Irreplaceable(g *Goal) []hold.Hold {
 
 const stateFileMounted = "the state file is a mount point and cannot be replaced"
 
-// PutFile writes a file with the owner and mode it has, or a new one for its owner alone.
+// PutFile replaces a file atomically and preserves its owner and mode. A new file is accessible to
+// its owner only.
 func PutFile(path string, text []byte) error {
 	written, err := putWithoutFolderSync(path, text)
 	if err != nil || !written {
@@ -37,7 +39,8 @@ func PutFile(path string, text []byte) error {
 	return atomicfile.Settle(path)
 }
 
-// putWithoutFolderSync is PutFile without the sync of the folder. A file that already has the text is not written.
+// putWithoutFolderSync is PutFile for a caller that syncs the folder itself. A file that already
+// has this content is not written.
 func putWithoutFolderSync(path string, text []byte) (written bool, err error) {
 	if err := checkReadableSize(path, text); err != nil {
 		return false, err
@@ -53,13 +56,13 @@ func putWithoutFolderSync(path string, text []byte) (written bool, err error) {
 	if err == nil {
 		err = atomicfile.ReplaceUnsettled(path, info, text)
 	}
-	if errors.Is(err, syscall.EBUSY) { // where the system does not show mount points
+	if errors.Is(err, syscall.EBUSY) { // a mount point, on a system that does not list them
 		return false, &hold.Refusal{Kind: hold.KindRefused, Reason: "state_file_mounted", Sentence: stateFileMounted, Err: err}
 	}
 	return err == nil, err
 }
 
-// checkReadableSize refuses to write a file that could not be read again.
+// checkReadableSize refuses content that would be too large to read back.
 func checkReadableSize(path string, text []byte) error {
 	if len(text) > system.MaxFile {
 		return system.TooLarge(path, system.MiB(system.MaxFile))

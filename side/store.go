@@ -8,40 +8,45 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Store is one end of the line between the two stores of a migration. What a method does is
-// durable when it returns, and is not done again when it was done already. What it learns
-// for the record it writes into the manifest, which the caller saves.
+// Store is the source or the target of a migration, with the operations that the steps perform on
+// it. Each method is durable when it returns, and skips work that is already done, so that it can
+// be repeated after a crash. Methods record their results in the manifest, which the caller saves.
 type Store interface {
 	Traits() Traits
-	// Ref names the store in one of its places.
+	// Ref returns a reference to the store in the given location.
 	Ref(Place, Access) (Ref, error)
-	// Now is where the store is at this moment.
+	// Now returns a reference to the store in its current location.
 	Now(Access) (Ref, error)
-	// Taken names what stands in the way at LoopX's place, empty when it is free.
+	// Taken names the data that already occupies the store's default location, or returns "" if the
+	// store can be installed there.
 	Taken(ctx context.Context) (string, error)
 
-	// Load brings the store, where it is built, to the end of what rows names.
+	// Load copies the commits of rows that the store lacks into its staging location.
 	Load(ctx context.Context, rows Rows) (authority.Lineage, error)
-	// Close fences the store inside itself, behind the frozen selector. What has to be on
-	// record before the fence stands is saved by save.
+	// Close fences the store: it engages the store's own fence, after the selector was frozen. It
+	// calls save if the manifest must be on disk before the fence is engaged.
 	Close(ctx context.Context, fence string, save func() error) error
-	// Enter brings the store from where it was built to LoopX's place.
+	// Enter installs the store: it moves it from staging to its default location.
 	Enter(ctx context.Context) error
-	// Leave takes the store out of LoopX's place, or from where it was built, to another.
+	// Leave moves the store from its default location, or from staging, to the given location.
 	Leave(ctx context.Context, to Place) error
-	// List puts on record what stands in a place where it is out of use. It may take as long as the
-	// store is long, so that it is nothing to be done while writers wait.
+	// List records a quarantined or discarded store in the manifest. It may read the whole store,
+	// so do not call it while writers wait.
 	List(ctx context.Context, place Place) error
-	// Return undoes Leave to the place where the store rests after an exchange.
+	// Return undoes Leave: it moves a retired source or a quarantined target back to its default
+	// location.
 	Return(ctx context.Context) error
-	// Open lets everybody write to the store again: the selector names it, its own fence
-	// goes now. A store that was built ends where the other one ended.
+	// Open lifts the store's own fence, after the selector names the store. With an empty fence id
+	// it opens a newly built store for writes, which must end at the same commit as the store that
+	// it replaces.
 	Open(ctx context.Context, fence string) error
-	// Settle sets aside what an exchange left beside the store.
+	// Settle cleans up after the store became the authority. After a rollback it quarantines the
+	// retired source, which a copy has replaced.
 	Settle(ctx context.Context) error
 }
 
-// List puts on record what stands in a place where it is out of use.
+// List records a quarantined or discarded store in the manifest, like [Store.List]. If the store
+// cannot be read, it records an incident instead of failing.
 func List(ctx context.Context, g *Goal, m *manifest.Manifest, store Store, place Place) error {
 	ref, err := store.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
@@ -50,8 +55,9 @@ func List(ctx context.Context, g *Goal, m *manifest.Manifest, store Store, place
 	return recordUnreadable(ctx, g, m, ref.Kind, store.List(ctx, place))
 }
 
-// recordUnreadable puts on record that a store out of use could not be read. It is kept all the same, and the Goal is live without
-// it, so that no command stays unfinished for it.
+// recordUnreadable turns the error from reading a quarantined store into an incident in the
+// manifest. The store is still kept and the Goal works without it, so the error must not leave a
+// command unfinished.
 func recordUnreadable(ctx context.Context, g *Goal, m *manifest.Manifest, kind authority.Kind, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return err
@@ -60,56 +66,60 @@ func recordUnreadable(ctx context.Context, g *Goal, m *manifest.Manifest, kind a
 	return nil
 }
 
-// Traits are what the line has to know of a store beyond its steps.
+// Traits are the properties of a kind of store on which the steps of a migration depend.
 type Traits struct {
-	// Follows: its history is read while it is live, so that only the rest is left to read
-	// behind the fence.
+	// Follows means that the history can be read while the store is live, so that only the newest
+	// commits must be read behind the fence.
 	Follows bool
-	// Ahead: as the source that comes back it takes rows while the target is live.
+	// Ahead means that a rollback can pre-copy commits into the store while the target is still
+	// live.
 	Ahead bool
-	// Files: it has no history. LoopX's own locks are held from Load to Open, every writer
-	// has to be stopped by hand, and what it holds is compared by head.
+	// Files means Markdown files, which have no history. LoopX's locks are held from Load to Open,
+	// the operator must stop all writers, and only the head is compared.
 	Files bool
-	// Bare: it has no fence inside, so that it is read again after it was moved.
+	// Bare means that the store has no fence of its own, so it is checked for new commits after it
+	// was moved.
 	Bare bool
-	// Fixed: what was written to it after it was retired cannot be taken out again.
+	// Fixed means a store in a server. A rollback appends to the retired store itself, and an abort
+	// cannot remove those commits again.
 	Fixed bool
 }
 
-// Place is where a store can be.
+// Place is a location that a store can be in during a migration.
 type Place int
 
-// The places of a store. Where each lies says the end of the line that the store is.
+// The locations of a store. The path of each depends on whether the store is the source or the
+// target.
 const (
-	OwnPlace   Place = iota // LoopX's own: there it can be the authority
-	Staged                  // where it is built
-	Retired                 // a source after a promotion
-	Quarantine              // taken out of use and kept, to come back maybe
-	Discarded               // kept, and nothing can go on with it
+	OwnPlace   Place = iota // the default location, where LoopX can use the store as the authority
+	Staged                  // staging, where a copy is built
+	Retired                 // where the source is kept after a promotion
+	Quarantine              // where a store is kept that went out of use and may be brought back
+	Discarded               // where a store is kept that no command can use again
 )
 
-// End is the end of the line that a store is.
+// End selects the source or the target of a migration.
 type End int
 
-// The ends. The migration began with the source.
+// The two stores of a migration. They keep these names during a rollback.
 const (
 	Source End = iota
 	Target
 )
 
-// Rows are the history that a store is loaded with.
+// Rows describes the commits to copy into a store.
 type Rows struct {
 	From Ref
-	// Through is the last row to take, zero for all there are.
+	// Through is the last commit to copy, or zero for all.
 	Through authority.Cursor
-	// Proved are rows of that history that were proved before: reading begins at the last
-	// one that is not after what the store has.
+	// Proved lists positions in From that were verified earlier. Reading starts at the latest one
+	// that the receiving store already contains.
 	Proved []authority.Bookmark
-	// Onto is what this run has proved of the store that is loaded, nil for nothing.
+	// Onto is what this run has verified of the receiving store, or nil.
 	Onto *Proof
 }
 
-// Store returns one end of a migration.
+// Store returns the source or the target of the migration that m describes.
 func (g *Goal) Store(m *manifest.Manifest, end End) Store {
 	binding := m.Source
 	if end == Target {
@@ -129,11 +139,11 @@ func (g *Goal) Store(m *manifest.Manifest, end End) Store {
 	return f
 }
 
-// Live names a store at LoopX's place that no migration stands behind.
+// Live returns a reference to the store b at its default location, without needing a manifest.
 func (g *Goal) Live(b manifest.Binding, access Access) Ref {
 	ref, err := g.Store(&manifest.Manifest{Source: b}, Source).Ref(OwnPlace, access)
 	if err != nil {
-		return Ref{Kind: b.Kind} // the opener then says what is missing
+		return Ref{Kind: b.Kind} // opening this reference reports what is missing
 	}
 	return ref
 }

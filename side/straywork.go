@@ -12,11 +12,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// WorkOutside is the code for work that is in the legacy files and not in the authority.
+// WorkOutside is the reason code for work that is in the Markdown files but not in the authority.
 const WorkOutside = "work_outside_authority"
 
-// StrayWork is the hold for work that LoopX 0.5 or an editor wrote to the legacy files of a Goal in
-// a store, or that a restored store has lost. There is none where the files cannot be read.
+// StrayWork returns a hold if the Markdown files contain work that the authority lacks. Either
+// LoopX 0.5 or an editor wrote it to the files, or a restored store has lost it. There is no hold
+// if the files cannot be read.
 func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authority.Head) []hold.Hold {
 	stray := g.findStrayWork(ctx, live, head)
 	if stray.None() {
@@ -32,12 +33,13 @@ func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head au
 		return legacy.Stray{}
 	}
 	if _, untouched := importCursor(g.Folder, nil, authority.DigestOf(files.State)); untouched {
-		files.State = nil // only its leases can be new
+		files.State = nil // the state file is as imported, so only leases can be new
 	}
 	if legacy.StrayWork(files, g.now(), head.Projection).None() {
 		return legacy.Stray{}
 	}
-	// LoopX commits before it renders. If the store has moved on, the files may be ahead of head.
+	// LoopX commits before it renders. If the store has newer commits than head, the files may
+	// rightly show them.
 	ref := Beside(g, live)
 	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && renderedCursor(files.State) > head.Cursor {
 		return legacy.Stray{}
@@ -59,22 +61,22 @@ func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head au
 		return nil
 	})
 	if err != nil {
-		return legacy.Stray{} // a display that lags cannot be told from an edit
+		return legacy.Stray{} // without the older heads, an outdated state file looks like an edited one
 	}
 	return legacy.StrayWork(files, g.now(), heads...)
 }
 
-// renderedCursor is the commit that a state file was last rendered from, 0 for none.
+// renderedCursor returns the commit from which a state file was last rendered, or 0.
 func renderedCursor(state []byte) (cursor authority.Cursor) {
-	marks, _ := legacy.Watermarks(state) // an unreadable file shows none
+	marks, _ := legacy.Watermarks(state) // an unreadable file counts as never rendered
 	for _, mark := range marks {
 		cursor = max(cursor, cursorOfRevision(mark.Revision))
 	}
 	return cursor
 }
 
-// baselineCursors are the commits that the legacy files may rightly still show: the last import, which is
-// the first commit where LoopX made it, and the last display.
+// baselineCursors returns the older commits that unedited Markdown files may still show: the last
+// import and the last rendering. An import by LoopX itself is commit 1.
 func (g *Goal) baselineCursors(state []byte) []authority.Cursor {
 	last := authority.Cursor(1)
 	for _, m := range importManifests(g.Folder, nil) {

@@ -9,8 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Harden syncs the folders in which a command that did not finish may have changed names. A step that finds its work done
-// goes on from there, and a power loss must not take that back. Without such a command it does nothing.
+// Harden syncs the folders in which an unfinished command may have created, renamed or removed
+// files. A resumed step skips work that it finds done, so a power loss must not undo that work.
+// Harden does nothing if no command is unfinished.
 func Harden(g *Goal, m *manifest.Manifest) error {
 	if m == nil || m.Intent == nil {
 		return nil

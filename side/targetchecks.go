@@ -15,12 +15,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Room is what stands against a target of a kind for want of what it needs: space, a suitable
-// file system, a LoopX that can open it.
+// Room returns the holds for what a target lacks: disk space, a suitable file system, or a LoopX
+// that can open it.
 func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.Hold, error) {
 	size := source.Bytes
 	if info, err := os.Stat(g.Registration.StateFile); err == nil && strings.HasPrefix(string(source.Identity), string(authority.KindLegacy)) {
-		size += info.Size() // its prose is kept too
+		size += info.Size() // the saved copy includes the prose
 	}
 	holds, err := g.checkDiskSpace(diskspace.ForMigration(size), "the migration and a rollback")
 	if err != nil {
@@ -37,8 +37,9 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	return holds, nil
 }
 
-// checkRollbackSpace holds a rollback to the legacy files that would fill the disk while the Goal is frozen. It
-// counts only what is certain to be written: the head in an archive, and copies of the old and the new files.
+// checkRollbackSpace returns a hold if a rollback to Markdown files would fill the disk while the
+// Goal is frozen. It counts only what is certain to be written: the head in an archive, and copies
+// of the old and the new files.
 func (g *Goal) checkRollbackSpace(rollback rollbackFiles, head authority.Canonical) ([]hold.Hold, error) {
 	const records = 64 << 10 // the selector, the manifest and the outcome
 	size := len(rollback.live.State) + len(rollback.result.State)
@@ -56,8 +57,8 @@ func (g *Goal) checkDiskSpace(needed uint64, purpose string) ([]hold.Hold, error
 	return []hold.Hold{{Code: "no_space", Record: g.Place.Rel(g.Folder.Dir()), Detail: "the disk is too full for " + purpose + ": " + space.String()}}, nil
 }
 
-// rowChecker names what a store cannot hold exactly of each transaction of a Goal. It is shown all of
-// them in their order, since some stores have a limit for the whole.
+// rowChecker returns a function that reports what the target cannot represent exactly of a commit.
+// The function must see all commits in order, because some stores limit the total size.
 func (g *Goal) rowChecker(target manifest.Binding, goal string) func(authority.Row) []hold.Hold {
 	switch target.Kind {
 	case authority.KindSQLite:
@@ -74,7 +75,8 @@ func (g *Goal) rowChecker(target manifest.Binding, goal string) func(authority.R
 	}
 }
 
-// SuitsCopy refuses a copy beside any migration that this build cannot make, or not there.
+// SuitsCopy returns an error if a standalone copy, which is no part of a migration, cannot be made
+// in this kind of store or on its file system.
 func (g *Goal) SuitsCopy(to Ref) error {
 	switch to.Kind {
 	case authority.KindNoKV:
@@ -85,8 +87,8 @@ func (g *Goal) SuitsCopy(to Ref) error {
 	return hold.Refuse(hold.KindRefused, "pair_not_supported", "this build copies into sqlite, file and nokv stores, not %s", to.Kind)
 }
 
-// CopyIdentity is that of a copy: a workbench has one already, and a file gets one that follows from
-// the operation.
+// CopyIdentity returns the identity of a standalone copy. A NoKV workbench already has one; a file
+// gets one derived from the operation id.
 func (g *Goal) CopyIdentity(ctx context.Context, to Ref, operation string) (authority.Identity, error) {
 	if to.Kind == authority.KindNoKV {
 		return Ask(ctx, g.Stores, to, History.Identity)
@@ -94,8 +96,8 @@ func (g *Goal) CopyIdentity(ctx context.Context, to Ref, operation string) (auth
 	return MintIdentity(to.Kind, to.Goal, "standalone "+operation), nil
 }
 
-// TargetOf is a kind of store that a migration of another one can go to. No store is migrated
-// to its own kind.
+// TargetOf returns a kind of store to which a Goal in the kind live can be migrated. A migration
+// always changes the kind.
 func TargetOf(live authority.Kind) authority.Kind {
 	if live == authority.KindSQLite {
 		return authority.KindFile
@@ -103,8 +105,8 @@ func TargetOf(live authority.Kind) authority.Kind {
 	return authority.KindSQLite
 }
 
-// MintIdentity is the identity of a target that brings its own: it follows from the migration, so
-// that the same command makes the same store.
+// MintIdentity returns the identity of a new store. It is derived from the migration id, so that
+// repeating a command creates the same store.
 func MintIdentity(kind authority.Kind, goal, migration string) authority.Identity {
 	sum := authority.DigestOf(fmt.Appendf(nil, "loopx-migrate target\n%d:%s\n%s\n%s", len(goal), goal, kind, migration))
 	return authority.Identity(string(kind) + ":" + sum.String()[:32])

@@ -13,19 +13,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Proof is what an audit has proved of a store, and the record contract its head declares.
+// Proof is the result of verifying a store: its lineage, its head, and the digest of the Todo
+// fields that the head declares.
 type Proof struct {
 	authority.Lineage
 	Fields authority.Digest
-	Head   authority.Canonical // the newest row that was read, empty when none was
+	Head   authority.Canonical // the state after the last commit that was read; empty if none was read
 }
 
-// Newest is the head that was proved.
+// Newest returns the verified head.
 func (p Proof) Newest() authority.Head {
 	return authority.Head{Cursor: p.End.Cursor, Revision: p.End.Revision, Projection: p.Head}
 }
 
-// Bound is a side of a migration as it was proved; which store it is does not change.
+// Bound returns the manifest's entry for a store, pinned at the verified last commit. It takes the
+// store's kind and location from side.
 func (p Proof) Bound(side manifest.Binding) manifest.Binding {
 	l := p.Lineage
 	return manifest.Binding{
@@ -36,7 +38,8 @@ func (p Proof) Bound(side manifest.Binding) manifest.Binding {
 	}
 }
 
-// Audit proves a store, from a bookmark if one is given, with signs of life.
+// Audit verifies a store's history and reports progress. It starts after the bookmark from, if that
+// is not nil, and passes each commit to visit.
 func (g *Goal) Audit(ctx context.Context, store History, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	const everyRows = 256
@@ -51,9 +54,9 @@ func (g *Goal) Audit(ctx context.Context, store History, from *authority.Bookmar
 	})
 }
 
-// AuditAgain proves a store that was proved up to a bookmark. A store that stands
-// otherwise now (LoopX's format upgrade rewrites a journal without changing what it
-// says) is proved from the beginning instead; the caller compares what it says.
+// AuditAgain is Audit for a store that was verified up to from before. If the bookmark no longer
+// fits, it verifies the whole history instead, because LoopX's format upgrade rewrites a journal
+// without changing its content. The caller must compare the result with what it expects.
 func (g *Goal) AuditAgain(ctx context.Context, store History, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	lineage, err := g.Audit(ctx, store, from, visit)
@@ -63,17 +66,16 @@ func (g *Goal) AuditAgain(ctx context.Context, store History, from *authority.Bo
 	return lineage, err
 }
 
-// Prove opens a store and audits it, from an earlier proof if there is one, and sees what
-// its head declares. A history that is read from its beginning must pass through a place
-// that a plan bound. From a proof of the end there is no new row to see the contract in: the
-// earlier one then still holds.
+// Prove opens a store and verifies it, continuing after earlier if that is not nil. If there is no
+// new commit, the result keeps the head of earlier. The history must reach through, the commit that
+// a plan recorded, and when it is read from the start it must be unchanged up to there.
 func (g *Goal) Prove(ctx context.Context, ref Ref, earlier *Proof, through authority.Bookmark) (Proof, error) {
 	return Ask(ctx, g.Stores, ref, func(store History, ctx context.Context) (Proof, error) {
 		return g.ProveOpen(ctx, store, earlier, through)
 	})
 }
 
-// ProveOpen is Prove for a store that is open.
+// ProveOpen is Prove for a store that is already open.
 func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, through authority.Bookmark) (p Proof, err error) {
 	var from *authority.Bookmark
 	if earlier != nil {
@@ -99,13 +101,14 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 	return p, err
 }
 
-// ProveCandidate is Prove of a copy where it is built.
+// ProveCandidate is Prove for a candidate in staging. It reports damage as candidate_diverged.
 func (g *Goal) ProveCandidate(ctx context.Context, staged Ref, earlier *Proof) (Proof, error) {
 	p, err := g.Prove(ctx, staged, earlier, authority.Bookmark{})
 	return p, explainDamagedCandidate(staged.Kind, err)
 }
 
-// explainDamagedCandidate is the refusal of a copy, which is of that kind, where it does not verify: it is nothing to go on with.
+// explainDamagedCandidate turns a verification error of the candidate, recognized by its kind of
+// store, into a refusal that tells the operator to begin again. It returns other errors unchanged.
 func explainDamagedCandidate(candidate authority.Kind, err error) error {
 	refused, is := errors.AsType[*authority.Error](err)
 	if !is || refused.Kind != candidate || refused.Class != authority.ClassFailed || hold.AsRefusal(err).Kind != hold.KindRefused {
@@ -115,11 +118,11 @@ func explainDamagedCandidate(candidate authority.Kind, err error) error {
 		Sentence: "the copy was damaged or changed since it was made; abort and begin again"}
 }
 
-// joinLineages is the lineage of a whole history whose beginning was proved earlier. An
-// audit from a bookmark counts only what it read.
+// joinLineages combines the lineage of a verified prefix with that of the rest of the history. An
+// audit that starts at a bookmark counts only the commits that it read.
 func joinLineages(before, tail authority.Lineage) authority.Lineage {
 	if tail.Transactions == uint64(tail.End.Cursor) {
-		return tail // it was read from the beginning after all
+		return tail // the audit read the whole history after all
 	}
 	tail.Transactions += before.Transactions
 	tail.Events += before.Events
@@ -127,12 +130,13 @@ func joinLineages(before, tail authority.Lineage) authority.Lineage {
 	return tail
 }
 
-// prefixCheck is an audit's proof that a history goes through a place that was bound.
+// prefixCheck checks during an audit that the history is unchanged up to the commit that a plan
+// recorded.
 type prefixCheck struct {
 	through   authority.Bookmark
 	revision  authority.Revision
-	rows      *authority.LogicalHash // through that place
-	fromStart bool                   // it was read from its beginning, and not on from a bookmark behind the place
+	rows      *authority.LogicalHash // digest of the commits up to through
+	fromStart bool                   // the audit began at the first commit, not at a bookmark
 }
 
 func (p *prefixCheck) addRow(row authority.Row) {
@@ -145,18 +149,19 @@ func (p *prefixCheck) addRow(row authority.Row) {
 	}
 }
 
-// matches is false for a history that was read from its beginning and does not pass through.
+// matches returns false if the history was read from the start and differs from the recorded
+// prefix.
 func (p *prefixCheck) matches() bool {
 	if !p.fromStart || p.through.Cursor == 0 {
 		return true
 	}
 	pinned, err := authority.ResumeLogicalHash(p.through.Logical)
-	unbound := len(p.through.Logical) == 0 // by an earlier release
+	unbound := len(p.through.Logical) == 0 // earlier releases recorded no digest
 	return p.revision == p.through.Revision && (unbound || err == nil && pinned.Digest() == p.rows.Digest())
 }
 
-// Through audits a store and returns the digest of its rows through a cursor, with the
-// lineage of all of them. The digest is zero when the store ends before.
+// Through verifies a store, and returns the digest of its commits up to cursor and the lineage of
+// its whole history. The digest is zero if the history ends before cursor.
 func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d authority.Digest, l authority.Lineage, err error) {
 	if known, ok := g.cachedLineage(ctx, ref, cursor); ok {
 		return known.Logical, known, nil
@@ -174,14 +179,14 @@ func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d
 	return rows.Digest(), l, nil
 }
 
-// Holds proves that a store has what was bound, through the bound cursor. Commits that came
-// after it are its own.
+// Holds verifies that a store has the identity and the history that the manifest recorded in
+// pinned. Later commits are allowed. It has nothing to do with package hold.
 func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) error {
 	through, lineage, err := g.Through(ctx, ref, pinned.Cursor)
 	if err == nil && through == pinned.LogicalDigest && lineage.Identity == pinned.Identity {
 		return nil
 	}
-	if err != nil && ctx.Err() != nil { // whoever stopped the reading has not found anything
+	if err != nil && ctx.Err() != nil { // an interrupted read is no evidence against the store
 		return err
 	}
 	refusal := hold.Refuse(hold.KindUnproved, "store_not_as_bound",
@@ -190,8 +195,8 @@ func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) erro
 	return refusal
 }
 
-// EndsAsBound refuses a store that does not end where it was bound: somebody wrote behind
-// the fence, or it was restored.
+// EndsAsBound returns a refusal unless the store still ends at the commit recorded in pinned.
+// Another last commit means that a writer bypassed the fence, or that the store was restored.
 func (g *Goal) EndsAsBound(ctx context.Context, ref Ref, pinned manifest.Binding) error {
 	if g.endsAtPinnedCommit(ctx, ref, pinned) {
 		return nil
@@ -203,13 +208,15 @@ func (g *Goal) EndsAsBound(ctx context.Context, ref Ref, pinned manifest.Binding
 	return SameEnd(pinned, lineage)
 }
 
-// endsAtPinnedCommit asks a store one cheap question. Where the answer is no, an audit says what is wrong.
+// endsAtPinnedCommit checks the store's identity and last commit with one cheap query. If it
+// returns false, the caller audits the store to find the cause.
 func (g *Goal) endsAtPinnedCommit(ctx context.Context, ref Ref, pinned manifest.Binding) bool {
 	now, err := g.Stores.Glance(ctx, ref)
 	return err == nil && now.Identity == pinned.Identity && now.End == authority.Applied{Cursor: pinned.Cursor, Revision: pinned.Revision}
 }
 
-// SameEnd refuses a source that is not where it was bound.
+// SameEnd returns a refusal unless found has the identity, last commit and digest recorded in
+// pinned.
 func SameEnd(pinned manifest.Binding, found authority.Lineage) error {
 	if pinned.Identity == found.Identity && pinned.Cursor == found.End.Cursor && pinned.Revision == found.End.Revision && pinned.LogicalDigest == found.Logical {
 		return nil
@@ -219,7 +226,7 @@ func SameEnd(pinned manifest.Binding, found authority.Lineage) error {
 		pinned.Kind, pinned.Cursor, found.End.Cursor)
 }
 
-// DigestFile is SHA-256 and size of a file of any length.
+// DigestFile returns the SHA-256 digest and the size of a file of any length.
 func DigestFile(path string) (d authority.Digest, size int64, err error) {
 	file, err := system.Open(path)
 	if err != nil {
@@ -232,9 +239,9 @@ func DigestFile(path string) (d authority.Digest, size int64, err error) {
 	return d, size, err
 }
 
-// Carries proves all of a store that is, or is to be, the source again: it has the source's
-// identity, what the source held under its own revisions, and rows through a cursor with a
-// logical digest.
+// Carries verifies the whole source that a rollback has rebuilt. It must have the source's
+// identity, the original revision at the source's last commit, and the digest logical for its
+// commits up to cursor.
 func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cursor authority.Cursor, logical authority.Digest) (p Proof, err error) {
 	g.Tell(Progress{Act: "verify", Arm: string(ref.Kind)})
 	if known, ok := g.cachedProof(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {

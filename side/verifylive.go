@@ -9,17 +9,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// LiveProof is what was proved of a store while it takes writes.
+// LiveProof is the result of verifying a store while it takes writes.
 type LiveProof struct {
 	Proof
-	At        authority.Bookmark // the bound cursor, with its revision and logical state
-	Copied    authority.Cursor   // where a candidate ends that follows the store, 0 for none
-	Oversized []hold.Hold        // records that the other store cannot hold
-	Longest   int64              // what the rows after the other store's cursor take in a journal, at most
+	At        authority.Bookmark // the commit that the plan records, with the digest of the history up to it
+	Copied    authority.Cursor   // the last commit of a candidate that follows the store, or 0
+	Oversized []hold.Hold        // records that the receiving store cannot represent
+	Longest   int64              // upper bound on the journal size of the commits that the receiving store lacks
 }
 
-// ProveLive audits a live store, whose rows another one is to take, and finds the revision at the
-// bound cursor, which is the end of the history when none is bound yet.
+// ProveLive verifies a live store, and checks that the store onto can represent the commits that it
+// would receive. The result's At is the commit at the cursor through, or the last commit if through
+// is zero.
 func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (found LiveProof, err error) {
 	checkRow := g.rowChecker(onto, inPlace.Goal)
 	rows := authority.NewLogicalHash()

@@ -13,38 +13,39 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// problemGone is the problem of a file that is nowhere.
+// problemGone is the SideProof.Problem of a store that no longer exists.
 const problemGone = "it is gone, and no prune is on record"
 
-// RecordProof is what proving a manifest against both stores has shown.
+// RecordProof is the result of verifying a manifest against the stores that it describes.
 type RecordProof struct {
 	Manifest *manifest.Manifest
-	Steps    int // of the chain that was proved
-	// Documents counts the others of the record that were read: outcomes, earlier manifests.
+	Steps    int // number of steps in the manifest's verified chain
+	// Documents counts the other records that were verified: stored outcomes and earlier manifests.
 	Documents int
 	Sides     []SideProof
 }
 
-// SideProof is one side of it.
+// SideProof is the result of verifying one store against the manifest.
 type SideProof struct {
-	Side string // source or target
+	Side string // "source", "target" or "quarantine"
 	Kind authority.Kind
-	// Where the store stands, relative to the runtime root; "elsewhere" for a path of the operator's.
+	// Where is the store's path relative to the runtime root, or "elsewhere" for a path that the
+	// operator chose.
 	Where string
-	// RetainedPrefix is through which cursor the rows were recomputed and equal.
+	// RetainedPrefix is the last cursor up to which the commits were checked against the manifest.
 	RetainedPrefix authority.Cursor
-	// Later counts the rows after it, which the store's own chain proves.
+	// Later counts the commits after RetainedPrefix, which only the store's own checksums cover.
 	Later uint64
-	// Problem is empty for a side that agrees.
+	// Problem says how the store differs from the manifest. It is empty if they agree.
 	Problem string
-	// Pruned is set for a store whose removal is on record.
+	// Pruned is set if the manifest records that prune removed the store.
 	Pruned bool
 }
 
-// ProveRecord proves the manifest: the chain of its steps, and both stores against
-// what it bound. Rows 1 to N are recomputed and must have the bound logical digest;
-// later ones, which LoopX wrote after a promotion, are audited and counted. A side
-// that was not bound yet is left out. It changes nothing.
+// ProveRecord verifies the manifest: the chain of its steps, and the source, the target and the
+// quarantined stores against what it recorded. Commits up to the recorded cursor must have the
+// recorded digest; later ones, which LoopX wrote after a promotion, are verified and counted. A
+// store with no recorded commit is skipped. ProveRecord changes nothing.
 func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	snap, err := g.Folder.Load()
 	if err != nil {
@@ -96,8 +97,8 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	return proof, nil
 }
 
-// wasPruned reports whether prune has removed the store that a migration left behind. Only
-// release 0.4.0 and earlier removed Markdown files.
+// wasPruned reports whether prune has removed the store that a migration took out of use. Only
+// releases up to 0.4.0 removed the saved copy of Markdown files.
 func wasPruned(m *manifest.Manifest, end End, ref Ref) bool {
 	if end == Source {
 		return m.Final() && (m.Kept == nil || !pathname.Exists(ref.Path))
@@ -106,8 +107,8 @@ func wasPruned(m *manifest.Manifest, end End, ref Ref) bool {
 	return step != nil && step.Phase.Closed() && !m.Target.Elsewhere
 }
 
-// verifyQuarantined reads what was set aside again: a file to the last byte, the rows in a
-// database to the seal that was recorded.
+// verifyQuarantined reads a quarantined store again. A file must have the recorded digest, and rows
+// in a server the recorded checksum.
 func verifyQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
 	found := SideProof{Side: "quarantine", Kind: q.Kind, Where: q.Where}
 	if id, rows := strings.CutPrefix(q.Where, string(q.Kind)+":"); rows {
@@ -128,7 +129,8 @@ func verifyQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q man
 	return found, nil
 }
 
-// quarantineRef is what a database keeps of one side of a migration under an id.
+// quarantineRef returns a reference to the quarantine with the given id, in the server of the
+// migration's source or target.
 func quarantineRef(g *Goal, m *manifest.Manifest, kind authority.Kind, id string) Ref {
 	b := m.Source
 	if m.Target.Kind == kind {
@@ -137,9 +139,9 @@ func quarantineRef(g *Goal, m *manifest.Manifest, kind authority.Kind, id string
 	return postgresStore{baseStore{g: g, m: m, binding: b}}.quarantineRef(id)
 }
 
-// verifyQuarantinedRows audits what a database keeps set aside. The audit proves every row up to the
-// last seal, and the record holds which seal that was, so that rows and checksums that were
-// rewritten together are seen as well.
+// verifyQuarantinedRows verifies a Goal that is quarantined in a server. The audit checks every row
+// against the chain of checksums. Comparing the last checksum with the manifest also exposes rows
+// that were rewritten together with their checksums.
 func verifyQuarantinedRows(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, found SideProof) (_ SideProof, err error) {
 	store, err := g.Stores.Open(ctx, ref)
 	if err != nil {
@@ -169,8 +171,8 @@ func verifyQuarantinedRows(ctx context.Context, g *Goal, ref Ref, q manifest.Qua
 	return found, err
 }
 
-// verifyAgainstManifest audits one store from its beginning and compares its rows through N with
-// what was bound. Damage is a finding of the proof, not an error of it.
+// verifyAgainstManifest verifies a store's whole history, and compares it with pinned up to the
+// recorded cursor. Damage is reported in Problem, not as an error.
 func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned manifest.Binding, ref Ref) (_ SideProof, err error) {
 	found := SideProof{Side: side, Kind: pinned.Kind, Where: g.Where(ref)}
 	if pinned.Elsewhere {
