@@ -362,8 +362,8 @@ func moveOnce(from, to string) error {
 	case err != nil:
 		return err
 	case there && here:
-		return hold.Refuse(hold.KindUnproved, "both_places_taken", "%s is both at its old place and at its new one; "+
-			"nothing is ever overwritten: find out which one is right, and move the other away", filepath.Base(from))
+		return hold.Refuse(hold.KindUnproved, "both_places_taken", "%s exists at both its old and its new location; "+
+			"neither was overwritten: find out which is right, and move the other away", filepath.Base(from))
 	case !here:
 		return nil // already moved, or never there; callers read back the files that must exist
 	}

@@ -83,7 +83,7 @@ func describeMissingCoverage(c parity.CoverageFacts) string {
 		lacks = append(lacks, fmt.Sprintf("after cursor %s no event of these kinds was committed: %s", c.Since, strings.Join(c.MissingEventKinds, ", ")))
 	}
 	if len(lacks) == 0 {
-		return "one could not be read to its end"
+		return "one of them could not be read completely"
 	}
 	return strings.Join(lacks, "; ")
 }

@@ -181,7 +181,7 @@ func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head 
 		}
 		if !time.Now().Before(until) {
 			return append(holds, hold.Hold{Code: hold.ConsumerBehind, Record: Display, Acceptable: true,
-				Detail: "the state file shows nothing after cursor " + shown.String() + ", and LoopX's command line shows no Goal that is in PostgreSQL: " +
+				Detail: "the state file lacks the commits after cursor " + shown.String() + ", and plain LoopX does not update it for a Goal in PostgreSQL: " +
 					"`project` brings the file up to date, now or later"})
 		}
 		select {

@@ -40,7 +40,7 @@ func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (hol
 	}
 	for _, pid := range stay {
 		holds = append(holds, hold.Hold{Code: "database_open", Record: describeProcess(pid),
-			Detail: "it keeps the database open, and would delay the move while nobody can write: stop it"})
+			Detail: "this process keeps the database open, and would prolong the downtime: stop it"})
 	}
 	return holds
 }

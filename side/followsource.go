@@ -121,7 +121,7 @@ func CannotFollow(follow bool) error {
 	if !follow {
 		return nil
 	}
-	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen: nothing is committed that could be followed")
+	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen, so there are no new commits to follow")
 }
 
 // ProveOn is ProveLive for the source of a migration. If a candidate follows the source, the plan

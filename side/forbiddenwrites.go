@@ -58,7 +58,7 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 	there, err := Exists(inPlace.Path)
 	if there {
 		trips = append(trips, Trip{Where: g.Where(inPlace),
-			Detail: "there is a store at LoopX's place again; this migration had moved it away"})
+			Detail: "a store is at the source's default location again, although the source was retired"})
 	}
 	return trips, err
 }
@@ -72,14 +72,14 @@ func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
 	}
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
-		return []Trip{{Where: s.m.Kept.Where, Detail: "the copy of the Markdown files is not what was kept"}}, nil //nolint:nilerr // reported as a change, not as an error
+		return []Trip{{Where: s.m.Kept.Where, Detail: "the saved copy of the Markdown files is missing or has changed"}}, nil //nolint:nilerr // reported as a change, not as an error
 	}
 	if s.m.Promotion != nil || s.g.Registration.StateFile == "" {
 		return nil, nil
 	}
 	live, err := s.g.LoadFiles()
 	if errors.Is(err, system.ErrTooLong) {
-		return []Trip{{Where: "legacy files", Detail: "a file has grown behind the fence until it cannot be read"}}, nil
+		return []Trip{{Where: "legacy files", Detail: "a file has grown despite the fence, and is too large to read"}}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
 	if errBefore == nil && errNow == nil && bytes.Equal(before, now) {
 		return nil, nil
 	}
-	return []Trip{{Where: "legacy files", Detail: "Todos or leases were written behind the fence"}}, nil
+	return []Trip{{Where: "legacy files", Detail: "Todos or leases were written despite the fence"}}, nil
 }
 
 // TripAt checks the source at ref for changes since the manifest recorded it. With whole it reads
@@ -129,7 +129,7 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole 
 	case first != nil:
 		return []Trip{*first}, nil
 	case lineage.End.Cursor != m.Source.Cursor || lineage.Logical != m.Source.LogicalDigest:
-		return []Trip{{Where: where, Cursor: lineage.End.Cursor, Detail: "the retired store is not where it was left"}}, nil
+		return []Trip{{Where: where, Cursor: lineage.End.Cursor, Detail: "the history of the retired store has changed"}}, nil
 	}
 	return nil, nil
 }

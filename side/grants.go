@@ -32,9 +32,9 @@ func Authorize(g *Goal, principal string) error {
 	if grants.Standing(principal) != nil {
 		return nil
 	}
-	why := "holds no grant on this goal"
+	why := "holds no grant on this Goal"
 	if err != nil {
-		why = "cannot read the grants on this goal, which may hold one"
+		why = "cannot read the grants on this Goal, which may hold one"
 	}
 	refusal := hold.Refuse(hold.KindRefused, hold.Denied, "the runtime root belongs to %s and %s %s", owner, principal, why)
 	refusal.Err = err

@@ -175,7 +175,7 @@ func (s journalStore) extendExport(ctx context.Context, journal Extender, rows R
 }
 
 // errTornExport means that the journal staged for a rollback fails verification.
-var errTornExport = errors.New("the export was written in part")
+var errTornExport = errors.New("the staged journal was only partly written")
 
 func (s journalStore) appendToExport(ctx context.Context, journal History, rows Rows) error {
 	head, err := journal.Load(ctx)

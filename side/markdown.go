@@ -120,7 +120,7 @@ func (s markdownStore) Close(_ context.Context, _ string, save func() error) err
 	}
 	if live.Digest() != s.m.Kept.Files {
 		return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen",
-			"the Markdown files changed while they were fenced: somebody writes without a lock")
+			"the Markdown files changed while they were fenced: a program writes without a lock")
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (s markdownStore) hasSavedCopy(want legacy.Kept) bool {
 func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func() error) error {
 	live, err := FilesStill(s.g, s.m)
 	if found := hold.AsRefusal(err); err != nil && len(found.Holds) > 0 {
-		refusal := hold.Refuse(hold.KindUnproved, found.Reason, "the Markdown files were written behind the frozen selector, "+
+		refusal := hold.Refuse(hold.KindUnproved, found.Reason, "the Markdown files were written while the selector was frozen, "+
 			"before the writer fence was in place, and now have %d hold(s)", len(found.Holds))
 		refusal.Holds = found.Holds
 		return refusal
@@ -207,7 +207,7 @@ func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) 
 		return nil, err
 	}
 	if err := atomicfile.Replace(path, 0o600, text); err != nil {
-		return nil, fmt.Errorf("keep the Markdown files: %w", err)
+		return nil, fmt.Errorf("save a copy of the Markdown files: %w", err)
 	}
 	return &manifest.Kept{Where: g.Place.Rel(path), SHA256: authority.DigestOf(text), Files: kept.Files.Digest(),
 		State: authority.DigestOf(kept.Files.State), Leases: len(kept.Files.Leases)}, nil
@@ -247,7 +247,7 @@ func (g *Goal) AdmitFiles() (legacy.Files, error) { return g.loadFiles(legacy.Lo
 func (g *Goal) loadFiles(load func(authority.Place, string, map[string]string) (legacy.Files, error)) (legacy.Files, error) {
 	if g.Registration.StateFile == "" {
 		return legacy.Files{}, hold.Refuse(hold.KindUsage, "state_file_required",
-			"the place of the goal's state file is unknown: give --registry or --state-file")
+			"the path of the Goal's state file is unknown: give --registry or --state-file")
 	}
 	live, err := load(g.Place, g.Registration.StateFile, g.Registration.EventLogs)
 	live.LockHolder = hold.ForeignHolder(live.LockHolder)

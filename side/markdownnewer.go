@@ -68,7 +68,7 @@ func (s markdownStore) keepsNewerFiles(staged legacy.Kept) bool {
 // because only regular files can be saved and replaced.
 func restoreLeases(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) {
 	h := hold.Hold{Code: "lease_files_written", Record: "task-leases", Acceptable: true,
-		Detail: "lease files were written since the freeze; accepted, the store's leases replace them, and a copy stays in the migration's folder"}
+		Detail: "lease files were written since the freeze; if accepted, the store's leases replace them, and a copy is saved in the migration folder"}
 	var names []string
 	live, frozen := leasesByName(*base), leasesByName(kept)
 	for _, e := range slices.Concat(base.Leases, kept.Leases) {

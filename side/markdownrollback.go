@@ -39,7 +39,7 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
 		return r, &hold.Refusal{Kind: hold.KindUnproved, Reason: "kept_files_damaged",
-			Sentence: "the copy of the Markdown files is not what was kept at the freeze", Err: err}
+			Sentence: "the saved copy of the Markdown files has changed since the freeze", Err: err}
 	}
 	if r.live, err = s.g.LoadFiles(); err != nil {
 		return r, err
@@ -47,7 +47,7 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 	if FilesAreNewer(s.g, s.m, authority.DigestOf(head)) {
 		r.result = kept.Files // only for the comparison with the store; nothing is written
 		r.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
-			Detail: "the Markdown files hold newer work, and the store is as it was imported; accepted, the files stay as they are"}}
+			Detail: "the Markdown files hold newer work, and the store is as it was imported; if accepted, the files stay as they are"}}
 		return r, nil
 	}
 	r.live.FirstRules = s.usesFirstRules()
@@ -74,7 +74,7 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 	if strays := legacy.Strays(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, coversStateEdit) {
 		r.holds = append(r.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: fmt.Sprintf("%d Todo(s) in the state file are not in the store (first at line %d); "+
-				"accepted, they are left out, and the file as it is stays in the migration's folder", len(strays), strays[0])})
+				"if accepted, they are left out, and the current file is saved in the migration folder", len(strays), strays[0])})
 	}
 	r.result.Mode = canonical.Text(canonical.Member(head, "handoff_mode")) // files and store are compared in the head's mode
 	return r, nil
@@ -105,7 +105,7 @@ func (s markdownStore) chooseBaseState(kept, live legacy.Files, head authority.C
 		return kept.State, false, nil
 	}
 	return kept.State, false, []hold.Hold{{Code: stateFileEdited, Record: "state_file", Acceptable: true,
-		Detail: "the state file was edited since the freeze in a way that cannot be kept; accepted, the kept one is the base, and the edited one stays in the migration's folder"}}
+		Detail: "the state file was edited since the freeze in a way that cannot be kept; if accepted, the copy from the freeze is used, and the edited file is saved in the migration folder"}}
 }
 
 func sameLeases(kept, live legacy.Files) bool {
@@ -129,8 +129,8 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	}
 	if changed := g.findStrayWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, coversStateEdit) {
 		found = append(found, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
-			Detail: "a writer of the state file " + describeStray(legacy.Stray{Changed: changed}) +
-				"; accepted, the store's version wins, and the file as it is stays in the migration's folder"})
+			Detail: "an edit of the state file " + describeStray(legacy.Stray{Changed: changed}) +
+				"; if accepted, the store's version wins, and the current file is saved in the migration folder"})
 	}
 	room, err := g.checkRollbackSpace(rollback, head.Projection)
 	if err != nil {
@@ -142,7 +142,7 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
 	if head.Cursor > m.Target.Cursor { // an earlier rollback has already asked about receipts from before the import
 		holds = append(holds, hold.Hold{Code: "receipts_not_replayable", Record: g.Place.GoalID(), Acceptable: true,
-			Detail: "Markdown holds no receipts: they go to an archive that LoopX does not replay from; a later migration begins with it"})
+			Detail: "Markdown holds no receipts: they go to an archive that LoopX does not use for retries; a later migration restores them"})
 	}
 	return holds, nil
 }
@@ -193,11 +193,11 @@ func (s markdownStore) archiveHistory(ctx context.Context, target Ref) (head aut
 		return head, err
 	}
 	if seal.Lineage.End.Cursor != from.Cursor || seal.Lineage.Logical != from.LogicalDigest {
-		return head, hold.Refuse(hold.KindUnproved, "archive_differs", "the archive does not hold what the target holds")
+		return head, hold.Refuse(hold.KindUnproved, "archive_differs", "the archive differs from the target's history")
 	}
 	s.m.Rollback.Archive = &manifest.Archive{Where: s.g.Place.Rel(path), SHA256: seal.SHA256, Cursor: from.Cursor, Logical: from.LogicalDigest}
 	if head.Cursor != from.Cursor || authority.DigestOf(head.Projection) != from.HeadDigest {
-		return head, hold.Refuse(hold.KindUnproved, "read_back_differs", "the target's head is not the one that was fenced")
+		return head, hold.Refuse(hold.KindUnproved, "read_back_differs", "the target has changed since it was fenced")
 	}
 	return head, nil
 }
@@ -248,7 +248,7 @@ func (s markdownStore) Enter(context.Context) error {
 	}
 	if live.Digest() != staged.Files.Digest() {
 		return hold.Refuse(hold.KindUnproved, "read_back_differs",
-			"the Markdown files at their places are not those that were compared with the target")
+			"the written Markdown files differ from those that were compared with the target")
 	}
 	return nil
 }

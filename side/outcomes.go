@@ -61,7 +61,7 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	}
 	o := &manifest.Outcome{SchemaVersion: manifest.OutcomeSchema, Command: e.Command, OperationID: e.ID, Principal: e.Principal, GoalID: c.GoalID,
 		Fingerprint: e.Fingerprint, MigrationID: e.Migration, Phase: manifest.Phase(e.Phase), ReasonCode: e.Reason, Facts: e.Facts, At: e.At,
-		Sentence: "the command was refused when it ran on " + e.Host + ", which has the whole answer", Host: e.Host}
+		Sentence: "the command was refused when it ran on " + e.Host + ", which has the full outcome", Host: e.Host}
 	if e.Exit != nil {
 		o.Exit = *e.Exit
 	}

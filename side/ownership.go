@@ -56,7 +56,7 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	}
 	if copied && InServer(g, snap.Manifest).Identity != "" {
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this runtime root is a copy, or was moved or restored: %s has owned the "+
-			"goal in its server since %s", root.Name, root.At.Format("2006-01-02 15:04 MST"))
+			"Goal in its server since %s", root.Name, root.At.Format("2006-01-02 15:04 MST"))
 	}
 	there := manifest.Binding{}
 	if selected := fence.ReadSelector(g.Place).Selection; moves != Enters && selected != nil {
@@ -128,7 +128,7 @@ func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 func Bystanders(ctx context.Context, g *Goal, from, to manifest.Binding) (notes []string, err error) {
 	if to.Tenant != "" {
 		if others := Misnamed(ctx, g, to); others != "" {
-			notes = append(notes, "tenant "+to.Tenant+" gets a goal of its own: the server has one of this name under "+others)
+			notes = append(notes, "tenant "+to.Tenant+" gets a separate Goal: the server has one of this name under "+others)
 		}
 	}
 	left, err := Left(ctx, g, from)
@@ -156,7 +156,7 @@ func Left(ctx context.Context, g *Goal, there manifest.Binding) (note string, er
 		return err
 	})
 	if _, reason := authority.ReasonOf(err); reason == "not_installed" {
-		return "run pg install again to see whether other hosts use the goal there", nil
+		return "run pg install again to see whether other hosts use the Goal there", nil
 	}
 	return note, err
 }

@@ -219,7 +219,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 				return nil // an earlier migration left its fence, but no rows
 			}
 			return hold.Refuse(hold.KindConflict, "fence_held",
-				"the goal in the server is fenced by %s, not by this migration; its rows were left alone", id)
+				"the Goal in the server is fenced by %s, not by this migration; its rows were left alone", id)
 		}
 		if !engaged {
 			id = s.fenceID()
@@ -289,7 +289,7 @@ func (s postgresStore) refenceSource(ctx context.Context) error {
 	}
 	if end := s.m.Rollback.RolledBackFrom.Cursor; p.End.Cursor > end {
 		return hold.Refuse(hold.KindUnproved, "source_written",
-			"the source was released and ends at cursor %s, the target at %s: it has a commit that the target lacks",
+			"the source was opened for writes and ends at cursor %s, the target at %s: it has a commit that the target lacks",
 			p.End.Cursor, end)
 	}
 	s.m.Source = p.Bound(s.m.Source)

@@ -89,7 +89,7 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 	})
 	if err == nil && (!prefix.matches() || p.End.Cursor < through.Cursor) {
 		err = hold.Refuse(hold.KindUnproved, "history_rewritten",
-			"the history no longer passes through cursor %s as it did when it was planned", through.Cursor)
+			"the history up to cursor %s has changed since the plan was made", through.Cursor)
 	}
 	p.Fields = head.FieldManifest(p.Head)
 	if earlier != nil {
@@ -190,7 +190,7 @@ func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) erro
 		return err
 	}
 	refusal := hold.Refuse(hold.KindUnproved, "store_not_as_bound",
-		"the %s store does not hold what was recorded through cursor %s; it was not made the authority", ref.Kind, pinned.Cursor)
+		"the %s store does not match the manifest up to cursor %s; it was not made the authority", ref.Kind, pinned.Cursor)
 	refusal.Err = err
 	return refusal
 }
@@ -222,7 +222,7 @@ func SameEnd(pinned manifest.Binding, found authority.Lineage) error {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen",
-		"the %s store was pinned at cursor %s and now ends at %s: somebody wrote behind the fence",
+		"the %s store was pinned at cursor %s and now ends at %s: a writer bypassed the fence",
 		pinned.Kind, pinned.Cursor, found.End.Cursor)
 }
 
@@ -261,7 +261,7 @@ func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cu
 	})
 	p.Fields = head.FieldManifest(p.Head)
 	if err == nil && (p.End.Cursor < cursor || p.Identity != source.Identity || rows.Digest() != logical || pinned != source.Revision) {
-		err = hold.Refuse(hold.KindUnproved, "read_back_differs", "the restored source does not hold what the target held")
+		err = hold.Refuse(hold.KindUnproved, "read_back_differs", "the restored source differs from the target's history")
 	}
 	return p, err
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // problemGone is the SideProof.Problem of a store that no longer exists.
-const problemGone = "it is gone, and no prune is on record"
+const problemGone = "it is gone, and the manifest records no prune"
 
 // RecordProof is the result of verifying a manifest against the stores that it describes.
 type RecordProof struct {
@@ -53,7 +53,7 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	}
 	m := snap.Manifest
 	if m == nil {
-		return RecordProof{}, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no manifest to verify")
+		return RecordProof{}, hold.Refuse(hold.KindRefused, "manifest_missing", "this Goal was never migrated by loopx-migrate: there is no manifest to verify")
 	}
 	proof := RecordProof{Manifest: m, Steps: len(m.Steps)}
 	if proof.Documents, err = g.Folder.Verify(); err != nil {
@@ -203,7 +203,7 @@ func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned man
 	case lineage.Identity == "" && lineage.End.Cursor == 0:
 		found.Problem = problemGone
 	case lineage.Identity != pinned.Identity:
-		found.Problem = "it is another incarnation than the one that was recorded"
+		found.Problem = "it has another identity than the one that was recorded"
 	case lineage.End.Cursor < pinned.Cursor:
 		found.Problem = "it ends at cursor " + lineage.End.Cursor.String() + ", before the recorded cursor " + pinned.Cursor.String()
 	case through.Digest() != pinned.LogicalDigest:
