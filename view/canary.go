@@ -11,15 +11,15 @@ import (
 
 // Canary shows what the judge found on one kind of store.
 func Canary(kind authority.Kind, r canary.Report) screen.Table {
-	b := screen.Pairs("CANARY on "+string(kind), "verdict", r.Verdict, "todos completed", strconv.Itoa(r.Todos), "effects", strconv.Itoa(r.Effects)+" under a lease in force",
+	table := screen.Pairs("CANARY on "+string(kind), "verdict", r.Verdict, "todos completed", strconv.Itoa(r.Todos), "effects", strconv.Itoa(r.Effects)+" under a lease in force",
 		"operations", fmt.Sprintf("%d acknowledged, %d asked for again", r.Operations, r.Replays),
 		"leases", fmt.Sprintf("%d renewed, %d taken over, %d times an agent stopped", r.Renewals, r.Reclaims, r.FencesLost),
 		"races lost", strconv.Itoa(r.TakenFirst), "store not reached", strconv.Itoa(r.Unreachable)+" times")
 	for _, fault := range r.Faults {
-		b.Mark(true, "FAULT", fault)
+		table.Mark(true, "FAULT", fault)
 	}
 	for _, missing := range r.Missing {
-		b.Mark(true, "NOT LIVED", missing)
+		table.Mark(true, "NOT LIVED", missing)
 	}
-	return b
+	return table
 }

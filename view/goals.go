@@ -13,19 +13,19 @@ import (
 
 // Goals lists Goals with their health. A list does not run LoopX, so it says when LoopX last checked each.
 func Goals(found []goals.State) screen.Table {
-	b := screen.Table{Head: []string{"goal", "store", "agents can work", "LoopX checked"}}
-	if !slices.ContainsFunc(found, func(one goals.State) bool { return one.Health != nil && lastChecked(one.Health) != "" }) {
-		b.Head = b.Head[:3]
+	table := screen.Table{Head: []string{"goal", "store", "agents can work", "LoopX checked"}}
+	if !slices.ContainsFunc(found, func(goal goals.State) bool { return goal.Health != nil && lastChecked(goal.Health) != "" }) {
+		table.Head = table.Head[:3]
 	}
-	for _, one := range found {
-		h := cmp.Or(one.Health, &cutover.Health{})
-		store := wording.Store(authority.Kind(one.Authority))
+	for _, goal := range found {
+		h := cmp.Or(goal.Health, &cutover.Health{})
+		store := wording.Store(authority.Kind(goal.Authority))
 		if h.Joined { // its selector names PostgreSQL, whatever the serving host has
 			store = "another host"
 		}
-		b.Mark(h.Answer == "no", []string{one.Goal, store, h.Answer, lastChecked(h)}[:len(b.Head)]...)
+		table.Mark(h.Answer == "no", []string{goal.Goal, store, h.Answer, lastChecked(h)}[:len(table.Head)]...)
 	}
-	return b
+	return table
 }
 
 // lastChecked is empty without a LoopX that could check.

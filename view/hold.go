@@ -13,34 +13,34 @@ func Holds(holds []hold.Hold, details bool) screen.Table {
 	if !details {
 		return Kinds("Holds", holds)
 	}
-	b := screen.Table{Title: "Holds", Head: []string{"hold", "record", "blocks", "detail"}}
+	table := screen.Table{Title: "Holds", Head: []string{"hold", "record", "blocks", "detail"}}
 	for _, h := range holds {
-		b.Mark(!h.Accepted, h.Code, h.Record, weight(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), wording.Hold(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})+remedy(h))
+		table.Mark(!h.Accepted, h.Code, h.Record, acceptanceText(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), wording.Hold(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})+adviceSuffix(h))
 	}
-	return b
+	return table
 }
 
 // Kinds shows holds by their kinds. Few words stand in each column, so that a code and the
 // name of a Todo keep to one line on a terminal.
 func Kinds(title string, holds []hold.Hold) screen.Table {
-	b := screen.Table{Title: title}
+	table := screen.Table{Title: title}
 	for _, kind := range hold.ByKind(holds) {
 		h := kind.Holds[0]
-		b.Mark(!h.Accepted, h.Code, weight(h, "may be accepted", "has to be cleared")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+remedy(h))
+		table.Mark(!h.Accepted, h.Code, acceptanceText(h, "may be accepted", "has to be cleared")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+adviceSuffix(h))
 	}
-	return b
+	return table
 }
 
-// remedy ends the row of a hold that still blocks.
-func remedy(h hold.Hold) string {
+// adviceSuffix ends the row of a hold that still blocks.
+func adviceSuffix(h hold.Hold) string {
 	if text := reason.Of(h.Code).Remedy; text != "" && !h.Accepted {
 		return ". " + text
 	}
 	return ""
 }
 
-// weight says of a hold that it was accepted, or else one of the two texts.
-func weight(h hold.Hold, acceptable, final string) string {
+// acceptanceText says of a hold that it was accepted, or else one of the two texts.
+func acceptanceText(h hold.Hold, acceptable, final string) string {
 	switch {
 	case h.Accepted:
 		return "accepted"
@@ -54,11 +54,11 @@ func weight(h hold.Hold, acceptable, final string) string {
 // among the holds; --details names every finding, with its value.
 func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 	if details {
-		b := screen.Table{Title: "findings", Head: []string{"finding", "weight", "where", "value", "what it says"}}
+		table := screen.Table{Title: "findings", Head: []string{"finding", "weight", "where", "value", "what it says"}}
 		for _, f := range g.Findings {
-			b.Add(f.Code, f.Weight.String(), findingPlace(f), f.Value, f.Detail)
+			table.Add(f.Code, f.Weight.String(), findingLocation(f), f.Value, f.Detail)
 		}
-		return b
+		return table
 	}
 	var notes []hold.Hold
 	for _, f := range g.Findings {
@@ -66,14 +66,14 @@ func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 			notes = append(notes, hold.OfFinding(f, goalID))
 		}
 	}
-	return noted(notes)
+	return notesTable(notes)
 }
 
-// noted shows what is worth knowing and holds nothing, one row a kind.
-func noted(notes []hold.Hold) screen.Table {
-	b := screen.Table{Title: "worth knowing"}
+// notesTable shows what is worth knowing and holds nothing, one row a kind.
+func notesTable(notes []hold.Hold) screen.Table {
+	table := screen.Table{Title: "worth knowing"}
 	for _, kind := range hold.ByKind(notes) {
-		b.Add(kind.Code, kind.Means()+" ("+kind.Examples()+")")
+		table.Add(kind.Code, kind.Means()+" ("+kind.Examples()+")")
 	}
-	return b
+	return table
 }

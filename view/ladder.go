@@ -11,11 +11,11 @@ import (
 
 // Claims shows how each claim ended.
 func Claims(all []ladder.Result) screen.Table {
-	b := screen.Table{Title: "LADDER", Head: []string{"claim", "state", "what is claimed", "why"}}
+	table := screen.Table{Title: "LADDER", Head: []string{"claim", "state", "what is claimed", "why"}}
 	for _, s := range all {
-		b.Mark(s.State == ladder.Fail, s.ID, s.State, s.Claim, s.Why)
+		table.Mark(s.State == ladder.Fail, s.ID, s.State, s.Claim, s.Why)
 	}
-	return b
+	return table
 }
 
 // TriedWith shows under which circumstances.

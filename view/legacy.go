@@ -58,7 +58,7 @@ func Legacy(g *legacy.Goal) screen.Table {
 		"clock", g.Clock.UTC().Format(time.RFC3339), "digest", g.Files.Digest().String())
 }
 
-func findingPlace(f legacy.Finding) string {
+func findingLocation(f legacy.Finding) string {
 	place := f.TodoID
 	if f.File != "" {
 		place += " " + f.File

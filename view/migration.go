@@ -35,34 +35,34 @@ func MigrationFacts(m *manifest.Manifest) map[string]any {
 // Migration shows the record of a migration.
 func Migration(s cutover.Status) screen.Table {
 	m := s.Manifest
-	b := screen.Pairs("MIGRATION "+m.MigrationID, "state", s.State, "phase", string(m.Phase),
-		"source", bindingText(m.Source), "target", bindingText(m.Target))
+	table := screen.Pairs("MIGRATION "+m.MigrationID, "state", s.State, "phase", string(m.Phase),
+		"source", recordedStoreText(m.Source), "target", recordedStoreText(m.Target))
 	if m.Intent != nil {
-		b.Mark(true, "unfinished", m.Intent.Command+", operation "+m.Intent.OperationID)
+		table.Mark(true, "unfinished", m.Intent.Command+", operation "+m.Intent.OperationID)
 	}
 	if f := m.Following; f != nil {
-		b.Add("followed", "since cursor "+f.Since.String()+", "+f.At.Format(screen.TimeLayout))
+		table.Add("followed", "since cursor "+f.Since.String()+", "+f.At.Format(screen.TimeLayout))
 	}
 	if m.Fence != nil {
-		b.Add("fence", m.Fence.ID)
+		table.Add("fence", m.Fence.ID)
 		for _, p := range m.Fence.Probes {
 			verdict := "refused a writer"
 			if !p.Refused {
 				verdict = "LET A WRITER THROUGH"
 			}
-			b.Mark(!p.Refused, "fence proof", verdict+" on "+p.Arm+" ("+p.By+": "+p.Answer+")")
+			table.Mark(!p.Refused, "fence proof", verdict+" on "+p.Arm+" ("+p.By+": "+p.Answer+")")
 		}
 	}
 	if p := m.Promotion; p != nil {
-		b.Add("downtime", fmt.Sprintf("%d ms", p.StallMillis))
+		table.Add("downtime", fmt.Sprintf("%d ms", p.StallMillis))
 	}
 	for _, i := range m.Incidents {
-		b.Mark(true, "INCIDENT", i.Code+": "+i.Detail)
+		table.Mark(true, "INCIDENT", i.Code+": "+i.Detail)
 	}
-	return b
+	return table
 }
 
-func bindingText(b manifest.Binding) string {
+func recordedStoreText(b manifest.Binding) string {
 	text := cmp.Or(string(b.Identity), string(b.Kind))
 	if b.Cursor != 0 {
 		text += " through cursor " + b.Cursor.String()
@@ -72,18 +72,18 @@ func bindingText(b manifest.Binding) string {
 
 // Proved shows what each step has proved.
 func Proved(m *manifest.Manifest) screen.Table {
-	b := screen.Table{Title: "completed steps", Head: []string{"step", "operation", "phase", "verified"}}
+	table := screen.Table{Title: "completed steps", Head: []string{"step", "operation", "phase", "verified"}}
 	for _, s := range m.Steps {
-		var proved []string
+		var verified []string
 		if cursor := cmp.Or(s.Facts["cursor"], s.Facts["copied_through"]); cursor != "" {
-			proved = append(proved, "cursor "+cursor)
+			verified = append(verified, "cursor "+cursor)
 		}
 		if digest := s.Facts["logical_digest"]; digest != "" {
-			proved = append(proved, "logical digest "+short(digest))
+			verified = append(verified, "logical digest "+shortDigest(digest))
 		}
-		b.Add(s.Command, s.OperationID, string(s.Phase), strings.Join(proved, ", "))
+		table.Add(s.Command, s.OperationID, string(s.Phase), strings.Join(verified, ", "))
 	}
-	return b
+	return table
 }
 
 // TripFacts is Tripped for machines.
@@ -97,16 +97,16 @@ func TripFacts(trips []side.Trip) []map[string]any {
 
 // Tripped shows what was written to retired stores.
 func Tripped(trips []side.Trip) screen.Table {
-	b := screen.Table{Title: "TRIPWIRES", Head: []string{"where", "cursor", "operation", "what"}}
+	table := screen.Table{Title: "TRIPWIRES", Head: []string{"where", "cursor", "operation", "what"}}
 	for _, t := range trips {
-		b.Mark(true, t.Where, t.Cursor.String(), t.OperationID, t.Detail)
+		table.Mark(true, t.Where, t.Cursor.String(), t.OperationID, t.Detail)
 	}
-	return b
+	return table
 }
 
 // Sides shows what a record binds of each store.
 func Sides(m *manifest.Manifest) screen.Table {
-	b := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
+	table := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
 	for _, side := range []struct {
 		name  string
 		bound manifest.Binding
@@ -115,41 +115,41 @@ func Sides(m *manifest.Manifest) screen.Table {
 		if !side.bound.LogicalDigest.IsZero() {
 			digest = side.bound.LogicalDigest.String()[:12]
 		}
-		b.Add(side.name, side.bound.Cursor.String(), fmt.Sprint(side.bound.Transactions),
+		table.Add(side.name, side.bound.Cursor.String(), fmt.Sprint(side.bound.Transactions),
 			fmt.Sprint(side.bound.Receipts), digest, string(side.bound.Identity))
 	}
-	return b
+	return table
 }
 
 // Steps shows the steps of a record.
 func Steps(m *manifest.Manifest) screen.Table {
-	b := screen.Table{Title: "steps", Head: []string{"#", "step", "operation", "principal", "phase", "finished", "digest"}}
+	table := screen.Table{Title: "steps", Head: []string{"#", "step", "operation", "principal", "phase", "finished", "digest"}}
 	for _, s := range m.Steps {
 		principal := s.Principal
 		if s.FinishedBy != "" {
 			principal += ", finished by " + s.FinishedBy
 		}
-		b.Add(fmt.Sprint(s.Seq), s.Command, s.OperationID, principal, string(s.Phase),
+		table.Add(fmt.Sprint(s.Seq), s.Command, s.OperationID, principal, string(s.Phase),
 			s.FinishedAt.Format(screen.TimeLayout), s.Digest.String()[:12])
 	}
-	return b
+	return table
 }
 
-// short is enough of a digest to tell it from others.
-func short(digest string) string { return digest[:min(12, len(digest))] }
+// shortDigest is enough of a digest to tell it from others.
+func shortDigest(digest string) string { return digest[:min(12, len(digest))] }
 
 // Consumers says how far whoever follows the commits had come.
 func Consumers(m *manifest.Manifest) screen.Table {
-	b := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "has taken cursor"}}
+	table := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "has taken cursor"}}
 	if m.Fence != nil {
 		for _, c := range m.Fence.Consumers {
-			b.Add(c.Name, "freeze", c.Cursor.String())
+			table.Add(c.Name, "freeze", c.Cursor.String())
 		}
 	}
 	if m.Promotion != nil {
 		for _, c := range m.Promotion.Consumers {
-			b.Add(c.Name, "promotion", c.Cursor.String())
+			table.Add(c.Name, "promotion", c.Cursor.String())
 		}
 	}
-	return b
+	return table
 }

@@ -20,20 +20,20 @@ type Night struct {
 	// Deprecated: Unusable is not read; cutover.Health says whether the installed LoopX fits.
 	Unusable string
 
-	health cutover.Health
-	word   string
-	p      position.Position
-	since  time.Time // the zero value where nobody knows
-	ways   []position.Way
-	idle   bool // nothing has to be done
+	health    cutover.Health
+	state     string
+	pos       position.Position
+	since     time.Time // the zero value where nobody knows
+	nextSteps []position.Way
+	idle      bool // nothing has to be done
 }
 
 // How a Goal stands, in one word.
 const (
-	wordLive    = "LIVE"     // agents work, and may
-	wordFrozen  = "FROZEN"   // a migration keeps them out
-	wordBlocked = "BLOCKED"  // they are kept out, and not by a migration that is under way
-	wordDoubt   = "IN DOUBT" // they may be working where they should not, or nobody can tell
+	stateLive    = "LIVE"     // agents work, and may
+	stateFrozen  = "FROZEN"   // a migration keeps them out
+	stateBlocked = "BLOCKED"  // they are kept out, and not by a migration that is under way
+	stateInDoubt = "IN DOUBT" // they may be working where they should not, or nobody can tell
 )
 
 // Tonight words a status. Where nothing has to be done and a migration was just given up or rolled back, no other
@@ -43,29 +43,29 @@ func Tonight(goal string, s cutover.Status) Night {
 		s.Health = cutover.HealthOf(goal, s.Position)
 	}
 	h := s.Health
-	n := Night{health: h, p: s.Position, ways: s.Next, word: wordDoubt}
+	n := Night{health: h, pos: s.Position, nextSteps: s.Next, state: stateInDoubt}
 	switch {
-	case n.frozen():
-		n.word = wordFrozen
+	case n.selectorFrozen():
+		n.state = stateFrozen
 	case h.Answer == "no":
-		n.word = wordBlocked
+		n.state = stateBlocked
 	case h.Live && h.Display.Elsewhere == "":
-		n.word = wordLive
+		n.state = stateLive
 	}
-	if h.Live || n.word == wordFrozen {
-		n.since = since(s)
+	if h.Live || n.state == stateFrozen {
+		n.since = stateSince(s)
 	}
 	if n.idle = s.Idle; n.idle {
-		n.ways = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() })
+		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() })
 	}
-	if len(n.ways) == 2 && n.ways[0].Do.Command == cutover.CommandCutover && n.ways[1].Do.Command == cutover.CommandFreeze {
-		n.ways = n.ways[:1] // the same migration, step by step
+	if len(n.nextSteps) == 2 && n.nextSteps[0].Do.Command == cutover.CommandCutover && n.nextSteps[1].Do.Command == cutover.CommandFreeze {
+		n.nextSteps = n.nextSteps[:1] // the same migration, step by step
 	}
 	if h.Running.PID != 0 { // another command would only wait for it
-		n.ways = nil
+		n.nextSteps = nil
 	}
 	for _, w := range h.Warnings {
-		n.Notes = append(n.Notes, screen.Clean(warning(w)))
+		n.Notes = append(n.Notes, screen.Clean(warningText(w)))
 	}
 	if r := h.LoopX; r != nil && h.Live && r.Doubt == "" && r.Version != "" && !strings.Contains(h.Summary, r.Summary) && !r.Unusable() {
 		n.Notes = append(n.Notes, screen.Clean(Sentence(r.Summary)))
@@ -73,19 +73,19 @@ func Tonight(goal string, s cutover.Status) Night {
 	return n
 }
 
-func warning(w cutover.Warning) string {
+func warningText(w cutover.Warning) string {
 	if w.Path != "" {
 		return Sentence(w.Summary) + " File: " + w.Path
 	}
 	return Sentence(strings.TrimSuffix(w.Summary, "."))
 }
 
-func (n Night) frozen() bool {
-	return n.p.Selector == position.SelectorFrozen || n.p.Selector == position.SelectorForeign
+func (n Night) selectorFrozen() bool {
+	return n.pos.Selector == position.SelectorFrozen || n.pos.Selector == position.SelectorForeign
 }
 
-// since is when the Goal was frozen, or went live where it is.
-func since(s cutover.Status) time.Time {
+// stateSince is when the Goal was frozen, or went live where it is.
+func stateSince(s cutover.Status) time.Time {
 	m, p := s.Manifest, s.Position
 	switch {
 	case m == nil || p.Selector == position.SelectorForeign || p.Leads == position.EndOther:
@@ -104,11 +104,11 @@ func since(s cutover.Status) time.Time {
 	return time.Time{}
 }
 
-func frozenSince(m *manifest.Manifest, leg position.Leg) time.Time {
+func frozenSince(m *manifest.Manifest, direction position.Leg) time.Time {
 	switch {
-	case leg == position.LegBack && m.Rollback != nil:
+	case direction == position.LegBack && m.Rollback != nil:
 		return m.Rollback.FrozenAt
-	case leg == position.LegForward && m.Fence != nil:
+	case direction == position.LegForward && m.Fence != nil:
 		return m.Fence.FrozenAt
 	}
 	return time.Time{}
@@ -119,7 +119,7 @@ func (n Night) Facts(now time.Time) []any {
 	facts := []any{"health", n.health, "live", n.health.Live, "agents_can", string(n.health.Agents)}
 	if !n.since.IsZero() {
 		facts = append(facts, "since", n.since.UTC().Format(time.RFC3339))
-		if n.word == wordFrozen {
+		if n.state == stateFrozen {
 			facts = append(facts, "frozen_for_ms", now.Sub(n.since).Milliseconds())
 		}
 	}
@@ -127,23 +127,23 @@ func (n Night) Facts(now time.Time) []any {
 }
 
 // headline is the first line, in two parts, so that the word can be coloured.
-func (n Night) headline(now time.Time) (word, rest string) {
-	if store := n.p.Leading().Kind; n.health.Joined && n.health.Live {
+func (n Night) headline(now time.Time) (state, rest string) {
+	if store := n.pos.Leading().Kind; n.health.Joined && n.health.Live {
 		rest = " on another host"
 	} else if store != "" && n.health.Live && n.health.Display.Elsewhere == "" {
 		rest = " on " + store.Called()
 	}
-	if !n.since.IsZero() && n.word != wordBlocked {
-		rest += " since " + moment(n.since, now)
+	if !n.since.IsZero() && n.state != stateBlocked {
+		rest += " since " + clockTime(n.since, now)
 		if !now.IsZero() {
 			rest += " (" + screen.Span(now.Sub(n.since)) + ")"
 		}
 	}
-	return n.word, rest + ": " + screen.Clean(n.health.Summary)
+	return n.state, rest + ": " + screen.Clean(n.health.Summary)
 }
 
-// moment is a time by the clock on the wall, with the day unless it is today.
-func moment(at, now time.Time) string {
+// clockTime is a time by the clock on the wall, with the day unless it is today.
+func clockTime(at, now time.Time) string {
 	at = at.In(now.Location())
 	if at.YearDay() == now.YearDay() && at.Year() == now.Year() {
 		return at.Format("15:04")
@@ -154,66 +154,66 @@ func moment(at, now time.Time) string {
 // Screen is all of it in lines that fit a terminal, the word in colour where that is wanted. Without a time it does
 // not say how long ago something was, for a log that is read later.
 func (n Night) Screen(now time.Time, commands []string, color bool) []string {
-	word, rest := n.headline(now)
+	state, rest := n.headline(now)
 	code := screen.Red
-	if n.word == wordLive {
+	if n.state == stateLive {
 		code = screen.Green
 	}
-	first := strings.Split(screen.Wrap(word+rest, screen.Width), "\n")
-	first[0] = screen.Paint(screen.Bold+code, word, color) + strings.TrimPrefix(first[0], word)
-	return append(append(first[:1], indented(first[1:])...), indented(n.lines(commands))...)
+	headline := strings.Split(screen.Wrap(state+rest, screen.Width), "\n")
+	headline[0] = screen.Paint(screen.Bold+code, state, color) + strings.TrimPrefix(headline[0], state)
+	return append(append(headline[:1], indentLines(headline[1:])...), indentLines(n.bodyLines(commands))...)
 }
 
-func indented(lines []string) []string {
+func indentLines(lines []string) []string {
 	for i, line := range lines {
 		lines[i] = "  " + line
 	}
 	return lines
 }
 
-// lines are what stands below the headline: what happened, what else has to be known, and each way on
+// bodyLines are what stands below the headline: what happened, what else has to be known, and each way on
 // with its command. The caller spells the commands, one for each of Ways.
-func (n Night) lines(commands []string) []string {
-	found := Sentence(n.p.Means())
+func (n Night) bodyLines(commands []string) []string {
+	situation := Sentence(n.pos.Means())
 	if running := n.health.Running; running.PID != 0 {
-		found = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", command(running), running.PID)
+		situation = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", runningCommand(running), running.PID)
 	} else if n.health.Joined {
-		found = "Another host serves the Goal, and only that host can move it or back it up."
+		situation = "Another host serves the Goal, and only that host can move it or back it up."
 	} else if n.health.Display.Elsewhere != "" {
-		found = "The Markdown files may be only a display, and older than that store."
-	} else if n.p.Live() && !n.health.Live && n.word == wordBlocked && n.p.Walk == position.WalkStanding {
-		found = "The Goal is in " + n.p.Leading().Kind.Called() + "."
+		situation = "The Markdown files may be only a display, and older than that store."
+	} else if n.pos.Live() && !n.health.Live && n.state == stateBlocked && n.pos.Walk == position.WalkStanding {
+		situation = "The Goal is in " + n.pos.Leading().Kind.Called() + "."
 	}
-	if n.p.Complete() {
-		found += " The frozen store is intact." // a restored root cannot know what came after its backup
+	if n.pos.Complete() {
+		situation += " The frozen store is intact." // a restored root cannot know what came after its backup
 	}
 	if n.idle {
-		found += " Nothing has to be done."
+		situation += " Nothing has to be done."
 	}
 	var lines []string
-	for _, text := range append([]string{found}, n.Notes...) {
+	for _, text := range append([]string{situation}, n.Notes...) {
 		lines = append(lines, strings.Split(screen.Wrap(text, screen.Width-2), "\n")...)
 	}
 	widest, fits := 0, true
-	for _, w := range n.ways {
+	for _, w := range n.nextSteps {
 		if w.Need == "" {
-			widest = max(widest, len(n.label(w)))
+			widest = max(widest, len(n.stepLabel(w)))
 		}
 	}
-	for i, w := range n.ways {
+	for i, w := range n.nextSteps {
 		fits = fits && (w.Need != "" || 2+widest+1+len(commands[i]) <= screen.Width)
 	}
-	for i, w := range n.ways {
-		switch name := n.label(w); {
+	for i, w := range n.nextSteps {
+		switch name := n.stepLabel(w); {
 		case w.Need != "" && w.Do.Command == "status":
 			if i > 0 {
 				lines = append(lines, "or")
 			}
-			lines = append(lines, first(w.Need)...)
+			lines = append(lines, prerequisiteLines(w.Need)...)
 			lines = append(lines, "then:  "+commands[i])
 		case w.Need != "":
 			lines = append(lines, name)
-			for _, line := range append(first(w.Need), "then:  "+commands[i]) {
+			for _, line := range append(prerequisiteLines(w.Need), "then:  "+commands[i]) {
 				lines = append(lines, "  "+line)
 			}
 		case fits:
@@ -225,22 +225,24 @@ func (n Night) lines(commands []string) []string {
 	return lines
 }
 
-func command(h lockfile.Holder) string { return strings.TrimPrefix(h.Operation, "loopx-migrate ") }
+func runningCommand(h lockfile.Holder) string {
+	return strings.TrimPrefix(h.Operation, "loopx-migrate ")
+}
 
-// first is what a person has to do before a command works.
-func first(need string) []string {
+// prerequisiteLines is what a person has to do before a command works.
+func prerequisiteLines(need string) []string {
 	return strings.Split("first: "+strings.ReplaceAll(screen.Wrap(need, screen.Width-11), "\n", "\n       "), "\n")
 }
 
 // Ways are the ways on that are shown, the best one first.
-func (n Night) Ways() []position.Way { return n.ways }
+func (n Night) Ways() []position.Way { return n.nextSteps }
 
 // Sentence makes one of a text that stands inside another.
 func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
-// label says what a way is, and which store has the Goal at its end.
-func (n Night) label(w position.Way) string {
-	ends := ""
+// stepLabel says what a way is, and which store has the Goal at its end.
+func (n Night) stepLabel(w position.Way) string {
+	outcome := ""
 	switch {
 	case w.Do.Command == "leave":
 		return "leave the Goal:"
@@ -248,14 +250,14 @@ func (n Night) label(w position.Way) string {
 		return "accept the loss:"
 	case w.Do.Command == "status" || w.Do.Command == "inspect" || w.Do.Command == cutover.CommandProject:
 	case w.Ends != "":
-		ends = ", ends on " + w.Ends.Called()
+		outcome = ", ends on " + w.Ends.Called()
 	case w.Do.Command != position.CommandAdopt:
-		ends = ", ends frozen"
+		outcome = ", ends frozen"
 	}
-	return n.does(w.Do) + ends + ":"
+	return n.actionLabel(w.Do) + outcome + ":"
 }
 
-func (n Night) does(r position.Request) string {
+func (n Night) actionLabel(r position.Request) string {
 	switch r.Command {
 	case "status":
 		return "check again"
@@ -268,43 +270,43 @@ func (n Night) does(r position.Request) string {
 	case position.CommandCutover:
 		return "migrate"
 	case position.CommandAdopt:
-		return n.adopts(r)
+		return n.adoptLabel(r)
 	case position.CommandRollback:
 		return "roll back"
 	case position.CommandAbort:
-		return n.turns()
+		return n.abortLabel()
 	case position.CommandResume:
-		if n.p.Walk == position.WalkTurning {
+		if n.pos.Walk == position.WalkTurning {
 			return "finish"
 		}
-		if n.p.Walk == position.WalkStanding {
+		if n.pos.Walk == position.WalkStanding {
 			return "repair"
 		}
 	}
 	return "continue"
 }
 
-func (n Night) turns() string {
+func (n Night) abortLabel() string {
 	switch {
-	case n.p.Leads == position.EndOther:
+	case n.pos.Leads == position.EndOther:
 		return "close the migration"
-	case n.p.Record == position.RecordNone:
+	case n.pos.Record == position.RecordNone:
 		return "lift the fence"
-	case n.health.Live && n.p.Reached <= position.ReachedAhead && n.p.Leads == position.EndA:
+	case n.health.Live && n.pos.Reached <= position.ReachedAhead && n.pos.Leads == position.EndA:
 		return "abort"
 	}
 	return "revert"
 }
 
-func (n Night) adopts(r position.Request) string {
+func (n Night) adoptLabel(r position.Request) string {
 	switch {
 	case r.To.Tenant != "":
 		return "join the shared Goal"
 	case r.Detach:
 		return "detach this copy"
-	case n.p.Lead == position.LeadNobody:
+	case n.pos.Lead == position.LeadNobody:
 		return "take ownership"
-	case n.p.Lead == position.LeadAnother:
+	case n.pos.Lead == position.LeadAnother:
 		return "remove this host's selector"
 	}
 	return "reconcile the stores"

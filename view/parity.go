@@ -37,18 +37,18 @@ func Parity(r parity.Report) []screen.Table {
 			differences.Mark(true, string(c.Name), d.Code, d.Arm, Difference(d))
 		}
 	}
-	blocks := []screen.Table{verdict, checks}
+	tables := []screen.Table{verdict, checks}
 	if len(differences.Rows) > 0 {
-		blocks = append(blocks, differences)
+		tables = append(tables, differences)
 	}
 	if r.Readable != "" {
 		text := screen.Table{Title: "the first differing record"}
 		for line := range strings.Lines(r.Readable) {
 			text.Add(strings.TrimRight(line, "\n"))
 		}
-		blocks = append(blocks, text)
+		tables = append(tables, text)
 	}
-	return blocks
+	return tables
 }
 
 // Difference says where two arms differ.
@@ -62,8 +62,8 @@ func Difference(d parity.Difference) string {
 			parts = append(parts, p[0]+" "+p[1])
 		}
 	}
-	if said := d.Values["loopx"]; said != "" && len(strings.Trim(said, "0123456789abcdef")) > 0 { // a digest says nothing
-		parts = append(parts, "LoopX: "+said)
+	if value := d.Values["loopx"]; value != "" && len(strings.Trim(value, "0123456789abcdef")) > 0 { // a digest says nothing
+		parts = append(parts, "LoopX: "+value)
 	}
 	return strings.Join(parts, ", ")
 }

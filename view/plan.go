@@ -14,11 +14,11 @@ import (
 )
 
 // Facts adds facts to a table, in the order of their names.
-func Facts(b screen.Table, facts map[string]string) screen.Table {
+func Facts(table screen.Table, facts map[string]string) screen.Table {
 	for _, name := range slices.Sorted(maps.Keys(facts)) {
-		b.Add(strings.ReplaceAll(name, "_", " "), facts[name])
+		table.Add(strings.ReplaceAll(name, "_", " "), facts[name])
 	}
-	return b
+	return table
 }
 
 // Plan shows a preview: first what a person needs to decide, then the holds. With details it adds
@@ -42,9 +42,9 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	if !details {
 		return tables
 	}
-	source, target := sideText(p.Source, "at"), sideText(p.Target, "at")
+	source, target := plannedStoreText(p.Source, "at"), plannedStoreText(p.Target, "at")
 	if p.Target.Copied != 0 {
-		source = sideText(p.Source, "followed since")
+		source = plannedStoreText(p.Source, "followed since")
 	}
 	return append(tables, numbered, screen.Pairs("Plan", "migration", p.MigrationID, "operation", p.OperationID,
 		"phase", string(p.Phase), "source", source, "target", target, "digest", digest))
@@ -65,7 +65,7 @@ func planOverview(p cutover.Plan) screen.Table {
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {
 		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // both are the attestation
-			accepted = append(accepted, explained(group.Code)+" ("+group.Examples()+")")
+			accepted = append(accepted, codeWithMeaning(group.Code)+" ("+group.Examples()+")")
 		}
 	}
 	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Handoff", wording.Handoff(p), "Changes", wording.Changes(p),
@@ -73,7 +73,7 @@ func planOverview(p cutover.Plan) screen.Table {
 	return t
 }
 
-func sideText(s cutover.PlanSide, at string) string {
+func plannedStoreText(s cutover.PlanSide, preposition string) string {
 	if s.Kind == "" {
 		return ""
 	}
@@ -82,7 +82,7 @@ func sideText(s cutover.PlanSide, at string) string {
 		text = string(s.Identity)
 	}
 	if s.Cursor != 0 {
-		text += " " + at + " cursor " + s.Cursor.String()
+		text += " " + preposition + " cursor " + s.Cursor.String()
 	}
 	if s.Elsewhere {
 		text += ", at the path given by --to"

@@ -7,13 +7,13 @@ import (
 
 // Programs shows what is installed on this machine.
 func Programs(all []programs.Program) screen.Table {
-	b := screen.Table{Title: "LOCAL PROGRAMS"}
+	table := screen.Table{Title: "LOCAL PROGRAMS"}
 	for _, p := range all {
 		what := p.Path
 		if p.Reason != "" {
 			what = p.Reason + ": LoopX opens no SQLite store on this Node.js (its SQLite: " + p.SQLite + "; " + p.Path + ")"
 		}
-		b.Mark(p.Reason != "", p.Name+" "+p.Version, what)
+		table.Mark(p.Reason != "", p.Name+" "+p.Version, what)
 	}
-	return b
+	return table
 }

@@ -21,18 +21,18 @@ type Progress struct {
 	// Look says whether the Goal is frozen now, and else whom its selector names. It is nil where the work is on no Goal.
 	Look func() (frozen bool, selects string)
 
-	mu      sync.Mutex
-	step    int
-	begun   bool
-	selects string            // when the command began
-	act     string            // the last one
-	arms    map[string]uint64 // rows that it has done of each store
-	most    uint64            // rows that were seen in any store
-	beside  bool              // stores are being compared
+	mu           sync.Mutex
+	step         int
+	started      bool
+	initialStore string            // when the command began
+	activity     string            // the last one
+	rowsDone     map[string]uint64 // rows that it has done of each store
+	maxRows      uint64            // rows that were seen in any store
+	comparing    bool              // stores are being compared
 }
 
-// steps of the commands that have more than one.
-var steps = map[string]int{cutover.CommandCutover: 5, cutover.CommandRollback: 5, cutover.CommandFreeze: 2, cutover.CommandPromote: 2}
+// stepCounts of the commands that have more than one.
+var stepCounts = map[string]int{cutover.CommandCutover: 5, cutover.CommandRollback: 5, cutover.CommandFreeze: 2, cutover.CommandPromote: 2}
 
 // Sign words one sign of life.
 func (p *Progress) Sign(s side.Progress) screen.Sign {
@@ -47,60 +47,60 @@ func (p *Progress) Sign(s side.Progress) screen.Sign {
 		return sign
 	}
 	if p.Look != nil {
-		frozen, selects := p.Look()
-		if !p.begun {
-			p.begun, p.selects = true, selects
+		frozen, selected := p.Look()
+		if !p.started {
+			p.started, p.initialStore = true, selected
 		}
-		p.enter(s, frozen, selects != p.selects)
+		p.advanceStep(s, frozen, selected != p.initialStore)
 		sign.State = "Goal is LIVE"
 		if frozen {
 			sign.State = "Goal is FROZEN"
 		}
 	}
-	if of := steps[p.Command]; of > 0 {
-		sign.Step = fmt.Sprintf("[%d/%d]", p.step, of)
+	if stepCount := stepCounts[p.Command]; stepCount > 0 {
+		sign.Step = fmt.Sprintf("[%d/%d]", p.step, stepCount)
 	}
-	p.beside = s.Beside || p.beside && s.Act == "verify" && p.step < 4
-	sign.Act = p.doing(s.Act)
+	p.comparing = s.Beside || p.comparing && s.Act == "verify" && p.step < 4
+	sign.Act = p.activityText(s.Act)
 	if s.Act == "copy" {
 		sign.Onto = "to " + authority.Kind(s.Arm).Called()
 	}
-	sign.Done, sign.Total = p.count(sign.Act, s)
+	sign.Done, sign.Total = p.countRows(sign.Act, s)
 	return sign
 }
 
-// enter moves on to the step that a sign belongs to; none is entered twice.
-func (p *Progress) enter(s side.Progress, frozen, moved bool) {
-	at := 1
+// advanceStep moves on to the step that a sign belongs to; none is entered twice.
+func (p *Progress) advanceStep(s side.Progress, frozen, switched bool) {
+	step := 1
 	switch p.Command {
 	case cutover.CommandFreeze:
 		if frozen {
-			at = 2
+			step = 2
 		}
 	case cutover.CommandPromote:
 		if !frozen {
-			at = 2
+			step = 2
 		}
 	default: // read, copy, compare, move behind the fence, read again
 		switch {
 		case frozen:
-			at = 4
-		case moved:
-			at = 5
+			step = 4
+		case switched:
+			step = 5
 		case s.Beside:
-			at = 3
+			step = 3
 		case s.Act == "copy":
-			at = 2
+			step = 2
 		}
 	}
-	p.step = max(p.step, at)
+	p.step = max(p.step, step)
 }
 
-func (p *Progress) doing(act string) string {
+func (p *Progress) activityText(act string) string {
 	switch {
 	case act == "copy":
 		return "copying"
-	case act == "verify" && p.beside:
+	case act == "verify" && p.comparing:
 		return "comparing"
 	case act == "verify":
 		return "reading"
@@ -108,20 +108,20 @@ func (p *Progress) doing(act string) string {
 	return act
 }
 
-// count is how much of an act is done: as much as of the store that is behind. Each has as many rows as the others,
+// countRows is how much of an act is done: as much as of the store that is behind. Each has as many rows as the others,
 // so that an act which was finished says how long the next one is.
-func (p *Progress) count(act string, s side.Progress) (done, total uint64) {
-	if act != p.act {
-		p.Rows = max(p.Rows, p.most)
-		p.act, p.arms = act, map[string]uint64{}
+func (p *Progress) countRows(activity string, s side.Progress) (done, total uint64) {
+	if activity != p.activity {
+		p.Rows = max(p.Rows, p.maxRows)
+		p.activity, p.rowsDone = activity, map[string]uint64{}
 	}
-	p.most = max(p.most, s.Done, s.Total)
-	p.arms[s.Arm] = s.Done
+	p.maxRows = max(p.maxRows, s.Done, s.Total)
+	p.rowsDone[s.Arm] = s.Done
 	done = s.Done
-	for _, rows := range p.arms {
+	for _, rows := range p.rowsDone {
 		done = min(done, rows)
 	}
-	if total = max(p.Rows, s.Total); total < p.most {
+	if total = max(p.Rows, s.Total); total < p.maxRows {
 		total = 0 // it grew: nobody knows how far
 	}
 	return done, total

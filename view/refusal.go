@@ -78,14 +78,14 @@ func Unsound(p cutover.Position) error { return cutover.HealthOf("", p).Err() }
 
 // Unfit is why no step could even be planned, nil for a Goal that is sound: a lost record, a blocked
 // authority or a lost fence before a defect.
-func Unfit(seen cutover.Inspection) error {
-	if seen.Nothing {
+func Unfit(inspection cutover.Inspection) error {
+	if inspection.Nothing {
 		return GoalNotFound()
 	}
-	if err := Unsound(seen.Position); err != nil {
+	if err := Unsound(inspection.Position); err != nil {
 		return err
 	}
-	for _, s := range seen.Stores {
+	for _, s := range inspection.Stores {
 		if s.Defect != nil {
 			return s.Defect
 		}

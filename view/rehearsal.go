@@ -14,7 +14,7 @@ import (
 // with failing ones first.
 func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	top := screen.Pairs("REHEARSAL", "result", string(r.Result), "rehearsal", r.RehearsalID, "source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
-		"source left alone", yes(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "odd arm", r.OddArm)
+		"source left alone", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "odd arm", r.OddArm)
 	if n := r.Source.Meanwhile; n > 0 {
 		top.Add("commits meanwhile", strconv.FormatUint(n, 10)+", by agents")
 	}
@@ -36,40 +36,40 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 		}
 		arms.Add(a.Name, strings.TrimSpace(a.Driver+" "+a.DriverVersion), transactions, a.HeadDigest.String()[:12], logical)
 	}
-	return append([]screen.Table{top, arms, timesBlock(r)}, append(checksBlocks(r), notCheckedBlock(r))...)
+	return append([]screen.Table{top, arms, timesTable(r)}, append(checkTables(r), notCheckedTable(r))...)
 }
 
-func yes(b bool) string {
+func yesOrNo(b bool) string {
 	if b {
 		return "yes"
 	}
 	return "NO"
 }
 
-func timesBlock(r *evidence.Rehearsal) screen.Table {
-	b := screen.Table{Title: "times", Head: []string{"arm", "phase", "ms", "what"}}
+func timesTable(r *evidence.Rehearsal) screen.Table {
+	table := screen.Table{Title: "times", Head: []string{"arm", "phase", "ms", "what"}}
 	for _, p := range r.Phases {
 		what := ""
 		if p.Failed {
 			what = "FAILED"
 		}
-		b.Mark(p.Failed, p.Arm, p.Name, strconv.FormatInt(p.DurationMillis, 10), what)
+		table.Mark(p.Failed, p.Arm, p.Name, strconv.FormatInt(p.DurationMillis, 10), what)
 	}
 	for _, s := range r.Stalls {
 		what := "downtime"
 		if s.PredictedMillis > 0 {
 			what += fmt.Sprintf(", %d ms predicted", s.PredictedMillis)
 		}
-		b.Add(s.Arm, s.Phase, strconv.FormatInt(s.DurationMillis, 10), what)
+		table.Add(s.Arm, s.Phase, strconv.FormatInt(s.DurationMillis, 10), what)
 	}
 	for _, w := range r.WayBack {
-		what := fmt.Sprintf("rollback, %d transactions, verified: %s", w.Exported, yes(w.Proved))
-		b.Mark(!w.Proved, w.Arm, "rollback", strconv.FormatInt(w.DurationMillis, 10), what)
+		what := fmt.Sprintf("rollback, %d transactions, verified: %s", w.Exported, yesOrNo(w.Proved))
+		table.Mark(!w.Proved, w.Arm, "rollback", strconv.FormatInt(w.DurationMillis, 10), what)
 	}
-	return b
+	return table
 }
 
-func checksBlocks(r *evidence.Rehearsal) []screen.Table {
+func checkTables(r *evidence.Rehearsal) []screen.Table {
 	checks := screen.Table{Title: "checks", Head: []string{"by", "check", "arms", "outcome", "compared", "differences"}}
 	differences := screen.Table{Title: "differences", Head: []string{"check", "what", "arm", "where"}}
 	for _, v := range r.Verdicts {
@@ -82,24 +82,24 @@ func checksBlocks(r *evidence.Rehearsal) []screen.Table {
 	}
 	planted := screen.Table{Title: "planted differences", Head: []string{"arm", "planted", "found", "by"}}
 	for _, p := range r.Planted {
-		planted.Mark(!p.Found, p.Arm, p.Name, yes(p.Found), p.FoundBy)
+		planted.Mark(!p.Found, p.Arm, p.Name, yesOrNo(p.Found), p.FoundBy)
 	}
-	var blocks []screen.Table
-	for _, b := range []screen.Table{checks, differences, planted} {
-		if len(b.Rows) > 0 {
-			blocks = append(blocks, b)
+	var tables []screen.Table
+	for _, table := range []screen.Table{checks, differences, planted} {
+		if len(table.Rows) > 0 {
+			tables = append(tables, table)
 		}
 	}
-	return blocks
+	return tables
 }
 
-func notCheckedBlock(r *evidence.Rehearsal) screen.Table {
-	b := screen.Table{Title: "not checked"}
+func notCheckedTable(r *evidence.Rehearsal) screen.Table {
+	table := screen.Table{Title: "not checked"}
 	if len(r.NotChecked) == 0 {
-		b.Rows = []screen.Row{{Cells: []string{"nothing", "every check had what it needs"}}}
+		table.Rows = []screen.Row{{Cells: []string{"nothing", "every check had what it needs"}}}
 	}
 	for _, n := range r.NotChecked {
-		b.Add(n.What, n.Why)
+		table.Add(n.What, n.Why)
 	}
-	return b
+	return table
 }

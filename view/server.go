@@ -13,24 +13,24 @@ import (
 
 // SQL shows what would be run on a server.
 func SQL(plan pgstore.Plan) screen.Table {
-	b := screen.Table{Title: "SQL of " + plan.Title}
+	table := screen.Table{Title: "SQL of " + plan.Title}
 	for line := range strings.Lines(plan.Text()) {
-		b.Add(strings.TrimRight(line, "\n"))
+		table.Add(strings.TrimRight(line, "\n"))
 	}
-	return b
+	return table
 }
 
 // Checkup shows what was looked at in a server.
 func Checkup(found pgstore.Checkup) screen.Table {
-	b := screen.Table{Head: []string{"check", "passed", "found", "what to do"}}
+	table := screen.Table{Head: []string{"check", "passed", "found", "what to do"}}
 	for _, check := range found {
-		holds := "yes"
+		passed := "yes"
 		if !check.OK {
-			holds = "NO"
+			passed = "NO"
 		}
-		b.Mark(!check.OK, check.Name, holds, check.Detail, check.Fix)
+		table.Mark(!check.OK, check.Name, passed, check.Detail, check.Fix)
 	}
-	return b
+	return table
 }
 
 // ServerGoal is one Goal of a database, for programs.
@@ -47,19 +47,19 @@ type ServerGoal struct {
 // ServerGoals are the Goals of a database, for programs and for people.
 func ServerGoals(rows []pgstore.GoalRow) ([]ServerGoal, screen.Table) {
 	found := []ServerGoal{}
-	b := screen.Table{Title: "GOALS", Head: []string{"tenant", "goal", "state", "cursor", "last commit", "bytes", "owned by"}}
+	table := screen.Table{Title: "GOALS", Head: []string{"tenant", "goal", "state", "cursor", "last commit", "bytes", "owned by"}}
 	for _, r := range rows {
-		one := ServerGoal{Tenant: r.Tenant, Goal: r.Goal, State: string(r.State), Cursor: r.Cursor.String(), Bytes: r.Bytes}
-		one.LeadHost, _, _ = strings.Cut(r.LeadName, ":")
+		goal := ServerGoal{Tenant: r.Tenant, Goal: r.Goal, State: string(r.State), Cursor: r.Cursor.String(), Bytes: r.Bytes}
+		goal.LeadHost, _, _ = strings.Cut(r.LeadName, ":")
 		last := ""
 		if r.CommittedAt != nil {
 			at := r.CommittedAt.UTC()
-			one.LastCommit, last = &at, at.Format(screen.TimeLayout)
+			goal.LastCommit, last = &at, at.Format(screen.TimeLayout)
 		}
-		b.Add(one.Tenant, one.Goal, one.State, one.Cursor, last, fmt.Sprint(one.Bytes), r.LeadName)
-		found = append(found, one)
+		table.Add(goal.Tenant, goal.Goal, goal.State, goal.Cursor, last, fmt.Sprint(goal.Bytes), r.LeadName)
+		found = append(found, goal)
 	}
-	return found, b
+	return found, table
 }
 
 // Deed is one command of the trail, for programs.
@@ -78,12 +78,12 @@ type Deed struct {
 // Trail is who did what in a database, for programs and for people.
 func Trail(entries []authority.Entry) ([]Deed, screen.Table) {
 	found := []Deed{}
-	b := screen.Table{Title: "TRAIL", Head: []string{"at", "goal", "command", "outcome", "principal", "host", "operation"}}
+	table := screen.Table{Title: "TRAIL", Head: []string{"at", "goal", "command", "outcome", "principal", "host", "operation"}}
 	for _, entry := range entries {
 		d := Deed{At: entry.At.UTC(), Goal: entry.Goal, Command: entry.Command, Outcome: cmp.Or(entry.Reason, "unfinished"), OperationID: entry.ID,
 			Principal: entry.Principal, User: entry.User, Host: entry.Host, MigrationID: entry.Migration}
-		b.Add(d.At.Format(screen.TimeLayout), d.Goal, d.Command, d.Outcome, d.Principal, d.Host, d.OperationID)
+		table.Add(d.At.Format(screen.TimeLayout), d.Goal, d.Command, d.Outcome, d.Principal, d.Host, d.OperationID)
 		found = append(found, d)
 	}
-	return found, b
+	return found, table
 }

@@ -24,12 +24,12 @@ func Soak(r soak.Report) []screen.Table {
 	} else if r.Stopped() {
 		state = "NOT RUNNING"
 	}
-	elapsed := fmt.Sprintf("%s since %s", span(r.Elapsed), r.Started.UTC().Format(screen.TimeLayout))
+	elapsed := fmt.Sprintf("%s since %s", formatSeconds(r.Elapsed), r.Started.UTC().Format(screen.TimeLayout))
 	if r.Accelerate > 1 {
 		elapsed += fmt.Sprintf("; ACCELERATED %d times, its days were no days", r.Accelerate)
 	}
 	about := screen.Pairs("SOAK on "+r.Store.Called(), "state", state, "verdict", string(r.Verdict), "day", fmt.Sprintf("%d of %d", r.Day, r.Days),
-		"really ran", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "did not count", gaps(r, soak.WasStopped, soak.WasSuspended), "wall clock", gaps(r, soak.ClockSet),
+		"really ran", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "did not count", gapsText(r, soak.WasStopped, soak.WasSuspended), "wall clock", gapsText(r, soak.ClockSet),
 		"operations", fmt.Sprintf("%d acknowledged, %d refused, %d times no answer", r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered]),
 		"ledger", "sha256:"+r.Ledger)
 	if c := r.Check; c != nil {
@@ -38,35 +38,35 @@ func Soak(r soak.Report) []screen.Table {
 	events := screen.Table{Title: "EVENTS", Head: []string{"event", "passed", "failed", "missing", "next"}}
 	for _, e := range soak.Events() {
 		failed := r.Count(e.Name, soak.Failed)
-		events.Mark(failed > 0, e.Name, strconv.Itoa(r.Count(e.Name, soak.Passed)), strconv.Itoa(failed), strconv.Itoa(r.Count(e.Name, soak.Missing)), next(r, e.Name))
+		events.Mark(failed > 0, e.Name, strconv.Itoa(r.Count(e.Name, soak.Passed)), strconv.Itoa(failed), strconv.Itoa(r.Count(e.Name, soak.Missing)), nextEventText(r, e.Name))
 	}
-	return []screen.Table{about, events, trouble(r)}
+	return []screen.Table{about, events, soakProblemsTable(r)}
 }
 
-// trouble is what failed or is missing, each once.
-func trouble(r soak.Report) screen.Table {
-	b := screen.Table{Title: "WHY"}
-	said := map[string]bool{}
+// soakProblemsTable is what failed or is missing, each once.
+func soakProblemsTable(r soak.Report) screen.Table {
+	table := screen.Table{Title: "WHY"}
+	listed := map[string]bool{}
 	for _, e := range r.Events {
-		if e.Outcome != soak.Passed && !said[e.Event+e.Detail] {
-			said[e.Event+e.Detail] = true
-			b.Mark(e.Outcome == soak.Failed, e.Event, fmt.Sprintf("%s on day %d", e.Outcome, e.Day), e.Detail)
+		if e.Outcome != soak.Passed && !listed[e.Event+e.Detail] {
+			listed[e.Event+e.Detail] = true
+			table.Mark(e.Outcome == soak.Failed, e.Event, fmt.Sprintf("%s on day %d", e.Outcome, e.Day), e.Detail)
 		}
 	}
-	return b
+	return table
 }
 
-func next(r soak.Report, event string) string {
+func nextEventText(r soak.Report, event string) string {
 	for _, c := range r.Next {
 		if c.Event == event {
-			return fmt.Sprintf("day %d, in %s", c.Day, span(c.In))
+			return fmt.Sprintf("day %d, in %s", c.Day, formatSeconds(c.In))
 		}
 	}
 	return ""
 }
 
-// gaps adds up the times of some kinds.
-func gaps(r soak.Report, kinds ...soak.GapKind) string {
+// gapsText adds up the times of some kinds.
+func gapsText(r soak.Report, kinds ...soak.GapKind) string {
 	var all []string
 	for _, kind := range kinds {
 		var seconds float64
@@ -76,10 +76,12 @@ func gaps(r soak.Report, kinds ...soak.GapKind) string {
 			}
 		}
 		if seconds > 0 {
-			all = append(all, span(seconds)+" "+strings.ReplaceAll(string(kind), "_", " "))
+			all = append(all, formatSeconds(seconds)+" "+strings.ReplaceAll(string(kind), "_", " "))
 		}
 	}
 	return strings.Join(all, ", ")
 }
 
-func span(seconds float64) string { return screen.Span(time.Duration(seconds * float64(time.Second))) }
+func formatSeconds(seconds float64) string {
+	return screen.Span(time.Duration(seconds * float64(time.Second)))
+}

@@ -50,7 +50,7 @@ func (s Seen) Outside() error {
 // Facts are what machines are told of it beside the state and the authority, names before values.
 func (s Seen) Facts() []any {
 	facts := []any{"position", s.Position.Row().Name, "position_id", s.Position.Row().ID}
-	if s.recorded() {
+	if s.hasManifest() {
 		facts = append(facts, "migration", MigrationFacts(s.Manifest))
 	}
 	if newest := s.Position.Newest(); newest.Cursor != 0 {
@@ -58,7 +58,7 @@ func (s Seen) Facts() []any {
 	}
 	h := s.Health
 	if h.Running.PID != 0 {
-		facts = append(facts, "running", map[string]any{"command": command(h.Running), "process": h.Running.PID})
+		facts = append(facts, "running", map[string]any{"command": runningCommand(h.Running), "process": h.Running.PID})
 	}
 	if h.Rollback != (side.Room{}) {
 		facts = append(facts, "way_back", map[string]any{"commits_left": h.Rollback.Commits, "journal_full_percent": h.Rollback.Full})
@@ -82,7 +82,7 @@ func (s Seen) Facts() []any {
 	return facts
 }
 
-func (s Seen) recorded() bool {
+func (s Seen) hasManifest() bool {
 	return s.Manifest != nil && s.Position.Record != position.RecordMissing && s.Position.Record != position.RecordUnreadable
 }
 

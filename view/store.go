@@ -31,19 +31,19 @@ func AuthorityFacts(v fence.Verdict) map[string]any {
 
 // Authority shows who has the Goal, and why.
 func Authority(root string, v fence.Verdict, o fence.Observation) screen.Table {
-	who := string(v.Kind)
+	store := string(v.Kind)
 	if s := o.Selector.Selection; s != nil && s.TenantID == storename.ServiceTenant {
-		who = "the service of another host"
+		store = "the service of another host"
 	}
 	if v.Blocked {
-		who = "nobody: " + v.Detail + " (" + v.Reason + ")"
+		store = "nobody: " + v.Detail + " (" + v.Reason + ")"
 	}
-	b := screen.Pairs("AUTHORITY", "authority", who, "because", v.Row, "identity", string(v.Identity), "runtime root", root,
+	table := screen.Pairs("AUTHORITY", "authority", store, "because", v.Row, "identity", string(v.Identity), "runtime root", root,
 		"writer fence", string(o.WriterFence.State)+" "+o.WriterFence.ID, "selector", string(o.Selector.State))
 	for _, finding := range v.Findings {
-		b.Add("finding", explained(finding))
+		table.Add("finding", codeWithMeaning(finding))
 	}
-	return b
+	return table
 }
 
 // StoreFacts is Store for machines.
@@ -57,7 +57,7 @@ func StoreFacts(s cutover.StoreInspection) map[string]any {
 	LineageFacts(facts, s.Lineage)
 	todos, leases := HeadCounts(s.Head.Projection)
 	facts["todos"], facts["leases"] = todos, leases
-	if limit := planningLimit(s); len(limit) > 0 {
+	if limit := planningLimitNotes(s); len(limit) > 0 {
 		facts["notes"] = limit
 	}
 	facts["nokv"] = map[string]any{"fits": s.NoKV.Full == 0, "bytes": s.NoKV.Length(), "limit": authority.NoKVLimit, "full_at_cursor": s.NoKV.Ends().String()}
@@ -85,21 +85,21 @@ func Store(s cutover.StoreInspection) screen.Table {
 		return screen.Pairs(title, "where", s.Where, "verified", "NO: "+defectText(s.Defect))
 	}
 	todos, leases := HeadCounts(s.Head.Projection)
-	b := Lineage(title, s.Where, s.Lineage)
-	b.Add("head", screen.Count(todos, "Todo")+", "+screen.Count(leases, "lease"))
-	for _, limit := range planningLimit(s) {
-		b.Add(limit.Code, limit.Detail)
+	table := Lineage(title, s.Where, s.Lineage)
+	table.Add("head", screen.Count(todos, "Todo")+", "+screen.Count(leases, "lease"))
+	for _, limit := range planningLimitNotes(s) {
+		table.Add(limit.Code, limit.Detail)
 	}
 	fits := "fits, until about cursor " + s.NoKV.Ends().String()
 	if s.NoKV.Full != 0 {
 		fits = "does not fit: its document is full at cursor " + s.NoKV.Full.String()
 	}
-	b.Add("in NoKV", fits)
-	return b
+	table.Add("in NoKV", fits)
+	return table
 }
 
-// planningLimit is worth knowing of a Goal in a store. It holds no move: LoopX refuses there already.
-func planningLimit(s cutover.StoreInspection) []hold.Hold {
+// planningLimitNotes is worth knowing of a Goal in a store. It holds no move: LoopX refuses there already.
+func planningLimitNotes(s cutover.StoreInspection) []hold.Hold {
 	if !s.Authority {
 		return nil
 	}
@@ -108,17 +108,17 @@ func planningLimit(s cutover.StoreInspection) []hold.Hold {
 
 // Lineage shows what an audit has proved.
 func Lineage(title, where string, l authority.Lineage) screen.Table {
-	b := screen.Pairs(title, "where", where, "format", string(l.Format), "identity", string(l.Identity), "cursor", l.End.Cursor.String(),
+	table := screen.Pairs(title, "where", where, "format", string(l.Format), "identity", string(l.Identity), "cursor", l.End.Cursor.String(),
 		"revision", string(l.End.Revision), "rows", fmt.Sprintf("%d transactions, %d events, %d receipts", l.Transactions, l.Events, l.Receipts),
 		"logical digest", l.Logical.String(), "size", fmt.Sprintf("%d bytes", l.Bytes), "verified", "yes, every row")
 	for _, f := range l.Findings {
-		b.Add("finding", findingText(f))
+		table.Add("finding", findingText(f))
 	}
-	return b
+	return table
 }
 
 func findingText(f authority.Finding) string {
-	text := explained(f.Code)
+	text := codeWithMeaning(f.Code)
 	if f.Cursor != 0 {
 		text += " at cursor " + f.Cursor.String()
 	}
@@ -131,8 +131,8 @@ func findingText(f authority.Finding) string {
 	return text
 }
 
-// explained is a reason code with what the catalogue says of it.
-func explained(code string) string {
+// codeWithMeaning is a reason code with what the catalogue says of it.
+func codeWithMeaning(code string) string {
 	return strings.TrimSuffix(code+": "+strings.TrimSuffix(reason.Of(code).Meaning, "."), ": ")
 }
 

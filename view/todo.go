@@ -11,7 +11,7 @@ import (
 func TodoFacts(t follow.Todo) map[string]any {
 	facts := map[string]any{"authority": false, "from": t.Kind, "cursor": t.Cursor.String(), "head_digest": t.Head,
 		"record_digest": authority.DigestOf(t.Record)}
-	for _, name := range plain {
+	for _, name := range shareableTodoFields {
 		if value := canonical.Text(canonical.Member(t.Record, name)); value != "" {
 			facts[name] = value
 		}
@@ -19,17 +19,17 @@ func TodoFacts(t follow.Todo) map[string]any {
 	return facts
 }
 
-// plain are the fields of a Todo that hold no text of somebody's.
-var plain = []string{"todo_id", "role", "status", "priority", "archive_state"}
+// shareableTodoFields are the fields of a Todo that hold no text of somebody's.
+var shareableTodoFields = []string{"todo_id", "role", "status", "priority", "archive_state"}
 
 // Todo shows a Todo of a copy.
 func Todo(t follow.Todo) []screen.Table {
 	copied := screen.Pairs("COPY in "+t.Kind.Called()+", not an authority", "cursor", t.Cursor.String(), "head", t.Head.String())
-	return []screen.Table{copied, fields("TODO", t.Record), fields("LEASE", t.Lease)}
+	return []screen.Table{copied, fieldsTable("TODO", t.Record), fieldsTable("LEASE", t.Lease)}
 }
 
-// fields are the members of a record that say something.
-func fields(title string, record authority.Canonical) screen.Table {
+// fieldsTable are the members of a record that say something.
+func fieldsTable(title string, record authority.Canonical) screen.Table {
 	table := screen.Table{Title: title}
 	for name, value := range canonical.Members(record) {
 		if text := canonical.Text(value); text != "" {

@@ -28,17 +28,17 @@ func Witness(verdicts []evidence.CheckVerdict, found []evidence.Planted, notChec
 		}
 		planted.Mark(!p.Found, p.Name, p.Arm, p.Cursor.String(), by, p.Field)
 	}
-	blocks := []screen.Table{checks}
+	tables := []screen.Table{checks}
 	if len(differences.Rows) > 0 {
-		blocks = append(blocks, differences)
+		tables = append(tables, differences)
 	}
-	blocks = append(blocks, planted)
+	tables = append(tables, planted)
 	if len(notChecked) > 0 {
-		not := screen.Table{Title: "not checked"}
+		skipped := screen.Table{Title: "not checked"}
 		for _, n := range notChecked {
-			not.Add(n.What, n.Why)
+			skipped.Add(n.What, n.Why)
 		}
-		blocks = append(blocks, not)
+		tables = append(tables, skipped)
 	}
-	return blocks
+	return tables
 }
