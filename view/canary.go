@@ -9,7 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// Canary shows what the judge found on one kind of store.
+// Canary shows the report of a canary run, in which two agents compete for Todos on one kind of
+// store.
 func Canary(kind authority.Kind, r canary.Report) screen.Table {
 	table := screen.Pairs("CANARY on "+string(kind), "verdict", r.Verdict, "todos completed", strconv.Itoa(r.Todos), "effects", strconv.Itoa(r.Effects)+" under a lease in force",
 		"operations", fmt.Sprintf("%d acknowledged, %d asked for again", r.Operations, r.Replays),

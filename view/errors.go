@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
-// Refusal sorts any error of a command. Those this package and its readers make
-// are sorted here, all others by cutover.
+// Refusal classifies any error of a command by exit status and reason code. It handles the errors
+// of package evidence itself, and passes all others to [hold.AsRefusal].
 func Refusal(err error) *hold.Refusal {
 	if refusal := evidenceRefusal(err); refusal != nil {
 		return refusal
@@ -21,8 +21,8 @@ func Refusal(err error) *hold.Refusal {
 	return hold.AsRefusal(err)
 }
 
-// Where collects what an error says about the place of the trouble. None of it
-// holds a path or a record's text.
+// Where extracts the location of a failure from an error: the store, cursor, field or lock. The
+// result contains no absolute path and no text of a Todo, so it may appear in JSON output.
 func Where(err error) map[string]any {
 	where := map[string]any{}
 	var store *authority.Error
@@ -53,7 +53,7 @@ func Where(err error) map[string]any {
 	return where
 }
 
-// evidenceRefusal sorts the errors of package evidence; nil for others.
+// evidenceRefusal classifies an error of package evidence. It returns nil for any other error.
 func evidenceRefusal(err error) *hold.Refusal {
 	var bundle *evidence.BundleError
 	var private *evidence.PrivateError
@@ -72,12 +72,13 @@ func evidenceRefusal(err error) *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, reason, "%s", err.Error())
 }
 
-// Unsound is how status and inspect end while nobody may write, or the authority does not
-// answer; nil where a write that follows LoopX's rules would succeed now.
+// Unsound returns the error with which status and inspect fail if no store accepts writes or the
+// authority is unreachable. It returns nil if a write that follows LoopX's rules would succeed now.
 func Unsound(p cutover.Position) error { return cutover.HealthOf("", p).Err() }
 
-// Unfit is why no step could even be planned, nil for a Goal that is sound: a lost record, a blocked
-// authority or a lost fence before a defect.
+// Unfit returns the error that prevents any migration step from being planned, or nil if there is
+// none. A lost manifest, a blocked authority or a lost fence takes precedence over a defect in a
+// store.
 func Unfit(inspection cutover.Inspection) error {
 	if inspection.Nothing {
 		return GoalNotFound()
@@ -93,7 +94,7 @@ func Unfit(inspection cutover.Inspection) error {
 	return nil
 }
 
-// GoalNotFound is how status and inspect end when there is nothing to speak of.
+// GoalNotFound returns the error of status and inspect for a Goal of which no file exists.
 func GoalNotFound() *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, "goal_not_found",
 		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")

@@ -11,7 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
-// Goals lists Goals with their health. A list does not run LoopX, so it says when LoopX last checked each.
+// Goals lists Goals and whether agents can work on each. Listing does not run LoopX, so a column
+// shows when LoopX last checked each Goal, if there is a LoopX to check with.
 func Goals(found []goals.State) screen.Table {
 	table := screen.Table{Head: []string{"goal", "store", "agents can work", "LoopX checked"}}
 	if !slices.ContainsFunc(found, func(goal goals.State) bool { return goal.Health != nil && lastChecked(goal.Health) != "" }) {
@@ -20,7 +21,7 @@ func Goals(found []goals.State) screen.Table {
 	for _, goal := range found {
 		h := cmp.Or(goal.Health, &cutover.Health{})
 		store := wording.Store(authority.Kind(goal.Authority))
-		if h.Joined { // its selector names PostgreSQL, whatever the serving host has
+		if h.Joined { // a joined host's selector names PostgreSQL, whichever store the serving host uses
 			store = "another host"
 		}
 		table.Mark(h.Answer == "no", []string{goal.Goal, store, h.Answer, lastChecked(h)}[:len(table.Head)]...)
@@ -28,7 +29,8 @@ func Goals(found []goals.State) screen.Table {
 	return table
 }
 
-// lastChecked is empty without a LoopX that could check.
+// lastChecked formats the time at which LoopX last checked a Goal. It returns "" if there is no
+// LoopX to check with.
 func lastChecked(h *cutover.Health) string {
 	switch r := h.LoopX; {
 	case r == nil || r.Version == "":

@@ -8,7 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// Holds shows holds, those that stand first: one row a kind, or one a hold with --details.
+// Holds shows holds, the blocking ones first: one row for each code or, with details, one row for
+// each hold.
 func Holds(holds []hold.Hold, details bool) screen.Table {
 	if !details {
 		return Kinds("Holds", holds)
@@ -20,8 +21,8 @@ func Holds(holds []hold.Hold, details bool) screen.Table {
 	return table
 }
 
-// Kinds shows holds by their kinds. Few words stand in each column, so that a code and the
-// name of a Todo keep to one line on a terminal.
+// Kinds shows holds grouped by code. The table has only two columns, so that a terminal need not
+// wrap a code or a Todo's id.
 func Kinds(title string, holds []hold.Hold) screen.Table {
 	table := screen.Table{Title: title}
 	for _, kind := range hold.ByKind(holds) {
@@ -31,7 +32,8 @@ func Kinds(title string, holds []hold.Hold) screen.Table {
 	return table
 }
 
-// adviceSuffix ends the row of a hold that still blocks.
+// adviceSuffix returns the error catalogue's advice for a hold, to be appended to its row. An
+// accepted hold gets none.
 func adviceSuffix(h hold.Hold) string {
 	if text := reason.Of(h.Code).Remedy; text != "" && !h.Accepted {
 		return ". " + text
@@ -39,7 +41,8 @@ func adviceSuffix(h hold.Hold) string {
 	return ""
 }
 
-// acceptanceText says of a hold that it was accepted, or else one of the two texts.
+// acceptanceText returns "accepted" for an accepted hold, the text acceptable for a hold that may
+// be accepted, and the text final for any other.
 func acceptanceText(h hold.Hold, acceptable, final string) string {
 	switch {
 	case h.Accepted:
@@ -50,8 +53,9 @@ func acceptanceText(h hold.Hold, acceptable, final string) string {
 	return final
 }
 
-// Findings shows what is worth knowing of the legacy files. What stands against a migration is
-// among the holds; --details names every finding, with its value.
+// Findings shows what reading the Markdown files found. By default it lists only the notes, because
+// the findings that block a migration are shown as holds. With details it lists every finding and
+// its value.
 func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 	if details {
 		table := screen.Table{Title: "findings", Head: []string{"finding", "weight", "where", "value", "what it says"}}
@@ -69,7 +73,7 @@ func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 	return notesTable(notes)
 }
 
-// notesTable shows what is worth knowing and holds nothing, one row a kind.
+// notesTable shows the findings that block nothing, one row for each code.
 func notesTable(notes []hold.Hold) screen.Table {
 	table := screen.Table{Title: "worth knowing"}
 	for _, kind := range hold.ByKind(notes) {

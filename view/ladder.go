@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/ladder"
 )
 
-// Claims shows how each claim ended.
+// Claims shows the result of each claim that the ladder, the program's self-test, has checked.
 func Claims(all []ladder.Result) screen.Table {
 	table := screen.Table{Title: "LADDER", Head: []string{"claim", "state", "what is claimed", "why"}}
 	for _, s := range all {
@@ -18,7 +18,7 @@ func Claims(all []ladder.Result) screen.Table {
 	return table
 }
 
-// TriedWith shows under which circumstances.
+// TriedWith shows the build, the machine and the software versions that the ladder ran with.
 func TriedWith(with ladder.Circumstances) screen.Table {
 	return screen.Pairs("tried with", "program", with.Program, "commit", cmp.Or(with.Revision, "not stamped into this build"), "tree", with.Tree,
 		"scripts", "sha256:"+with.Scripts.String(), "go", with.Go, "platform", strings.TrimSpace(with.Platform+" "+with.Kernel),

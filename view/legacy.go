@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// LegacyFacts is what an inspection tells of the legacy files as it may be shared: of a
-// value in the file the digest. The value itself is in the table.
+// LegacyFacts describes a Goal's Markdown files for JSON output. That output may be shared, so a
+// value from a file appears only as its digest. [Findings] shows the value itself.
 func LegacyFacts(g *legacy.Goal) map[string]any {
 	counts := g.Counts()
 	leases := make([]map[string]any, len(g.Leases))
@@ -50,7 +50,7 @@ func findingFacts(f legacy.Finding) map[string]any {
 	return facts
 }
 
-// Legacy counts what is in the legacy files.
+// Legacy shows how many Todos and leases the Markdown files contain.
 func Legacy(g *legacy.Goal) screen.Table {
 	counts := g.Counts()
 	return screen.Pairs("Markdown files (the authority)", "user Todos", countsText(counts.Active[legacy.RoleUser]), "agent Todos", countsText(counts.Active[legacy.RoleAgent]),

@@ -2,9 +2,9 @@ package view
 
 import "github.com/loopx-project/loopx-migrate/internal/lockfile"
 
-// ShowLocks returns lock_stuck if a lock keeps writers out.
+// ShowLocks returns the error lock_stuck if a lock blocks writers, and nil otherwise.
 //
-// Deprecated: the screen shows the locks of cutover.Health, and its Err reports them.
+// Deprecated: the status screen shows the locks in cutover.Health, and Health.Err reports them.
 func (n *Night) ShowLocks([]lockfile.Stuck) error {
 	if n.health.Reason != "lock_stuck" {
 		return nil

@@ -18,8 +18,8 @@ func Accepted(m *manifest.Manifest) screen.Table {
 	return table
 }
 
-// RecordSides are both sides of a record as they were proved, for programs and for people, and what is
-// wrong with the last one that does not hold.
+// RecordSides shows the result of verifying a manifest against its source and target, for JSON
+// output and as a table. problem describes the last store that failed, and is empty if none did.
 func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.Table, problem string) {
 	table = screen.Table{Title: "MANIFEST " + proof.Manifest.MigrationID, Head: []string{"side", "retained prefix", "later rows", "intact", "where"}}
 	for _, s := range proof.Sides {

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// MigrationFacts is Migration for machines.
+// MigrationFacts is the JSON form of [Migration].
 func MigrationFacts(m *manifest.Manifest) map[string]any {
 	facts := map[string]any{"migration_id": m.MigrationID, "phase": m.Phase, "source": m.Source, "target": m.Target, "steps": len(m.Steps)}
 	if m.Intent != nil {
@@ -32,7 +32,7 @@ func MigrationFacts(m *manifest.Manifest) map[string]any {
 	return facts
 }
 
-// Migration shows the record of a migration.
+// Migration summarizes the manifest of a migration.
 func Migration(s cutover.Status) screen.Table {
 	m := s.Manifest
 	table := screen.Pairs("MIGRATION "+m.MigrationID, "state", s.State, "phase", string(m.Phase),
@@ -70,7 +70,8 @@ func recordedStoreText(b manifest.Binding) string {
 	return text
 }
 
-// Proved shows what each step has proved.
+// Proved lists the completed steps of a migration, with the cursor and digest that each step
+// verified.
 func Proved(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "completed steps", Head: []string{"step", "operation", "phase", "verified"}}
 	for _, s := range m.Steps {
@@ -86,7 +87,7 @@ func Proved(m *manifest.Manifest) screen.Table {
 	return table
 }
 
-// TripFacts is Tripped for machines.
+// TripFacts is the JSON form of [Tripped].
 func TripFacts(trips []side.Trip) []map[string]any {
 	facts := make([]map[string]any, len(trips))
 	for i, t := range trips {
@@ -95,7 +96,8 @@ func TripFacts(trips []side.Trip) []map[string]any {
 	return facts
 }
 
-// Tripped shows what was written to retired stores.
+// Tripped lists the writes that were found in a fenced or retired source, which should have
+// received none.
 func Tripped(trips []side.Trip) screen.Table {
 	table := screen.Table{Title: "TRIPWIRES", Head: []string{"where", "cursor", "operation", "what"}}
 	for _, t := range trips {
@@ -104,7 +106,7 @@ func Tripped(trips []side.Trip) screen.Table {
 	return table
 }
 
-// Sides shows what a record binds of each store.
+// Sides shows what the manifest records of the source and of the target.
 func Sides(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
 	for _, side := range []struct {
@@ -121,7 +123,7 @@ func Sides(m *manifest.Manifest) screen.Table {
 	return table
 }
 
-// Steps shows the steps of a record.
+// Steps lists the steps in a manifest, with who ran each and when.
 func Steps(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "steps", Head: []string{"#", "step", "operation", "principal", "phase", "finished", "digest"}}
 	for _, s := range m.Steps {
@@ -135,10 +137,11 @@ func Steps(m *manifest.Manifest) screen.Table {
 	return table
 }
 
-// shortDigest is enough of a digest to tell it from others.
+// shortDigest abbreviates a digest to a prefix that is long enough to tell it from others.
 func shortDigest(digest string) string { return digest[:min(12, len(digest))] }
 
-// Consumers says how far whoever follows the commits had come.
+// Consumers shows how far each consumer, a program that follows the Goal's commits, had read at the
+// freeze and at the promotion.
 func Consumers(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "has taken cursor"}}
 	if m.Fence != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Parity shows a comparison: the verdict, the checks with failing ones first,
-// and where the arms differ.
+// Parity shows a comparison of stores: the verdict, the checks with the failed ones first, and the
+// differences.
 func Parity(r parity.Report) []screen.Table {
 	counted := strconv.FormatUint(r.Coverage.Operations, 10) + ", the same in all arms"
 	if r.Coverage.Since != 0 {
@@ -19,7 +19,7 @@ func Parity(r parity.Report) []screen.Table {
 	verdict := screen.Pairs("COMPARISON", "verdict", string(r.Verdict), "operations", counted)
 	for _, arm := range r.Arms {
 		text := fmt.Sprintf("%s through cursor %s", arm.Identity, arm.Cursor)
-		if arm.Logical != nil && arm.Transactions == uint64(arm.Cursor) { // else it is the digest of a longer history
+		if arm.Logical != nil && arm.Transactions == uint64(arm.Cursor) { // otherwise the digest covers a longer history
 			text += ", logical digest " + arm.Logical.String()[:12]
 		}
 		verdict.Add("arm "+arm.Name, text)
@@ -51,7 +51,7 @@ func Parity(r parity.Report) []screen.Table {
 	return tables
 }
 
-// Difference says where two arms differ.
+// Difference says at which cursor, operation, Todo and field two compared stores differ.
 func Difference(d parity.Difference) string {
 	var parts []string
 	if d.Cursor != 0 {
@@ -62,7 +62,7 @@ func Difference(d parity.Difference) string {
 			parts = append(parts, p[0]+" "+p[1])
 		}
 	}
-	if value := d.Values["loopx"]; value != "" && len(strings.Trim(value, "0123456789abcdef")) > 0 { // a digest says nothing
+	if value := d.Values["loopx"]; value != "" && len(strings.Trim(value, "0123456789abcdef")) > 0 { // a digest would not help the reader
 		parts = append(parts, "LoopX: "+value)
 	}
 	return strings.Join(parts, ", ")

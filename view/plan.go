@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
-// Facts adds facts to a table, in the order of their names.
+// Facts adds one row for each fact to a table, sorted by name.
 func Facts(table screen.Table, facts map[string]string) screen.Table {
 	for _, name := range slices.Sorted(maps.Keys(facts)) {
 		table.Add(strings.ReplaceAll(name, "_", " "), facts[name])
@@ -21,8 +21,8 @@ func Facts(table screen.Table, facts map[string]string) screen.Table {
 	return table
 }
 
-// Plan shows a preview: first what a person needs to decide, then the holds. With details it adds
-// the steps and the identities that the plan pins.
+// Plan shows a preview: first what the operator needs for the decision, then the holds. With
+// details it adds the steps, and the store identities and cursors that the plan depends on.
 func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	tables := []screen.Table{planOverview(p)}
 	// A hold about lost commits is shown in full even when it is accepted: it says what is lost.
@@ -36,7 +36,7 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	for i, effect := range p.Effects {
 		numbered.Add(fmt.Sprintf("%d.", i+1), effect)
 	}
-	if !wording.Stepwise(p) { // its overview says nothing else
+	if !wording.Stepwise(p) { // not part of a migration, so the overview has little to show but the steps
 		tables[0].Rows, numbered.Rows = append(tables[0].Rows, numbered.Rows...), nil
 	}
 	if !details {
@@ -64,7 +64,7 @@ func planOverview(p cutover.Plan) screen.Table {
 	}
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {
-		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // both are the attestation
+		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // both only attest that old writers are stopped
 			accepted = append(accepted, codeWithMeaning(group.Code)+" ("+group.Examples()+")")
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// SQL shows what would be run on a server.
+// SQL shows the statements that a plan would run on a PostgreSQL server.
 func SQL(plan pgstore.Plan) screen.Table {
 	table := screen.Table{Title: "SQL of " + plan.Title}
 	for line := range strings.Lines(plan.Text()) {
@@ -20,7 +20,7 @@ func SQL(plan pgstore.Plan) screen.Table {
 	return table
 }
 
-// Checkup shows what was looked at in a server.
+// Checkup shows the result of each check of a PostgreSQL server, with advice for those that failed.
 func Checkup(found pgstore.Checkup) screen.Table {
 	table := screen.Table{Head: []string{"check", "passed", "found", "what to do"}}
 	for _, check := range found {
@@ -33,7 +33,7 @@ func Checkup(found pgstore.Checkup) screen.Table {
 	return table
 }
 
-// ServerGoal is one Goal of a database, for programs.
+// ServerGoal describes one Goal of a PostgreSQL database in JSON output.
 type ServerGoal struct {
 	Tenant     string     `json:"tenant_id"`
 	Goal       string     `json:"goal_id"`
@@ -41,10 +41,10 @@ type ServerGoal struct {
 	Cursor     string     `json:"cursor"`
 	LastCommit *time.Time `json:"last_commit,omitempty"`
 	Bytes      int64      `json:"bytes"`
-	LeadHost   string     `json:"lead_host,omitempty"` // facts hold no path, and so not the root
+	LeadHost   string     `json:"lead_host,omitempty"` // the owner's host only: JSON output omits the runtime root's path
 }
 
-// ServerGoals are the Goals of a database, for programs and for people.
+// ServerGoals lists the Goals of a PostgreSQL database, for JSON output and as a table.
 func ServerGoals(rows []pgstore.GoalRow) ([]ServerGoal, screen.Table) {
 	found := []ServerGoal{}
 	table := screen.Table{Title: "GOALS", Head: []string{"tenant", "goal", "state", "cursor", "last commit", "bytes", "owned by"}}
@@ -62,12 +62,13 @@ func ServerGoals(rows []pgstore.GoalRow) ([]ServerGoal, screen.Table) {
 	return found, table
 }
 
-// Deed is one command of the trail, for programs.
+// Deed is one entry of a database's audit trail in JSON output: a command, who ran it, and its
+// outcome.
 type Deed struct {
 	At          time.Time `json:"at"`
 	Goal        string    `json:"goal_id"`
 	Command     string    `json:"command"`
-	Outcome     string    `json:"outcome"` // a reason code, or unfinished
+	Outcome     string    `json:"outcome"` // a reason code, or "unfinished"
 	OperationID string    `json:"operation_id"`
 	Principal   string    `json:"principal"`
 	User        string    `json:"database_user"`
@@ -75,7 +76,7 @@ type Deed struct {
 	MigrationID string    `json:"migration_id,omitempty"`
 }
 
-// Trail is who did what in a database, for programs and for people.
+// Trail lists the audit trail of a PostgreSQL database, for JSON output and as a table.
 func Trail(entries []authority.Entry) ([]Deed, screen.Table) {
 	found := []Deed{}
 	table := screen.Table{Title: "TRAIL", Head: []string{"at", "goal", "command", "outcome", "principal", "host", "operation"}}

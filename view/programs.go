@@ -5,7 +5,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/programs"
 )
 
-// Programs shows what is installed on this machine.
+// Programs lists the installed programs that a Goal depends on, and marks a Node.js on which LoopX
+// cannot use SQLite.
 func Programs(all []programs.Program) screen.Table {
 	table := screen.Table{Title: "LOCAL PROGRAMS"}
 	for _, p := range all {

@@ -11,30 +11,32 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Progress words the signs of life of one command. Which step of the command one belongs to follows from what is
-// done, and from whether the Goal is frozen meanwhile.
+// Progress turns the progress events of one command into text. An event does not name the step that
+// it belongs to, so Progress infers the step from the activity and from the selector.
 type Progress struct {
-	// Command is empty for work that is no command of the flow, or only a preview.
+	// Command is the migration command that is being executed. It is empty for a preview and for
+	// any other work.
 	Command string
-	// Rows is how many rows the Goal has, 0 while nobody knows.
+	// Rows is the number of rows in the Goal's history, or 0 while that is unknown.
 	Rows uint64
-	// Look says whether the Goal is frozen now, and else whom its selector names. It is nil where the work is on no Goal.
+	// Look reads the selector, and reports whether the Goal is frozen and, if not, which store is
+	// selected. It is nil if the work concerns no Goal.
 	Look func() (frozen bool, selects string)
 
 	mu           sync.Mutex
 	step         int
 	started      bool
-	initialStore string            // when the command began
-	activity     string            // the last one
-	rowsDone     map[string]uint64 // rows that it has done of each store
-	maxRows      uint64            // rows that were seen in any store
+	initialStore string            // the selected store at the first event
+	activity     string            // of the previous event
+	rowsDone     map[string]uint64 // in the current activity, by store
+	maxRows      uint64            // the highest row count seen in any store
 	comparing    bool              // stores are being compared
 }
 
-// stepCounts of the commands that have more than one.
+// stepCounts is the number of progress steps of each command that has more than one.
 var stepCounts = map[string]int{cutover.CommandCutover: 5, cutover.CommandRollback: 5, cutover.CommandFreeze: 2, cutover.CommandPromote: 2}
 
-// Sign words one sign of life.
+// Sign converts one progress event into the progress line to display.
 func (p *Progress) Sign(s side.Progress) screen.Sign {
 	if s.Act == "loopx" {
 		return screen.Sign{Act: "checking with LoopX " + s.Arm}
@@ -69,7 +71,8 @@ func (p *Progress) Sign(s side.Progress) screen.Sign {
 	return sign
 }
 
-// advanceStep moves on to the step that a sign belongs to; none is entered twice.
+// advanceStep moves on to the step that an event belongs to. The step number never decreases.
+// switched reports whether the selector has changed since the first event.
 func (p *Progress) advanceStep(s side.Progress, frozen, switched bool) {
 	step := 1
 	switch p.Command {
@@ -81,7 +84,7 @@ func (p *Progress) advanceStep(s side.Progress, frozen, switched bool) {
 		if !frozen {
 			step = 2
 		}
-	default: // read, copy, compare, move behind the fence, read again
+	default: // 1 read, 2 copy, 3 compare, 4 switch stores while frozen, 5 read again
 		switch {
 		case frozen:
 			step = 4
@@ -108,8 +111,8 @@ func (p *Progress) activityText(act string) string {
 	return act
 }
 
-// countRows is how much of an act is done: as much as of the store that is behind. Each has as many rows as the others,
-// so that an act which was finished says how long the next one is.
+// countRows returns the progress of an activity, which is that of its slowest store. All stores
+// have the same number of rows, so a finished activity supplies the total for the next one.
 func (p *Progress) countRows(activity string, s side.Progress) (done, total uint64) {
 	if activity != p.activity {
 		p.Rows = max(p.Rows, p.maxRows)
@@ -122,12 +125,13 @@ func (p *Progress) countRows(activity string, s side.Progress) (done, total uint
 		done = min(done, rows)
 	}
 	if total = max(p.Rows, s.Total); total < p.maxRows {
-		total = 0 // it grew: nobody knows how far
+		total = 0 // the history has outgrown the total, which is now unknown
 	}
 	return done, total
 }
 
-// Following words how far a candidate has come that follows its source, or why it waits.
+// Following returns the progress line of import --follow: how far the candidate is verified, how
+// far it lags behind the source, and why it is waiting, if it is.
 func Following(s follow.Stand) screen.Sign {
 	act := fmt.Sprintf("verified through cursor %s, %s behind", screen.Thousands(uint64(s.Proved)), screen.Thousands(s.Behind()))
 	if s.Waits != "" {

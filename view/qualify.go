@@ -5,7 +5,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/qualify"
 )
 
-// Qualification shows the profile and each budget, those that do not hold first.
+// Qualification shows the result of qualify: the store and machine that were measured, and each
+// performance budget, the failed ones first.
 func Qualification(l *qualify.Ledger) []screen.Table {
 	p := l.Profile
 	budgets := screen.Table{Title: "budgets, for projections of 64 KiB", Head: []string{"outcome", "what", "limit", "measured"}}

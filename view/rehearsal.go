@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Rehearsal shows a rehearsal: the answer, the arms, the stalls, and every check
-// with failing ones first.
+// Rehearsal shows the report of a rehearsal: the result, the stores, the durations and downtimes,
+// and every check, the failed ones first.
 func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	top := screen.Pairs("REHEARSAL", "result", string(r.Result), "rehearsal", r.RehearsalID, "source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
 		"source left alone", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "odd arm", r.OddArm)

@@ -10,13 +10,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/soak"
 )
 
-// SoakSign is the sign of life of a soak.
+// SoakSign returns the progress line of a soak test.
 func SoakSign(p soak.Plan, a *soak.Account) screen.Sign {
 	day := min(int(a.Elapsed()/(24*time.Hour))+1, p.Days)
 	return screen.Sign{Act: fmt.Sprintf("soak, day %d of %d", day, p.Days), Rows: "operations", Done: uint64(a.Acknowledged())}
 }
 
-// Soak shows where a soak stands, and how each kind of event went.
+// Soak shows the state of a soak test, and the results for each kind of scheduled event.
 func Soak(r soak.Report) []screen.Table {
 	state := "ended"
 	if r.Running {
@@ -43,7 +43,7 @@ func Soak(r soak.Report) []screen.Table {
 	return []screen.Table{about, events, soakProblemsTable(r)}
 }
 
-// soakProblemsTable is what failed or is missing, each once.
+// soakProblemsTable lists the events that failed or are missing. A repeated problem is listed once.
 func soakProblemsTable(r soak.Report) screen.Table {
 	table := screen.Table{Title: "WHY"}
 	listed := map[string]bool{}
@@ -65,7 +65,7 @@ func nextEventText(r soak.Report, event string) string {
 	return ""
 }
 
-// gapsText adds up the times of some kinds.
+// gapsText sums the gaps in a soak test's running time, separately for each of the given kinds.
 func gapsText(r soak.Report, kinds ...soak.GapKind) string {
 	var all []string
 	for _, kind := range kinds {

@@ -11,13 +11,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Seen is a status with the places that its screen names.
+// Seen is a Goal's status together with the directories that the output of status mentions.
 type Seen struct {
 	cutover.Status
 	Root   string // the runtime root
-	Folder string // where the manifest belongs, relative to it
+	Folder string // the migration folder, relative to Root
 
-	// Deprecated: the remaining fields are not read. Status.Health has what they held.
+	// Deprecated: the remaining fields are not read. Their information is in Status.Health.
 	Back             side.Room
 	Committed, Shown authority.Cursor
 	Served, Missing  bool
@@ -28,7 +28,8 @@ type Seen struct {
 	Process          int
 }
 
-// Tonight is the screen of the status.
+// Tonight builds the status screen. If the manifest is missing or unreadable, a note says where it
+// belongs.
 func (s Seen) Tonight(goal string) Night {
 	n := Tonight(goal, s.Status)
 	if record := s.Position.Record; (record == position.RecordMissing || record == position.RecordUnreadable) && s.State == "record_"+string(record) {
@@ -37,7 +38,8 @@ func (s Seen) Tonight(goal string) Night {
 	return n
 }
 
-// Outside is the error with which status ends while work lies outside the authority, else nil.
+// Outside returns the error with which status fails if work was written somewhere other than the
+// authority, and nil otherwise.
 //
 // Deprecated: use Health.Err.
 func (s Seen) Outside() error {
@@ -47,7 +49,8 @@ func (s Seen) Outside() error {
 	return nil
 }
 
-// Facts are what machines are told of it beside the state and the authority, names before values.
+// Facts returns the status for JSON output, as alternating names and values. The caller adds the
+// state and the authority.
 func (s Seen) Facts() []any {
 	facts := []any{"position", s.Position.Row().Name, "position_id", s.Position.Row().ID}
 	if s.hasManifest() {
@@ -86,7 +89,8 @@ func (s Seen) hasManifest() bool {
 	return s.Manifest != nil && s.Position.Record != position.RecordMissing && s.Position.Record != position.RecordUnreadable
 }
 
-// Details are stores, fences, and what each step has proved.
+// Details returns the tables of status --details: the authority, the fences, the migration and its
+// completed steps.
 func (s Seen) Details() []screen.Table {
 	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("STATE", "id", s.Position.Row().ID, "means", s.Position.Means())}
 	switch {

@@ -13,33 +13,33 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// Night is a status as somebody needs it who was woken by it: whether agents can work, since when,
-// what happened, and where each way on ends.
+// Night is the screen of the status command. It tells an operator who was just paged whether agents
+// can work, since when, what happened, and which store each next step would make the authority.
 type Night struct {
-	Notes []string // what else has to be known, a sentence each
+	Notes []string // further remarks, one sentence each
 	// Deprecated: Unusable is not read; cutover.Health says whether the installed LoopX fits.
 	Unusable string
 
 	health    cutover.Health
 	state     string
 	pos       position.Position
-	since     time.Time // the zero value where nobody knows
+	since     time.Time // when the state began; zero if unknown
 	nextSteps []position.Way
-	idle      bool // nothing has to be done
+	idle      bool // no action is needed
 }
 
-// How a Goal stands, in one word.
+// The states with which the status screen begins.
 const (
-	stateLive    = "LIVE"     // agents work, and may
-	stateFrozen  = "FROZEN"   // a migration keeps them out
-	stateBlocked = "BLOCKED"  // they are kept out, and not by a migration that is under way
-	stateInDoubt = "IN DOUBT" // they may be working where they should not, or nobody can tell
+	stateLive    = "LIVE"     // agents can work, and are allowed to
+	stateFrozen  = "FROZEN"   // a migration blocks agents
+	stateBlocked = "BLOCKED"  // agents are blocked by something other than a migration in progress
+	stateInDoubt = "IN DOUBT" // agents may be writing to the wrong store, or the state is unknown
 )
 
-// Tonight words a status. Where nothing has to be done and a migration was just given up or rolled back, no other
-// one is proposed.
+// Tonight builds the status screen of a Goal. If no action is needed, as after an abort or a
+// rollback, the screen does not propose another migration.
 func Tonight(goal string, s cutover.Status) Night {
-	if s.Health.Answer == "" { // a status that Flow.Status did not make
+	if s.Health.Answer == "" { // the status did not come from Flow.Status
 		s.Health = cutover.HealthOf(goal, s.Position)
 	}
 	h := s.Health
@@ -59,9 +59,9 @@ func Tonight(goal string, s cutover.Status) Night {
 		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() })
 	}
 	if len(n.nextSteps) == 2 && n.nextSteps[0].Do.Command == cutover.CommandCutover && n.nextSteps[1].Do.Command == cutover.CommandFreeze {
-		n.nextSteps = n.nextSteps[:1] // the same migration, step by step
+		n.nextSteps = n.nextSteps[:1] // freeze would only start the same migration step by step
 	}
-	if h.Running.PID != 0 { // another command would only wait for it
+	if h.Running.PID != 0 { // a new command would only wait for the running one
 		n.nextSteps = nil
 	}
 	for _, w := range h.Warnings {
@@ -84,7 +84,8 @@ func (n Night) selectorFrozen() bool {
 	return n.pos.Selector == position.SelectorFrozen || n.pos.Selector == position.SelectorForeign
 }
 
-// stateSince is when the Goal was frozen, or went live where it is.
+// stateSince returns when the Goal entered its present state: when it was frozen, or when its store
+// became the authority. It returns the zero time if the manifest does not say.
 func stateSince(s cutover.Status) time.Time {
 	m, p := s.Manifest, s.Position
 	switch {
@@ -114,7 +115,7 @@ func frozenSince(m *manifest.Manifest, direction position.Leg) time.Time {
 	return time.Time{}
 }
 
-// Facts are the same for machines, names before values.
+// Facts returns the content of the screen for JSON output, as alternating names and values.
 func (n Night) Facts(now time.Time) []any {
 	facts := []any{"health", n.health, "live", n.health.Live, "agents_can", string(n.health.Agents)}
 	if !n.since.IsZero() {
@@ -126,7 +127,8 @@ func (n Night) Facts(now time.Time) []any {
 	return facts
 }
 
-// headline is the first line, in two parts, so that the word can be coloured.
+// headline returns the first line of the screen. The state is separate from the rest so that it can
+// be coloured.
 func (n Night) headline(now time.Time) (state, rest string) {
 	if store := n.pos.Leading().Kind; n.health.Joined && n.health.Live {
 		rest = " on another host"
@@ -142,7 +144,7 @@ func (n Night) headline(now time.Time) (state, rest string) {
 	return n.state, rest + ": " + screen.Clean(n.health.Summary)
 }
 
-// clockTime is a time by the clock on the wall, with the day unless it is today.
+// clockTime formats at in the time zone of now, and includes the date unless it is today.
 func clockTime(at, now time.Time) string {
 	at = at.In(now.Location())
 	if at.YearDay() == now.YearDay() && at.Year() == now.Year() {
@@ -151,8 +153,9 @@ func clockTime(at, now time.Time) string {
 	return at.Format("2 Jan 15:04")
 }
 
-// Screen is all of it in lines that fit a terminal, the word in colour where that is wanted. Without a time it does
-// not say how long ago something was, for a log that is read later.
+// Screen renders the status as lines that fit a terminal. commands has the command for each of
+// [Night.Ways], and color highlights the state. If now is zero, the elapsed time is omitted, which
+// suits a log that is read later.
 func (n Night) Screen(now time.Time, commands []string, color bool) []string {
 	state, rest := n.headline(now)
 	code := screen.Red
@@ -171,8 +174,8 @@ func indentLines(lines []string) []string {
 	return lines
 }
 
-// bodyLines are what stands below the headline: what happened, what else has to be known, and each way on
-// with its command. The caller spells the commands, one for each of Ways.
+// bodyLines returns the text below the headline: what happened, the notes, and each next step with
+// its command. commands has one entry for each next step.
 func (n Night) bodyLines(commands []string) []string {
 	situation := Sentence(n.pos.Means())
 	if running := n.health.Running; running.PID != 0 {
@@ -185,7 +188,7 @@ func (n Night) bodyLines(commands []string) []string {
 		situation = "The Goal is in " + n.pos.Leading().Kind.Called() + "."
 	}
 	if n.pos.Complete() {
-		situation += " The frozen store is intact." // a restored root cannot know what came after its backup
+		situation += " The frozen store is intact." // not "complete": a restored runtime root cannot know of commits after its backup
 	}
 	if n.idle {
 		situation += " Nothing has to be done."
@@ -229,18 +232,19 @@ func runningCommand(h lockfile.Holder) string {
 	return strings.TrimPrefix(h.Operation, "loopx-migrate ")
 }
 
-// prerequisiteLines is what a person has to do before a command works.
+// prerequisiteLines wraps the description of what the operator must do before a command can work.
 func prerequisiteLines(need string) []string {
 	return strings.Split("first: "+strings.ReplaceAll(screen.Wrap(need, screen.Width-11), "\n", "\n       "), "\n")
 }
 
-// Ways are the ways on that are shown, the best one first.
+// Ways returns the next steps that the screen shows, the recommended one first.
 func (n Night) Ways() []position.Way { return n.nextSteps }
 
-// Sentence makes one of a text that stands inside another.
+// Sentence turns a clause into a sentence by adding a capital letter and a full stop. The text must
+// not be empty.
 func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
-// stepLabel says what a way is, and which store has the Goal at its end.
+// stepLabel says what a next step does, and which store is the authority afterwards.
 func (n Night) stepLabel(w position.Way) string {
 	outcome := ""
 	switch {

@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
-// AuthorityFacts is Authority for machines.
+// AuthorityFacts is the JSON form of [Authority].
 func AuthorityFacts(v fence.Verdict) map[string]any {
 	facts := map[string]any{"row": v.Row, "kind": v.Kind, "blocked": v.Blocked}
 	for name, value := range map[string]string{"store_identity": string(v.Identity), "reason_code": v.Reason, "detail": v.Detail, "migration_id": v.Migration} {
@@ -29,7 +29,7 @@ func AuthorityFacts(v fence.Verdict) map[string]any {
 	return facts
 }
 
-// Authority shows who has the Goal, and why.
+// Authority shows which store is the authority, and why.
 func Authority(root string, v fence.Verdict, o fence.Observation) screen.Table {
 	store := string(v.Kind)
 	if s := o.Selector.Selection; s != nil && s.TenantID == storename.ServiceTenant {
@@ -46,7 +46,7 @@ func Authority(root string, v fence.Verdict, o fence.Observation) screen.Table {
 	return table
 }
 
-// StoreFacts is Store for machines.
+// StoreFacts is the JSON form of [Store].
 func StoreFacts(s cutover.StoreInspection) map[string]any {
 	facts := map[string]any{"kind": s.Kind, "where": s.Where, "authority": s.Authority, "verified": s.Defect == nil}
 	if s.Defect != nil {
@@ -64,7 +64,7 @@ func StoreFacts(s cutover.StoreInspection) map[string]any {
 	return facts
 }
 
-// LineageFacts adds what an audit has proved.
+// LineageFacts adds the JSON form of [Lineage] to facts.
 func LineageFacts(facts map[string]any, l authority.Lineage) {
 	facts["format"], facts["store_identity"] = l.Format, l.Identity
 	facts["cursor"], facts["provider_revision"] = l.End.Cursor.String(), l.End.Revision
@@ -75,7 +75,7 @@ func LineageFacts(facts map[string]any, l authority.Lineage) {
 	}
 }
 
-// Store shows an audited store.
+// Store shows the result of verifying a store: its history and head, or its defect.
 func Store(s cutover.StoreInspection) screen.Table {
 	title := wording.Store(s.Kind)
 	if s.Authority {
@@ -98,7 +98,9 @@ func Store(s cutover.StoreInspection) screen.Table {
 	return table
 }
 
-// planningLimitNotes is worth knowing of a Goal in a store. It holds no move: LoopX refuses there already.
+// planningLimitNotes reports Todos that are too large in total for LoopX's planning. For a Goal
+// that is already in a store this is a note, not a hold: LoopX refuses to plan there too, so a
+// migration makes nothing worse.
 func planningLimitNotes(s cutover.StoreInspection) []hold.Hold {
 	if !s.Authority {
 		return nil
@@ -106,7 +108,8 @@ func planningLimitNotes(s cutover.StoreInspection) []hold.Hold {
 	return hold.PlanningLimit(s.Head.Projection, "todos")
 }
 
-// Lineage shows what an audit has proved.
+// Lineage summarizes a history whose every row was verified: its identity, last cursor, size and
+// digest.
 func Lineage(title, where string, l authority.Lineage) screen.Table {
 	table := screen.Pairs(title, "where", where, "format", string(l.Format), "identity", string(l.Identity), "cursor", l.End.Cursor.String(),
 		"revision", string(l.End.Revision), "rows", fmt.Sprintf("%d transactions, %d events, %d receipts", l.Transactions, l.Events, l.Receipts),
@@ -131,7 +134,7 @@ func findingText(f authority.Finding) string {
 	return text
 }
 
-// codeWithMeaning is a reason code with what the catalogue says of it.
+// codeWithMeaning returns a reason code followed by its meaning from the error catalogue.
 func codeWithMeaning(code string) string {
 	return strings.TrimSuffix(code+": "+strings.TrimSuffix(reason.Of(code).Meaning, "."), ": ")
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// TodoFacts is Todo for machines: no text of the Todo, but the digest of its record.
+// TodoFacts is the JSON form of [Todo]. It contains the digest of the Todo's record in place of its
+// text.
 func TodoFacts(t follow.Todo) map[string]any {
 	facts := map[string]any{"authority": false, "from": t.Kind, "cursor": t.Cursor.String(), "head_digest": t.Head,
 		"record_digest": authority.DigestOf(t.Record)}
@@ -19,16 +20,18 @@ func TodoFacts(t follow.Todo) map[string]any {
 	return facts
 }
 
-// shareableTodoFields are the fields of a Todo that hold no text of somebody's.
+// shareableTodoFields are the fields of a Todo that contain no free text, and so may appear in JSON
+// output.
 var shareableTodoFields = []string{"todo_id", "role", "status", "priority", "archive_state"}
 
-// Todo shows a Todo of a copy.
+// Todo shows a Todo and its lease as they were read from a candidate, not from the authority.
 func Todo(t follow.Todo) []screen.Table {
 	copied := screen.Pairs("COPY in "+t.Kind.Called()+", not an authority", "cursor", t.Cursor.String(), "head", t.Head.String())
 	return []screen.Table{copied, fieldsTable("TODO", t.Record), fieldsTable("LEASE", t.Lease)}
 }
 
-// fieldsTable are the members of a record that say something.
+// fieldsTable shows the fields of a JSON record, except those that are null, an empty string or an
+// empty list.
 func fieldsTable(title string, record authority.Canonical) screen.Table {
 	table := screen.Table{Title: title}
 	for name, value := range canonical.Members(record) {

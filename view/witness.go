@@ -9,7 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Witness shows what readers found that share no code with the stores.
+// Witness shows the result of a comparison by independent readers, which share no code with the
+// stores. It also shows whether they detected the differences that were planted in copies to test
+// them.
 func Witness(verdicts []evidence.CheckVerdict, found []evidence.Planted, notChecked []evidence.NotChecked) []screen.Table {
 	checks := screen.Table{Title: "WITNESS", Head: []string{"check", "arms", "outcome", "compared", "differences"}}
 	differences := screen.Table{Title: "differences", Head: []string{"check", "where"}}
