@@ -12,15 +12,15 @@ import (
 // Canary shows the report of a canary run, in which two agents compete for Todos on one kind of
 // store.
 func Canary(kind authority.Kind, r canary.Report) screen.Table {
-	table := screen.Pairs("CANARY on "+string(kind), "verdict", r.Verdict, "todos completed", strconv.Itoa(r.Todos), "effects", strconv.Itoa(r.Effects)+" under a lease in force",
-		"operations", fmt.Sprintf("%d acknowledged, %d asked for again", r.Operations, r.Replays),
-		"leases", fmt.Sprintf("%d renewed, %d taken over, %d times an agent stopped", r.Renewals, r.Reclaims, r.FencesLost),
-		"races lost", strconv.Itoa(r.TakenFirst), "store not reached", strconv.Itoa(r.Unreachable)+" times")
+	table := screen.Pairs("CANARY on "+string(kind), "verdict", r.Verdict, "todos completed", strconv.Itoa(r.Todos), "effects", strconv.Itoa(r.Effects)+" under a valid lease",
+		"operations", fmt.Sprintf("%d acknowledged, %d replayed", r.Operations, r.Replays),
+		"leases", fmt.Sprintf("%d renewed, %d taken over, %d lost by their agent", r.Renewals, r.Reclaims, r.FencesLost),
+		"races lost", strconv.Itoa(r.TakenFirst), "store unreachable", strconv.Itoa(r.Unreachable)+" times")
 	for _, fault := range r.Faults {
 		table.Mark(true, "FAULT", fault)
 	}
 	for _, missing := range r.Missing {
-		table.Mark(true, "NOT LIVED", missing)
+		table.Mark(true, "NOT EXERCISED", missing)
 	}
 	return table
 }

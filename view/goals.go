@@ -36,7 +36,7 @@ func lastChecked(h *cutover.Health) string {
 	case r == nil || r.Version == "":
 		return ""
 	case r.CheckedAt.IsZero():
-		return "not on record"
+		return "not recorded"
 	default:
 		return r.CheckedAt.Local().Format("2006-01-02 15:04")
 	}

@@ -27,7 +27,7 @@ func Kinds(title string, holds []hold.Hold) screen.Table {
 	table := screen.Table{Title: title}
 	for _, kind := range hold.ByKind(holds) {
 		h := kind.Holds[0]
-		table.Mark(!h.Accepted, h.Code, acceptanceText(h, "may be accepted", "has to be cleared")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+adviceSuffix(h))
+		table.Mark(!h.Accepted, h.Code, acceptanceText(h, "may be accepted", "must be resolved")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+adviceSuffix(h))
 	}
 	return table
 }
@@ -58,7 +58,7 @@ func acceptanceText(h hold.Hold, acceptable, final string) string {
 // its value.
 func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 	if details {
-		table := screen.Table{Title: "findings", Head: []string{"finding", "weight", "where", "value", "what it says"}}
+		table := screen.Table{Title: "findings", Head: []string{"finding", "weight", "where", "value", "detail"}}
 		for _, f := range g.Findings {
 			table.Add(f.Code, f.Weight.String(), findingLocation(f), f.Value, f.Detail)
 		}
@@ -75,7 +75,7 @@ func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 
 // notesTable shows the findings that block nothing, one row for each code.
 func notesTable(notes []hold.Hold) screen.Table {
-	table := screen.Table{Title: "worth knowing"}
+	table := screen.Table{Title: "notes"}
 	for _, kind := range hold.ByKind(notes) {
 		table.Add(kind.Code, kind.Means()+" ("+kind.Examples()+")")
 	}

@@ -11,7 +11,7 @@ import (
 
 // Claims shows the result of each claim that the ladder, the program's self-test, has checked.
 func Claims(all []ladder.Result) screen.Table {
-	table := screen.Table{Title: "LADDER", Head: []string{"claim", "state", "what is claimed", "why"}}
+	table := screen.Table{Title: "LADDER", Head: []string{"claim", "state", "description", "reason"}}
 	for _, s := range all {
 		table.Mark(s.State == ladder.Fail, s.ID, s.State, s.Claim, s.Why)
 	}
@@ -20,7 +20,7 @@ func Claims(all []ladder.Result) screen.Table {
 
 // TriedWith shows the build, the machine and the software versions that the ladder ran with.
 func TriedWith(with ladder.Circumstances) screen.Table {
-	return screen.Pairs("tried with", "program", with.Program, "commit", cmp.Or(with.Revision, "not stamped into this build"), "tree", with.Tree,
+	return screen.Pairs("environment", "program", with.Program, "commit", cmp.Or(with.Revision, "not stamped into this build"), "tree", with.Tree,
 		"scripts", "sha256:"+with.Scripts.String(), "go", with.Go, "platform", strings.TrimSpace(with.Platform+" "+with.Kernel),
 		"machine", strings.TrimSpace(fmt.Sprintf("%d CPUs  %s", with.CPUs, with.Memory)), "SQLite", with.SQLite, "PostgreSQL", with.PostgreSQL, "LoopX", with.LoopX)
 }

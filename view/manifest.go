@@ -44,7 +44,7 @@ func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.T
 
 // Grants shows who may run the commands that change a Goal.
 func Grants(owner string, holders []manifest.GrantChange) screen.Table {
-	table := screen.Table{Title: "GRANTS", Head: []string{"principal", "holds by", "given by", "at"}}
+	table := screen.Table{Title: "GRANTS", Head: []string{"principal", "basis", "granted by", "at"}}
 	table.Add(manifest.DescribePrincipal(owner), "owns the runtime root", "", "")
 	for _, h := range holders {
 		table.Add(manifest.DescribePrincipal(h.Principal), "change "+strconv.Itoa(h.Seq), manifest.DescribePrincipal(h.By), h.At.Format(screen.TimeLayout))

@@ -48,9 +48,9 @@ func Migration(s cutover.Status) screen.Table {
 		for _, p := range m.Fence.Probes {
 			verdict := "refused a writer"
 			if !p.Refused {
-				verdict = "LET A WRITER THROUGH"
+				verdict = "FAILED TO REFUSE A WRITER"
 			}
-			table.Mark(!p.Refused, "fence proof", verdict+" on "+p.Arm+" ("+p.By+": "+p.Answer+")")
+			table.Mark(!p.Refused, "fence check", verdict+" on "+p.Arm+" ("+p.By+": "+p.Answer+")")
 		}
 	}
 	if p := m.Promotion; p != nil {
@@ -99,7 +99,7 @@ func TripFacts(trips []side.Trip) []map[string]any {
 // Tripped lists the writes that were found in a fenced or retired source, which should have
 // received none.
 func Tripped(trips []side.Trip) screen.Table {
-	table := screen.Table{Title: "TRIPWIRES", Head: []string{"where", "cursor", "operation", "what"}}
+	table := screen.Table{Title: "UNEXPECTED WRITES", Head: []string{"where", "cursor", "operation", "detail"}}
 	for _, t := range trips {
 		table.Mark(true, t.Where, t.Cursor.String(), t.OperationID, t.Detail)
 	}
@@ -143,7 +143,7 @@ func shortDigest(digest string) string { return digest[:min(12, len(digest))] }
 // Consumers shows how far each consumer, a program that follows the Goal's commits, had read at the
 // freeze and at the promotion.
 func Consumers(m *manifest.Manifest) screen.Table {
-	table := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "has taken cursor"}}
+	table := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "read through cursor"}}
 	if m.Fence != nil {
 		for _, c := range m.Fence.Consumers {
 			table.Add(c.Name, "freeze", c.Cursor.String())

@@ -45,7 +45,7 @@ func (p *Progress) Sign(s side.Progress) screen.Sign {
 	defer p.mu.Unlock()
 	sign := screen.Sign{Rows: "rows", Done: s.Done, Total: s.Total}
 	if s.Act == "work" {
-		sign.Act, sign.Rows, sign.Onto = "doing", "operations", "on "+s.Arm
+		sign.Act, sign.Rows, sign.Onto = "running", "operations", "on "+s.Arm
 		return sign
 	}
 	if p.Look != nil {

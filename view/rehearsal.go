@@ -14,9 +14,9 @@ import (
 // and every check, the failed ones first.
 func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	top := screen.Pairs("REHEARSAL", "result", string(r.Result), "rehearsal", r.RehearsalID, "source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
-		"source left alone", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "odd arm", r.OddArm)
+		"source untouched", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "arm at fault", r.OddArm)
 	if n := r.Source.Meanwhile; n > 0 {
-		top.Add("commits meanwhile", strconv.FormatUint(n, 10)+", by agents")
+		top.Add("concurrent commits", strconv.FormatUint(n, 10)+", by agents")
 	}
 	for _, reason := range r.Reasons {
 		top.Mark(true, "REASON", reason)
@@ -96,7 +96,7 @@ func checkTables(r *evidence.Rehearsal) []screen.Table {
 func notCheckedTable(r *evidence.Rehearsal) screen.Table {
 	table := screen.Table{Title: "not checked"}
 	if len(r.NotChecked) == 0 {
-		table.Rows = []screen.Row{{Cells: []string{"nothing", "every check had what it needs"}}}
+		table.Rows = []screen.Row{{Cells: []string{"nothing", "every check could run"}}}
 	}
 	for _, n := range r.NotChecked {
 		table.Add(n.What, n.Why)

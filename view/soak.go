@@ -26,14 +26,14 @@ func Soak(r soak.Report) []screen.Table {
 	}
 	elapsed := fmt.Sprintf("%s since %s", formatSeconds(r.Elapsed), r.Started.UTC().Format(screen.TimeLayout))
 	if r.Accelerate > 1 {
-		elapsed += fmt.Sprintf("; ACCELERATED %d times, its days were no days", r.Accelerate)
+		elapsed += fmt.Sprintf("; ACCELERATED %d times, so the days are simulated", r.Accelerate)
 	}
 	about := screen.Pairs("SOAK on "+r.Store.Called(), "state", state, "verdict", string(r.Verdict), "day", fmt.Sprintf("%d of %d", r.Day, r.Days),
-		"really ran", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "did not count", gapsText(r, soak.WasStopped, soak.WasSuspended), "wall clock", gapsText(r, soak.ClockSet),
-		"operations", fmt.Sprintf("%d acknowledged, %d refused, %d times no answer", r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered]),
+		"running time", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "not counted", gapsText(r, soak.WasStopped, soak.WasSuspended), "wall clock", gapsText(r, soak.ClockSet),
+		"operations", fmt.Sprintf("%d acknowledged, %d refused, %d unanswered", r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered]),
 		"ledger", "sha256:"+r.Ledger)
 	if c := r.Check; c != nil {
-		about.Mark(c.Err() != nil, "store now", fmt.Sprintf("%d transactions, %d acknowledged operations are there once", c.Transactions, c.Found))
+		about.Mark(c.Err() != nil, "store now", fmt.Sprintf("%d transactions, %d acknowledged operations found exactly once", c.Transactions, c.Found))
 	}
 	events := screen.Table{Title: "EVENTS", Head: []string{"event", "passed", "failed", "missing", "next"}}
 	for _, e := range soak.Events() {
@@ -45,7 +45,7 @@ func Soak(r soak.Report) []screen.Table {
 
 // soakProblemsTable lists the events that failed or are missing. A repeated problem is listed once.
 func soakProblemsTable(r soak.Report) screen.Table {
-	table := screen.Table{Title: "WHY"}
+	table := screen.Table{Title: "PROBLEMS"}
 	listed := map[string]bool{}
 	for _, e := range r.Events {
 		if e.Outcome != soak.Passed && !listed[e.Event+e.Detail] {

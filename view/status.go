@@ -95,11 +95,11 @@ func (s Seen) Details() []screen.Table {
 	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("STATE", "id", s.Position.Row().ID, "means", s.Position.Means())}
 	switch {
 	case s.Position.Record == position.RecordMissing:
-		tables = append(tables, screen.Pairs("MIGRATION", "state", "record missing: the fence of "+s.Verdict.Migration+" is there without it", "belongs in", s.Folder))
+		tables = append(tables, screen.Pairs("MIGRATION", "state", "manifest missing, but the fence of "+s.Verdict.Migration+" is in place", "belongs in", s.Folder))
 	case s.Position.Record == position.RecordUnreadable:
-		tables = append(tables, screen.Pairs("MIGRATION", "state", "record unreadable: what it says cannot be trusted", "it is in", s.Folder))
+		tables = append(tables, screen.Pairs("MIGRATION", "state", "manifest unreadable: its content cannot be trusted", "folder", s.Folder))
 	case s.Manifest == nil:
-		tables = append(tables, screen.Pairs("MIGRATION", "state", "none: there is no manifest of a migration by this tool"))
+		tables = append(tables, screen.Pairs("MIGRATION", "state", "none: loopx-migrate has no manifest for this Goal"))
 	default:
 		migration := Migration(s.Status)
 		if room := s.Health.Rollback; room != (side.Room{}) {

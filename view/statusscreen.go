@@ -179,11 +179,11 @@ func indentLines(lines []string) []string {
 func (n Night) bodyLines(commands []string) []string {
 	situation := Sentence(n.pos.Means())
 	if running := n.health.Running; running.PID != 0 {
-		situation = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C there.", runningCommand(running), running.PID)
+		situation = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C in its terminal.", runningCommand(running), running.PID)
 	} else if n.health.Joined {
 		situation = "Another host serves the Goal, and only that host can move it or back it up."
 	} else if n.health.Display.Elsewhere != "" {
-		situation = "The Markdown files may be only a display, and older than that store."
+		situation = "The Markdown files may be only an outdated display of that store."
 	} else if n.pos.Live() && !n.health.Live && n.state == stateBlocked && n.pos.Walk == position.WalkStanding {
 		situation = "The Goal is in " + n.pos.Leading().Kind.Called() + "."
 	}

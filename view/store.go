@@ -36,7 +36,7 @@ func Authority(root string, v fence.Verdict, o fence.Observation) screen.Table {
 		store = "the service of another host"
 	}
 	if v.Blocked {
-		store = "nobody: " + v.Detail + " (" + v.Reason + ")"
+		store = "none: " + v.Detail + " (" + v.Reason + ")"
 	}
 	table := screen.Pairs("AUTHORITY", "authority", store, "because", v.Row, "identity", string(v.Identity), "runtime root", root,
 		"writer fence", string(o.WriterFence.State)+" "+o.WriterFence.ID, "selector", string(o.Selector.State))
@@ -92,7 +92,7 @@ func Store(s cutover.StoreInspection) screen.Table {
 	}
 	fits := "fits, until about cursor " + s.NoKV.Ends().String()
 	if s.NoKV.Full != 0 {
-		fits = "does not fit: its document is full at cursor " + s.NoKV.Full.String()
+		fits = "does not fit: the document reaches its size limit at cursor " + s.NoKV.Full.String()
 	}
 	table.Add("in NoKV", fits)
 	return table

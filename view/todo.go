@@ -26,7 +26,7 @@ var shareableTodoFields = []string{"todo_id", "role", "status", "priority", "arc
 
 // Todo shows a Todo and its lease as they were read from a candidate, not from the authority.
 func Todo(t follow.Todo) []screen.Table {
-	copied := screen.Pairs("COPY in "+t.Kind.Called()+", not an authority", "cursor", t.Cursor.String(), "head", t.Head.String())
+	copied := screen.Pairs("COPY in "+t.Kind.Called()+", not the authority", "cursor", t.Cursor.String(), "head", t.Head.String())
 	return []screen.Table{copied, fieldsTable("TODO", t.Record), fieldsTable("LEASE", t.Lease)}
 }
 

@@ -22,7 +22,7 @@ func Witness(verdicts []evidence.CheckVerdict, found []evidence.Planted, notChec
 			differences.Mark(true, v.Check, Difference(d))
 		}
 	}
-	planted := screen.Table{Title: "planted on copies", Head: []string{"planted", "arm", "at", "found by", "field"}}
+	planted := screen.Table{Title: "differences planted in copies", Head: []string{"planted", "arm", "at", "found by", "field"}}
 	for _, p := range found {
 		by := p.FoundBy
 		if !p.Found {
