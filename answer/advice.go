@@ -9,27 +9,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// confirmable are the commands that one command may advise after another, and that take --confirm.
-var confirmable = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandPromote,
+// confirmableCommands are the commands that one command may advise after another, and that take --confirm.
+var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandPromote,
 	cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
 
-// advice is the form of a next command that a person is shown. A program gets every flag that the
+// adviceForPeople is the form of a next command that a person is shown. A program gets every flag that the
 // command needs, and must see to Way.Need. A person gets --confirm, which asks: only they can
 // attest that their writers are stopped.
-func (l Lines) advice(argv []string) []string {
+func (l Lines) adviceForPeople(argv []string) []string {
 	at := slices.IndexFunc(argv, func(word string) bool { return !strings.HasPrefix(word, "-") })
 	mistyped := len(l.Words) == 0 // such a command is only corrected
 	if at < 0 || mistyped || slices.Contains(argv, "--execute") || slices.Contains(argv, "--help") {
 		return argv
 	}
 	command := argv[at]
-	attests := slices.Contains(argv, "--writers-stopped") && !l.typed("--writers-stopped")
-	begins := command == cutover.CommandCutover && !l.typed(command)
-	confirming := l.typed("--confirm") && (l.typed(command) || slices.Contains(confirmable, command))
-	if !attests && !begins && !confirming {
-		return l.asTyped(command, argv)
+	attests := slices.Contains(argv, "--writers-stopped") && !l.wasTyped("--writers-stopped")
+	startsCutover := command == cutover.CommandCutover && !l.wasTyped(command)
+	confirming := l.wasTyped("--confirm") && (l.wasTyped(command) || slices.Contains(confirmableCommands, command))
+	if !attests && !startsCutover && !confirming {
+		return l.keepTypedStyle(command, argv)
 	}
-	var kept, ownership []string
+	var kept, ownerAndReason []string
 	accepts := false
 	for i := 0; i < len(argv); i++ {
 		words := argv[i : i+1]
@@ -44,36 +44,36 @@ func (l Lines) advice(argv []string) []string {
 		case flag == "--to" && value == code+":":
 			kept = append(kept, flag, code)
 		case flag == "--owner", flag == "--reason":
-			ownership = append(ownership, words...)
-		case flag == "--accept" && (hold.ByRecord(code) || l.typed("--accept="+code) || l.typed("--accept="+value)):
+			ownerAndReason = append(ownerAndReason, words...)
+		case flag == "--accept" && (hold.ByRecord(code) || l.wasTyped("--accept="+code) || l.wasTyped("--accept="+value)):
 			kept, accepts = append(kept, words...), true
-		case flag == "--accept", (flag == "--writers-stopped" || flag == "--handoff-mode") && !l.typed(flag):
+		case flag == "--accept", (flag == "--writers-stopped" || flag == "--handoff-mode") && !l.wasTyped(flag):
 		default:
 			kept = append(kept, words...)
 		}
 	}
 	if accepts {
-		kept = append(kept, ownership...)
+		kept = append(kept, ownerAndReason...)
 	}
 	return slices.Insert(kept, slices.Index(append(slices.Clone(kept), "--"), "--"), "--confirm")
 }
 
-// asTyped gives a repeated command the --yes that it had, unless the advice guesses a target or gives
+// keepTypedStyle gives a repeated command the --yes that it had, unless the advice guesses a target or gives
 // something up, which has to be read in a preview. It also names a kind of store as people type it.
-func (l Lines) asTyped(command string, argv []string) []string {
+func (l Lines) keepTypedStyle(command string, argv []string) []string {
 	argv = slices.Clone(argv)
-	yes := l.typed("--yes") && l.typed(command) && (l.typed("--to") || !slices.Contains(argv, "--to")) &&
+	yes := l.wasTyped("--yes") && l.wasTyped(command) && (l.wasTyped("--to") || !slices.Contains(argv, "--to")) &&
 		!slices.ContainsFunc(argv, func(word string) bool { return word == "--yes" || word == "--" || word == "--without-record" })
 	for i := 1; i < len(argv); i++ {
 		flag, value, attached := strings.Cut(argv[i], "=")
 		if !attached {
 			flag, value = argv[i-1], argv[i]
 		}
-		first, _, _ := strings.Cut(value, ":")
+		prefix, _, _ := strings.Cut(value, ":")
 		if flag == "--to" && (value == "sqlite:" || value == "file:") && command != "export" {
 			argv[i] = strings.TrimSuffix(argv[i], ":")
 		}
-		yes = yes && (flag != "--accept" || !hold.ByRecord(first))
+		yes = yes && (flag != "--accept" || !hold.ByRecord(prefix))
 	}
 	if yes {
 		return append(argv, "--yes")
@@ -81,7 +81,7 @@ func (l Lines) asTyped(command string, argv []string) []string {
 	return argv
 }
 
-// typed reports whether the command had a word, or a flag of that name.
-func (l Lines) typed(word string) bool {
+// wasTyped reports whether the command had a word, or a flag of that name.
+func (l Lines) wasTyped(word string) bool {
 	return slices.ContainsFunc(l.Words, func(w string) bool { return w == word || strings.HasPrefix(w, word+"=") })
 }

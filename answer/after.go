@@ -16,7 +16,7 @@ var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == re
 // After chooses the line to run next for an answer that was refused and names none. It may stand alone, without
 // the global flags, one of which may be what is wrong.
 func (l Lines) After(a *Answer) {
-	l.keepToCommand(a)
+	l.dropOtherCommands(a)
 	if len(a.Next) > 0 {
 		return
 	}
@@ -46,13 +46,13 @@ func (l Lines) After(a *Answer) {
 	case r.Kind == hold.KindUnreachable || r.Kind == hold.KindInterrupted:
 		a.Next = l.Words
 	default:
-		a.Next, a.Alone = l.look(a)
+		a.Next, a.Alone = l.diagnosticCommand(a)
 	}
 }
 
-// look is the command that says more about a failure that would only recur: the holds, the state,
+// diagnosticCommand is the command that says more about a failure that would only recur: the holds, the state,
 // or else the catalogue.
-func (l Lines) look(a *Answer) (next []string, alone bool) {
+func (l Lines) diagnosticCommand(a *Answer) (next []string, alone bool) {
 	command, _, _ := strings.Cut(a.Command, " ")
 	byURL := slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--left") })
 	switch {
@@ -67,9 +67,9 @@ func (l Lines) look(a *Answer) (next []string, alone bool) {
 	return []string{"status"}, false
 }
 
-// keepToCommand drops the ways on from a usage error but those with the command that was typed: whoever forgot a
+// dropOtherCommands drops the ways on from a usage error but those with the command that was typed: whoever forgot a
 // flag of cutover is not helped by freeze.
-func (l Lines) keepToCommand(a *Answer) {
+func (l Lines) dropOtherCommands(a *Answer) {
 	if a.Refusal.Kind != hold.KindUsage || a.Refusal.Reason == goals.GoalOpen || len(a.Ways) == 0 {
 		return
 	}

@@ -44,8 +44,8 @@ type Answer struct {
 	Goal   string
 	Color  string
 
-	headline bool // the sentence comes before the tables
-	moved    bool // another store has become the authority
+	sentenceFirst    bool // the sentence comes before the tables
+	authorityChanged bool // another store has become the authority
 }
 
 // Way is a line that leads on: what a person has to do before it, and which store takes
@@ -53,7 +53,7 @@ type Answer struct {
 type Way struct {
 	Argv       []string
 	Need, Ends string
-	unasked    bool // nothing has to be done, and people are not told of it
+	hidden     bool // nothing has to be done, and people are not told of it
 }
 
 // Fact adds facts, names before values. Empty ones say nothing and are left out.
@@ -97,10 +97,10 @@ func (a *Answer) Exit() int {
 	return int(a.Refusal.Kind)
 }
 
-// kinds is the one table of how a command can end; the value of a kind is the exit
+// exitKinds is the one table of how a command can end; the value of a kind is the exit
 // status. For each it says in a word what the status in an answer is, and what was
 // not changed.
-var kinds = map[hold.Kind]struct{ status, unchanged string }{
+var exitKinds = map[hold.Kind]struct{ status, unchanged string }{
 	hold.KindDone:        {Done, ""},
 	hold.KindOther:       {"failed", "Run status to see the state of the Goal."},
 	hold.KindUsage:       {"usage", "Nothing was changed."},
@@ -115,7 +115,7 @@ var kinds = map[hold.Kind]struct{ status, unchanged string }{
 // Refuse makes the answer one of a command that failed, and keeps what it had to say.
 func (a *Answer) Refuse(err error) {
 	a.Refusal = view.Refusal(err)
-	a.Status = kinds[a.Refusal.Kind].status
+	a.Status = exitKinds[a.Refusal.Kind].status
 	a.Fact("where", view.Where(err))
 	a.Fact("cause", serverMessage(err))
 	if len(a.Refusal.Holds) > 0 && a.Facts["holds"] == nil {
@@ -136,8 +136,8 @@ func serverMessage(err error) string {
 	return ""
 }
 
-// encode writes the answer as one object.
-func (a *Answer) encode(out io.Writer, lines Lines) error {
+// encodeJSON writes the answer as one object.
+func (a *Answer) encodeJSON(out io.Writer, lines Lines) error {
 	type next struct {
 		Argv  []string `json:"argv"`
 		Shell string   `json:"shell"`
@@ -163,11 +163,11 @@ func (a *Answer) encode(out io.Writer, lines Lines) error {
 		object.ReasonCode, object.Sentence = r.Reason, r.Sentence
 	}
 	if len(a.Next) > 0 {
-		argv := lines.next(a, a.Next)
+		argv := lines.nextCommand(a, a.Next)
 		object.Next = &next{Argv: argv, Shell: screen.Shell(argv)}
 	}
 	for i, w := range a.Ways {
-		argv := lines.next(a, w.Argv)
+		argv := lines.nextCommand(a, w.Argv)
 		object.Ways = append(object.Ways, next{argv, screen.Shell(argv), w.Need, w.Ends})
 		if i == 0 {
 			object.Next = &object.Ways[0]

@@ -4,11 +4,11 @@ import "github.com/loopx-project/loopx-migrate/store/pgstore"
 
 // Installing is the line that prepares a database as these options say.
 func Installing(o pgstore.InstallOptions) []string {
-	line := []string{"pg", "install"}
+	argv := []string{"pg", "install"}
 	add := func(flag string, values ...string) {
 		for _, value := range values {
 			if value != "" {
-				line = append(line, "--"+flag, value)
+				argv = append(argv, "--"+flag, value)
 			}
 		}
 	}
@@ -22,7 +22,7 @@ func Installing(o pgstore.InstallOptions) []string {
 		add("unbind", binding.String())
 	}
 	if o.SameDatabase {
-		line = append(line, "--same-database")
+		argv = append(argv, "--same-database")
 	}
-	return line
+	return argv
 }

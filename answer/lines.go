@@ -26,7 +26,7 @@ func (l Lines) Lead(a *Answer, ways []cutover.Way, idle bool) {
 	a.Idle = idle
 	var all []Way
 	for _, w := range ways {
-		all = append(all, Way{Argv: l.Spell(w.Do), Need: w.Need, Ends: string(w.Ends), unasked: idle && !w.Wanted()})
+		all = append(all, Way{Argv: l.Spell(w.Do), Need: w.Need, Ends: string(w.Ends), hidden: idle && !w.Wanted()})
 	}
 	if len(all) > 0 {
 		a.Follow(all...)
@@ -42,23 +42,23 @@ func (l Lines) Line(arguments []string) []string {
 	return slices.Concat(l.Program, l.Globals, arguments)
 }
 
-// next is the line that an answer says to run next.
-func (l Lines) next(a *Answer, arguments []string) []string {
+// nextCommand is the line that an answer says to run next.
+func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 	if a.Alone {
 		return slices.Concat(l.Program, arguments)
 	}
 	return l.Line(arguments)
 }
 
-// all are the lines that lead on, as people read them on a stream: what has to be done first stands
+// nextStepsText are the lines that lead on, as people read them on a stream: what has to be done first stands
 // before its line.
-func (l Lines) all(a *Answer, to io.Writer) []string {
+func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
 	if len(a.Ways) == 0 {
-		return []string{screen.Shell(l.next(a, l.advice(a.Next)))}
+		return []string{screen.Shell(l.nextCommand(a, l.adviceForPeople(a.Next)))}
 	}
 	var lines []string
 	for _, w := range a.Ways {
-		if w.unasked {
+		if w.hidden {
 			continue
 		}
 		if w.Need != "" {
@@ -68,7 +68,7 @@ func (l Lines) all(a *Answer, to io.Writer) []string {
 			}
 			lines = append(lines, strings.Split(need, "\n")...)
 		}
-		lines = append(lines, screen.Shell(l.next(a, l.advice(w.Argv))))
+		lines = append(lines, screen.Shell(l.nextCommand(a, l.adviceForPeople(w.Argv))))
 	}
 	return lines
 }

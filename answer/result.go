@@ -21,7 +21,7 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	a.Fact("operation_id", r.OperationID, "migration_id", result.MigrationID, "phase", string(result.Phase))
 	if result.Report != nil {
 		a.Fact("report", *result.Report)
-		a.Show(comparison(*result.Report, details)...)
+		a.Show(comparisonTables(*result.Report, details)...)
 	}
 	if result.LoopX != nil {
 		a.Fact("loopx", result.LoopX)
@@ -34,16 +34,16 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	}
 	switch {
 	case result.Plan != nil:
-		a.preview(result, details)
+		a.addPreview(result, details)
 	case result.Command != "": // otherwise it was refused before there was anything to say
-		l.outcome(a, r, result, details)
+		l.addOutcome(a, r, result, details)
 	}
 	return a
 }
 
-func (a *Answer) preview(result cutover.Result, details bool) {
+func (a *Answer) addPreview(result cutover.Result, details bool) {
 	shown := *result.Plan
-	shown.Notes = a.notes(result, slices.Concat(shown.Notes, result.Notes))
+	shown.Notes = a.addNotes(result, slices.Concat(shown.Notes, result.Notes))
 	a.Fact("plan", result.Plan, "plan_digest", result.PlanDigest)
 	if shown.Summary.Commits > 0 {
 		a.Fact("summary", shown.Summary)
@@ -52,8 +52,8 @@ func (a *Answer) preview(result cutover.Result, details bool) {
 	a.Sentence = "This was a preview. Nothing was changed."
 }
 
-// notes records notes as facts, and returns them behind the row about LoopX.
-func (a *Answer) notes(result cutover.Result, notes []cutover.Note) []cutover.Note {
+// addNotes records notes as facts, and returns them behind the row about LoopX.
+func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover.Note {
 	if len(notes) > 0 {
 		a.Fact("notes", notes)
 	}
@@ -67,24 +67,24 @@ func (a *Answer) notes(result cutover.Result, notes []cutover.Note) []cutover.No
 	return append([]cutover.Note{{Label: "LoopX", Text: text}}, notes...)
 }
 
-// routine are the facts of a migration's steps that only --details lists.
-var routine = []string{"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine"}
+// detailFacts are the facts of a migration's steps that only --details lists.
+var detailFacts = []string{"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine"}
 
-func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
+func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
 	a.Fact("result", result.Facts)
 	rest := maps.Clone(result.Facts)
 	if name, ok := rest["leads"]; ok { // the released name of this fact, also on a host that only joins
 		delete(rest, "leads")
 		rest["this_runtime_root"] = name
 	}
-	a.Sentence = l.stepDone(r.Command, result.Phase, rest)
+	a.Sentence = l.stepSentence(r.Command, result.Phase, rest)
 	var done screen.Table
 	if rest["outage_ms"] != "" {
 		goal, to := cmp.Or(l.Goal, "the Goal"), result.Authority().Called()
 		if a.Sentence = "Migrated " + goal + " to " + to + "."; result.Phase == manifest.PhaseRolledBack {
 			a.Sentence = "Rolled " + goal + " back to " + to + "."
 		}
-		a.moved, done = true, moved(rest, result.Downtime())
+		a.authorityChanged, done = true, migrationSummary(rest, result.Downtime())
 	}
 	if through := result.Facts["copied_through"]; r.Follow && through != "" {
 		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. The same command continues from there.", through, rest["behind"])
@@ -93,19 +93,19 @@ func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, deta
 		a.Sentence = fmt.Sprintf("%s had been done already: this is its stored outcome, and nothing else was done.", r.Command)
 		a.Fact("replayed", true)
 	}
-	for _, note := range a.notes(result, result.Notes) {
+	for _, note := range a.addNotes(result, result.Notes) {
 		done.Add(note.Label, note.Text)
 	}
 	if details {
 		done.Rows = append(done.Rows, screen.Pairs("", "migration", result.MigrationID, "operation", result.OperationID).Rows...)
 	} else if result.MigrationID != "" {
-		maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(routine, name) })
+		maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(detailFacts, name) })
 	}
 	if result.Phase != "" && details {
 		done.Add("phase", string(result.Phase))
 	}
-	a.headline = result.Report == nil || !details
-	if a.headline {
+	a.sentenceFirst = result.Report == nil || !details
+	if a.sentenceFirst {
 		a.Tables = nil // a move that is done has passed every comparison
 	}
 	a.Show(view.Facts(done, rest))
@@ -115,8 +115,8 @@ func (l Lines) outcome(a *Answer, r cutover.Request, result cutover.Result, deta
 	}
 }
 
-// moved describes a finished move, and removes the facts that it has used.
-func moved(facts map[string]string, downtime time.Duration) screen.Table {
+// migrationSummary describes a finished move, and removes the facts that it has used.
+func migrationSummary(facts map[string]string, downtime time.Duration) screen.Table {
 	commits, _ := authority.ParseCursor(facts["cursor"]) // every move records it
 	data := screen.Count(commits, "commit") + " verified"
 	if later := facts["exported_transactions"]; later != "" {

@@ -12,7 +12,7 @@ import (
 // Spell writes a request as the arguments that mean it.
 func (l Lines) Spell(r cutover.Request) []string {
 	if r.Command == "export" && r.Backup == "" && !r.Execute { // into the folder where the operator stands
-		return append(append([]string{r.Command}, l.from(r.Store)...), "--to", ".")
+		return append(append([]string{r.Command}, l.exportSourceFlags(r.Store)...), "--to", ".")
 	}
 	if l.Tenant != "" { // it is among the global flags
 		r.To.Tenant = ""
@@ -20,8 +20,8 @@ func (l Lines) Spell(r cutover.Request) []string {
 	return request.Spell(r)
 }
 
-// from names the Goal's own store of an identity for an export.
-func (l Lines) from(identity authority.Identity) []string {
+// exportSourceFlags names the Goal's own store of an identity for an export.
+func (l Lines) exportSourceFlags(identity authority.Identity) []string {
 	kind, _, _ := strings.Cut(string(identity), ":")
 	if authority.Kind(kind) != authority.KindPostgreSQL {
 		return []string{"--from", kind + ":"}
@@ -45,10 +45,10 @@ const Unowned = "acceptance_unowned"
 // ToFill is a line with owner and reason as they were given, or left open.
 func ToFill(words []string) []string {
 	words = slices.DeleteFunc(slices.Clone(words), func(word string) bool { return word == "--owner=" || word == "--reason=" })
-	for _, open := range []string{"--owner=" + OwnerToFill, "--reason=" + ReasonToFill} {
-		flag, _, _ := strings.Cut(open, "=")
+	for _, placeholder := range []string{"--owner=" + OwnerToFill, "--reason=" + ReasonToFill} {
+		flag, _, _ := strings.Cut(placeholder, "=")
 		if !slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(word, flag+"=") }) {
-			words = append(words, open)
+			words = append(words, placeholder)
 		}
 	}
 	return words

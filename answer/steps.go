@@ -14,9 +14,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// stepDone says what a command has reached, and removes the facts that it has used. It goes by the phase,
+// stepSentence says what a command has reached, and removes the facts that it has used. It goes by the phase,
 // so that resume says the same as the command that it finishes.
-func (l Lines) stepDone(command string, phase manifest.Phase, facts map[string]string) string {
+func (l Lines) stepSentence(command string, phase manifest.Phase, facts map[string]string) string {
 	take := func(name string) string {
 		defer delete(facts, name)
 		return facts[name]
@@ -40,8 +40,8 @@ func (l Lines) stepDone(command string, phase manifest.Phase, facts map[string]s
 	return command + " is done."
 }
 
-// comparison shows a report: its verdict and where the stores differ. Details adds every check.
-func comparison(r parity.Report, details bool) []screen.Table {
+// comparisonTables shows a report: its verdict and where the stores differ. Details adds every check.
+func comparisonTables(r parity.Report, details bool) []screen.Table {
 	tables := view.Parity(r)
 	if details {
 		return tables
