@@ -10,11 +10,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// Final are the refusals that may have no command to run next.
+// Final lists the reason codes after which there may be no next command.
 var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == reason.None })
 
-// After chooses the line to run next for an answer that was refused and names none. It may stand alone, without
-// the global flags, one of which may be what is wrong.
+// After chooses the next command for a failed answer that has none. It sets Answer.Alone if that
+// command needs no global flags, since one of them may have caused the failure.
 func (l Lines) After(a *Answer) {
 	l.dropOtherCommands(a)
 	if len(a.Next) > 0 {
@@ -37,7 +37,7 @@ func (l Lines) After(a *Answer) {
 		a.Next, a.Alone = append([]string{"soak", "status"}, folder...), true
 	case r.Kind == hold.KindUsage || advice.Step == reason.Help:
 		a.Next, a.Alone = append(strings.Fields(a.Command), "--help"), true
-	case advice.Step == reason.Run && (l.Placed || strings.HasPrefix(advice.Command, "pg ")): // these need no Goal
+	case advice.Step == reason.Run && (l.Placed || strings.HasPrefix(advice.Command, "pg ")): // pg commands need no Goal
 		a.Next = strings.Fields(advice.Command)
 	case advice.Need != "":
 		a.Follow(Way{Argv: Previewed(l.Words), Need: advice.Need})
@@ -50,8 +50,9 @@ func (l Lines) After(a *Answer) {
 	}
 }
 
-// diagnosticCommand is the command that says more about a failure that would only recur: the holds, the state,
-// or else the catalogue.
+// diagnosticCommand returns the command that explains a failure which a retry would only repeat:
+// inspect for holds, status for the Goal's state, and otherwise explain or --help. alone reports
+// whether to omit the global flags.
 func (l Lines) diagnosticCommand(a *Answer) (next []string, alone bool) {
 	command, _, _ := strings.Cut(a.Command, " ")
 	byURL := slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--left") })
@@ -67,8 +68,8 @@ func (l Lines) diagnosticCommand(a *Answer) (next []string, alone bool) {
 	return []string{"status"}, false
 }
 
-// dropOtherCommands drops the ways on from a usage error but those with the command that was typed: whoever forgot a
-// flag of cutover is not helped by freeze.
+// dropOtherCommands removes from a usage error the next steps that name a different command. An
+// operator who forgot a flag of cutover is not helped by the advice to run freeze.
 func (l Lines) dropOtherCommands(a *Answer) {
 	if a.Refusal.Kind != hold.KindUsage || a.Refusal.Reason == goals.GoalOpen || len(a.Ways) == 0 {
 		return

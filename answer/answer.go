@@ -1,5 +1,6 @@
-// Package answer is what every command says when it ends: a table for people or one JSON object
-// for programs, what went wrong, and the lines that lead on, ready to be pasted.
+// Package answer builds and prints the final output of every command: tables for people or one JSON
+// object for programs, the error if there is one, and the next commands in a form that can be
+// pasted into a shell.
 package answer
 
 import (
@@ -13,50 +14,53 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// Schema of the JSON object that --output json prints.
+// Schema is the schema_version of the JSON object that --output json prints.
 const Schema = "loopx_migrate_result_v1"
 
-// Statuses of answers that are no refusals, beside those of cutover.Result.
+// Values of Answer.Status for a command that succeeded. A cutover.Result may supply others.
 const (
 	Done    = "done"
 	Preview = "preview"
 )
 
-// Answer is what a command has to say, to people and to machines.
+// Answer is the output of a command, both for people and for programs.
 type Answer struct {
 	Command  string
 	Status   string
 	Sentence string
-	// Headline is the verdict for people. It is printed before the tables, also with a refusal, and Sentence is not.
+	// Headline is the verdict for people. It is printed before the tables, even if the command
+	// failed, and replaces Sentence in text output.
 	Headline string
-	Facts    map[string]any // for machines: no path, no record's text, no credential
-	Tables   []screen.Table // for people
-	Raw      []byte         // instead of tables: text that is to be printed as it is
+	Facts    map[string]any // for JSON output: no path, no Todo text, no credential
+	Tables   []screen.Table // for text output
+	Raw      []byte         // text that is printed verbatim in place of the tables
 	Next     []string       // arguments of the command to run next
-	Ways     []Way          // all that lead on, Next first
-	Idle     bool           // nothing has to be done, and ways are there for whoever wants them
-	Alone    bool           // Next stands without the global flags
-	Night    *view.Night    // of a status: it says all that people need, and the rest is for machines
-	Shown    bool           // people have seen it already
+	Ways     []Way          // all next steps; the first one is Next
+	Idle     bool           // no action is needed, so the next steps are optional
+	Alone    bool           // Next is printed without the global flags
+	Night    *view.Night    // the status screen, which replaces Sentence, Next and Refusal in text output
+	Shown    bool           // the answer was already displayed, and must not be printed again
 	Refusal  *hold.Refusal
-	// Effect says what a failed command changed, where the kind of its refusal does not tell.
+	// Effect says what a failed command changed. If it is empty, the default text for the exit
+	// status is printed.
 	Effect string
 	Goal   string
 	Color  string
 
-	sentenceFirst    bool // the sentence comes before the tables
-	authorityChanged bool // another store has become the authority
+	sentenceFirst    bool // Sentence is printed before the tables
+	authorityChanged bool // the command made another store the authority
 }
 
-// Way is a line that leads on: what a person has to do before it, and which store takes
-// writes when it was followed to its end.
+// Way is a next step. Argv is its command, Need is what the operator must do first, and Ends is the
+// kind of store that takes writes once the step and those that follow it are done.
 type Way struct {
 	Argv       []string
 	Need, Ends string
-	hidden     bool // nothing has to be done, and people are not told of it
+	hidden     bool // an optional step that only JSON output lists
 }
 
-// Fact adds facts, names before values. Empty ones say nothing and are left out.
+// Fact adds facts for JSON output, given as alternating names and values. It skips nil, "" and an
+// empty map[string]any.
 func (a *Answer) Fact(named ...any) {
 	if a.Facts == nil {
 		a.Facts = map[string]any{}
@@ -69,12 +73,12 @@ func (a *Answer) Fact(named ...any) {
 	}
 }
 
-// Show adds tables. One without a row says nothing.
+// Show adds tables for text output, and skips those without rows.
 func (a *Answer) Show(tables ...screen.Table) {
 	a.Tables = append(a.Tables, slices.DeleteFunc(tables, func(t screen.Table) bool { return len(t.Rows) == 0 })...)
 }
 
-// Follow puts the ways on into the answer, the best one first.
+// Follow sets the next steps of the answer, the recommended one first.
 func (a *Answer) Follow(ways ...Way) {
 	a.Ways, a.Next = ways, nil
 	if len(ways) > 0 {
@@ -82,14 +86,15 @@ func (a *Answer) Follow(ways ...Way) {
 	}
 }
 
-// Name puts flags behind the command of the first way, as they were typed.
+// Name inserts flags after the command name of the first next step, which must exist. Callers use
+// it to repeat store locations as the operator typed them.
 func (a *Answer) Name(flags []string) {
 	argv := a.Ways[0].Argv
 	a.Ways[0].Argv = slices.Concat(argv[:1], flags, argv[1:])
 	a.Next = a.Ways[0].Argv
 }
 
-// Exit is the exit status.
+// Exit returns the exit status of the command.
 func (a *Answer) Exit() int {
 	if a.Refusal == nil {
 		return 0
@@ -97,9 +102,8 @@ func (a *Answer) Exit() int {
 	return int(a.Refusal.Kind)
 }
 
-// exitKinds is the one table of how a command can end; the value of a kind is the exit
-// status. For each it says in a word what the status in an answer is, and what was
-// not changed.
+// exitKinds lists every way in which a command can end; the value of a key is the exit status. Each
+// entry has the word for Answer.Status and the default text that says what a failure changed.
 var exitKinds = map[hold.Kind]struct{ status, unchanged string }{
 	hold.KindDone:        {Done, ""},
 	hold.KindOther:       {"failed", "Run status to see the state of the Goal."},
@@ -112,7 +116,7 @@ var exitKinds = map[hold.Kind]struct{ status, unchanged string }{
 	hold.KindInterrupted: {"interrupted", ""},
 }
 
-// Refuse makes the answer one of a command that failed, and keeps what it had to say.
+// Refuse marks the answer as failed with err. The tables and facts that it already has are kept.
 func (a *Answer) Refuse(err error) {
 	a.Refusal = view.Refusal(err)
 	a.Status = exitKinds[a.Refusal.Kind].status
@@ -136,12 +140,12 @@ func serverMessage(err error) string {
 	return ""
 }
 
-// encodeJSON writes the answer as one object.
+// encodeJSON writes the answer as one JSON object.
 func (a *Answer) encodeJSON(out io.Writer, lines Lines) error {
 	type next struct {
 		Argv  []string `json:"argv"`
 		Shell string   `json:"shell"`
-		Need  string   `json:"need,omitempty"` // what a person has to do first
+		Need  string   `json:"need,omitempty"` // what the operator must do first
 		Ends  string   `json:"ends_on,omitempty"`
 	}
 	a.Fact("goal_id", a.Goal)
@@ -154,7 +158,7 @@ func (a *Answer) encodeJSON(out io.Writer, lines Lines) error {
 		Exit          int            `json:"exit"`
 		Facts         map[string]any `json:"facts"`
 		Next          *next          `json:"next"`
-		Ways          []next         `json:"ways,omitempty"` // all that lead on, next first
+		Ways          []next         `json:"ways,omitempty"` // all next steps; the first one is Next
 	}{Schema, a.Command, a.Status, Done, a.Sentence, a.Exit(), a.Facts, nil, nil}
 	if a.Status == Preview {
 		object.ReasonCode = Preview

@@ -9,16 +9,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// confirmableCommands are the commands that one command may advise after another, and that take --confirm.
+// confirmableCommands take --confirm, and may be advised as the next step after a different
+// command.
 var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandPromote,
 	cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
 
-// adviceForPeople is the form of a next command that a person is shown. A program gets every flag that the
-// command needs, and must see to Way.Need. A person gets --confirm, which asks: only they can
-// attest that their writers are stopped.
+// adviceForPeople rewrites a next command for text output. JSON output gives every flag that the
+// command needs, and the calling program must satisfy Way.Need. A person gets --confirm instead,
+// which asks questions, because only the operator can attest that the writers are stopped.
 func (l Lines) adviceForPeople(argv []string) []string {
 	at := slices.IndexFunc(argv, func(word string) bool { return !strings.HasPrefix(word, "-") })
-	mistyped := len(l.Words) == 0 // such a command is only corrected
+	mistyped := len(l.Words) == 0 // a command that could not be parsed is only corrected
 	if at < 0 || mistyped || slices.Contains(argv, "--execute") || slices.Contains(argv, "--help") {
 		return argv
 	}
@@ -58,8 +59,9 @@ func (l Lines) adviceForPeople(argv []string) []string {
 	return slices.Insert(kept, slices.Index(append(slices.Clone(kept), "--"), "--"), "--confirm")
 }
 
-// keepTypedStyle gives a repeated command the --yes that it had, unless the advice guesses a target or gives
-// something up, which has to be read in a preview. It also names a kind of store as people type it.
+// keepTypedStyle makes a next command resemble the one that the operator typed. A repeated command
+// keeps its --yes, unless it guesses a target or accepts a loss: the operator must read those in a
+// preview. "--to sqlite:" and "--to file:" lose the colon, as people type them.
 func (l Lines) keepTypedStyle(command string, argv []string) []string {
 	argv = slices.Clone(argv)
 	yes := l.wasTyped("--yes") && l.wasTyped(command) && (l.wasTyped("--to") || !slices.Contains(argv, "--to")) &&
@@ -81,7 +83,7 @@ func (l Lines) keepTypedStyle(command string, argv []string) []string {
 	return argv
 }
 
-// wasTyped reports whether the command had a word, or a flag of that name.
+// wasTyped reports whether the operator's command contains word, alone or as word=VALUE.
 func (l Lines) wasTyped(word string) bool {
 	return slices.ContainsFunc(l.Words, func(w string) bool { return w == word || strings.HasPrefix(w, word+"=") })
 }

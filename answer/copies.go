@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// Todo shows a Todo from a copy. It is nil where none was found.
+// Todo returns the answer that shows a Todo read from a candidate, or nil if no Todo was found.
 func Todo(found follow.Todo) *Answer {
 	if len(found.Record) == 0 {
 		return nil
@@ -20,9 +20,12 @@ func Todo(found follow.Todo) *Answer {
 	return a
 }
 
-// NotIntoServer refuses a copy into a database server, with the lines that bring the history there. A Goal in a server
-// takes writes for the runtime root that leads it, and a copy has none. The Goal's place has room for a journal if it is
-// named; v is the zero value where no Goal is known.
+// NotIntoServer refuses a standalone copy into PostgreSQL, and advises the commands that move the
+// history there instead. A Goal in PostgreSQL takes writes for the runtime root that owns it, and a
+// copy would have no owner.
+//
+// v says which store is the Goal's authority, and is zero if no Goal is known. journal is the
+// default path of the Goal's journal, or empty if a journal cannot be created there.
 func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, error) {
 	a := &Answer{}
 	export := Way{Argv: []string{"export", "--from", from, "--to", "file:goal.json"}}

@@ -9,19 +9,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// Lines writes command lines that can be pasted where the program was called.
+// Lines formats next commands so that they can be pasted into the shell from which the program was
+// called. Its fields describe that call.
 type Lines struct {
-	Program []string // how it was called
+	Program []string // the program's name, as it was invoked
 	Globals []string // the global flags as they were typed
-	Words   []string // the command, its flags and arguments as they were read
+	Words   []string // the command with its flags and arguments, as parsed
 	Goal    string   // the id of the Goal, if it is known
-	Tenant  string   // the one that the flags name
-	Placed  bool     // the flags name a Goal and its place
-	// Served is the server of the Goal and its tenant there, empty where nothing names them.
+	Tenant  string   // the tenant that the flags name, if any
+	Placed  bool     // the flags identify a Goal and its location
+	// Served returns the Goal's PostgreSQL server and tenant. Each is empty if it is unknown.
 	Served func() (url, tenant string)
 }
 
-// Lead puts the ways on into an answer, the best one first. Idle says that nothing has to be done.
+// Lead converts the next steps of a migration to commands and sets them in the answer, the
+// recommended one first. idle means that no action is needed.
 func (l Lines) Lead(a *Answer, ways []cutover.Way, idle bool) {
 	a.Idle = idle
 	var all []Way
@@ -33,16 +35,17 @@ func (l Lines) Lead(a *Answer, ways []cutover.Way, idle bool) {
 	}
 }
 
-// Line is a command line that can be pasted: the program as it was invoked, the
-// global flags as they were given, and the arguments.
+// Line returns a complete command: the program as it was invoked, the global flags as they were
+// typed, and arguments.
 func (l Lines) Line(arguments []string) []string {
 	if i := slices.Index(arguments, "--"); i >= 0 && i+1 < len(arguments) && !strings.HasPrefix(arguments[i+1], "-") {
-		arguments = slices.Delete(slices.Clone(arguments), i, i+1) // only the library needs it
+		arguments = slices.Delete(slices.Clone(arguments), i, i+1) // only the flag parser needs this "--"
 	}
 	return slices.Concat(l.Program, l.Globals, arguments)
 }
 
-// nextCommand is the line that an answer says to run next.
+// nextCommand returns the complete command for a next step, without the global flags if the answer
+// is marked Alone.
 func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 	if a.Alone {
 		return slices.Concat(l.Program, arguments)
@@ -50,8 +53,8 @@ func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 	return l.Line(arguments)
 }
 
-// nextStepsText are the lines that lead on, as people read them on a stream: what has to be done first stands
-// before its line.
+// nextStepsText formats the next steps for people, each command preceded by what the operator must
+// do first. That text is wrapped only if to is a terminal.
 func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
 	if len(a.Ways) == 0 {
 		return []string{screen.Shell(l.nextCommand(a, l.adviceForPeople(a.Next)))}

@@ -2,7 +2,7 @@ package answer
 
 import "github.com/loopx-project/loopx-migrate/store/pgstore"
 
-// Installing is the line that prepares a database as these options say.
+// Installing returns the arguments of the pg install command that has the given options.
 func Installing(o pgstore.InstallOptions) []string {
 	argv := []string{"pg", "install"}
 	add := func(flag string, values ...string) {

@@ -21,14 +21,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// Printer writes answers: on Stdout the object or the tables, on Stderr what went wrong.
+// Printer prints answers. The JSON object or the tables go to Stdout, and the text of a failure
+// goes to Stderr.
 type Printer struct {
 	Stdout, Stderr io.Writer
 	Now            func() time.Time
 	Lines          Lines
 }
 
-// JSON writes an answer once, whole, as one object.
+// JSON prints an answer as one JSON object, in a single write.
 func (p Printer) JSON(a *Answer) error {
 	var out bytes.Buffer
 	if err := a.encodeJSON(&out, p.Lines); err != nil {
@@ -38,7 +39,7 @@ func (p Printer) JSON(a *Answer) error {
 	return err
 }
 
-// Text writes an answer once, whole, for people.
+// Text prints an answer for people, with one write to Stdout and, after a failure, one to Stderr.
 func (p Printer) Text(a *Answer) error {
 	var out bytes.Buffer
 	if err := p.formatOutput(&out, a); err != nil {
@@ -50,10 +51,12 @@ func (p Printer) Text(a *Answer) error {
 	return p.printFailure(a)
 }
 
-// IsBrokenPipe reports whether the reader went away, which is no trouble.
+// IsBrokenPipe reports whether err means that the reader closed the pipe, which is not a failure of
+// the command.
 func IsBrokenPipe(err error) bool { return system.BrokenPipe(err) }
 
-// Night is the screen of a status, with the commands that lead on as they can be pasted here.
+// Night renders the status screen of an answer, with next commands that can be pasted into the
+// operator's shell.
 func (p Printer) Night(a *Answer, now time.Time) []string {
 	var commands []string
 	for _, w := range a.Night.Ways() {
@@ -62,14 +65,15 @@ func (p Printer) Night(a *Answer, now time.Time) []string {
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))
 }
 
-// formatOutput writes an answer for people. The line to run next comes last.
+// formatOutput writes the part of a text answer that goes to standard output. The next command
+// comes last.
 func (p Printer) formatOutput(out *bytes.Buffer, a *Answer) error {
 	if a.Raw != nil {
 		out.Write(a.Raw)
 		return nil
 	}
 	if a.Refusal != nil && a.Refusal.Kind == hold.KindInterrupted {
-		return nil // what was found by then is found again
+		return nil // partial results are omitted; the next run finds them again
 	}
 	terminal := screen.Terminal(p.Stdout)
 	if a.Night != nil {
@@ -103,13 +107,14 @@ func (p Printer) formatOutput(out *bytes.Buffer, a *Answer) error {
 	return nil
 }
 
-// listsHealth reports whether the answer is the status of several Goals. Like that of one Goal, it is no
-// failure of the command, whatever its exit status.
+// listsHealth reports whether the answer is the status of several Goals. As with the status of one
+// Goal, a nonzero exit status then describes the Goals, and does not mean that the command failed.
 func (a *Answer) listsHealth() bool {
 	return a.Headline != "" && a.Facts["goals"] != nil && slices.Contains([]string{"loopx-migrate", "status", "goals"}, a.Command)
 }
 
-// writeNextSteps ends a successful answer. A Goal at rest needs none; a migration says how to revert it.
+// writeNextSteps ends a successful answer with its next steps. If no action is needed it writes
+// nothing, except the rollback command after a migration.
 func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 	switch {
 	case len(a.Next) == 0:
@@ -120,8 +125,8 @@ func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 	}
 }
 
-// printFailure says on stderr what failed and why, whether agents can work, and what to do next.
-// The cause may name a path: this is the operator's own terminal.
+// printFailure prints to Stderr what failed and why, whether agents can work, and what to do next.
+// Unlike JSON output, it may include paths, because it goes to the operator's own terminal.
 func (p Printer) printFailure(a *Answer) error {
 	r := a.Refusal
 	if r == nil || a.Night != nil || a.listsHealth() {
@@ -129,7 +134,7 @@ func (p Printer) printFailure(a *Answer) error {
 	}
 	if r.Kind == hold.KindInterrupted {
 		parts := []string{view.Sentence(r.Sentence), a.Effect, a.healthSentence()}
-		if a.Facts["effect"] != nil { // the sentence has it
+		if a.Facts["effect"] != nil { // the refusal's sentence already includes the effect
 			parts[1] = ""
 		}
 		_, err := io.WriteString(p.Stderr, screen.Wrap(strings.Join(strings.Fields(strings.Join(parts, " ")), " "), screen.Width)+"\n"+p.continueText(a))
@@ -163,8 +168,9 @@ func (p Printer) printFailure(a *Answer) error {
 	return err
 }
 
-// causeMessages are the messages below a refusal. A store's error is taken apart, since its own text is
-// for logs: the problem has its code and its place already.
+// causeMessages returns the messages of the error that caused a refusal. A store's error is split
+// into its parts, because its full text is meant for logs and repeats the code and location that
+// printFailure prints anyway.
 func causeMessages(err error) []string {
 	if err == nil {
 		return nil
@@ -179,7 +185,7 @@ func causeMessages(err error) []string {
 	return append([]string{store.Detail}, causeMessages(store.Err)...)
 }
 
-// healthSentence is the sentence that says whether agents can work, if that was examined.
+// healthSentence says whether agents can work. It returns "" if the command did not examine that.
 func (a *Answer) healthSentence() string {
 	h, examined := a.Facts["health"].(cutover.Health)
 	if !examined {
@@ -188,20 +194,21 @@ func (a *Answer) healthSentence() string {
 	return screen.Clean(view.Sentence(h.Summary))
 }
 
-// stateAfterFailure says what a failure changed, whether agents can work, and the catalogue's remedy.
+// stateAfterFailure says what a failed command changed and whether agents can work, and adds the
+// error catalogue's advice.
 func (a *Answer) stateAfterFailure() string {
 	parts := []string{cmp.Or(a.Effect, exitKinds[a.Refusal.Kind].unchanged)}
-	if a.Refusal.Kind == hold.KindUsage { // the message is its own remedy
+	if a.Refusal.Kind == hold.KindUsage { // a usage error already says what to correct
 		return parts[0]
 	}
 	parts = append(parts, a.healthSentence())
-	if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // a hold's row has its remedy
+	if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // each hold's row has its own advice
 		parts = append(parts, entry.Remedy)
 	}
 	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
 }
 
-// continueText is the line that goes on after a command was stopped.
+// continueText tells the operator how to continue an interrupted command.
 func (p Printer) continueText(a *Answer) string {
 	if len(a.Next) == 0 {
 		return ""

@@ -14,7 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// Result words what a command of the flow has done, or would do. Details lists each hold.
+// Result builds the answer for the preview or the outcome of a command that changes a Goal. With
+// details it lists each hold, step and check.
 func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *Answer {
 	a := &Answer{Command: r.Command, Status: result.Status}
 	l.Lead(a, result.Next, result.Idle)
@@ -35,7 +36,7 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	switch {
 	case result.Plan != nil:
 		a.addPreview(result, details)
-	case result.Command != "": // otherwise it was refused before there was anything to say
+	case result.Command != "": // otherwise the command was refused before it had a result
 		l.addOutcome(a, r, result, details)
 	}
 	return a
@@ -52,7 +53,8 @@ func (a *Answer) addPreview(result cutover.Result, details bool) {
 	a.Sentence = "This was a preview. Nothing was changed."
 }
 
-// addNotes records notes as facts, and returns them behind the row about LoopX.
+// addNotes adds notes to the facts, and returns them for display, preceded by a note on the LoopX
+// check if there was one.
 func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover.Note {
 	if len(notes) > 0 {
 		a.Fact("notes", notes)
@@ -67,13 +69,13 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 	return append([]cutover.Note{{Label: "LoopX", Text: text}}, notes...)
 }
 
-// detailFacts are the facts of a migration's steps that only --details lists.
+// detailFacts are the facts of a migration step that text output shows only with --details.
 var detailFacts = []string{"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine"}
 
 func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
 	a.Fact("result", result.Facts)
 	rest := maps.Clone(result.Facts)
-	if name, ok := rest["leads"]; ok { // the released name of this fact, also on a host that only joins
+	if name, ok := rest["leads"]; ok { // JSON must keep this name, but it would mislead on a host that only joins the Goal
 		delete(rest, "leads")
 		rest["this_runtime_root"] = name
 	}
@@ -106,7 +108,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	}
 	a.sentenceFirst = result.Report == nil || !details
 	if a.sentenceFirst {
-		a.Tables = nil // a move that is done has passed every comparison
+		a.Tables = nil // omit the comparison: a finished migration has passed every check
 	}
 	a.Show(view.Facts(done, rest))
 	if len(result.Observed) > 0 {
@@ -115,9 +117,10 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	}
 }
 
-// migrationSummary describes a finished move, and removes the facts that it has used.
+// migrationSummary describes a finished migration or rollback, and deletes from facts the entries
+// that it covers.
 func migrationSummary(facts map[string]string, downtime time.Duration) screen.Table {
-	commits, _ := authority.ParseCursor(facts["cursor"]) // every move records it
+	commits, _ := authority.ParseCursor(facts["cursor"]) // every migration and rollback records the cursor
 	data := screen.Count(commits, "commit") + " verified"
 	if later := facts["exported_transactions"]; later != "" {
 		data += ", " + later + " made since the migration"

@@ -14,8 +14,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// stepSentence says what a command has reached, and removes the facts that it has used. It goes by the phase,
-// so that resume says the same as the command that it finishes.
+// stepSentence says what a single migration step achieved, and deletes from facts the entries that
+// it used. It chooses the sentence by phase, so that resume says the same as the command that it
+// finishes.
 func (l Lines) stepSentence(command string, phase manifest.Phase, facts map[string]string) string {
 	take := func(name string) string {
 		defer delete(facts, name)
@@ -40,7 +41,8 @@ func (l Lines) stepSentence(command string, phase manifest.Phase, facts map[stri
 	return command + " is done."
 }
 
-// comparisonTables shows a report: its verdict and where the stores differ. Details adds every check.
+// comparisonTables shows the verdict of a comparison and where the stores differ. With details it
+// lists every check.
 func comparisonTables(r parity.Report, details bool) []screen.Table {
 	tables := view.Parity(r)
 	if details {
@@ -67,5 +69,5 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 	}
 	summary := screen.Pairs(titles[r.Verdict], "Operations", operations, "Passed", screen.Count(passed, "check"),
 		"Failed", strings.Join(failed, ", "), "Missing events", strings.Join(r.Coverage.MissingEventKinds, ", "))
-	return append([]screen.Table{summary}, tables[2:]...) // after the arms and the checks come the differences
+	return append([]screen.Table{summary}, tables[2:]...) // skip the tables of arms and checks, and keep the differences
 }
