@@ -109,7 +109,7 @@ var exitKinds = map[hold.Kind]struct{ status, unchanged string }{
 	hold.KindOther:       {"failed", "Run status to see the state of the Goal."},
 	hold.KindUsage:       {"usage", "Nothing was changed."},
 	hold.KindRefused:     {"refused", "Nothing was changed."},
-	hold.KindDiffers:     {"differs", "No Goal and no store was changed."},
+	hold.KindDiffers:     {"differs", "No Goal or store was changed."},
 	hold.KindConflict:    {"conflict", "Nothing was changed."},
 	hold.KindUnproved:    {"unproved", ""},
 	hold.KindUnreachable: {"unreachable", "Nothing was changed."},

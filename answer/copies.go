@@ -14,7 +14,7 @@ func Todo(found follow.Todo) *Answer {
 	if len(found.Record) == 0 {
 		return nil
 	}
-	a := &Answer{Status: Done, Sentence: "This is the copy, and no authority: agents work with the source. Both have the same head now."}
+	a := &Answer{Status: Done, Sentence: "This Todo was read from the copy. Agents still use the source, which currently has the same head."}
 	a.Fact("todo", view.TodoFacts(found))
 	a.Show(view.Todo(found)...)
 	return a
@@ -32,13 +32,13 @@ func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, e
 	move := Way{Argv: []string{cutover.CommandCutover, "--to", to}}
 	switch {
 	case v.Reason == "authority_missing" && journal != "":
-		export.Argv[4], move.Need = "file:"+journal, "wait until the journal is there"
+		export.Argv[4], move.Need = "file:"+journal, "wait until the export has written the journal"
 		a.Follow(export, move)
 	case v.Kind != "" && !v.Blocked && v.Kind != authority.KindLegacy:
 		a.Follow(move)
 	default:
 		a.Follow(export)
 	}
-	return a, hold.Refuse(hold.KindRefused, "pair_not_supported", "PostgreSQL cannot hold a standalone copy: cutover takes the Goal itself there, from the store that is its authority. "+
-		"Copies go to sqlite:FILE, file:FILE.json and nokv:WORKBENCH")
+	return a, hold.Refuse(hold.KindRefused, "pair_not_supported", "PostgreSQL cannot hold a standalone copy: use cutover to move the Goal there from its current authority. "+
+		"A copy can go to sqlite:FILE, file:FILE.json or nokv:WORKBENCH")
 }

@@ -89,10 +89,10 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		a.authorityChanged, done = true, migrationSummary(rest, result.Downtime())
 	}
 	if through := result.Facts["copied_through"]; r.Follow && through != "" {
-		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. The same command continues from there.", through, rest["behind"])
+		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. Run the same command to continue.", through, rest["behind"])
 	}
 	if result.Status == "replayed" {
-		a.Sentence = fmt.Sprintf("%s had been done already: this is its stored outcome, and nothing else was done.", r.Command)
+		a.Sentence = fmt.Sprintf("%s was already executed: this is its stored outcome, and nothing else was done.", r.Command)
 		a.Fact("replayed", true)
 	}
 	for _, note := range a.addNotes(result, result.Notes) {
