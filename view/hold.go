@@ -58,7 +58,7 @@ func acceptanceText(h hold.Hold, acceptable, final string) string {
 // its value.
 func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 	if details {
-		table := screen.Table{Title: "findings", Head: []string{"finding", "weight", "where", "value", "detail"}}
+		table := screen.Table{Title: "findings", Head: []string{"finding", "severity", "where", "value", "detail"}}
 		for _, f := range g.Findings {
 			table.Add(f.Code, f.Weight.String(), findingLocation(f), f.Value, f.Detail)
 		}

@@ -21,7 +21,7 @@ func Accepted(m *manifest.Manifest) screen.Table {
 // RecordSides shows the result of verifying a manifest against its source and target, for JSON
 // output and as a table. problem describes the last store that failed, and is empty if none did.
 func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.Table, problem string) {
-	table = screen.Table{Title: "MANIFEST " + proof.Manifest.MigrationID, Head: []string{"side", "retained prefix", "later rows", "intact", "where"}}
+	table = screen.Table{Title: "MANIFEST " + proof.Manifest.MigrationID, Head: []string{"side", "verified prefix", "later rows", "intact", "where"}}
 	for _, s := range proof.Sides {
 		facts := map[string]any{"side": s.Side, "kind": s.Kind, "where": s.Where, "retained_prefix": s.RetainedPrefix.String(), "later_rows": s.Later}
 		intact := "yes"

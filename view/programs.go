@@ -12,7 +12,7 @@ func Programs(all []programs.Program) screen.Table {
 	for _, p := range all {
 		what := p.Path
 		if p.Reason != "" {
-			what = p.Reason + ": LoopX opens no SQLite store on this Node.js (its SQLite: " + p.SQLite + "; " + p.Path + ")"
+			what = p.Reason + ": LoopX cannot open a SQLite store with this Node.js (its SQLite: " + p.SQLite + "; " + p.Path + ")"
 		}
 		table.Mark(p.Reason != "", p.Name+" "+p.Version, what)
 	}

@@ -9,7 +9,7 @@ import (
 // performance budget, the failed ones first.
 func Qualification(l *qualify.Ledger) []screen.Table {
 	p := l.Profile
-	budgets := screen.Table{Title: "budgets, for projections of 64 KiB", Head: []string{"outcome", "what", "limit", "measured"}}
+	budgets := screen.Table{Title: "budgets, for a head of 64 KiB", Head: []string{"outcome", "what", "limit", "measured"}}
 	for _, b := range l.Budgets {
 		budgets.Mark(b.Outcome == qualify.Failed, string(b.Outcome), b.About, b.Figure(b.Limit), b.Found())
 	}

@@ -33,7 +33,7 @@ func Soak(r soak.Report) []screen.Table {
 		"operations", fmt.Sprintf("%d acknowledged, %d refused, %d unanswered", r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered]),
 		"ledger", "sha256:"+r.Ledger)
 	if c := r.Check; c != nil {
-		about.Mark(c.Err() != nil, "store now", fmt.Sprintf("%d transactions, %d acknowledged operations found exactly once", c.Transactions, c.Found))
+		about.Mark(c.Err() != nil, "store check", fmt.Sprintf("%d transactions, %d acknowledged operations found exactly once", c.Transactions, c.Found))
 	}
 	events := screen.Table{Title: "EVENTS", Head: []string{"event", "passed", "failed", "missing", "next"}}
 	for _, e := range soak.Events() {

@@ -33,7 +33,7 @@ type Seen struct {
 func (s Seen) Tonight(goal string) Night {
 	n := Tonight(goal, s.Status)
 	if record := s.Position.Record; (record == position.RecordMissing || record == position.RecordUnreadable) && s.State == "record_"+string(record) {
-		n.Notes = append(n.Notes, "The manifest belongs in "+s.Folder+" below the runtime root.")
+		n.Notes = append(n.Notes, "The manifest belongs in "+s.Folder+" under the runtime root.")
 	}
 	return n
 }
@@ -108,7 +108,7 @@ func (s Seen) Details() []screen.Table {
 		tables = append(tables, migration, Proved(s.Manifest))
 	}
 	if d := s.Health.Display; d.Committed != 0 {
-		tables = append(tables, screen.Pairs("DISPLAY", "committed", "cursor "+d.Committed.String(), "state file", "cursor "+d.Shown.String()))
+		tables = append(tables, screen.Pairs("STATE FILE", "store is at", "cursor "+d.Committed.String(), "file shows", "cursor "+d.Shown.String()))
 	}
 	evidence := screen.Table{Title: "EVIDENCE"}
 	for _, text := range s.Health.Evidence {
