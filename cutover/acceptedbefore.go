@@ -16,18 +16,18 @@ import (
 // renewAcceptances accepts the holds that an earlier migration accepted for a record which has not changed
 // since, and returns those acceptances. It covers findings in the state file only: never lost commits,
 // ownership or running writers. What cannot be read of an earlier migration is asked again.
-func (a asked) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewed []manifest.Accepted) {
+func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewed []manifest.Accepted) {
 	now := acceptableRecords(goal)
 	if len(now) == 0 {
 		return nil
 	}
 	earlier := map[recordText]manifest.Accepted{}
-	for _, id := range a.now.closed {
-		if closed, err := a.f.Folder.LoadClosed(id); err == nil {
-			a.addAccepted(earlier, closed.Manifest)
+	for _, id := range pl.seen.closedIDs {
+		if closed, err := pl.f.Folder.LoadClosed(id); err == nil {
+			pl.addAccepted(earlier, closed.Manifest)
 		}
 	}
-	a.addAccepted(earlier, a.now.Snapshot.Manifest)
+	pl.addAccepted(earlier, pl.seen.Snapshot.Manifest)
 	for i, h := range holds {
 		if accepted, same := earlier[now[holdName{h.Code, h.Record}]]; same && h.Acceptable {
 			accepted.Record, accepted.OperationID = h.Record, "" // a line's number may have changed
@@ -38,11 +38,11 @@ func (a asked) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewed [
 }
 
 // addAccepted adds what a migration accepted, by the text that each record had at its freeze. m may be nil.
-func (a asked) addAccepted(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
+func (pl planner) addAccepted(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
 	if m == nil || m.Kept == nil {
 		return
 	}
-	text, err := system.ReadFile(filepath.Join(a.f.Place.Root(), filepath.FromSlash(m.Kept.Where)))
+	text, err := system.ReadFile(filepath.Join(pl.f.Place.Root(), filepath.FromSlash(m.Kept.Where)))
 	if err != nil || authority.DigestOf(text) != m.Kept.SHA256 {
 		return
 	}
@@ -50,7 +50,7 @@ func (a asked) addAccepted(to map[recordText]manifest.Accepted, m *manifest.Mani
 	if err != nil {
 		return
 	}
-	then := acceptableRecords(legacy.Inspect(kept.Files, a.f.Now()))
+	then := acceptableRecords(legacy.Inspect(kept.Files, pl.f.Now()))
 	for _, accepted := range m.Accepted {
 		if record, found := then[holdName{accepted.Hold, accepted.Record}]; found {
 			to[record] = accepted

@@ -14,79 +14,79 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// ahead does everything that does not need the fence: the new store takes what the old one
+// preCopy does everything that does not need the fence: the new store takes what the old one
 // holds now, and both are compared. Behind the fence only what came since is left. It refuses,
 // before anything is fenced, what cannot fit into the stall budget.
-func (w *walk) ahead(ctx context.Context) error {
-	l := w.leg()
+func (r *run) preCopy(ctx context.Context) error {
+	d := r.direction()
 	switch {
-	case l.back:
-		if err := w.aheadBack(ctx, l); err != nil {
+	case d.rollback:
+		if err := r.preCopyRollback(ctx, d); err != nil {
 			return err
 		}
-		return w.connect(ctx)
-	case l.from.Traits().Files: // they have no history of which a part could be copied
+		return r.connectServer(ctx)
+	case d.from.Traits().Files: // they have no history of which a part could be copied
 		begun := time.Now()
-		live, err := l.from.Ref(side.OwnPlace, side.AccessUntouched)
+		live, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 		if err != nil {
 			return err
 		}
-		if _, err := w.g.Prove(ctx, live, nil, authority.Bookmark{}); err != nil {
+		if _, err := r.g.Prove(ctx, live, nil, authority.Bookmark{}); err != nil {
 			return err
 		}
-		return w.predict(ctx, 5, time.Since(begun), 0)
+		return r.predictStall(ctx, 5, time.Since(begun), 0)
 	}
-	if err := l.load(ctx); err != nil { // it reads all of a copy that an earlier process left
+	if err := d.copyRemainder(ctx); err != nil { // it reads all of a copy that an earlier process left
 		return err
 	}
-	if err := w.verdict(ctx); err != nil {
+	if err := r.recordVerdict(ctx); err != nil {
 		return err
 	}
-	begun, copied := time.Now(), w.m.Target.Cursor
-	if err := l.load(ctx); err != nil { // what came meanwhile, to see what a tail costs
+	begun, copied := time.Now(), r.m.Target.Cursor
+	if err := d.copyRemainder(ctx); err != nil { // what came meanwhile, to see what a tail costs
 		return err
 	}
-	w.joins = true
+	r.preCompared = true
 	tail, trips := time.Since(begun), 1 // the audit of a store in a server
-	if l.to.Traits().Fixed {
+	if d.to.Traits().Fixed {
 		trips++ // to open its candidate
-		if w.m.Target.Cursor > copied {
+		if r.m.Target.Cursor > copied {
 			trips += 2 // to load the tail
 		}
 	}
-	if err := w.readSource(ctx); err != nil {
+	if err := r.verifySource(ctx); err != nil {
 		return err
 	}
-	return w.predict(ctx, 3, tail, trips)
+	return r.predictStall(ctx, 3, tail, trips)
 }
 
 // prepareFromFiles does before the freeze what costs a cutover from Markdown most of its flushes: it copies the
 // files, and creates a local target without rows. The manifest that binds the copy is saved with the fence.
-func (l leg) prepareFromFiles(ctx context.Context) error {
-	files, is := l.from.(interface{ KeepAhead() error })
-	if !is || l.w.m.Fence != nil { // a resumed run may have fenced the files already
+func (d direction) prepareFromFiles(ctx context.Context) error {
+	files, is := d.from.(interface{ KeepAhead() error })
+	if !is || d.run.m.Fence != nil { // a resumed run may have fenced the files already
 		return nil
 	}
-	if err := files.KeepAhead(); err != nil || l.to.Traits().Fixed {
+	if err := files.KeepAhead(); err != nil || d.to.Traits().Fixed {
 		return err
 	}
-	staged, err := l.to.Ref(side.Staged, side.AccessUntouched)
+	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
 	if err != nil {
 		return err
 	}
-	candidate, err := l.w.g.Stores.Candidate(ctx, staged)
+	candidate, err := d.run.g.Stores.Candidate(ctx, staged)
 	if err != nil {
 		return err
 	}
 	return candidate.Close()
 }
 
-// connect leaves a connection to the leg's server open for the stall. It refuses a server that does not answer,
+// connectServer leaves a connection to the leg's server open for the stall. It refuses a server that does not answer,
 // takes no writes or is locked, while writers still work.
-func (w *walk) connect(ctx context.Context) error {
-	server := w.leg().from
+func (r *run) connectServer(ctx context.Context) error {
+	server := r.direction().from
 	if !server.Traits().Fixed {
-		server = w.leg().to
+		server = r.direction().to
 	}
 	if !server.Traits().Fixed {
 		return nil
@@ -100,153 +100,153 @@ func (w *walk) connect(ctx context.Context) error {
 		return err
 	}
 	locked := time.Now()
-	_, err = w.g.Stores.Glance(ctx, ref)
-	w.roundTrip = min(locked.Sub(begun), time.Since(locked))
+	_, err = r.g.Stores.Glance(ctx, ref)
+	r.roundTrip = min(locked.Sub(begun), time.Since(locked))
 	return err
 }
 
-// predict refuses a walk, before anything is fenced, whose stall cannot fit.
+// predictStall refuses a walk, before anything is fenced, whose stall cannot fit.
 // The stall does the local work of a sample several times, and a known number of round trips.
-func (w *walk) predict(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
-	if err := w.connect(ctx); err != nil {
+func (r *run) predictStall(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
+	if err := r.connectServer(ctx); err != nil {
 		return err
 	}
-	local := max(0, sample-time.Duration(sampleTrips)*w.roundTrip)
-	network := stallTrips * w.roundTrip
-	if w.leg().from.Traits().Files {
-		network = filesTrips * w.roundTrip
+	local := max(0, sample-time.Duration(sampleTrips)*r.roundTrip)
+	network := stallTrips * r.roundTrip
+	if r.direction().from.Traits().Files {
+		network = markdownStallTrips * r.roundTrip
 	}
 	predicted := time.Duration(times)*local + network
-	w.facts["predicted_stall_ms"] = strconv.FormatInt(predicted.Milliseconds(), 10)
-	if predicted > w.request.MaxStall {
+	r.facts["predicted_stall_ms"] = strconv.FormatInt(predicted.Milliseconds(), 10)
+	if predicted > r.request.MaxStall {
 		return hold.Refuse(hold.KindRefused, "stall_too_long",
 			"the predicted write stall is about %d ms, and the limit is %d ms; nothing was fenced",
-			predicted.Milliseconds(), w.request.MaxStall.Milliseconds())
+			predicted.Milliseconds(), r.request.MaxStall.Milliseconds())
 	}
-	return w.save()
+	return r.saveManifest()
 }
 
-// aheadBack brings the returning store to where the live target is, and compares both. Only the run that
+// preCopyRollback brings the returning store to where the live target is, and compares both. Only the run that
 // did it knows of it; one that finishes for a dead run compares all of it behind the fence.
-func (w *walk) aheadBack(ctx context.Context, l leg) error {
-	if l.to.Traits().Files || l.intoServer() && (l.from.Traits().Fixed || w.request.Parity.Gated()) {
+func (r *run) preCopyRollback(ctx context.Context, d direction) error {
+	if d.to.Traits().Files || d.isRollbackToServer() && (d.from.Traits().Fixed || r.request.Parity.Gated()) {
 		return nil // compared in full behind the fence
 	}
-	live, err := l.from.Ref(side.OwnPlace, side.AccessLive)
+	live, err := d.from.Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {
 		return err
 	}
 	live.Moving = true
-	if w.old == nil {
-		proof, err := w.g.Prove(ctx, live, nil, w.m.Intent.Through)
+	if r.oldVerified == nil {
+		proof, err := r.g.Prove(ctx, live, nil, r.m.Intent.Through)
 		if err != nil {
 			return err
 		}
-		w.old = &proof
+		r.oldVerified = &proof
 	}
 	// Rows cannot be taken out of a server again, so it is compared as it was retired and loaded behind the fence.
-	through, logical := w.m.Source.Cursor, w.m.Source.LogicalDigest
-	if l.to.Traits().Ahead {
-		w.copied, through, logical = w.old.End, w.old.End.Cursor, w.old.Logical
-		if err := l.loadBack(ctx, through, side.AccessLive); err != nil {
+	through, logical := r.m.Source.Cursor, r.m.Source.LogicalDigest
+	if d.to.Traits().Ahead {
+		r.preCopied, through, logical = r.oldVerified.End, r.oldVerified.End.Cursor, r.oldVerified.Logical
+		if err := d.copyToSource(ctx, through, side.AccessLive); err != nil {
 			return err
 		}
 	}
-	staged, err := l.to.Ref(side.Staged, side.AccessUntouched)
+	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
 	if err != nil {
 		return err
 	}
-	built, err := w.g.Carries(ctx, staged, w.m.Source, through, logical)
+	built, err := r.g.Carries(ctx, staged, r.m.Source, through, logical)
 	if err != nil {
 		return err
 	}
-	options := w.request.Parity
+	options := r.request.Parity
 	options.Through = through
-	report, err := w.f.compareArms(ctx, options, staged, live)
+	report, err := r.f.compareArms(ctx, options, staged, live)
 	if err != nil {
 		return err
 	}
-	if w.report = &report; report.Verdict != parity.Qualified {
-		return exportDiffers()
+	if r.report = &report; report.Verdict != parity.Qualified {
+		return exportDiffersError()
 	}
-	w.new, w.joins = &built, true
+	r.newVerified, r.preCompared = &built, true
 	return nil
 }
 
-// imports brings the candidate to the source's end, once more where it was compared already.
-func (w *walk) imports(ctx context.Context) error { return w.leg().load(ctx) }
+// performImport brings the candidate to the source's end, once more where it was compared already.
+func (r *run) performImport(ctx context.Context) error { return r.direction().copyRemainder(ctx) }
 
-// readSource proves the source before any lock is taken, so that behind the fence only the
+// verifySource proves the source before any lock is taken, so that behind the fence only the
 // tail is left to read.
-func (w *walk) readSource(ctx context.Context) error {
-	source := w.g.Store(w.m, side.Source)
-	if w.old != nil || !source.Traits().Follows {
+func (r *run) verifySource(ctx context.Context) error {
+	source := r.g.Store(r.m, side.Source)
+	if r.oldVerified != nil || !source.Traits().Follows {
 		return nil // proved while the plan was made; or it is read behind the fence only
 	}
 	inPlace, err := source.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
 		return err
 	}
-	p, err := w.g.Prove(ctx, inPlace, nil, w.through())
-	w.old = &p
+	p, err := r.g.Prove(ctx, inPlace, nil, r.pinnedCommit())
+	r.oldVerified = &p
 	return err
 }
 
-// through is the place that the plan bound.
-func (w *walk) through() authority.Bookmark {
-	if w.m.Intent == nil {
+// pinnedCommit is the place that the plan bound.
+func (r *run) pinnedCommit() authority.Bookmark {
+	if r.m.Intent == nil {
 		return authority.Bookmark{}
 	}
-	return w.m.Intent.Through
+	return r.m.Intent.Through
 }
 
-// toBound is a freeze: the walk up to the place where nobody may write and the end is bound.
+// performFreeze is a freeze: the walk up to the place where nobody may write and the end is bound.
 // What cannot be had on the way there is given back at once.
-func (w *walk) toBound(ctx context.Context) error {
-	if w.m.Phase == manifest.PhasePlanned {
-		err := w.leg().tryDestinations()
+func (r *run) performFreeze(ctx context.Context) error {
+	if r.m.Phase == manifest.PhasePlanned {
+		err := r.direction().tryDestinations()
 		if err == nil {
-			err = w.on(ctx, StepBound)
+			err = r.runStepsThrough(ctx, StepBound)
 		}
 		if err != nil {
-			return errors.Join(err, w.giveBack(ctx, err))
+			return errors.Join(err, r.undoAndClearIntent(ctx, err))
 		}
 	}
-	if len(w.m.Fence.Probes) == 0 { // an earlier build bound the end before it saw a writer refused
-		_, err := w.leg().behind(ctx)
-		if err := errors.Join(err, w.save()); err != nil { // what was seen is kept either way
+	if len(r.m.Fence.Probes) == 0 { // an earlier build bound the end before it saw a writer refused
+		_, err := r.direction().verifyBehindFence(ctx)
+		if err := errors.Join(err, r.saveManifest()); err != nil { // what was seen is kept either way
 			return err
 		}
 	}
-	w.facts["fence_id"] = w.m.Fence.ID
-	w.facts["cursor"] = w.m.Source.Cursor.String()
-	w.facts["logical_digest"] = w.m.Source.LogicalDigest.String()
+	r.facts["fence_id"] = r.m.Fence.ID
+	r.facts["cursor"] = r.m.Source.Cursor.String()
+	r.facts["logical_digest"] = r.m.Source.LogicalDigest.String()
 	return nil
 }
 
-// promote makes the candidate the authority, and reads both whole histories again.
-func (w *walk) promote(ctx context.Context) error {
-	if w.leg().failed() {
-		return notAgain()
+// performPromote makes the candidate the authority, and reads both whole histories again.
+func (r *run) performPromote(ctx context.Context) error {
+	if r.direction().frozenAfterMismatch() {
+		return republishError()
 	}
-	return w.on(ctx, StepSettled)
+	return r.runStepsThrough(ctx, StepSettled)
 }
 
-// proveBoth reads both whole histories before anything is moved. A cutover, whose
+// verifyBothStores reads both whole histories before anything is moved. A cutover, whose
 // stall must not depend on the history, does it before the fence instead.
-func (w *walk) proveBoth(ctx context.Context) error {
-	if w.m.Phase != manifest.PhaseVerified || !ours(fence.ReadSelector(w.f.Place), w.m) {
+func (r *run) verifyBothStores(ctx context.Context) error {
+	if r.m.Phase != manifest.PhaseVerified || !frozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
 		return nil // published before the step died
 	}
-	for end, bound := range []manifest.Binding{side.Source: w.m.Source, side.Target: w.m.Target} {
-		ref, err := w.g.Store(w.m, side.End(end)).Now(side.AccessUntouched)
+	for end, bound := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {
+		ref, err := r.g.Store(r.m, side.End(end)).Now(side.AccessUntouched)
 		if err != nil {
 			return err
 		}
-		if err := w.g.Holds(ctx, ref, bound); err != nil {
+		if err := r.g.Holds(ctx, ref, bound); err != nil {
 			return err
 		}
 	}
-	w.reread = true
+	r.bothVerified = true
 	return nil
 }

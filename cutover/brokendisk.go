@@ -14,15 +14,15 @@ import (
 
 // syncUnfinished makes durable what an unfinished command has changed. An abort does without the
 // folders that it only cleans up, since a fault in one of them may be why it is needed.
-func (w *walk) syncUnfinished(m *manifest.Manifest) error {
-	err := side.Harden(w.g, m)
-	if err == nil || w.request.Command != CommandAbort {
+func (r *run) syncUnfinished(m *manifest.Manifest) error {
+	err := side.Harden(r.g, m)
+	if err == nil || r.request.Command != CommandAbort {
 		return err
 	}
-	l := w.leg()
-	needed := []string{w.f.Place.Selector(), w.g.Ref(l.kind, side.AccessUntouched).Path}
-	if l.from.Traits().Files {
-		needed = append(needed, w.f.Place.WriterFence())
+	d := r.direction()
+	needed := []string{r.f.Place.Selector(), r.g.Ref(d.fromKind, side.AccessUntouched).Path}
+	if d.from.Traits().Files {
+		needed = append(needed, r.f.Place.WriterFence())
 	}
 	for _, path := range needed {
 		if path == "" {
@@ -35,15 +35,15 @@ func (w *walk) syncUnfinished(m *manifest.Manifest) error {
 	return nil
 }
 
-// abortUnrecorded gives the Goal back although the manifest cannot be saved. The manifest then still calls the
+// abortWithoutSaving gives the Goal back although the manifest cannot be saved. The manifest then still calls the
 // Goal frozen, and a later abort closes it. An abort that loses something has to be on record first.
-func (w *walk) abortUnrecorded(ctx context.Context, plan Plan, unsaved error) error {
+func (r *run) abortWithoutSaving(ctx context.Context, plan Plan, unsaved error) error {
 	cause := hold.AsRefusal(unsaved)
-	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || w.leg().failed() {
+	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || r.direction().frozenAfterMismatch() {
 		return unsaved
 	}
-	kind := w.leg().kind
-	if err := w.abort(context.WithoutCancel(ctx)); !w.thawed {
+	kind := r.direction().fromKind
+	if err := r.performAbort(context.WithoutCancel(ctx)); !r.oldStoreWritable {
 		return errors.Join(unsaved, err)
 	}
 	return &hold.Refusal{Kind: hold.KindUnproved, Reason: cause.Reason, Err: unsaved,
@@ -52,17 +52,17 @@ func (w *walk) abortUnrecorded(ctx context.Context, plan Plan, unsaved error) er
 
 // requireFrozen refuses to resume a single step after abortUnrecorded: the source may have taken commits that
 // the step knows nothing of. A cutover or a rollback finishes the undo instead.
-func (w *walk) requireFrozen(ctx context.Context) error {
-	switch w.request.Command {
+func (r *run) requireFrozen(ctx context.Context) error {
+	switch r.request.Command {
 	case CommandAbort, CommandCutover, CommandRollback:
 		return nil
 	}
-	if !w.halfUndone(ctx) {
+	if !r.undoWasInterrupted(ctx) {
 		return nil
 	}
-	now, err := w.g.Observe(ctx)
+	now, err := r.g.Observe(ctx)
 	if err != nil || now.Authority().Blocked {
 		return err
 	}
-	return hold.Refuse(hold.KindUnproved, "fence_lost", "the Goal is no longer frozen, so the %s cannot go on; abort closes the migration", w.request.Command)
+	return hold.Refuse(hold.KindUnproved, "fence_lost", "the Goal is no longer frozen, so the %s cannot go on; abort closes the migration", r.request.Command)
 }

@@ -11,14 +11,14 @@ import (
 
 // planCompare makes the comparison: reading is all it does. Executing it records the
 // verdict, and lets an imported migration go on to verified.
-func (a asked) compare(ctx context.Context) (Plan, error) {
-	p, m := a.newPlan(), a.now.Snapshot.Manifest
+func (pl planner) planCompare(ctx context.Context) (Plan, error) {
+	p, m := pl.newPlan(), pl.seen.Snapshot.Manifest
 	if m.Phase != manifest.PhasePlanned {
-		if err := frozenAs(a.now, m); err != nil {
+		if err := checkStillFrozen(pl.seen, m); err != nil {
 			return p, err
 		}
 	}
-	report, err := side.Parity(ctx, a.f.Goal(), m, a.r.Parity)
+	report, err := side.Parity(ctx, pl.f.Goal(), m, pl.r.Parity)
 	if err != nil {
 		return p, err
 	}
@@ -28,36 +28,36 @@ func (a asked) compare(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
-// compare records what the comparison found. It was made while the plan was, and is
+// performCompare records what the comparison found. It was made while the plan was, and is
 // made again if the step died since.
-func (w *walk) compare(ctx context.Context) error {
-	if err := w.verdict(ctx); err != nil {
+func (r *run) performCompare(ctx context.Context) error {
+	if err := r.recordVerdict(ctx); err != nil {
 		return err
 	}
-	if w.m.Phase == manifest.PhaseImported {
-		w.m.Phase = manifest.PhaseVerified
+	if r.m.Phase == manifest.PhaseImported {
+		r.m.Phase = manifest.PhaseVerified
 	}
 	return nil
 }
 
-// verdict puts the verdict of a comparison on record, also one that did not pass.
-func (w *walk) verdict(ctx context.Context) error {
-	if w.report == nil {
-		report, err := side.Parity(ctx, w.g, w.m, w.request.Parity)
+// recordVerdict puts the verdict of a comparison on record, also one that did not pass.
+func (r *run) recordVerdict(ctx context.Context) error {
+	if r.report == nil {
+		report, err := side.Parity(ctx, r.g, r.m, r.request.Parity)
 		if err != nil {
 			return err
 		}
-		w.report = &report
+		r.report = &report
 	}
-	digest, err := manifest.DigestOf(w.report)
+	digest, err := manifest.DigestOf(r.report)
 	if err != nil {
 		return err
 	}
-	w.m.Verdicts = append(w.m.Verdicts, manifest.Verdict{Cursor: w.m.Target.Cursor, Revision: w.m.Copied.Bookmark.Revision,
-		Logical: w.m.Target.LogicalDigest, Report: digest, Passed: w.report.Verdict == parity.Qualified, At: w.f.Now()})
-	w.evidence["report"], w.facts["cursor"] = digest.String(), w.m.Target.Cursor.String()
-	if refusal := side.Unqualified(w.report); refusal != nil {
-		return errors.Join(refusal, w.dropIntent())
+	r.m.Verdicts = append(r.m.Verdicts, manifest.Verdict{Cursor: r.m.Target.Cursor, Revision: r.m.Copied.Bookmark.Revision,
+		Logical: r.m.Target.LogicalDigest, Report: digest, Passed: r.report.Verdict == parity.Qualified, At: r.f.Now()})
+	r.evidence["report"], r.facts["cursor"] = digest.String(), r.m.Target.Cursor.String()
+	if refusal := side.Unqualified(r.report); refusal != nil {
+		return errors.Join(refusal, r.clearIntent())
 	}
 	return nil
 }

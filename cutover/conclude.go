@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// lastLook limits the examination once the command has been told to stop.
-const lastLook = 4 * time.Second
+// finalStatusTimeout limits the examination once the command has been told to stop.
+const finalStatusTimeout = 4 * time.Second
 
 // Conclude completes the result of a command with the Goal's health and, after a failure, with what
 // the command changed. migrate.Goal calls it. It also works after ctx has ended.
@@ -20,14 +20,14 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if err == nil && result.Plan != nil || err != nil && hold.AsRefusal(err).Kind == hold.KindUsage {
 		return result, err
 	}
-	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
+	statusCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastLook, stop) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(finalStatusTimeout, stop) })()
 	checked := result.LoopX
 	if result.Plan != nil {
 		checked = nil // it is about the store after the move
 	}
-	s, unseen := f.status(looking, checked)
+	s, statusErr := f.status(statusCtx, checked)
 	h := s.Health
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
 		// A step that leaves a migration open keeps its next step, and a finished move its rollback.
@@ -42,10 +42,10 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	}
 	if r.Follow && result.Facts["copied_through"] != "" {
 		result.Effect = "the copy made so far is kept"
-	} else if result.begun != "" {
-		r.OperationID = result.begun
+	} else if result.begunOperation != "" {
+		r.OperationID = result.begunOperation
 		result.Effect = cmp.Or(ending.Effect(r, s.Manifest, s.Position), result.Effect)
-		if _, walks := commands()[r.Command]; unseen != nil || !walks {
+		if _, runsSteps := stepCommands()[r.Command]; statusErr != nil || !runsSteps {
 			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
 		}
 	}

@@ -71,17 +71,17 @@ func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 		return err
 	}
 	if err != nil {
-		return unfinishedCopy(err, "the copy in "+to.Kind.Called()+" is incomplete and must not be used")
+		return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" is incomplete and must not be used")
 	}
-	proved, err := g.Prove(ctx, to, nil, authority.Bookmark{})
+	verified, err := g.Prove(ctx, to, nil, authority.Bookmark{})
 	if err == nil {
-		err = bootstrap.Done(copied, proved.Lineage)
+		err = bootstrap.Done(copied, verified.Lineage)
 	}
-	return unfinishedCopy(err, "the copy in "+to.Kind.Called()+" was written but is not verified")
+	return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" was written but is not verified")
 }
 
-// unfinishedCopy wraps a failure that left something in the target. An interruption keeps its exit status.
-func unfinishedCopy(err error, left string) error {
+// unfinishedCopyError wraps a failure that left something in the target. An interruption keeps its exit status.
+func unfinishedCopyError(err error, left string) error {
 	switch {
 	case err == nil:
 		return nil
@@ -99,7 +99,7 @@ func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSid
 	}
 	found, err := side.ProveLive(ctx, f.Goal(), from, manifest.Binding{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Cursor: to.Cursor}, r.Through)
 	p.Source = PlanSide{Kind: from.Kind, Identity: found.Identity}
-	p.bind(&p.Source, found.At)
+	p.pinCommit(&p.Source, found.At)
 	p.Holds = found.Oversized
 	hold.Sort(p.Holds)
 	return p, err
@@ -134,7 +134,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 			err = hold.Refuse(hold.KindConflict, "archive_exists", "there is already another archive; nothing is ever overwritten")
 		}
 	} else if _, after := os.Lstat(path); before != nil && after == nil {
-		err = unfinishedCopy(err, "the archive was written but is not verified")
+		err = unfinishedCopyError(err, "the archive was written but is not verified")
 	}
 	if err != nil {
 		return Result{}, err

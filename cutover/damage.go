@@ -21,13 +21,13 @@ const (
 	quickBytes   = 16 << 20
 )
 
-// differences are the refusals that a store which verifies by itself can cause by having other content.
-var differences = []string{"store_not_as_bound", "incident", "candidate_diverged", "parity_differs", "export_differs", "read_back_differs",
+// mismatchReasons are the refusals that a store which verifies by itself can cause by having other content.
+var mismatchReasons = []string{"store_not_as_bound", "incident", "candidate_diverged", "parity_differs", "export_differs", "read_back_differs",
 	"history_rewritten", "source_moved_while_frozen", "target_moved_while_frozen", hold.CommitsMissing}
 
-// verifyAfter is verify after a command. One that was executed leaves word for status of the damage that stopped it,
+// findDamageAfterCommand is verify after a command. One that was executed leaves word for status of the damage that stopped it,
 // until the damage is gone or adopt has accepted it. A preview changes nothing, so it leaves no word.
-func (f *Flow) verifyAfter(ctx context.Context, executed string, failure error, record position.Record, seen *position.Sight) {
+func (f *Flow) findDamageAfterCommand(ctx context.Context, executed string, failure error, record position.Record, seen *position.Sight) {
 	// The marker only spares status a reading, so failing to keep it fails no command.
 	if failure == nil && executed == CommandAdopt {
 		_ = reconcile.Remember(f.Goal(), false)
@@ -35,10 +35,10 @@ func (f *Flow) verifyAfter(ctx context.Context, executed string, failure error, 
 	switch {
 	case failure == nil && !reconcile.Suspect(ctx, f.Goal()):
 		return
-	case failure != nil && (damage.Is(failure) || slices.Contains(differences, hold.AsRefusal(failure).Reason)):
+	case failure != nil && (damage.Is(failure) || slices.Contains(mismatchReasons, hold.AsRefusal(failure).Reason)):
 		ctx = reconcile.Thoroughly(ctx)
 	}
-	if f.verify(ctx, record, seen) && executed != "" {
+	if f.findDamage(ctx, record, seen) && executed != "" {
 		_ = reconcile.Remember(f.Goal(), seen.A.Damaged || seen.B.Damaged)
 	}
 }
@@ -69,8 +69,8 @@ func (f *Flow) smallJournalFails(ctx context.Context) bool {
 	return damage.Is(err)
 }
 
-// verify adds to a sight which store is damaged, and what adopt could do about it. It reports whether it read them.
-func (f *Flow) verify(ctx context.Context, record position.Record, seen *position.Sight) bool {
+// findDamage adds to a sight which store is damaged, and what adopt could do about it. It reports whether it read them.
+func (f *Flow) findDamage(ctx context.Context, record position.Record, seen *position.Sight) bool {
 	a, b := record.Stores(seen.Observation)
 	seen.A.Verified = reconcile.Traits(f.Goal(), a.Kind).Files // a glance reads all of them
 	if !f.worthVerifying(ctx, record, *seen) {
@@ -100,11 +100,11 @@ func (f *Flow) verify(ctx context.Context, record position.Record, seen *positio
 			}
 		}
 	}
-	seen.Repair = repairOf(ctx, g, m, copies)
+	seen.Repair = possibleRepair(ctx, g, m, copies)
 	return true
 }
 
-func repairOf(ctx context.Context, g *side.Goal, m *manifest.Manifest, copies []reconcile.Copy) position.Repair {
+func possibleRepair(ctx context.Context, g *side.Goal, m *manifest.Manifest, copies []reconcile.Copy) position.Repair {
 	sound, damaged := reconcile.Separate(m, copies)
 	var base reconcile.Copy
 	for _, c := range sound {
@@ -124,16 +124,16 @@ func repairOf(ctx context.Context, g *side.Goal, m *manifest.Manifest, copies []
 	return ""
 }
 
-// keepsCommits refuses to abandon the commits that a store took after its publication while adopt can keep some.
-func (a asked) keepsCommits(ctx context.Context, ends string) error {
-	if slices.ContainsFunc(a.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
+// refuseAvoidableLoss refuses to abandon the commits that a store took after its publication while adopt can keep some.
+func (pl planner) refuseAvoidableLoss(ctx context.Context, ends string) error {
+	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
 		return nil
 	}
-	record, seen, err := a.f.sight(ctx)
+	record, seen, err := pl.f.observeConsistently(ctx)
 	if err != nil {
 		return err
 	}
-	a.f.verify(ctx, record, &seen)
+	pl.f.findDamage(ctx, record, &seen)
 	if p := position.Locate(record, seen); !p.Incident || seen.Repair == "" {
 		return nil
 	}

@@ -9,19 +9,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// nameFullDisk words an error that a full disk caused, with the space that the command needs. A store
+// explainFullDisk words an error that a full disk caused, with the space that the command needs. A store
 // may be unsure whether its last commit happened, but only copies take commits in a walk, and
 // a copy is verified before it is used.
-func (w *walk) nameFullDisk(err error) error {
-	if _, worded := errors.AsType[*hold.Refusal](err); worded || w == nil || w.m == nil || !system.DiskFull(err) {
+func (r *run) explainFullDisk(err error) error {
+	if _, worded := errors.AsType[*hold.Refusal](err); worded || r == nil || r.m == nil || !system.DiskFull(err) {
 		return err
 	}
-	size := max(w.m.Source.Bytes, w.m.Target.Bytes)
-	if w.old != nil {
-		size = max(size, w.old.Bytes)
+	size := max(r.m.Source.Bytes, r.m.Target.Bytes)
+	if r.oldVerified != nil {
+		size = max(size, r.oldVerified.Bytes)
 	}
 	sentence := "the disk is full"
-	space, unknown := diskspace.Check(side.Nearest(w.f.Folder.Dir()), diskspace.ForMigration(size))
+	space, unknown := diskspace.Check(side.Nearest(r.f.Folder.Dir()), diskspace.ForMigration(size))
 	switch {
 	case unknown != nil:
 	case space.Short():

@@ -6,21 +6,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// effects lists what a command does between two stores. The text is printed as it is, and enters the plan's digest.
-func (a asked) effects(from, to authority.Kind) []string {
+// planEffects lists what a command does between two stores. The text is printed as it is, and enters the plan's digest.
+func (pl planner) planEffects(from, to authority.Kind) []string {
 	traits := func(kind authority.Kind) side.Traits {
-		return a.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
+		return pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
 	}
 	freeze := "freeze the Goal, and check that a write to " + from.Called() + " is refused"
 	copyAll := "copy the history to " + to.Called() + " and verify the copy"
 	publish := "make " + to.Called() + " the authority, which ends the downtime"
 	keep := "verify the history again, and keep " + from.Called() + " for a rollback"
-	ahead := !traits(from).Files
-	if !ahead {
+	preCopies := !traits(from).Files
+	if !preCopies {
 		copyAll = "import the Todos and leases into " + to.Called() + " and compare them with the files"
 		keep = "keep the Markdown file as a display of the Goal"
 	}
-	switch a.r.Command {
+	switch pl.r.Command {
 	case CommandFreeze:
 		return []string{freeze}
 	case CommandImport:
@@ -28,12 +28,12 @@ func (a asked) effects(from, to authority.Kind) []string {
 	case CommandPromote:
 		return []string{publish, keep}
 	case CommandRollback:
-		ahead, keep = traits(to).Ahead, "keep the data of "+from.Called()+" in quarantine"
+		preCopies, keep = traits(to).Ahead, "keep the data of "+from.Called()+" in quarantine"
 		if traits(to).Files {
 			copyAll = "archive the history, write the Todos and leases to the files, and compare both"
 		}
 	}
-	if ahead {
+	if preCopies {
 		return []string{copyAll + " while agents work", freeze, "copy and compare the commits made meanwhile", publish, keep}
 	}
 	return []string{freeze, copyAll, publish, keep}

@@ -15,8 +15,8 @@ var findingNotes = map[string]Note{
 	legacy.CodeLeaseExpired:  {"Leases", "some expired unreleased; stop their agents too"},
 }
 
-// fileNotes are what a preview says of legacy files beside their holds.
-func fileNotes(g *side.Goal, goal *legacy.Goal) (notes []Note) {
+// markdownNotes are what a preview says of legacy files beside their holds.
+func markdownNotes(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, f := range goal.Findings {
 		if f.Code == legacy.CodeRowsUnlisted {
 			notes = append(notes, Note{"Not migrated", f.Detail})

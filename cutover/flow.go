@@ -67,7 +67,7 @@ type Result struct {
 	Health *Health
 	Effect string
 
-	begun string // the operation whose effects began, where the command failed
+	begunOperation string // the operation whose effects began, where the command failed
 }
 
 // Downtime is how long a finished move kept agents from writing; zero for any other result.
@@ -98,7 +98,7 @@ func (f *Flow) Goal() *side.Goal {
 // Seen is a fresh look at record and Goal.
 type Seen struct {
 	Snapshot    manifest.Snapshot
-	closed      []string // ids of earlier migrations
+	closedIDs   []string // ids of earlier migrations
 	Observation fence.Observation
 	Verdict     fence.Verdict
 }
@@ -114,13 +114,13 @@ func (f *Flow) Look(ctx context.Context) (Seen, error) {
 		return Seen{}, err
 	}
 	o, err := f.Goal().Observe(ctx)
-	return Seen{Snapshot: snap, closed: closed, Observation: o, Verdict: o.Authority()}, err
+	return Seen{Snapshot: snap, closedIDs: closed, Observation: o, Verdict: o.Authority()}, err
 }
 
 // Authority is the store that takes writes, as a migration would bind it.
-func (now Seen) Authority() manifest.Binding {
-	live := manifest.Binding{Kind: now.Verdict.Kind, Identity: now.Verdict.Identity}
-	if s := now.Observation.Selector.Selection; s != nil {
+func (seen Seen) Authority() manifest.Binding {
+	live := manifest.Binding{Kind: seen.Verdict.Kind, Identity: seen.Verdict.Identity}
+	if s := seen.Observation.Selector.Selection; s != nil {
 		live.Tenant = s.TenantID
 	}
 	return live
@@ -138,15 +138,17 @@ func (f *Flow) Recordless(m *manifest.Manifest) error {
 		"put it back into %s: until then nobody can write", v.Frozen.MigrationID, f.Place.Rel(f.Folder.Dir()))
 }
 
-// traits are those of the authority.
-func (f *Flow) traits(now Seen) side.Traits {
-	return f.Goal().Store(&manifest.Manifest{Source: now.Authority()}, side.Source).Traits()
+// authorityTraits are those of the authority.
+func (f *Flow) authorityTraits(seen Seen) side.Traits {
+	return f.Goal().Store(&manifest.Manifest{Source: seen.Authority()}, side.Source).Traits()
 }
 
 // InStore reports whether a store is the authority, and not the files before any.
-func (f *Flow) InStore(now Seen) bool { return !now.Verdict.Blocked && !f.traits(now).Files }
+func (f *Flow) InStore(seen Seen) bool {
+	return !seen.Verdict.Blocked && !f.authorityTraits(seen).Files
+}
 
-// load reads the head of a store that agents may be writing to.
-func (f *Flow) load(ctx context.Context, ref side.Ref) (authority.Head, error) {
+// loadHead reads the head of a store that agents may be writing to.
+func (f *Flow) loadHead(ctx context.Context, ref side.Ref) (authority.Head, error) {
 	return side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) { return side.Ask(ctx, f.Stores, ref, side.History.Load) })
 }

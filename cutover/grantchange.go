@@ -30,12 +30,12 @@ func (f *Flow) Grants() (GrantList, error) {
 // do either, since he may run every other command too; the owner's own grant follows from
 // the file system and cannot be withdrawn. The whole effect is one replaced document.
 func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
-	change := func(grants manifest.Grants, digest authority.Digest, this Operation) (*Result, error) {
+	change := func(grants manifest.Grants, digest authority.Digest, op Operation) (*Result, error) {
 		c := grants.Of(f.Principal, r.OperationID)
 		if c == nil {
 			return nil, nil
 		}
-		if c.Fingerprint != this.Fingerprint {
+		if c.Fingerprint != op.Fingerprint {
 			return nil, &manifest.TamperedError{File: "grants.json", Detail: "operation " + r.OperationID + " changed something else there"}
 		}
 		return &Result{Facts: map[string]string{"principal": c.Principal, "grant": c.Change, "change": strconv.Itoa(c.Seq),
@@ -43,23 +43,23 @@ func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 	}
 	return f.Once(ctx, r, Deed{
 		Plan: func(context.Context) (Plan, error) { return planGrants(f, r) },
-		Found: func(_ context.Context, this Operation) (*Result, error) {
+		Found: func(_ context.Context, op Operation) (*Result, error) {
 			grants, digest, err := f.Folder.LoadGrants()
 			if err != nil {
 				return nil, err
 			}
-			return change(grants, digest, this)
+			return change(grants, digest, op)
 		},
-		Do: func(_ context.Context, this Operation) (Result, error) {
+		Do: func(_ context.Context, op Operation) (Result, error) {
 			grants, digest, err := f.Folder.LoadGrants()
 			if err != nil {
 				return Result{}, err
 			}
-			grants = grants.With(grantChange(f, r, this.Fingerprint))
+			grants = grants.With(newGrantChange(f, r, op.Fingerprint))
 			if digest, err = f.Folder.SaveGrants(digest, grants); err != nil {
 				return Result{}, err
 			}
-			result, err := change(grants, digest, this)
+			result, err := change(grants, digest, op)
 			if err != nil {
 				return Result{}, err
 			}
@@ -104,7 +104,7 @@ func planGrants(f *Flow, r Request) (Plan, error) {
 	return p, nil
 }
 
-func grantChange(f *Flow, r Request, fingerprint authority.Digest) manifest.GrantChange {
+func newGrantChange(f *Flow, r Request, fingerprint authority.Digest) manifest.GrantChange {
 	kind := manifest.Given
 	if r.Command == CommandRevoke {
 		kind = manifest.Withdrawn

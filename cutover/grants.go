@@ -12,10 +12,10 @@ import (
 // authorize refuses a principal that holds no grant now.
 func (f *Flow) authorize() error { return side.Authorize(f.Goal(), f.Principal) }
 
-// denied answers a principal that may not run a command. The refusal of an operation id
+// handleDenial answers a principal that may not run a command. The refusal of an operation id
 // that was never seen is stored, once; for one that is known not a byte is written, and
 // nothing of what is stored under it is said.
-func (op Operation) denied(ctx context.Context, err error) error {
+func (op Operation) handleDenial(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
 	if refusal.Reason != hold.Denied {
 		return err // whether there is a grant could not be found out
@@ -23,7 +23,7 @@ func (op Operation) denied(ctx context.Context, err error) error {
 	if stored, err := op.f.Folder.Outcome(op.Command); err != nil || stored != nil {
 		return refusal
 	}
-	unlock, err := op.f.operatorLock(ctx, op.Kind)
+	unlock, err := op.f.takeOperatorLock(ctx, op.Kind)
 	if err == nil {
 		err = errors.Join(op.storeRefusal(ctx, refusal), unlock())
 	}
@@ -41,13 +41,13 @@ func (f *Flow) Permitted(ctx context.Context, r Request) error {
 	if !r.Execute {
 		return f.authorize()
 	}
-	op, err := f.identify(r)
+	op, err := f.newOperation(r)
 	if err != nil {
 		return err
 	}
 	if err := f.authorize(); err != nil {
-		return op.denied(ctx, err)
+		return op.handleDenial(ctx, err)
 	}
-	_, _, err = op.replay(ctx)
+	_, _, err = op.replayOutcome(ctx)
 	return err
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// declarer is the actor of the declared transactions. Who ran the command stands in the
+// headChangeActor is the actor of the declared transactions. Who ran the command stands in the
 // outcome, which stays on the host; a receipt goes wherever the history goes.
-var declarer = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "operator"}
+var headChangeActor = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "operator"}
 
 // ChangeHead previews or executes upgrade-head or rebind on the store that is the
 // authority. Effect and outcome are one transaction of that store: its receipt is found
@@ -27,25 +27,25 @@ var declarer = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "operator"
 func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 	return f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) {
-			c, err := lookInto(ctx, f, r)
+			c, err := planHeadChange(ctx, f, r)
 			return c.plan, err
 		},
-		Found: func(ctx context.Context, this Operation) (*Result, error) {
-			receipt, found, err := declaredBefore(ctx, f, storeOperation(this))
+		Found: func(ctx context.Context, op Operation) (*Result, error) {
+			receipt, found, err := findHeadChangeReceipt(ctx, f, storeOperationID(op))
 			if err != nil || !found {
 				return nil, err
 			}
 			return &Result{Facts: receiptFacts(receipt)}, nil
 		},
-		Do: func(ctx context.Context, this Operation) (Result, error) {
-			return changeHead(ctx, f, r, this)
+		Do: func(ctx context.Context, op Operation) (Result, error) {
+			return executeHeadChange(ctx, f, r, op)
 		},
 	})
 }
 
-// changeHead commits the transaction under the lock that LoopX's writers wait for; the
+// executeHeadChange commits the transaction under the lock that LoopX's writers wait for; the
 // document's own is the store's to take.
-func changeHead(ctx context.Context, f *Flow, r Request, this Operation) (result Result, err error) {
+func executeHeadChange(ctx context.Context, f *Flow, r Request, op Operation) (result Result, err error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(f.Place.MaintenanceLock()), 0o700); err != nil {
 		return Result{}, err
 	}
@@ -54,14 +54,14 @@ func changeHead(ctx context.Context, f *Flow, r Request, this Operation) (result
 		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	c, err := lookInto(ctx, f, r)
+	c, err := planHeadChange(ctx, f, r)
 	if err == nil {
 		err = SamePlan(c.plan, r) // it may have changed before the lock was had
 	}
 	if err != nil {
 		return Result{}, err
 	}
-	receipt, err := declare(ctx, f, c, storeOperation(this))
+	receipt, err := commitHeadChange(ctx, f, c, storeOperationID(op))
 	return Result{Facts: receiptFacts(receipt)}, err
 }
 
@@ -72,23 +72,23 @@ type headChange struct {
 	apply func(context.Context, *coordination.Authority, string) coordination.Result
 }
 
-// lookInto makes the plan of a declared transaction: which store, from which head, and
+// planHeadChange makes the plan of a declared transaction: which store, from which head, and
 // what the library says to it. Nothing is written.
-func lookInto(ctx context.Context, f *Flow, r Request) (headChange, error) {
-	now, err := f.Look(ctx)
+func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error) {
+	seen, err := f.Look(ctx)
 	if err != nil {
 		return headChange{}, err
 	}
-	if err := Unfinished(now.Snapshot.Manifest); err != nil {
+	if err := Unfinished(seen.Snapshot.Manifest); err != nil {
 		return headChange{}, err
 	}
-	switch v := now.Verdict; {
+	switch v := seen.Verdict; {
 	case v.Blocked:
 		return headChange{}, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail)
-	case !f.InStore(now):
+	case !f.InStore(seen):
 		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Markdown files are the authority, and hold no such head")
 	}
-	ref := f.Goal().Live(now.Authority(), side.AccessUntouched)
+	ref := f.Goal().Live(seen.Authority(), side.AccessUntouched)
 	found, err := f.Goal().Prove(ctx, ref, nil, authority.Bookmark{})
 	if err != nil {
 		return headChange{}, err
@@ -98,39 +98,39 @@ func lookInto(ctx context.Context, f *Flow, r Request) (headChange, error) {
 	}
 	head := found.Newest()
 	ref.Access = side.AccessWrite
-	c := headChange{ref: ref, plan: Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Phase: now.Snapshot.Phase(),
+	c := headChange{ref: ref, plan: Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Phase: seen.Snapshot.Phase(),
 		Source: PlanSide{Kind: ref.Kind, Identity: found.Identity, Tenant: ref.Tenant, Cursor: head.Cursor, Revision: head.Revision, Logical: found.Logical,
 			Place: Target{Path: f.Place.Root()}.Place()}}}
 	if r.Command == CommandUpgradeHead {
-		return upgrade(f, c, head, r)
+		return planUpgradeHead(f, c, head, r)
 	}
-	return rebind(f, c, head, now)
+	return planRebind(f, c, head, seen)
 }
 
-// upgrade looks into a head of schema v0. The identity it is bound to is the one the
+// planUpgradeHead looks into a head of schema v0. The identity it is bound to is the one the
 // operator verified and named; it is never taken from whichever store the head came through.
-func upgrade(f *Flow, c headChange, head authority.Head, r Request) (headChange, error) {
+func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (headChange, error) {
 	if r.Store != c.plan.Source.Identity {
 		return c, hold.Refuse(hold.KindRefused, string(coordination.ReasonLineage),
 			"--store-identity names %s, and the authority is %s", r.Store, c.plan.Source.Identity)
 	}
-	request := coordination.UpgradeRequest{Actor: declarer, GoalID: f.Place.GoalID(), Store: r.Store}
+	request := coordination.UpgradeRequest{Actor: headChangeActor, GoalID: f.Place.GoalID(), Store: r.Store}
 	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
 		request.OperationID = operation
 		return a.Upgrade(ctx, request)
 	}
-	request.OperationID = probeOperation
+	request.OperationID = previewOperationID
 	if _, err := coordination.UpgradeHead(head.Projection, request, f.Now()); err != nil {
-		return c, undeclared(err)
+		return c, headChangeError(err)
 	}
 	c.plan.Effects = []string{"rebuild the history of claims from the receipts and hold it against the live claims",
 		"commit the head in schema v1, bound to " + string(r.Store) + ", as one transaction with its receipt"}
 	return c, nil
 }
 
-// rebind looks into a head that a migration brought into another store.
-func rebind(f *Flow, c headChange, head authority.Head, now Seen) (headChange, error) {
-	m, identity := now.Snapshot.Manifest, c.plan.Source.Identity
+// planRebind looks into a head that a migration brought into another store.
+func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChange, error) {
+	m, identity := seen.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
 	case m == nil:
 		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no manifest that a binding could name")
@@ -138,41 +138,41 @@ func rebind(f *Flow, c headChange, head authority.Head, now Seen) (headChange, e
 	default:
 		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "in phase %s migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)
 	}
-	request := coordination.RebindRequest{Actor: declarer, GoalID: f.Place.GoalID(), Store: identity, MigrationID: m.MigrationID, ManifestDigest: now.Snapshot.Digest}
+	request := coordination.RebindRequest{Actor: headChangeActor, GoalID: f.Place.GoalID(), Store: identity, MigrationID: m.MigrationID, ManifestDigest: seen.Snapshot.Digest}
 	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
 		request.OperationID = operation
 		return a.Rebind(ctx, request)
 	}
-	request.OperationID = probeOperation
+	request.OperationID = previewOperationID
 	if _, err := coordination.Rebind(head.Projection, request, f.Now()); err != nil {
-		return c, undeclared(err)
+		return c, headChangeError(err)
 	}
-	c.plan.MigrationID, c.plan.Manifest = m.MigrationID, now.Snapshot.Digest
+	c.plan.MigrationID, c.plan.Manifest = m.MigrationID, seen.Snapshot.Digest
 	c.plan.Effects = []string{"commit the head bound to " + string(identity) + " as one transaction, with a receipt that names migration " + m.MigrationID + " and its manifest",
 		"from then on agents may work on this goal in this store"}
 	return c, nil
 }
 
-// probeOperation stands for the operation while a preview asks the library.
-const probeOperation = "loopx-migrate:preview"
+// previewOperationID stands for the operation while a preview asks the library.
+const previewOperationID = "loopx-migrate:preview"
 
-// storeOperation is the id of the transaction in the store. The store knows neither
+// storeOperationID is the id of the transaction in the store. The store knows neither
 // principals nor fingerprints, so that both are in the id.
-func storeOperation(this Operation) string {
+func storeOperationID(op Operation) string {
 	var text []byte
-	for _, part := range []string{this.Principal, this.GoalID, this.OperationID, this.Fingerprint.String()} {
+	for _, part := range []string{op.Principal, op.GoalID, op.OperationID, op.Fingerprint.String()} {
 		text = fmt.Appendf(text, "%d:%s", len(part), part)
 	}
-	return "loopx-migrate:" + this.Kind + ":" + authority.DigestOf(text).String()[:32]
+	return "loopx-migrate:" + op.Kind + ":" + authority.DigestOf(text).String()[:32]
 }
 
-// declaredBefore looks for the receipt of the transaction in the store that is the authority.
-func declaredBefore(ctx context.Context, f *Flow, operation string) (receipt coordination.Receipt, found bool, err error) {
-	now, err := f.Look(ctx)
-	if err != nil || !f.InStore(now) {
+// findHeadChangeReceipt looks for the receipt of the transaction in the store that is the authority.
+func findHeadChangeReceipt(ctx context.Context, f *Flow, operation string) (receipt coordination.Receipt, found bool, err error) {
+	seen, err := f.Look(ctx)
+	if err != nil || !f.InStore(seen) {
 		return receipt, false, err // what stands against it, the plan says
 	}
-	store, err := f.Stores.Open(ctx, f.Goal().Live(now.Authority(), side.AccessUntouched))
+	store, err := f.Stores.Open(ctx, f.Goal().Live(seen.Authority(), side.AccessUntouched))
 	if err != nil {
 		return receipt, false, err
 	}
@@ -192,7 +192,7 @@ func declaredBefore(ctx context.Context, f *Flow, operation string) (receipt coo
 	return receipt, err == nil, err
 }
 
-func declare(ctx context.Context, f *Flow, c headChange, operation string) (receipt coordination.Receipt, err error) {
+func commitHeadChange(ctx context.Context, f *Flow, c headChange, operation string) (receipt coordination.Receipt, err error) {
 	store, err := f.Stores.Open(ctx, c.ref)
 	if err != nil {
 		return receipt, err
@@ -202,12 +202,12 @@ func declare(ctx context.Context, f *Flow, c headChange, operation string) (rece
 	if applied.Refusal == nil {
 		return applied.Receipt, nil
 	}
-	return receipt, undeclared(errors.Join(applied.Refusal, applied.Err))
+	return receipt, headChangeError(errors.Join(applied.Refusal, applied.Err))
 }
 
-// undeclared sorts what the library says: a head or a request that it refuses is decided;
+// headChangeError sorts what the library says: a head or a request that it refuses is decided;
 // a store that did not answer, and an outcome that is not proved, are not.
-func undeclared(err error) error {
+func headChangeError(err error) error {
 	var refusal *coordination.Refusal
 	var head *coordination.HeadError
 	switch {
@@ -216,30 +216,30 @@ func undeclared(err error) error {
 	case !errors.As(err, &refusal):
 		return err
 	}
-	said := &hold.Refusal{Reason: string(refusal.Reason), Sentence: "the command is refused", Err: err}
+	result := &hold.Refusal{Reason: string(refusal.Reason), Sentence: "the command is refused", Err: err}
 	switch refusal.Outcome {
 	case coordination.Rejected:
-		said.Kind = hold.KindRefused
+		result.Kind = hold.KindRefused
 	case coordination.Conflict:
-		said.Kind = hold.KindConflict
+		result.Kind = hold.KindConflict
 	default:
-		return unanswered(said, refusal)
+		return headChangeFailure(result, refusal)
 	}
-	return said
+	return result
 }
 
-// unanswered sorts a failure of the library by its reason.
-func unanswered(said *hold.Refusal, refusal *coordination.Refusal) error {
+// headChangeFailure sorts a failure of the library by its reason.
+func headChangeFailure(result *hold.Refusal, refusal *coordination.Refusal) error {
 	var store *authority.Error
 	switch {
-	case errors.As(said.Err, &store) && refusal.Reason != coordination.ReasonUnproved:
+	case errors.As(result.Err, &store) && refusal.Reason != coordination.ReasonUnproved:
 		return store
 	case slices.Contains([]coordination.Reason{coordination.ReasonHeadCorruption, coordination.ReasonHeadSchema, coordination.ReasonHeadMigration}, refusal.Reason):
-		said.Kind = hold.KindRefused
+		result.Kind = hold.KindRefused
 	default:
-		said.Kind, said.Sentence = hold.KindUnproved, "it is not known whether the transaction was committed; run the same command again to find out"
+		result.Kind, result.Sentence = hold.KindUnproved, "it is not known whether the transaction was committed; run the same command again to find out"
 	}
-	return said
+	return result
 }
 
 func receiptFacts(r coordination.Receipt) map[string]string {

@@ -108,12 +108,12 @@ func HealthOf(goal string, p Position) Health {
 // Unexamined is the health of a Goal that an error kept from being examined.
 func Unexamined(goal string, err error) Health {
 	h := Health{Agents: position.AgentsUnknown, goal: goal}
-	h.unexamined("it", err)
+	h.markUnexamined("it", err)
 	return h
 }
 
-// lower gives a worse answer than the present one, or else adds the cause as a warning.
-func (h *Health) lower(answer, reason, cause string) (decides bool) {
+// downgrade gives a worse answer than the present one, or else adds the cause as a warning.
+func (h *Health) downgrade(answer, reason, cause string) (decides bool) {
 	if h.Answer == no || h.Answer == answer {
 		h.warn(reason, cause)
 		return false
@@ -132,10 +132,10 @@ func (h *Health) warn(reason, summary string) {
 	h.Warnings = append(h.Warnings, Warning{Reason: reason, Summary: summary})
 }
 
-// unexamined turns an error while looking into the answer "unknown".
-func (h *Health) unexamined(what string, err error) {
+// markUnexamined turns an error while looking into the answer "unknown".
+func (h *Health) markUnexamined(what string, err error) {
 	r := hold.AsRefusal(err)
-	if h.lower(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
+	if h.downgrade(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
 		h.err = &hold.Refusal{Kind: max(r.Kind, hold.KindUnproved), Reason: r.Reason, Sentence: h.Summary, Err: err}
 	}
 }
@@ -143,65 +143,65 @@ func (h *Health) unexamined(what string, err error) {
 // examination is a status that is being completed.
 type examination struct {
 	*Status
-	f   *Flow
-	now Seen
+	f    *Flow
+	seen Seen
 }
 
-// examine completes the answer. checked is the report of a check with LoopX that was just made, or nil.
-func (f *Flow) examine(ctx context.Context, s *Status, now Seen, checked *loopx.Report) {
-	x, h := examination{s, f, now}, &s.Health
+// examineHealth completes the answer. checked is the report of a check with LoopX that was just made, or nil.
+func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked *loopx.Report) {
+	x, h := examination{s, f, seen}, &s.Health
 	h.Running = lockfile.Running(f.Folder.OperatorLock())
-	if writable.ServerDown(now.Observation.SelectedErr) && h.Answer == unknown {
+	if writable.ServerDown(seen.Observation.SelectedErr) && h.Answer == unknown {
 		cause := h.Cause
-		h.lower(no, h.Reason, "its server is unreachable")
+		h.downgrade(no, h.Reason, "its server is unreachable")
 		h.Cause = cause
 	}
-	if x.service(); h.Joined && h.err != nil {
+	if x.checkService(); h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
-	x.locks()
-	x.retired()
+	x.checkLocks()
+	x.checkRetiredStores()
 	var head authority.Head
-	if !now.Verdict.Blocked && s.Position.Live() {
-		head = x.store(ctx)
-	} else if h.Agents == position.AgentsUnknown && f.InStore(now) {
-		if _, err := f.load(ctx, side.Beside(f.Goal(), now.Authority())); damage.Is(err) { // LoopX refuses it too
-			h.lower(no, h.Reason, "its store is damaged")
+	if !seen.Verdict.Blocked && s.Position.Live() {
+		head = x.checkStore(ctx)
+	} else if h.Agents == position.AgentsUnknown && f.InStore(seen) {
+		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) { // LoopX refuses it too
+			h.downgrade(no, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
 	}
 	if s.Position.Row().ID != "restore_interrupted" { // resume writes the state file
-		x.stateFile(ctx, head)
+		x.checkStateFile(ctx, head)
 	}
-	x.installation(ctx, head, checked)
-	if h.Answer == yes && now.Authority().Tenant != "" && !plain.Works(ctx, f.LoopX) {
+	x.checkInstallation(ctx, head, checked)
+	if h.Answer == yes && seen.Authority().Tenant != "" && !plain.Works(ctx, f.LoopX) {
 		h.Summary += " through loopx-migrate exec or gateway"
 	}
 	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0
 }
 
-// blocked records that the store of a live Goal would refuse a write.
-func (x examination) blocked(f writable.Finding) {
+// markBlocked records that the store of a live Goal would refuse a write.
+func (x examination) markBlocked(f writable.Finding) {
 	h := &x.Health
-	if !h.Live && h.Answer != no || !h.lower(no, f.Code, f.Cause) {
+	if !h.Live && h.Answer != no || !h.downgrade(no, f.Code, f.Cause) {
 		return
 	}
 	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
-	x.advise(f.Remedy, Request{Command: "status"})
+	x.setNextStep(f.Remedy, Request{Command: "status"})
 	last := len(x.Next) - 1 // the obstacle would stop the other steps too
 	x.Next = append([]Way{x.Next[last]}, x.Next[:last]...)
 }
 
-// advise replaces the next steps of a Goal at rest. Those of an open migration or a damaged store come first.
-func (x examination) advise(need string, then Request) {
-	way, row := x.Position.Remedy(need, then), x.Position.Row()
+// setNextStep replaces the next steps of a Goal at rest. Those of an open migration or a damaged store come first.
+func (x examination) setNextStep(need string, then Request) {
+	step, row := x.Position.Remedy(need, then), x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {
 		x.Next = nil
 	}
-	x.Next, x.Idle = append(x.Next[:min(2, len(x.Next))], way), false
+	x.Next, x.Idle = append(x.Next[:min(2, len(x.Next))], step), false
 }
 
-func (x examination) locks() {
+func (x examination) checkLocks() {
 	h := &x.Health
 	h.Locks = x.f.StuckLocks()
 	told := map[int]bool{}
@@ -211,12 +211,12 @@ func (x examination) locks() {
 		}
 		told[lock.PID] = told[lock.PID] || lock.Cause == lockfile.Suspended || lock.Cause == lockfile.SuspendedCommand
 		if h.Live && lock.Cause != lockfile.Invisible && lock.Cause != lockfile.SuspendedCommand {
-			x.blocked(writable.Finding{Code: "lock_stuck", Cause: fmt.Sprintf("a lock of process %d keeps writers out", lock.PID), Remedy: "release that lock"})
+			x.markBlocked(writable.Finding{Code: "lock_stuck", Cause: fmt.Sprintf("a lock of process %d keeps writers out", lock.PID), Remedy: "release that lock"})
 		}
 	}
 }
 
-func (x examination) retired() {
+func (x examination) checkRetiredStores() {
 	h := &x.Health
 	for _, trip := range x.Tripped {
 		h.warn(hold.RetiredWritten, "a retired store was written to: "+trip.Detail)
@@ -226,16 +226,16 @@ func (x examination) retired() {
 	}
 }
 
-// store reads the head as LoopX would, and tests whether a commit would be accepted. The head is
+// checkStore reads the head as LoopX would, and tests whether a commit would be accepted. The head is
 // zero for Markdown files and after a failure.
-func (x examination) store(ctx context.Context) (head authority.Head) {
-	h, g, live := &x.Health, x.f.Goal(), x.now.Authority()
+func (x examination) checkStore(ctx context.Context) (head authority.Head) {
+	h, g, live := &x.Health, x.f.Goal(), x.seen.Authority()
 	var err error
-	if x.f.InStore(x.now) {
-		head, err = x.f.load(ctx, side.Beside(g, live))
+	if x.f.InStore(x.seen) {
+		head, err = x.f.loadHead(ctx, side.Beside(g, live))
 	}
 	if damage.Is(err) {
-		x.blocked(writable.Finding{Code: string(authority.ReasonProtocolViolation), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
+		x.markBlocked(writable.Finding{Code: string(authority.ReasonProtocolViolation), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
 		h.Agents = position.AgentsNothing
 		return head
 	}
@@ -245,9 +245,9 @@ func (x examination) store(ctx context.Context) (head authority.Head) {
 	}
 	switch {
 	case report.Obstacle != nil:
-		x.blocked(*report.Obstacle)
+		x.markBlocked(*report.Obstacle)
 	case err != nil:
-		h.unexamined("the store", err)
+		h.markUnexamined("the store", err)
 		return head
 	case report.Evidence != "":
 		h.Evidence = append(h.Evidence, report.Evidence)
@@ -260,11 +260,11 @@ func (x examination) store(ctx context.Context) (head authority.Head) {
 	for _, text := range h.Shared.Warnings() {
 		h.warn("", text)
 	}
-	x.rollbackRoom(ctx)
+	x.checkRollbackRoom(ctx)
 	return head
 }
 
-func (x examination) rollbackRoom(ctx context.Context) {
+func (x examination) checkRollbackRoom(ctx context.Context) {
 	h := &x.Health
 	var err error
 	if h.Rollback, err = side.BackRoom(ctx, x.f.Goal(), x.Manifest); err != nil {

@@ -15,35 +15,35 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// stateFile examines the Markdown file: the authority itself, or the display of a store with that head.
-func (x examination) stateFile(ctx context.Context, head authority.Head) {
-	h, inStore := &x.Health, x.f.InStore(x.now)
-	if x.now.Verdict.Blocked || inStore && head.Cursor == 0 {
+// checkStateFile examines the Markdown file: the authority itself, or the display of a store with that head.
+func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
+	h, inStore := &x.Health, x.f.InStore(x.seen)
+	if x.seen.Verdict.Blocked || inStore && head.Cursor == 0 {
 		return
 	}
-	d, err := x.f.display(ctx, x.now, head)
+	d, err := x.f.compareDisplay(ctx, x.seen, head)
 	if d != nil {
 		h.Display = *d
 	}
 	project := x.f.Registration.Project
-	_, unseen := os.Stat(project)
+	_, statErr := os.Stat(project)
 	switch d := h.Display; {
-	case project != "" && errors.Is(unseen, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
-		x.projectGone(inStore)
+	case project != "" && errors.Is(statErr, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
+		x.reportMissingProject(inStore)
 	case d.Missing:
-		x.blocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
+		x.markBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
 	case d.Elsewhere != "":
-		x.storeMissing()
+		x.reportMissingStore()
 	case x.f.Registration.StateFile == "":
 	case inStore:
-		x.display(ctx, head, err)
+		x.checkDisplay(ctx, head, err)
 	case err != nil:
-		h.unexamined("the state file", err)
+		h.markUnexamined("the state file", err)
 	}
 	for _, remark := range h.Display.Remarks {
 		h.Warnings = append(h.Warnings, Warning{Reason: remark.Code, Summary: remark.Detail})
 		if remark.Code == "file_too_large" && !inStore && h.Live {
-			x.advise("shorten it, if the Goal is to be migrated", Request{Command: "status"})
+			x.setNextStep("shorten it, if the Goal is to be migrated", Request{Command: "status"})
 		}
 		if remark.Code == side.WorkOutside && h.err == nil {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
@@ -51,47 +51,47 @@ func (x examination) stateFile(ctx context.Context, head authority.Head) {
 	}
 }
 
-// storeMissing advises on a Goal that only seems to be in Markdown: its state file was rendered from a store.
+// reportMissingStore advises on a Goal that only seems to be in Markdown: its state file was rendered from a store.
 // A migration would start a second history, so it is offered last.
-func (x examination) storeMissing() {
+func (x examination) reportMissingStore() {
 	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
-	if !h.lower(unknown, code, cause) {
+	if !h.downgrade(unknown, code, cause) {
 		return
 	}
 	h.Evidence = append(h.Evidence, "the state file shows the revision "+string(h.Display.Elsewhere))
 	h.err = hold.Refuse(hold.KindUnproved, code, "%s", cause)
-	anew := slices.DeleteFunc(x.Position.Ways(), func(w Way) bool { return w.Do.Command != CommandCutover })
-	for i := range anew {
-		anew[i].Need = "make sure that the store is gone for good, since this starts a new history"
+	migrations := slices.DeleteFunc(x.Position.Ways(), func(w Way) bool { return w.Do.Command != CommandCutover })
+	for i := range migrations {
+		migrations[i].Need = "make sure that the store is gone for good, since this starts a new history"
 	}
-	back := x.Position.Remedy("mount the runtime root's disk, restore a backup, or name the right root with --runtime-root", Request{Command: "status"})
-	back.Ends = ""
-	x.Next, x.Idle = append([]Way{back}, anew...), false
+	restore := x.Position.Remedy("mount the runtime root's disk, restore a backup, or name the right root with --runtime-root", Request{Command: "status"})
+	restore.Ends = ""
+	x.Next, x.Idle = append([]Way{restore}, migrations...), false
 }
 
-// projectGone advises on a Goal that the registry still lists although its project is not there.
-func (x examination) projectGone(inStore bool) {
+// reportMissingProject advises on a Goal that the registry still lists although its project is not there.
+func (x examination) reportMissingProject(inStore bool) {
 	const cause = "its project folder is gone"
 	remedy := "if the project was moved, correct its repo in the registry; if it was deleted, run `" +
 		screen.Shell([]string{"loopx", "retire-global-goal", "--goal-id", x.f.Place.GoalID(), "--execute"}) + "`"
 	if !inStore {
-		x.blocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
+		x.markBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
 		return
 	}
 	x.Health.warn(legacy.CodeStateMissing, cause+", and the store stays in the runtime root: "+remedy)
 	x.Idle = false
 }
 
-// display warns of a state file that LoopX no longer updates. Its commits succeed all the same.
+// checkDisplay warns of a state file that LoopX no longer updates. Its commits succeed all the same.
 // unread is why the file could not be read.
-func (x examination) display(ctx context.Context, head authority.Head, unread error) {
+func (x examination) checkDisplay(ctx context.Context, head authority.Head, unread error) {
 	h := &x.Health
 	d, project := h.Display, Request{Command: CommandProject}
 	stale := func(code, why, need string) {
 		h.warn(code, "LoopX cannot update the state file: "+why)
 		if h.Answer == yes && h.err == nil {
-			x.advise(need, project)
+			x.setNextStep(need, project)
 		}
 	}
 	if errors.Is(unread, fs.ErrNotExist) {
@@ -110,7 +110,7 @@ func (x examination) display(ctx context.Context, head authority.Head, unread er
 	if d.Committed != 0 && !d.Pending() {
 		return
 	}
-	rendered, err := shownAt(ctx, x.f, x.now, func(context.Context, side.Ref) (authority.Head, error) { return head, nil })
+	rendered, err := renderStateFileFrom(ctx, x.f, x.seen, func(context.Context, side.Ref) (authority.Head, error) { return head, nil })
 	syntax, malformed := errors.AsType[*legacy.SyntaxError](err)
 	switch r := hold.AsRefusal(err); {
 	case err == nil && rendered.rebuilt:

@@ -11,15 +11,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// installation examines the project's LoopX. A check that was just made replaces what is on record.
-func (x examination) installation(ctx context.Context, head authority.Head, checked *loopx.Report) {
+// checkInstallation examines the project's LoopX. A check that was just made replaces what is on record.
+func (x examination) checkInstallation(ctx context.Context, head authority.Head, checked *loopx.Report) {
 	h := &x.Health
 	if x.f.LoopX == nil {
 		return
 	}
-	known := x.f.knownLoopX(ctx, x.now, head.Projection)
-	if checked == nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal && h.Answer == yes && !misfit(known) {
-		checked = x.f.askLoopX(ctx, x.now)
+	known := x.f.knownLoopXReport(ctx, x.seen, head.Projection)
+	if checked == nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal && h.Answer == yes && !knownIncompatible(known) {
+		checked = x.f.askLoopX(ctx, x.seen)
 	}
 	if known != nil && known.Remedy != "" && checked != nil && checked.Status != loopx.NotChecked && !checked.Unusable() {
 		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
@@ -39,13 +39,13 @@ func (x examination) installation(ctx context.Context, head authority.Head, chec
 		return
 	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // only a symptom of the missing store
 		h.Answer = ""
-		h.lower(no, h.Reason, h.Cause)
+		h.downgrade(no, h.Reason, h.Cause)
 	case known.Status == loopx.NotChecked:
-		if known.Doubt != "" && h.lower(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
+		if known.Doubt != "" && h.downgrade(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
 			if known.Reason == legacy.CodeStateUnreadable {
 				recheck = Request{Command: "inspect"}
 			}
-			x.advise("", recheck)
+			x.setNextStep("", recheck)
 		}
 	case known.Status == loopx.Failed:
 		if h.err == nil {
@@ -53,7 +53,7 @@ func (x examination) installation(ctx context.Context, head authority.Head, chec
 		}
 		fallthrough
 	default:
-		if h.lower(no, known.Reason, known.Summary) {
+		if h.downgrade(no, known.Reason, known.Summary) {
 			x.adviseLoopX(known, recheck)
 		}
 		if h.Agents == position.AgentsWork {
@@ -62,26 +62,28 @@ func (x examination) installation(ctx context.Context, head authority.Head, chec
 	}
 }
 
-// misfit reports whether the installed release is known not to fit the Goal, so that LoopX need not be asked.
-func misfit(known *loopx.Report) bool { return known.Unusable() && loopx.IsProblem(known.Reason) }
+// knownIncompatible reports whether the installed release is known not to fit the Goal, so that LoopX need not be asked.
+func knownIncompatible(known *loopx.Report) bool {
+	return known.Unusable() && loopx.IsProblem(known.Reason)
+}
 
 // adviseLoopX names the next step for a LoopX that cannot work on the Goal.
 func (x examination) adviseLoopX(report *loopx.Report, recheck Request) {
-	ways := x.Position.Ways()
+	steps := x.Position.Ways()
 	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
-		x.Next = ways // a migration is the remedy
+		x.Next = steps // a migration is the remedy
 		return
 	}
 	if report.Remedy != "" { // a rollback would not help
-		x.advise(report.Remedy, Request{Command: "status"})
+		x.setNextStep(report.Remedy, Request{Command: "status"})
 		return
 	}
 	need := "repair or upgrade LoopX"
 	if report.Reason == loopx.CheckFailed {
 		need = "correct what LoopX reports, or repair its installation"
 	}
-	x.advise(need, recheck)
-	if i := slices.IndexFunc(ways, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 && len(x.Next) == 1 {
-		x.Next = append(x.Next, ways[i])
+	x.setNextStep(need, recheck)
+	if i := slices.IndexFunc(steps, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 && len(x.Next) == 1 {
+		x.Next = append(x.Next, steps[i])
 	}
 }

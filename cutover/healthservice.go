@@ -13,31 +13,31 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// service replaces what the selector of a joined host suggests. It names PostgreSQL, but whatever
+// checkService replaces what the selector of a joined host suggests. It names PostgreSQL, but whatever
 // goes wrong there concerns the service, the link to it or this host's token.
-func (x examination) service() {
+func (x examination) checkService() {
 	h := &x.Health
 	if h.Joined = gateway.Joined(x.f.Place); !h.Joined {
-		x.team()
+		x.checkJoinedHosts()
 		return
 	}
-	if x.now.Observation.SelectedErr == nil {
+	if x.seen.Observation.SelectedErr == nil {
 		if x.State == hold.CommitsMissing {
 			h.Summary = "the service has lost commits of " + h.goal + " that this host has seen; agents may hold receipts or leases from them"
-			x.advise("have the newer store put back on the serving host", Request{Command: "status"})
+			x.setNextStep("have the newer store put back on the serving host", Request{Command: "status"})
 			x.Next = append(x.Next, x.Position.Remedy("", Request{Command: CommandAdopt}))
 		}
 		return
 	}
-	if errors.Is(x.now.Observation.SelectedErr, fs.ErrPermission) { // the agents' user may well have the token
+	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) { // the agents' user may well have the token
 		h.Answer, h.Live, h.Agents, h.err = "", false, position.AgentsUnknown, nil
-		h.unexamined("the service", x.now.Observation.SelectedErr)
-		x.advise("switch to the user that agents run as", Request{Command: "status"})
+		h.markUnexamined("the service", x.seen.Observation.SelectedErr)
+		x.setNextStep("switch to the user that agents run as", Request{Command: "status"})
 		return
 	}
-	refusal := hold.AsRefusal(x.now.Observation.SelectedErr)
+	refusal := hold.AsRefusal(x.seen.Observation.SelectedErr)
 	cause := refusal.Sentence
-	if answer, is := errors.AsType[*authority.Error](x.now.Observation.SelectedErr); is {
+	if answer, is := errors.AsType[*authority.Error](x.seen.Observation.SelectedErr); is {
 		cause = cmp.Or(answer.Detail, cause)
 	}
 	const again = "get a new invitation from the serving host, and run loopx-migrate join"
@@ -52,14 +52,14 @@ func (x examination) service() {
 	h.Answer, h.Reason, h.Live, h.Agents = no, refusal.Reason, false, position.AgentsNothing
 	h.Summary = "agents cannot work on " + h.goal + ": " + cause
 	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
-	x.advise(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow it"), Request{Command: "status"})
+	x.setNextStep(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow it"), Request{Command: "status"})
 	if refusal.Reason != "goal_frozen" {
 		x.Next = append(x.Next, x.Position.Remedy("", Request{Command: "leave"}))
 	}
 }
 
-// team warns on a serving host of what stops the other hosts' agents.
-func (x examination) team() {
+// checkJoinedHosts warns on a serving host of what stops the other hosts' agents.
+func (x examination) checkJoinedHosts() {
 	h := &x.Health
 	if !h.Live {
 		return

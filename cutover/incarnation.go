@@ -12,11 +12,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// sameStore refuses to repeat a success whose store has been replaced by another identity. A store that was
+// checkStoreNotReplaced refuses to repeat a success whose store has been replaced by another identity. A store that was
 // only retired or quarantined, or does not answer now, takes nothing from the outcome. m may be nil.
-func (op Operation) sameStore(ctx context.Context, m *manifest.Manifest, facts map[string]string) error {
+func (op Operation) checkStoreNotReplaced(ctx context.Context, m *manifest.Manifest, facts map[string]string) error {
 	g := op.f.Goal()
-	for _, named := range op.named(m, facts) {
+	for _, named := range op.storesOfOutcome(m, facts) {
 		if reconcile.Traits(g, named.Kind).Fixed && named.Tenant == "" {
 			named.Tenant = side.InServer(g, m).Tenant
 		}
@@ -33,8 +33,8 @@ func (op Operation) sameStore(ctx context.Context, m *manifest.Manifest, facts m
 	return nil
 }
 
-// named are the stores at LoopX's locations for which an outcome holds.
-func (op Operation) named(m *manifest.Manifest, facts map[string]string) []manifest.Binding {
+// storesOfOutcome are the stores at LoopX's locations for which an outcome holds.
+func (op Operation) storesOfOutcome(m *manifest.Manifest, facts map[string]string) []manifest.Binding {
 	if id := cmp.Or(facts["store_identity"], facts["store_binding"]); id != "" {
 		kind, _, _ := strings.Cut(id, ":")
 		return []manifest.Binding{{Kind: authority.Kind(kind), Identity: authority.Identity(id)}}

@@ -47,45 +47,45 @@ type StoreInspection struct {
 // Inspect says who the authority is and why, audits every store that stands at
 // LoopX's places, and names what would hold a migration.
 func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
-	now, err := f.Look(ctx)
+	seen, err := f.Look(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
-	record, sight, err := f.sight(ctx)
+	record, sight, err := f.observeConsistently(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
-	seen := Inspection{Observation: now.Observation, Verdict: now.Verdict}
-	for _, kind := range now.Observation.Stores() {
+	inspection := Inspection{Observation: seen.Observation, Verdict: seen.Verdict}
+	for _, kind := range seen.Observation.Stores() {
 		store, err := f.inspectStore(ctx, kind)
 		if err != nil {
-			return seen, err
+			return inspection, err
 		}
-		store.Authority = !now.Verdict.Blocked && now.Verdict.Kind == kind
-		seen.Stores = append(seen.Stores, store)
+		store.Authority = !seen.Verdict.Blocked && seen.Verdict.Kind == kind
+		inspection.Stores = append(inspection.Stores, store)
 		// What would hold a migration stands in the head of the authority. No store may be it: a
 		// fence blocks it, or the files before any store are it. Then it stands in the journal's,
 		// which was frozen or is here to be imported.
-		if store.Defect == nil && (store.Authority || !f.InStore(now) && bare(f.Goal(), kind)) {
-			seen.Holds = append(seen.Holds, hold.Head(store.Head.Projection, f.Place.GoalID(), store.Lineage.Identity)...)
+		if store.Defect == nil && (store.Authority || !f.InStore(seen) && hasNoFence(f.Goal(), kind)) {
+			inspection.Holds = append(inspection.Holds, hold.Head(store.Head.Projection, f.Place.GoalID(), store.Lineage.Identity)...)
 		}
 	}
-	if seen.Nothing, err = f.nothing(now.Observation); err != nil {
-		return seen, err
+	if inspection.Nothing, err = f.isUnknownGoal(seen.Observation); err != nil {
+		return inspection, err
 	}
-	if err := f.inspectFiles(now, &seen); err != nil {
-		return seen, err
+	if err := f.inspectFiles(seen, &inspection); err != nil {
+		return inspection, err
 	}
 	around, err := hold.Around(f.Place, f.Registration)
-	seen.Holds = append(seen.Holds, around...)
-	hold.Sort(seen.Holds)
-	seen.record, seen.sight = record, sight
-	seen.held(append(asked{f: f, now: now}.besideFiles(), seen.Holds...))
-	return seen, err
+	inspection.Holds = append(inspection.Holds, around...)
+	hold.Sort(inspection.Holds)
+	inspection.record, inspection.sight = record, sight
+	inspection.locateWithHolds(append(planner{f: f, seen: seen}.strayFileHolds(), inspection.Holds...))
+	return inspection, err
 }
 
-// held says where the Goal stands with these holds.
-func (i *Inspection) held(holds []hold.Hold) {
+// locateWithHolds says where the Goal stands with these holds.
+func (i *Inspection) locateWithHolds(holds []hold.Hold) {
 	i.sight.Holds, i.sight.HoldsAsked = holds, true
 	i.Position = position.Locate(i.record, i.sight)
 	i.Next = i.Position.Ways()
@@ -93,14 +93,14 @@ func (i *Inspection) held(holds []hold.Hold) {
 
 // Foresee previews the first way of an inspection, so that the inspection says what the printed line
 // would say. The holds of that preview join those of the inspection; any other refusal is returned.
-func (f *Flow) Foresee(ctx context.Context, seen *Inspection) error {
-	if err := f.tryAddedFields(ctx, seen); err != nil {
+func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
+	if err := f.tryAddedFields(ctx, inspection); err != nil {
 		return err
 	}
-	if len(seen.Next) == 0 || commands()[seen.Next[0].Do.Command].plan == nil {
+	if len(inspection.Next) == 0 || stepCommands()[inspection.Next[0].Do.Command].plan == nil {
 		return nil
 	}
-	next := seen.Next[0].Do
+	next := inspection.Next[0].Do
 	next.Accept = nil // what may be accepted is to be named
 	result, err := f.Run(ctx, next)
 	if err == nil {
@@ -108,26 +108,26 @@ func (f *Flow) Foresee(ctx context.Context, seen *Inspection) error {
 	}
 	refusal := hold.AsRefusal(err)
 	if len(refusal.Holds) == 0 || refusal.Reason == hold.Denied {
-		seen.Next = result.Next
+		inspection.Next = result.Next
 		if refusal.Reason == hold.Denied || refusal.Reason == "state_file_required" { // it can be looked at
 			return nil
 		}
 		return err
 	}
 	against := slices.Clone(refusal.Holds)
-	seen.held(hold.OncePerRecord(append(against, seen.Holds...)))
+	inspection.locateWithHolds(hold.OncePerRecord(append(against, inspection.Holds...)))
 	if next.Command == CommandRollback { // nothing has to be done: what may be accepted is in the line, and no trouble
 		against = slices.DeleteFunc(against, func(h hold.Hold) bool { return h.Acceptable })
 	}
-	seen.Holds = hold.OncePerRecord(append(against, seen.Holds...))
-	hold.Sort(seen.Holds)
+	inspection.Holds = hold.OncePerRecord(append(against, inspection.Holds...))
+	hold.Sort(inspection.Holds)
 	return nil
 }
 
-// nothing reports whether the Goal is known by its id alone: no registry and no flag names
+// isUnknownGoal reports whether the Goal is known by its id alone: no registry and no flag names
 // it, and neither LoopX nor this tool has a file of it below the runtime root. Such a Goal
 // looks like one in the legacy files, whose place nobody said.
-func (f *Flow) nothing(o fence.Observation) (bool, error) {
+func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
 	if f.Registration.Path != "" || f.Registration.StateFile != "" || o.Journal || o.Database ||
 		o.Selector.State != fence.SelectorAbsent || o.WriterFence.State != fence.WriterFenceAbsent {
 		return false, nil
@@ -142,21 +142,21 @@ func (f *Flow) nothing(o fence.Observation) (bool, error) {
 
 // inspectFiles reads the legacy files where they are the authority, and says what of
 // them would hold a migration. Without a registry nobody knows where they are.
-func (f *Flow) inspectFiles(now Seen, found *Inspection) error {
-	if now.Verdict.Blocked || f.InStore(now) || f.Registration.StateFile == "" {
+func (f *Flow) inspectFiles(seen Seen, found *Inspection) error {
+	if seen.Verdict.Blocked || f.InStore(seen) || f.Registration.StateFile == "" {
 		return nil
 	}
 	files, err := f.Goal().AdmitFiles()
 	if err != nil {
 		return err
 	}
-	files.Mode = f.begins(now.Authority()).HandoffMode
+	files.Mode = f.suggestedMigration(seen.Authority()).HandoffMode
 	found.Legacy = legacy.Inspect(files, f.Now())
-	holds, err := asked{f: f, now: now}.fileHolds(found.Legacy)
+	holds, err := planner{f: f, seen: seen}.markdownHolds(found.Legacy)
 	if err != nil {
 		return err
 	}
-	asked{f: f, now: now}.renewAcceptances(found.Legacy, holds)
+	planner{f: f, seen: seen}.renewAcceptances(found.Legacy, holds)
 	found.Holds = append(found.Holds, hold.Standing(holds)...)
 	if head, err := found.Legacy.Projection(); err == nil {
 		found.Holds = hold.OncePerRecord(append(found.Holds, hold.Head(head, f.Place.GoalID(), "")...))
@@ -185,7 +185,7 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 	return s, nil
 }
 
-// bare reports whether a kind of store has no fence inside: that is the journal.
-func bare(g *side.Goal, kind authority.Kind) bool {
+// hasNoFence reports whether a kind of store has no fence inside: that is the journal.
+func hasNoFence(g *side.Goal, kind authority.Kind) bool {
 	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits().Bare
 }

@@ -8,7 +8,7 @@ import (
 
 // Step is one step of the line.
 type Step struct {
-	do func(leg, context.Context) error
+	do func(direction, context.Context) error
 
 	Name    string
 	Reaches position.Reached // where the line stands when it is done
@@ -37,37 +37,37 @@ const (
 // the selector turns before a store's own fence does, to close as well as to open.
 func Line() []Step {
 	return []Step{
-		{leg.write, StepRecorded, position.ReachedLive,
+		{direction.recordStart, StepRecorded, position.ReachedLive,
 			"record the plan and the current selector in the manifest",
 			"the manifest is closed as aborted"},
-		{leg.freeze, StepFrozen, position.ReachedLive,
+		{direction.freezeSelector, StepFrozen, position.ReachedLive,
 			"publish a frozen selector: LoopX neither reads nor writes",
 			"the selector is put back byte for byte, or removed if there was none"},
-		{leg.close, StepFenced, position.ReachedLive,
+		{direction.fenceOldStore, StepFenced, position.ReachedLive,
 			"fence the old store itself: a database by triggers, Markdown files by LoopX's writer fence; a journal has none",
 			"its own fence is removed, after the selector names it"},
-		{leg.bind, StepBound, position.ReachedClosed,
+		{direction.recordLastCommit, StepBound, position.ReachedClosed,
 			"read the old store again behind the fence, record its last commit, and check that a write is refused",
 			"nothing has to be undone"},
-		{leg.load, StepLoaded, position.ReachedLoaded,
+		{direction.copyRemainder, StepLoaded, position.ReachedLoaded,
 			"copy what the new store lacks; what an earlier import copied is kept",
 			"the new store is quarantined"},
-		{leg.prove, StepProved, position.ReachedProved,
+		{direction.compareStores, StepProved, position.ReachedProved,
 			"compare both in full, or only what came since an earlier comparison",
 			"the result no longer counts"},
-		{leg.enter, StepEntered, position.ReachedExchanged,
+		{direction.installNewStore, StepEntered, position.ReachedExchanged,
 			"move the new store to its default location and read it back",
 			"it is moved back"},
-		{leg.leave, StepLeft, position.ReachedExchanged,
+		{direction.retireOldStore, StepLeft, position.ReachedExchanged,
 			"retire the old store and read it back",
 			"it is moved back"},
-		{leg.publish, StepSelected, position.ReachedOpened,
+		{direction.publishSelector, StepSelected, position.ReachedOpened,
 			"publish the selector that names the new store: from here on LoopX uses it",
 			"the selector is frozen again, while nothing was committed"},
-		{leg.open, StepOpened, position.ReachedOpened,
+		{direction.unfenceNewStore, StepOpened, position.ReachedOpened,
 			"remove the new store's own fence, or open the candidate in a server: it takes writes",
 			"it is fenced again, while nothing was committed"},
-		{leg.settle, StepSettled, position.ReachedSettled,
+		{direction.verifyAndFinish, StepSettled, position.ReachedSettled,
 			"read both stores in full and close the manifest",
 			"cannot be undone: use `rollback`"},
 	}

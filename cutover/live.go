@@ -16,75 +16,75 @@ import (
 
 // planLive plans over a source that is still live: it must be the authority, verify
 // in full, and pass through the bound cursor.
-func (a asked) live(ctx context.Context) (Plan, error) {
-	p := a.newPlan()
+func (pl planner) planLiveSource(ctx context.Context) (Plan, error) {
+	p := pl.newPlan()
 	p.Manifest = authority.Digest{}
-	if err := supported(a.now, p); err != nil {
+	if err := checkSupportedMove(pl.seen, p); err != nil {
 		return p, err
 	}
-	g, source := a.f.Goal(), a.now.Authority()
+	g, source := pl.f.Goal(), pl.seen.Authority()
 	traits := g.Store(&manifest.Manifest{Source: source}, side.Source).Traits()
-	if err := hold.FilesAlone(a.r.WritersStopped, a.r.HandoffMode); err != nil && !traits.Files {
+	if err := hold.FilesAlone(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.Files {
 		return p, err
 	}
-	if err := a.targetIdentity(ctx, a.r.To, &p); err != nil {
+	if err := pl.resolveTargetIdentity(ctx, pl.r.To, &p); err != nil {
 		return p, err
 	}
 	if traits.Files {
-		return a.files(ctx, p)
+		return pl.planMarkdownSource(ctx, p)
 	}
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // a candidate may hold a part already; it is to hold all
-	found, err := side.ProveOn(ctx, g, a.now.Snapshot.Manifest, g.Live(source, side.AccessUntouched), target, a.r.Through)
+	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, g.Live(source, side.AccessUntouched), target, pl.r.Through)
 	if err != nil {
 		return p, err
 	}
 	p.Target.Cursor, p.Target.Revision, p.Target.Copied = 0, "", found.Copied // a candidate that follows goes on meanwhile
-	p.proved = &found.Proof
+	p.verifiedStore = &found.Proof
 	p.Source = PlanSide{Kind: source.Kind, Identity: found.Identity, Tenant: source.Tenant,
-		Place: Target{Path: a.f.Place.Root()}.Place()} // a copy of the folder has the same store
-	p.bind(&p.Source, found.At)
-	if m := a.now.Snapshot.Manifest; found.Copied != 0 {
+		Place: Target{Path: pl.f.Place.Root()}.Place()} // a copy of the folder has the same store
+	p.pinCommit(&p.Source, found.At)
+	if m := pl.seen.Snapshot.Manifest; found.Copied != 0 {
 		p.Source.Cursor, p.Source.Revision = m.Following.Since, m.Following.Revision
 	}
-	p.Holds, err = a.holdsAgainst(ctx, p, found)
+	p.Holds, err = pl.migrationHolds(ctx, p, found)
 	return p, err
 }
 
-// supported refuses a pair of stores that no migration goes between.
-func supported(now Seen, p Plan) error {
+// checkSupportedMove refuses a pair of stores that no migration goes between.
+func checkSupportedMove(seen Seen, p Plan) error {
 	switch {
-	case now.Verdict.Blocked:
-		return hold.Refuse(hold.KindUnproved, now.Verdict.Reason, "no store is the authority now: %s", now.Verdict.Detail)
+	case seen.Verdict.Blocked:
+		return hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "no store is the authority now: %s", seen.Verdict.Detail)
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
 	case p.Target.Kind == "":
 		return hold.Refuse(hold.KindUsage, "target_required", "%s needs --to (for example --to sqlite:)", p.Command)
-	case now.Verdict.Kind == p.Target.Kind:
+	case seen.Verdict.Kind == p.Target.Kind:
 		return hold.Refuse(hold.KindRefused, "already_authority", "the %s store is already the authority", p.Target.Kind)
 	case p.Target.Elsewhere && p.Command != CommandImport:
-		return notPromotable()
+		return notPromotableError()
 	}
 	return nil
 }
 
-func notPromotable() error {
+func notPromotableError() error {
 	return hold.Refuse(hold.KindRefused, "target_not_promotable",
 		"a selector cannot name a path: only a store at its default location can be promoted; use --to sqlite:")
 }
 
-// targetIdentity asks the target's place for the identity that it gives to every store in it.
+// resolveTargetIdentity asks the target's place for the identity that it gives to every store in it.
 // Where it gives none the target brings the one that the plan minted. A migration that was
 // begun keeps its own, and refuses when the place has got another one since.
-func (a asked) targetIdentity(ctx context.Context, to Target, p *Plan) error {
+func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan) error {
 	if p.Target.Elsewhere && !to.Elsewhere() {
 		return nil // a migration that was begun goes where it goes
 	}
-	found, err := a.f.Goal().GivenIdentity(ctx, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, to.Path)
+	found, err := pl.f.Goal().GivenIdentity(ctx, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, to.Path)
 	if err != nil || found == "" {
 		return err
 	}
-	if m := a.now.Snapshot.Manifest; m != nil && m.MigrationID == p.MigrationID && m.Target.Identity != found {
+	if m := pl.seen.Snapshot.Manifest; m != nil && m.MigrationID == p.MigrationID && m.Target.Identity != found {
 		return hold.Refuse(hold.KindConflict, "target_identity_changed",
 			"the store identity at the target's place has changed since this migration began; abort it first")
 	}
@@ -92,10 +92,10 @@ func (a asked) targetIdentity(ctx context.Context, to Target, p *Plan) error {
 	return nil
 }
 
-// holdsAgainst gathers every named reason why a migration of a live source may not begin; one
+// migrationHolds gathers every named reason why a migration of a live source may not begin; one
 // that promotes has to have been rehearsed.
-func (a asked) holdsAgainst(ctx context.Context, p Plan, found side.LiveProof) ([]hold.Hold, error) {
-	g, holds := a.f.Goal(), found.Oversized
+func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveProof) ([]hold.Hold, error) {
+	g, holds := pl.f.Goal(), found.Oversized
 	if len(found.Head) > 0 {
 		holds = append(holds, hold.Head(found.Head, p.GoalID, found.Identity)...)
 	}
@@ -105,9 +105,9 @@ func (a asked) holdsAgainst(ctx context.Context, p Plan, found side.LiveProof) (
 		target.Identity = p.Target.Identity
 	}
 	pair := &manifest.Manifest{MigrationID: p.MigrationID, Source: source, Target: target, Retained: p.retained}
-	if leaving[p.Command] == side.Leaves {
+	if storeMoves[p.Command] == side.Leaves {
 		holds = append(holds, side.Leaving(ctx, g, pair, side.Source, found.Newest())...)
-		holds = a.addDestinationHolds(holds, pair)
+		holds = pl.addDestinationHolds(holds, pair)
 	}
 	taken, err := g.Store(pair, side.Target).Taken(ctx)
 	if err != nil {
@@ -130,14 +130,14 @@ func (a asked) holdsAgainst(ctx context.Context, p Plan, found side.LiveProof) (
 		}
 		holds = append(holds, long...)
 	}
-	around, err := hold.Around(a.f.Place, a.f.Registration)
+	around, err := hold.Around(pl.f.Place, pl.f.Registration)
 	if err != nil {
 		return nil, err
 	}
 	holds = append(append(holds, room...), around...)
 	if p.Command == CommandCutover {
 		inPlace.Access = side.AccessLive
-		rehearsal, err := a.rehearsalHolds(ctx, p, inPlace)
+		rehearsal, err := pl.rehearsalHolds(ctx, p, inPlace)
 		if err != nil {
 			return nil, err
 		}
@@ -150,13 +150,13 @@ func (a asked) holdsAgainst(ctx context.Context, p Plan, found side.LiveProof) (
 // rehearsalHolds are what stands against a promotion that was not tried beforehand. The history
 // was proved in full by this command or at the freeze: it only has to pass through the place
 // that was rehearsed.
-func (a asked) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]hold.Hold, error) {
-	promotion := hold.Promotion{GoalID: p.GoalID, From: p.Source.Kind, To: p.Target.Kind, Identity: p.Source.Identity, Cursor: max(p.Source.Cursor, p.Target.Copied), Program: a.f.Program, At: a.f.Now()}
-	return a.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
-		if !a.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source).Traits().Follows {
+func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]hold.Hold, error) {
+	promotion := hold.Promotion{GoalID: p.GoalID, From: p.Source.Kind, To: p.Target.Kind, Identity: p.Source.Identity, Cursor: max(p.Source.Cursor, p.Target.Copied), Program: pl.f.Program, At: pl.f.Now()}
+	return pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
+		if !pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source).Traits().Follows {
 			return true, nil
 		}
-		err = a.f.Goal().With(ctx, source, func(store side.History) error {
+		err = pl.f.Goal().With(ctx, source, func(store side.History) error {
 			head, err := store.Load(ctx)
 			if err != nil || g.Cursor == 0 || head.Cursor < g.Cursor {
 				return err
@@ -172,70 +172,70 @@ func (a asked) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]h
 // planFiles plans over the live legacy files. They are no chain with a place to bind: the
 // plan binds what stands against the step, and takes the files as they are behind the
 // fence. A write since the preview is therefore in the import, and a new hold refuses it.
-func (a asked) files(ctx context.Context, p Plan) (Plan, error) {
-	if a.r.Command == CommandImport {
+func (pl planner) planMarkdownSource(ctx context.Context, p Plan) (Plan, error) {
+	if pl.r.Command == CommandImport {
 		return p, hold.Refuse(hold.KindRefused, "source_not_frozen",
 			"Markdown files have no history to follow while they are live: freeze them first")
 	}
-	live, err := a.f.Goal().AdmitFiles()
+	live, err := pl.f.Goal().AdmitFiles()
 	if err != nil {
 		return p, err
 	}
-	if p.retained, err = a.retained(ctx, a.now.Snapshot.Manifest); err != nil {
+	if p.retained, err = pl.verifyRetainedHistory(ctx, pl.seen.Snapshot.Manifest); err != nil {
 		return p, err
 	}
-	if live.Mode = a.r.HandoffMode; live.Mode == autoMode {
+	if live.Mode = pl.r.HandoffMode; live.Mode == autoMode {
 		live.Mode = hold.SuggestMode(live)
 	}
-	goal := legacy.Inspect(live, a.f.Now())
-	p.Mode, p.Notes = hold.ChangeOfMode(goal), fileNotes(a.f.Goal(), goal)
-	holds, err := a.fileHolds(goal)
+	goal := legacy.Inspect(live, pl.f.Now())
+	p.Mode, p.Notes = hold.ChangeOfMode(goal), markdownNotes(pl.f.Goal(), goal)
+	holds, err := pl.markdownHolds(goal)
 	if err != nil {
 		return p, err
 	}
-	p.Accepted = a.renewAcceptances(goal, holds)
-	holds = append(holds, a.besideFiles()...)
+	p.Accepted = pl.renewAcceptances(goal, holds)
+	holds = append(holds, pl.strayFileHolds()...)
 	// Another project may have a Goal of the same name, and files have no other identity.
-	p.Source = PlanSide{Kind: a.now.Verdict.Kind, Place: Target{Path: a.f.Place.Root() + "\n" + a.f.Registration.StateFile}.Place()}
+	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind, Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place()}
 	var found side.LiveProof
 	if _, err := goal.Projection(); err == nil {
-		source, err := a.f.Goal().Store(&manifest.Manifest{Source: a.now.Authority(), Retained: p.retained, Mode: p.Mode}, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+		source, err := pl.f.Goal().Store(&manifest.Manifest{Source: pl.seen.Authority(), Retained: p.retained, Mode: p.Mode}, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
 		if err != nil {
 			return p, err
 		}
-		if found, err = side.ProveLive(ctx, a.f.Goal(), source, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, a.r.Through); err != nil {
+		if found, err = side.ProveLive(ctx, pl.f.Goal(), source, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, pl.r.Through); err != nil {
 			return p, err
 		}
 		p.Source.Identity, p.Source.Cursor = found.Identity, found.At.Cursor
-		p.files = &found.Proof
+		p.verifiedFiles = &found.Proof
 	}
-	others, err := a.holdsAgainst(ctx, p, found)
+	others, err := pl.migrationHolds(ctx, p, found)
 	if err != nil {
 		return p, err
 	}
 	attested := hold.Hold{Code: hold.WritersRunning, Record: "operator",
 		Detail: "LoopX 0.5, editors and scripts ignore fences"}
-	if a.r.WritersStopped {
+	if pl.r.WritersStopped {
 		attested.Accepted, attested.Detail = true, "attested with --writers-stopped"
-		p.Accepted = append(p.Accepted, manifest.Accepted{Hold: attested.Code, Record: attested.Record, Owner: a.f.Principal, Reason: attested.Detail})
+		p.Accepted = append(p.Accepted, manifest.Accepted{Hold: attested.Code, Record: attested.Record, Owner: pl.f.Principal, Reason: attested.Detail})
 	}
 	p.Holds = append(hold.OncePerRecord(append(holds, others...)), attested)
 	hold.Sort(p.Holds)
 	return p, nil
 }
 
-// fileHolds are the holds of legacy files, and that of an old release also where the record of
+// markdownHolds are the holds of legacy files, and that of an old release also where the record of
 // it was overwritten by the locks of an earlier migration: what was accepted then was accepted
 // for that migration alone. A later LoopX that held the lock since ends it.
-func (a asked) fileHolds(goal *legacy.Goal) ([]hold.Hold, error) {
-	id := a.f.Place.GoalID()
-	holds := hold.Files(goal, id, a.f.Registration)
+func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
+	id := pl.f.Place.GoalID()
+	holds := hold.Files(goal, id, pl.f.Registration)
 	if len(goal.Files.LockHolder) > 0 {
 		return holds, nil
 	}
-	earlier := []*manifest.Manifest{a.now.Snapshot.Manifest}
-	for _, closed := range a.now.closed {
-		snap, err := a.f.Folder.LoadClosed(closed)
+	earlier := []*manifest.Manifest{pl.seen.Snapshot.Manifest}
+	for _, closed := range pl.seen.closedIDs {
+		snap, err := pl.f.Folder.LoadClosed(closed)
 		if err != nil {
 			return nil, err
 		}
@@ -250,14 +250,14 @@ func (a asked) fileHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	return hold.OncePerRecord(holds), nil
 }
 
-// retained is the history that a migration of legacy files begins with: that which the
+// verifyRetainedHistory is the history that a migration of legacy files begins with: that which the
 // last one brought back and the files could not hold. It must be the one that was written.
-func (a asked) retained(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
+func (pl planner) verifyRetainedHistory(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
 	archive := m.BroughtBack()
 	if archive == nil {
 		return nil, nil
 	}
-	seal, err := export.ProveArchive(ctx, filepath.Join(a.f.Place.Root(), filepath.FromSlash(archive.Where)))
+	seal, err := export.ProveArchive(ctx, filepath.Join(pl.f.Place.Root(), filepath.FromSlash(archive.Where)))
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -268,11 +268,11 @@ func (a asked) retained(ctx context.Context, m *manifest.Manifest) (*manifest.Ar
 	return archive, nil
 }
 
-// filesKnown sees to it that every later command of a migration of legacy files works on
+// useRecordedStateFile sees to it that every later command of a migration of legacy files works on
 // the state file that it began with, whatever flags it is given.
-func (f *Flow) filesKnown(now Seen, r Request) error {
-	m := now.Snapshot.Manifest
-	if m == nil || opens(r.Command, m.Phase) || !f.Goal().Store(m, side.Source).Traits().Files {
+func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
+	m := seen.Snapshot.Manifest
+	if m == nil || startsMigration(r.Command, m.Phase) || !f.Goal().Store(m, side.Source).Traits().Files {
 		return nil
 	}
 	path, err := side.StateFileOf(f.Goal(), m)
@@ -282,8 +282,8 @@ func (f *Flow) filesKnown(now Seen, r Request) error {
 	return err
 }
 
-// besideFiles are stores that LoopX left beside legacy files which are the authority, and a state
+// strayFileHolds are stores that LoopX left beside legacy files which are the authority, and a state
 // file that is not this Goal's to write.
-func (a asked) besideFiles() []hold.Hold {
-	return append(hold.Beside(a.now.Verdict.Findings, a.f.Place), hold.Outside(a.f.Registration, a.f.Place.GoalID())...)
+func (pl planner) strayFileHolds() []hold.Hold {
+	return append(hold.Beside(pl.seen.Verdict.Findings, pl.f.Place), hold.Outside(pl.f.Registration, pl.f.Place.GoalID())...)
 }

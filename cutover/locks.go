@@ -10,20 +10,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-// exclusive is the last check before publication: the locks are still held, and no writer has
+// checkNoOtherWriter is the last check before publication: the locks are still held, and no writer has
 // got past them.
-func (l leg) exclusive(ctx context.Context) error {
-	if err := l.w.held.Check(); err != nil {
+func (d direction) checkNoOtherWriter(ctx context.Context) error {
+	if err := d.run.locks.Check(); err != nil {
 		// Whoever took the lock may be writing, so the undo waits for it, even beyond the stall limit.
-		return errors.Join(err, l.w.unlock(), l.w.lock(context.WithoutCancel(ctx)))
+		return errors.Join(err, d.run.unlock(), d.run.lock(context.WithoutCancel(ctx)))
 	}
-	switch traits := l.from.Traits(); {
-	case l.back:
+	switch traits := d.from.Traits(); {
+	case d.rollback:
 	case traits.Bare:
-		return l.from.Leave(ctx, l.rest) // refuses a journal that has reappeared
-	case traits.Files && l.w.request.Command == CommandCutover && l.w.resumed.IsZero():
-		live, err := l.w.g.LoadFiles()
-		if err != nil || live.Digest() == l.w.m.Kept.Files {
+		return d.from.Leave(ctx, d.retireTo) // refuses a journal that has reappeared
+	case traits.Files && d.run.request.Command == CommandCutover && d.run.resumedAt.IsZero():
+		live, err := d.run.g.LoadFiles()
+		if err != nil || live.Digest() == d.run.m.Kept.Files {
 			return err
 		}
 		return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen", "the Markdown or lease files changed while the Goal was frozen")

@@ -22,16 +22,16 @@ import (
 //
 // Deprecated: use Health.LoopX of [Flow.Status].
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
-	now, err := f.Look(ctx)
+	seen, err := f.Look(ctx)
 	if err != nil || f.LoopX == nil {
 		return nil, ctx.Err() // Status reports a damaged manifest
 	}
-	return f.knownLoopX(ctx, now, nil), ctx.Err()
+	return f.knownLoopXReport(ctx, seen, nil), ctx.Err()
 }
 
-// knownLoopX judges without running LoopX. head is the live store's, or nil if it has not been read.
-func (f *Flow) knownLoopX(ctx context.Context, now Seen, head authority.Canonical) *loopx.Report {
-	c, err := f.checker(ctx)
+// knownLoopXReport judges without running LoopX. head is the live store's, or nil if it has not been read.
+func (f *Flow) knownLoopXReport(ctx context.Context, seen Seen, head authority.Canonical) *loopx.Report {
+	c, err := f.findLoopX(ctx)
 	c.Head = head
 	doubt := func(reason, why string) *loopx.Report {
 		report := c.NotChecked(why)
@@ -45,17 +45,17 @@ func (f *Flow) knownLoopX(ctx context.Context, now Seen, head authority.Canonica
 		return c.NotChecked(c.Missing)
 	case c.Release == "":
 		return doubt("loopx_unreachable", c.Missing)
-	case now.Verdict.Blocked:
+	case seen.Verdict.Blocked:
 		return nil
 	}
-	problem, unread := c.Current(ctx, now.Authority(), now.Observation)
+	problem, unread := c.Current(ctx, seen.Authority(), seen.Observation)
 	last, err := c.Recorded(ctx)
 	var lacks, remedy string
 	if problem == nil {
 		lacks, remedy = c.Installation.Lacks(ctx, c.Program)
 	}
 	var report *loopx.Report
-	switch here := last != nil && last.Store == now.Verdict.Kind && last.Node == c.Installation.Node(ctx).Version; {
+	switch here := last != nil && last.Store == seen.Verdict.Kind && last.Node == c.Installation.Node(ctx).Version; {
 	case here && !last.Passed && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason):
 		report = c.Report(loopx.Failed, last.Reason, last.Summary)
 	case problem != nil:
@@ -71,11 +71,11 @@ func (f *Flow) knownLoopX(ctx context.Context, now Seen, head authority.Canonica
 	case last != nil && last.Reason == loopx.CheckFailed:
 		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, with another store or Node.js")
 	case here && last.Passed:
-		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind)+"; it last checked on "+last.At.Format("2006-01-02 15:04 MST"))
+		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+"; it last checked on "+last.At.Format("2006-01-02 15:04 MST"))
 	case !c.Release.Known():
 		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx asks it")
 	default:
-		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(now.Verdict.Kind)+", as far as its release tells; no check is on record")
+		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+", as far as its release tells; no check is on record")
 	}
 	report.CheckedAt = last.At
 	return report
@@ -87,7 +87,7 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	if f.LoopX == nil {
 		return nil, nil
 	}
-	c, err := f.checker(ctx)
+	c, err := f.findLoopX(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -95,17 +95,17 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 		return c.NotChecked(c.Missing), nil
 	}
 	// Status reports a damaged manifest or a blocked Goal in its own words.
-	now, err := f.Look(ctx)
-	if err != nil || now.Verdict.Blocked {
+	seen, err := f.Look(ctx)
+	if err != nil || seen.Verdict.Blocked {
 		return nil, ctx.Err()
 	}
-	report := f.runCheck(ctx, c, now)
+	report := f.runCheck(ctx, c, seen)
 	if ctx.Err() != nil && report.Status != loopx.Checked { // it was stopped, and has not failed
 		return nil, ctx.Err()
 	}
 	if report.Status != loopx.NotChecked {
 		report.CheckedAt = f.Now()
-		if err := c.Save(ctx, now.Verdict.Kind, report); err != nil {
+		if err := c.Save(ctx, seen.Verdict.Kind, report); err != nil {
 			report.Summary += "; the result could not be recorded (" + hold.AsRefusal(err).Sentence + ")"
 		}
 	}
@@ -115,57 +115,57 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	return report, nil
 }
 
-func (f *Flow) runCheck(ctx context.Context, c check.Checker, now Seen) *loopx.Report {
-	m := now.Snapshot.Manifest
-	problem, _ := c.Current(ctx, now.Authority(), now.Observation) // List reports a store that cannot be read
+func (f *Flow) runCheck(ctx context.Context, c check.Checker, seen Seen) *loopx.Report {
+	m := seen.Snapshot.Manifest
+	problem, _ := c.Current(ctx, seen.Authority(), seen.Observation) // List reports a store that cannot be read
 	switch {
 	case f.LoopX.SkipCheck:
 		return c.NotChecked("--no-loopx-check was given")
-	case problem != nil && waived(m, c.Release, problem.Code):
+	case problem != nil && releaseHoldAccepted(m, c.Release, problem.Code):
 		return c.NotChecked("the hold " + problem.Code + " was accepted: " + problem.Detail)
 	case problem != nil:
 		return c.Report(loopx.Failed, problem.Code, problem.Detail)
-	case waived(m, c.Release, loopx.TrialFailed):
+	case releaseHoldAccepted(m, c.Release, loopx.TrialFailed):
 		return c.NotChecked("the hold " + loopx.TrialFailed + " was accepted")
 	}
-	if f.locked() {
+	if f.locksBusy() {
 		c.Installation = c.Installation.With(loopx.NoDryRun)
 	}
-	report := c.List(ctx, now.Authority())
-	if report.Unusable() && f.overtaken(ctx, now) {
+	report := c.List(ctx, seen.Authority())
+	if report.Unusable() && f.changedByOtherCommand(ctx, seen) {
 		return c.NotChecked("another command was changing the Goal meanwhile")
 	}
 	return report
 }
 
-// locked reports whether a dry run would wait for a lock, or take one from a holder that it cannot see.
-func (f *Flow) locked() bool {
+// locksBusy reports whether a dry run would wait for a lock, or take one from a holder that it cannot see.
+func (f *Flow) locksBusy() bool {
 	return lockfile.Running(f.Folder.OperatorLock()).PID != 0 || len(f.StuckLocks()) > 0
 }
 
-// overtaken reports whether a command of this program has frozen or moved the Goal since it was seen, or is
+// changedByOtherCommand reports whether a command of this program has frozen or moved the Goal since it was seen, or is
 // about to. A refusal of LoopX is then that command's work.
-func (f *Flow) overtaken(ctx context.Context, before Seen) bool {
+func (f *Flow) changedByOtherCommand(ctx context.Context, before Seen) bool {
 	if lockfile.Running(f.Folder.OperatorLock()).PID != 0 {
 		return true
 	}
-	now, err := f.Look(ctx)
-	return err == nil && (!bytes.Equal(now.Observation.Selector.Text, before.Observation.Selector.Text) ||
-		!reflect.DeepEqual(now.Snapshot.Manifest, before.Snapshot.Manifest))
+	seen, err := f.Look(ctx)
+	return err == nil && (!bytes.Equal(seen.Observation.Selector.Text, before.Observation.Selector.Text) ||
+		!reflect.DeepEqual(seen.Snapshot.Manifest, before.Snapshot.Manifest))
 }
 
 // askLoopX replaces what is known of the installed LoopX by its own answer. It returns nil if LoopX was not
 // asked. A failure is not recorded, since it may be that of this user's environment alone.
-func (f *Flow) askLoopX(ctx context.Context, now Seen) *loopx.Report {
-	c, err := f.checker(ctx)
-	if err != nil || c.Release == "" || f.locked() || waived(now.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
+func (f *Flow) askLoopX(ctx context.Context, seen Seen) *loopx.Report {
+	c, err := f.findLoopX(ctx)
+	if err != nil || c.Release == "" || f.locksBusy() || releaseHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
 		return nil
 	}
 	var report *loopx.Report
 	last, unread := c.Recorded(ctx)
 	if last != nil && !last.Passed { // it may have been the listing that failed
-		report = f.runCheck(ctx, c, now)
-	} else if report = c.DryRun(ctx, now.Verdict.Kind); report.Unusable() && f.overtaken(ctx, now) {
+		report = f.runCheck(ctx, c, seen)
+	} else if report = c.DryRun(ctx, seen.Verdict.Kind); report.Unusable() && f.changedByOtherCommand(ctx, seen) {
 		return nil
 	}
 	if report == nil || !report.Tells() {
@@ -176,7 +176,7 @@ func (f *Flow) askLoopX(ctx context.Context, now Seen) *loopx.Report {
 	}
 	report.CheckedAt = f.Now()
 	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() { // status creates no folder
-		_ = c.Save(ctx, now.Verdict.Kind, report) // status must work on a read-only disk
+		_ = c.Save(ctx, seen.Verdict.Kind, report) // status must work on a read-only disk
 	}
 	return report
 }
@@ -186,37 +186,37 @@ type checkStopped struct{ error }
 
 func (c checkStopped) Unwrap() error { return c.error }
 
-// moved says what a finished move did.
-func (f *Flow) moved(result Result) string {
+// describeMove says what a finished move did.
+func (f *Flow) describeMove(result Result) string {
 	if result.Phase == manifest.PhaseRolledBack {
 		return "rolled " + f.Place.GoalID() + " back to " + result.Authority().Called()
 	}
 	return "migrated " + f.Place.GoalID() + " to " + result.Authority().Called()
 }
 
-// withLoopX adds what is known of the installed LoopX to a command's result.
+// addLoopXReport adds what is known of the installed LoopX to a command's result.
 // The check runs after the outcome is stored and every lock is released. It is
 // no part of that outcome, so a retry of the command checks again.
-func (f *Flow) withLoopX(ctx context.Context, r Request, result Result, err error) (Result, error) {
-	_, moves := leaving[r.Command]
+func (f *Flow) addLoopXReport(ctx context.Context, r Request, result Result, err error) (Result, error) {
+	_, moves := storeMoves[r.Command]
 	switch {
 	case f.LoopX == nil || !moves && r.Command != CommandResume:
 		return result, err
 	case !r.Execute:
 		if result.Plan != nil && moves {
-			result.LoopX = f.plannedLoopX(ctx, *result.Plan)
+			result.LoopX = f.plannedLoopXReport(ctx, *result.Plan)
 		}
 		return result, err
-	case err != nil || !f.justMoved(result):
+	case err != nil || !f.isLatestMove(result):
 		return result, err
 	}
 	result.LoopX, err = f.CheckLoopX(ctx)
 	switch {
 	case result.LoopX != nil:
 	case errors.Is(ctx.Err(), context.Canceled):
-		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: f.moved(result) + "; the LoopX check was interrupted", Err: checkStopped{ctx.Err()}}
+		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: f.describeMove(result) + "; the LoopX check was interrupted", Err: checkStopped{ctx.Err()}}
 	case ctx.Err() != nil:
-		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: "timeout", Sentence: f.moved(result) + "; --timeout ended the LoopX check", Err: checkStopped{ctx.Err()}}
+		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: "timeout", Sentence: f.describeMove(result) + "; --timeout ended the LoopX check", Err: checkStopped{ctx.Err()}}
 	default:
 		why := "the Goal cannot be read"
 		if err != nil {
@@ -227,8 +227,8 @@ func (f *Flow) withLoopX(ctx context.Context, r Request, result Result, err erro
 	if result.LoopX.Unusable() {
 		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", result.LoopX.Summary)
 		if len(result.Next) == 0 || result.Status == "replayed" {
-			if here, failed := f.locate(context.WithoutCancel(ctx)); failed == nil {
-				result.Next = here.Ways()
+			if current, failed := f.currentPosition(context.WithoutCancel(ctx)); failed == nil {
+				result.Next = current.Ways()
 			}
 		}
 	}
@@ -238,8 +238,8 @@ func (f *Flow) withLoopX(ctx context.Context, r Request, result Result, err erro
 	return result, err
 }
 
-// justMoved reports whether a result is that of the Goal's latest move. A replayed one may be older.
-func (f *Flow) justMoved(result Result) bool {
+// isLatestMove reports whether a result is that of the Goal's latest move. A replayed one may be older.
+func (f *Flow) isLatestMove(result Result) bool {
 	if result.Phase != manifest.PhasePromoted && result.Phase != manifest.PhaseRolledBack {
 		return false
 	}
@@ -250,9 +250,9 @@ func (f *Flow) justMoved(result Result) bool {
 	return err == nil && now.Phase() == result.Phase && now.Manifest.MigrationID == result.MigrationID
 }
 
-// plannedLoopX reports what a plan found of the installed LoopX.
-func (f *Flow) plannedLoopX(ctx context.Context, p Plan) *loopx.Report {
-	c, err := f.checker(ctx)
+// plannedLoopXReport reports what a plan found of the installed LoopX.
+func (f *Flow) plannedLoopXReport(ctx context.Context, p Plan) *loopx.Report {
+	c, err := f.findLoopX(ctx)
 	if err != nil {
 		return nil
 	}

@@ -13,144 +13,144 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// mending is how each thing that resume mends is done. Each can be done again without harm.
-var mending = map[position.Mend]func(*walk, context.Context) error{
-	position.MendFence: (*walk).unfence, position.MendRecord: (*walk).closeRecord, position.MendPromotion: (*walk).catchUp,
-	position.MendFrozen: (*walk).thaw, position.MendSelector: (*walk).republish,
+// repairs is how each thing that resume mends is done. Each can be done again without harm.
+var repairs = map[position.Mend]func(*run, context.Context) error{
+	position.MendFence: (*run).liftLeftoverFence, position.MendRecord: (*run).closeOutdatedManifest, position.MendPromotion: (*run).recordMissedPromotion,
+	position.MendFrozen: (*run).undoUnrecordedFreeze, position.MendSelector: (*run).republishSelector,
 }
 
-// mend does what there is to mend under LoopX's locks, and nothing without them.
-func (w *walk) mend(ctx context.Context) error {
-	if err := w.lock(ctx); err != nil {
+// performRepair does what there is to mend under LoopX's locks, and nothing without them.
+func (r *run) performRepair(ctx context.Context) error {
+	if err := r.lock(ctx); err != nil {
 		return err
 	}
-	here, err := w.f.locate(ctx)
+	current, err := r.f.currentPosition(ctx)
 	if err != nil {
 		return err
 	}
-	do := mending[here.Mends()]
+	do := repairs[current.Mends()]
 	if do == nil {
-		return nothingToResume()
+		return nothingToResumeError()
 	}
-	return do(w, ctx)
+	return do(r, ctx)
 }
 
-func nothingToResume() error {
+func nothingToResumeError() error {
 	return hold.Refuse(hold.KindRefused, "nothing_to_resume", "no step of this goal is unfinished")
 }
 
-// closeRecord closes a record that was restored from before a rollback.
-func (w *walk) closeRecord(ctx context.Context) error {
-	if err := w.holds(ctx, side.Source, w.m.Source); err != nil {
+// closeOutdatedManifest closes a record that was restored from before a rollback.
+func (r *run) closeOutdatedManifest(ctx context.Context) error {
+	if err := r.verifyAgainstManifest(ctx, side.Source, r.m.Source); err != nil {
 		return err
 	}
-	if w.m.Promotion == nil {
-		w.m.Phase = manifest.PhaseAborted
-		return w.save()
+	if r.m.Promotion == nil {
+		r.m.Phase = manifest.PhaseAborted
+		return r.saveManifest()
 	}
-	at := w.f.Now()
-	w.m.Rollback = &manifest.Rollback{OperationID: w.request.OperationID, FenceID: w.leg().fenceID, FrozenAt: at, RestoredAt: at,
-		RolledBackFrom: w.m.Target}
-	w.m.Phase, w.m.Tripwires = manifest.PhaseRolledBack, nil
-	return w.save()
+	at := r.f.Now()
+	r.m.Rollback = &manifest.Rollback{OperationID: r.request.OperationID, FenceID: r.direction().fenceID, FrozenAt: at, RestoredAt: at,
+		RolledBackFrom: r.m.Target}
+	r.m.Phase, r.m.Tripwires = manifest.PhaseRolledBack, nil
+	return r.saveManifest()
 }
 
-// catchUp puts a promotion on record that an older record does not know.
-func (w *walk) catchUp(ctx context.Context) error {
-	if bound, err := side.BindAgain(ctx, w.g, w.snap); !bound {
+// recordMissedPromotion puts a promotion on record that an older record does not know.
+func (r *run) recordMissedPromotion(ctx context.Context) error {
+	if bound, err := side.BindAgain(ctx, r.g, r.snap); !bound {
 		return err
 	}
-	w.takeFrozen(fence.ReadSelector(w.f.Place))
-	if err := w.holds(ctx, side.Target, w.m.Target); err != nil {
+	r.recoverFreezeRecord(fence.ReadSelector(r.f.Place))
+	if err := r.verifyAgainstManifest(ctx, side.Target, r.m.Target); err != nil {
 		return err
 	}
-	if err := w.leg().promoted(); err != nil {
+	if err := r.direction().recordPromotion(); err != nil {
 		return err
 	}
-	if err := w.leg().settle(ctx); err != nil {
+	if err := r.direction().verifyAndFinish(ctx); err != nil {
 		return err
 	}
-	return w.save()
+	return r.saveManifest()
 }
 
-// thaw gives a Goal back that is frozen further than the record says.
-func (w *walk) thaw(ctx context.Context) error {
-	w.takeFrozen(fence.ReadSelector(w.f.Place))
-	if err := w.turn(ctx, side.Staged); err != nil {
+// undoUnrecordedFreeze gives a Goal back that is frozen further than the record says.
+func (r *run) undoUnrecordedFreeze(ctx context.Context) error {
+	r.recoverFreezeRecord(fence.ReadSelector(r.f.Place))
+	if err := r.undoSteps(ctx, side.Staged); err != nil {
 		return err
 	}
-	w.forget("record_outdated")
-	return w.save()
+	r.recordUndo("record_outdated")
+	return r.saveManifest()
 }
 
-// takeFrozen takes from a frozen selector what the record lacks: which way the line was being
+// recoverFreezeRecord takes from a frozen selector what the record lacks: which way the line was being
 // walked, since when nobody writes, and what stood at the selector's place before.
-func (w *walk) takeFrozen(v fence.SelectorView) {
+func (r *run) recoverFreezeRecord(v fence.SelectorView) {
 	back := v.State == fence.SelectorFrozen && strings.HasSuffix(v.Frozen.FenceID, ":rollback")
-	switch at := w.f.Now(); {
-	case back && w.m.Rollback == nil:
-		if w.m.Promotion == nil {
-			w.m.Promotion = &manifest.Promotion{OperationID: w.request.OperationID, PublishedAt: at}
+	switch at := r.f.Now(); {
+	case back && r.m.Rollback == nil:
+		if r.m.Promotion == nil {
+			r.m.Promotion = &manifest.Promotion{OperationID: r.request.OperationID, PublishedAt: at}
 		}
-		w.m.Promotion.FullReread, w.m.Phase = true, manifest.PhasePromoted
-		w.m.Rollback = &manifest.Rollback{OperationID: w.request.OperationID, FenceID: v.Frozen.FenceID, FrozenAt: at,
-			RolledBackFrom: w.m.Target} // its end was never bound in this record
-	case !back && w.m.Fence == nil:
-		w.m.Fence = &manifest.Fence{ID: w.leg().fenceID, FrozenAt: at}
+		r.m.Promotion.FullReread, r.m.Phase = true, manifest.PhasePromoted
+		r.m.Rollback = &manifest.Rollback{OperationID: r.request.OperationID, FenceID: v.Frozen.FenceID, FrozenAt: at,
+			RolledBackFrom: r.m.Target} // its end was never bound in this record
+	case !back && r.m.Fence == nil:
+		r.m.Fence = &manifest.Fence{ID: r.direction().fenceID, FrozenAt: at}
 		if v.State == fence.SelectorFrozen {
-			w.m.Selector = v.Frozen.Original
+			r.m.Selector = v.Frozen.Original
 		}
-		if writers, standing := fence.StandingImport(w.f.Place); standing && w.leg().from.Traits().Files {
-			w.m.Fence.Import = &manifest.Import{OperationID: writers.OperationID, PlanDigest: writers.Plan}
+		if writers, standing := fence.StandingImport(r.f.Place); standing && r.direction().from.Traits().Files {
+			r.m.Fence.Import = &manifest.Import{OperationID: writers.OperationID, PlanDigest: writers.Plan}
 		}
 	}
 }
 
-// republish puts the selector back that names the store which the record says to be the
+// republishSelector puts the selector back that names the store which the record says to be the
 // authority. It is proved first.
-func (w *walk) republish(ctx context.Context) error {
-	end, bound := side.Source, w.m.Source
-	if w.m.Phase == manifest.PhasePromoted {
-		end, bound = side.Target, w.m.Target
+func (r *run) republishSelector(ctx context.Context) error {
+	end, bound := side.Source, r.m.Source
+	if r.m.Phase == manifest.PhasePromoted {
+		end, bound = side.Target, r.m.Target
 	}
-	if err := w.g.Store(w.m, end).Return(ctx); err != nil {
+	if err := r.g.Store(r.m, end).Return(ctx); err != nil {
 		return err
 	}
-	if err := w.holds(ctx, end, bound); err != nil {
+	if err := r.verifyAgainstManifest(ctx, end, bound); err != nil {
 		return err
 	}
 	if end == side.Target {
-		return fence.Select(w.f.Place, selection(w.m))
+		return fence.Select(r.f.Place, targetSelection(r.m))
 	}
-	return fence.Restore(w.f.Place, w.m.Selector)
+	return fence.Restore(r.f.Place, r.m.Selector)
 }
 
-// holds proves that a store at LoopX's place has what was bound of it.
-func (w *walk) holds(ctx context.Context, end side.End, bound manifest.Binding) error {
-	inPlace, err := w.g.Store(w.m, end).Ref(side.OwnPlace, side.AccessUntouched)
-	if err != nil || bound.Cursor == 0 || w.g.Store(w.m, end).Traits().Files {
+// verifyAgainstManifest proves that a store at LoopX's place has what was bound of it.
+func (r *run) verifyAgainstManifest(ctx context.Context, end side.End, bound manifest.Binding) error {
+	inPlace, err := r.g.Store(r.m, end).Ref(side.OwnPlace, side.AccessUntouched)
+	if err != nil || bound.Cursor == 0 || r.g.Store(r.m, end).Traits().Files {
 		return err
 	}
-	return w.g.Holds(ctx, inPlace, bound)
+	return r.g.Holds(ctx, inPlace, bound)
 }
 
-// unfence lifts a fence of this tool from the store that the selector names: the record, or what
+// liftLeftoverFence lifts a fence of this tool from the store that the selector names: the record, or what
 // is left of it, speaks of no leg that needs it.
-func (w *walk) unfence(ctx context.Context) error {
+func (r *run) liftLeftoverFence(ctx context.Context) error {
 	for _, end := range []side.End{side.Source, side.Target} {
-		if end == side.Target && w.m.Target.Kind == "" {
+		if end == side.Target && r.m.Target.Kind == "" {
 			continue // there is no record, and the authority stands for the source
 		}
-		stand, store := w.g.Stands(ctx, w.m, end), w.g.Store(w.m, end)
-		if !strings.HasPrefix(stand.Fence, "loopx-migrate:") || !slices.Contains(stand.At, side.OwnPlace) {
+		found, store := r.g.Stands(ctx, r.m, end), r.g.Store(r.m, end)
+		if !strings.HasPrefix(found.Fence, "loopx-migrate:") || !slices.Contains(found.At, side.OwnPlace) {
 			continue
 		}
-		if stand.End.Cursor == 0 { // what was set aside comes back first: an empty place must not take writes
+		if found.End.Cursor == 0 { // what was set aside comes back first: an empty place must not take writes
 			if err := store.Return(ctx); err != nil {
 				return err
 			}
 		}
-		if err := store.Open(ctx, stand.Fence); err != nil {
+		if err := store.Open(ctx, found.Fence); err != nil {
 			return err
 		}
 	}
@@ -182,9 +182,9 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 	return o.Selector.Frozen, source, err
 }
 
-// withoutRecord unfreezes a Goal whose manifest is missing or damaged: the frozen selector holds the one
+// unfreezeWithoutManifest unfreezes a Goal whose manifest is missing or damaged: the frozen selector holds the one
 // that it replaced.
-func (f *Flow) withoutRecord(ctx context.Context) (authority.Kind, error) {
+func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, error) {
 	frozen, source, err := f.verifyFrozenSource(ctx)
 	if err != nil {
 		return "", err
@@ -199,13 +199,13 @@ func (f *Flow) withoutRecord(ctx context.Context) (authority.Kind, error) {
 	return source.Kind, store.Open(ctx, frozen.FenceID)
 }
 
-// besideRecord is an abort that no record speaks of: of a Goal that is frozen without one, or of
+// abortWithoutManifest is an abort that no record speaks of: of a Goal that is frozen without one, or of
 // a fence that was left in the store which takes writes. Nil for every other command.
-func (f *Flow) besideRecord(ctx context.Context, r Request) (*Deed, error) {
+func (f *Flow) abortWithoutManifest(ctx context.Context, r Request) (*Deed, error) {
 	if r.Command != CommandAbort {
 		return nil, nil
 	}
-	p, err := f.locate(ctx)
+	p, err := f.currentPosition(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -221,14 +221,14 @@ func (f *Flow) besideRecord(ctx context.Context, r Request) (*Deed, error) {
 			return plan, err
 		}
 		d.Do = func(ctx context.Context, _ Operation) (Result, error) {
-			kind, err := f.withoutRecord(ctx)
+			kind, err := f.unfreezeWithoutManifest(ctx)
 			return Result{Facts: map[string]string{"authority": string(kind)}}, err
 		}
 	case p.Mends() == position.MendFence:
 		plan.Effects = []string{"lift the fence that was left in the " + string(p.Leading().Kind) + " store"}
 		d.Do = func(ctx context.Context, _ Operation) (Result, error) {
-			w := f.walk(manifest.Snapshot{Manifest: &manifest.Manifest{Source: p.Leading()}}, r)
-			return Result{Facts: map[string]string{"authority": string(p.Leading().Kind)}}, w.unfence(ctx)
+			run := f.newRun(manifest.Snapshot{Manifest: &manifest.Manifest{Source: p.Leading()}}, r)
+			return Result{Facts: map[string]string{"authority": string(p.Leading().Kind)}}, run.liftLeftoverFence(ctx)
 		}
 	default:
 		return nil, nil

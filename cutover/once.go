@@ -32,31 +32,31 @@ type Operation struct {
 
 // Once previews or executes a deed, by the protocol of every command that changes something.
 func (f *Flow) Once(ctx context.Context, r Request, d Deed) (Result, error) {
-	if err := f.admit(r); err != nil {
+	if err := f.admitRequest(r); err != nil {
 		return Result{}, err
 	}
 	var result Result
 	var err error
 	if r.Execute {
-		result, err = f.guarded(ctx, r, func(op Operation) (Result, error) {
-			return op.doOnce(ctx, r, d)
+		result, err = f.executeGuarded(ctx, r, func(op Operation) (Result, error) {
+			return op.executeOnce(ctx, r, d)
 		})
 	} else if plan, failed := d.Plan(ctx); failed != nil {
 		err = failed
 	} else if denied, failed := side.Denied(f.Goal(), f.Principal); failed != nil {
 		err = failed
 	} else {
-		result, err = f.previewed(r, plan, denied...)
+		result, err = f.previewResult(r, plan, denied...)
 	}
-	return f.addNext(ctx, r, result, err)
+	return f.addNextSteps(ctx, r, result, err)
 }
 
-func (op Operation) doOnce(ctx context.Context, r Request, d Deed) (Result, error) {
+func (op Operation) executeOnce(ctx context.Context, r Request, d Deed) (Result, error) {
 	if d.Found != nil {
 		if found, err := d.Found(ctx, op); err != nil {
 			return Result{}, err
 		} else if found != nil {
-			return op.done(ctx, *found)
+			return op.storeSuccess(ctx, *found)
 		}
 	}
 	plan, err := d.Plan(ctx)
@@ -64,31 +64,31 @@ func (op Operation) doOnce(ctx context.Context, r Request, d Deed) (Result, erro
 		err = errors.Join(Held(plan), SamePlan(plan, r))
 	}
 	if err != nil {
-		return Result{}, op.decidedNow(ctx, err)
+		return Result{}, op.storeIfFinal(ctx, err)
 	}
 	result, err := d.Do(ctx, op)
 	if err != nil {
-		if result.begun == "" && !hold.AsRefusal(err).Kind.Decided() {
-			result.begun = op.OperationID
+		if result.begunOperation == "" && !hold.AsRefusal(err).Kind.Decided() {
+			result.begunOperation = op.OperationID
 		}
-		return Result{begun: result.begun, Effect: result.Effect}, op.keepDecided(ctx, err)
+		return Result{begunOperation: result.begunOperation, Effect: result.Effect}, op.storeIfFinalRefusal(ctx, err)
 	}
-	return op.done(ctx, result)
+	return op.storeSuccess(ctx, result)
 }
 
-// keepDecided stores what was decided against a command. An error of a store is passing trouble,
+// storeIfFinalRefusal stores what was decided against a command. An error of a store is passing trouble,
 // whatever it is: the same command tries again.
-func (op Operation) keepDecided(ctx context.Context, err error) error {
+func (op Operation) storeIfFinalRefusal(ctx context.Context, err error) error {
 	var decided *hold.Refusal
 	if !errors.As(err, &decided) {
 		return err
 	}
-	return op.decidedNow(ctx, decided)
+	return op.storeIfFinal(ctx, decided)
 }
 
-// previewed is what the preview of a plan answers: what stands against it, and the request that
+// previewResult is what the preview of a plan answers: what stands against it, and the request that
 // executes it. More holds come before all others: to clear these would not lead on.
-func (f *Flow) previewed(r Request, plan Plan, more ...hold.Hold) (Result, error) {
+func (f *Flow) previewResult(r Request, plan Plan, more ...hold.Hold) (Result, error) {
 	digest, err := plan.Digest()
 	if err != nil {
 		return Result{}, err
@@ -115,7 +115,7 @@ func (f *Flow) previewed(r Request, plan Plan, more ...hold.Hold) (Result, error
 // PreviewCopy answers the preview of a command that works beside any record: who may run it was
 // asked before.
 func (f *Flow) PreviewCopy(r Request, plan Plan) (Result, error) {
-	result, err := f.previewed(r, plan)
+	result, err := f.previewResult(r, plan)
 	result.Phase = ""
 	return result, err
 }

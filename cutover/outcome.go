@@ -14,13 +14,13 @@ import (
 
 func (f *Flow) outcomes() side.Outcomes { return side.Outcomes{Goal: f.Goal()} }
 
-// recorded is the record that holds the finished step of an operation, the current one or
+// findRecordedStep is the record that holds the finished step of an operation, the current one or
 // an earlier one: it died before its outcome was stored, and another may have begun since.
-func (op Operation) recorded(now Seen) (manifest.Snapshot, error) {
-	if m := now.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
-		return now.Snapshot, nil
+func (op Operation) findRecordedStep(seen Seen) (manifest.Snapshot, error) {
+	if m := seen.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
+		return seen.Snapshot, nil
 	}
-	for _, id := range now.closed {
+	for _, id := range seen.closedIDs {
 		snap, err := op.f.Folder.LoadClosed(id)
 		if err != nil || snap.Manifest != nil && snap.Manifest.StepOf(op.Principal, op.OperationID) != nil {
 			return snap, err
@@ -29,17 +29,17 @@ func (op Operation) recorded(now Seen) (manifest.Snapshot, error) {
 	return manifest.Snapshot{}, nil
 }
 
-// finish stores the outcome of a step that is recorded, and answers with it. The phase is
+// finishRun stores the outcome of a step that is recorded, and answers with it. The phase is
 // the one it ended in.
-func (op Operation) finish(ctx context.Context, w *walk, phase manifest.Phase) (Result, error) {
-	if err := op.f.Folder.Reinstate(w.m); err != nil {
+func (op Operation) finishRun(ctx context.Context, run *run, phase manifest.Phase) (Result, error) {
+	if err := op.f.Folder.Reinstate(run.m); err != nil {
 		return Result{}, err
 	}
-	return op.done(ctx, Result{MigrationID: w.m.MigrationID, Phase: phase, Facts: w.facts, Report: w.report})
+	return op.storeSuccess(ctx, Result{MigrationID: run.m.MigrationID, Phase: phase, Facts: run.facts, Report: run.report})
 }
 
-// done stores the outcome of a command whose effect was read back, and answers with it.
-func (op Operation) done(ctx context.Context, r Result) (Result, error) {
+// storeSuccess stores the outcome of a command whose effect was read back, and answers with it.
+func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) {
 	err := op.f.outcomes().Keep(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal,
 		GoalID: op.GoalID, Fingerprint: op.Fingerprint, MigrationID: r.MigrationID, Phase: r.Phase, ReasonCode: manifest.Done,
@@ -54,9 +54,9 @@ func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
 		GoalID: op.GoalID, Fingerprint: op.Fingerprint, Exit: int(r.Kind), ReasonCode: r.Reason, Sentence: r.Sentence, Holds: r.Holds, At: op.f.Now()})
 }
 
-// decidedNow stores an error that came before the first effect, if it is a decided
+// storeIfFinal stores an error that came before the first effect, if it is a decided
 // refusal and no passing trouble, and returns it.
-func (op Operation) decidedNow(ctx context.Context, err error) error {
+func (op Operation) storeIfFinal(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
 	if !refusal.Kind.Decided() {
 		return err
@@ -64,10 +64,10 @@ func (op Operation) decidedNow(ctx context.Context, err error) error {
 	return errors.Join(refusal, op.storeRefusal(ctx, refusal))
 }
 
-// replay answers a command whose outcome is stored: the same content gets it again,
+// replayOutcome answers a command whose outcome is stored: the same content gets it again,
 // unchanged, and beside it what a fresh look says; other content is a conflict. Neither
 // changes a byte.
-func (op Operation) replay(ctx context.Context) (Result, bool, error) {
+func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	stored, err := op.f.outcomes().Of(ctx, op.Command, op.Fingerprint)
 	if err != nil || stored == nil {
 		return Result{}, err != nil, err
@@ -78,13 +78,13 @@ func (op Operation) replay(ctx context.Context) (Result, bool, error) {
 	}
 	m, err := op.manifestOf(stored)
 	if err == nil && stored.Exit == 0 {
-		err = op.sameStore(ctx, m, stored.Facts)
+		err = op.checkStoreNotReplaced(ctx, m, stored.Facts)
 	}
 	if err != nil {
 		return Result{}, true, err
 	}
 	result := Result{Command: stored.Command, Status: "replayed", OperationID: stored.OperationID,
-		MigrationID: stored.MigrationID, Phase: stored.Phase, Facts: stored.Facts, Observed: op.observed(ctx)}
+		MigrationID: stored.MigrationID, Phase: stored.Phase, Facts: stored.Facts, Observed: op.currentFacts(ctx)}
 	if stored.Exit != 0 {
 		// Earlier releases stored this ending with the cause.
 		cause := strings.TrimSuffix(strings.TrimSuffix(stored.Sentence, "; nothing was changed"), "; nothing was done")
@@ -95,15 +95,15 @@ func (op Operation) replay(ctx context.Context) (Result, bool, error) {
 	return result, true, nil
 }
 
-// answered is what a command gets that may not run in this runtime root: the stored outcome, if it ran
+// replayOrRefuse is what a command gets that may not run in this runtime root: the stored outcome, if it ran
 // already, wherever that was, or else the refusal.
-func (f *Flow) answered(ctx context.Context, r Request, refused error) (Result, error) {
-	if op, err := f.identify(r); r.Execute && err == nil && f.authorize() == nil {
-		if result, done, err := op.replay(ctx); done {
-			return f.addNext(ctx, r, result, err)
+func (f *Flow) replayOrRefuse(ctx context.Context, r Request, refused error) (Result, error) {
+	if op, err := f.newOperation(r); r.Execute && err == nil && f.authorize() == nil {
+		if result, done, err := op.replayOutcome(ctx); done {
+			return f.addNextSteps(ctx, r, result, err)
 		}
 	}
-	return f.addNext(ctx, r, Result{}, refused)
+	return f.addNextSteps(ctx, r, Result{}, refused)
 }
 
 // manifestOf is the record of an outcome's migration, nil if this host has none. It refuses an outcome that the
@@ -137,29 +137,29 @@ func (op Operation) manifestOf(o *manifest.Outcome) (*manifest.Manifest, error) 
 	return snap.Manifest, nil
 }
 
-// observed is what a fresh look says of the Goal: facts of today, not of the outcome
+// currentFacts is what a fresh look says of the Goal: facts of today, not of the outcome
 // they stand beside. What cannot be seen now takes nothing from the outcome.
-func (op Operation) observed(ctx context.Context) map[string]string {
-	now, err := op.f.Look(ctx)
+func (op Operation) currentFacts(ctx context.Context) map[string]string {
+	seen, err := op.f.Look(ctx)
 	if err != nil {
 		return map[string]string{"unreadable": hold.AsRefusal(err).Reason}
 	}
-	seen := map[string]string{"phase": string(now.Snapshot.Phase()), "authority": string(now.Verdict.Kind)}
-	if now.Verdict.Blocked {
-		seen["authority"] = "none: " + now.Verdict.Reason
+	facts := map[string]string{"phase": string(seen.Snapshot.Phase()), "authority": string(seen.Verdict.Kind)}
+	if seen.Verdict.Blocked {
+		facts["authority"] = "none: " + seen.Verdict.Reason
 	}
-	if m := now.Snapshot.Manifest; m != nil && m.Intent != nil {
-		seen["unfinished"] = m.Intent.Command
+	if m := seen.Snapshot.Manifest; m != nil && m.Intent != nil {
+		facts["unfinished"] = m.Intent.Command
 	}
-	return seen
+	return facts
 }
 
-func (f *Flow) identify(r Request) (Operation, error) {
+func (f *Flow) newOperation(r Request) (Operation, error) {
 	if r.OperationID == "" || r.PlanDigest == "" {
 		return Operation{}, hold.Refuse(hold.KindUsage, "plan_required",
 			"--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
 	}
-	if err := validOperation(r.OperationID); err != nil {
+	if err := checkOperationID(r.OperationID); err != nil {
 		return Operation{}, err
 	}
 	command := manifest.Command{Kind: r.Command, OperationID: r.OperationID, Principal: f.Principal, GoalID: f.Place.GoalID(), Arguments: request.Arguments(r)}

@@ -6,10 +6,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// moves is the table of legal moves: in which phases a command may begin. Which
+// allowedPhases is the table of legal moves: in which phases a command may begin. Which
 // phase it ends in is the command's own result; an import of a live source, for
 // one, stays planned.
-var moves = map[string][]manifest.Phase{
+var allowedPhases = map[string][]manifest.Phase{
 	CommandFreeze: {manifest.PhaseNone, manifest.PhasePlanned, manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
 	CommandImport: {manifest.PhaseNone, manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified,
 		manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
@@ -21,11 +21,13 @@ var moves = map[string][]manifest.Phase{
 	CommandRollback: {manifest.PhasePromoted},
 }
 
-// may reports whether a command may begin in a phase.
-func may(command string, phase manifest.Phase) bool { return slices.Contains(moves[command], phase) }
+// allowedInPhase reports whether a command may begin in a phase.
+func allowedInPhase(command string, phase manifest.Phase) bool {
+	return slices.Contains(allowedPhases[command], phase)
+}
 
-// opens reports whether a command in this phase begins a new migration.
-func opens(command string, phase manifest.Phase) bool {
+// startsMigration reports whether a command in this phase begins a new migration.
+func startsMigration(command string, phase manifest.Phase) bool {
 	begins := command == CommandFreeze || command == CommandImport || command == CommandCutover
 	return begins && (phase.Closed() || phase == manifest.PhasePromoted)
 }

@@ -41,12 +41,12 @@ type Plan struct {
 	Notes   []Note  `json:"-"`
 	Summary Summary `json:"-"`
 
-	files    *side.Proof        // what was read of legacy files
-	retained *manifest.Archive  // what the history of legacy files begins with
-	proved   *side.Proof        // what was proved of the live store while the plan was made
-	through  authority.Bookmark // the place that is bound in a live history; none in legacy files
-	stall    time.Duration      // the longest write stall that a cutover may cause
-	report   *Report            // the comparison, where the plan is one
+	verifiedFiles *side.Proof        // what was read of legacy files
+	retained      *manifest.Archive  // what the history of legacy files begins with
+	verifiedStore *side.Proof        // what was proved of the live store while the plan was made
+	pinned        authority.Bookmark // the place that is bound in a live history; none in legacy files
+	stallLimit    time.Duration      // the longest write stall that a cutover may cause
+	report        *Report            // the comparison, where the plan is one
 }
 
 // PlanSide is one side as a plan binds it.
@@ -64,16 +64,16 @@ type PlanSide struct {
 	Logical authority.Digest `json:"logical_digest,omitzero"`
 }
 
-// bind makes one side of the plan name a place in a live history.
-func (p *Plan) bind(s *PlanSide, at authority.Bookmark) {
-	s.Cursor, s.Revision, p.through = at.Cursor, at.Revision, at
+// pinCommit makes one side of the plan name a place in a live history.
+func (p *Plan) pinCommit(s *PlanSide, at authority.Bookmark) {
+	s.Cursor, s.Revision, p.pinned = at.Cursor, at.Revision, at
 	if rows, err := authority.ResumeLogicalHash(at.Logical); err == nil && at.Cursor != 0 {
 		s.Logical = rows.Digest()
 	}
 }
 
-// live is the side of a plan whose store takes writes.
-func (p Plan) live() PlanSide {
+// liveSide is the side of a plan whose store takes writes.
+func (p Plan) liveSide() PlanSide {
 	if p.Command == CommandRollback {
 		return p.Target
 	}
@@ -104,20 +104,20 @@ func Held(p Plan) error {
 }
 
 // newPlan begins a plan from what was seen.
-func (a asked) newPlan() Plan {
-	p := Plan{SchemaVersion: PlanSchema, Command: a.r.Command, GoalID: a.f.Place.GoalID(), OperationID: a.r.OperationID,
-		Phase: a.now.Snapshot.Phase()}
-	if m := a.now.Snapshot.Manifest; m != nil && !opens(a.r.Command, m.Phase) {
-		bound := a.now.Snapshot.Bound()
+func (pl planner) newPlan() Plan {
+	p := Plan{SchemaVersion: PlanSchema, Command: pl.r.Command, GoalID: pl.f.Place.GoalID(), OperationID: pl.r.OperationID,
+		Phase: pl.seen.Snapshot.Phase()}
+	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
+		bound := pl.seen.Snapshot.Bound()
 		p.MigrationID, p.Manifest = m.MigrationID, bound.Digest
 		p.Source, p.Target = planSide(m.Source), planSide(bound.Manifest.Target)
-		p.Source.Place = Target{Path: a.f.Place.Root()}.Place() // a copy of the folder has the same record
+		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place() // a copy of the folder has the same record
 		return p
 	}
-	p.Phase, p.MigrationID = manifest.PhaseNone, a.freshID(a.r.OperationID)
-	p.Source = PlanSide{Kind: a.now.Verdict.Kind}
-	p.Target = PlanSide{Kind: a.r.To.Kind, Identity: side.MintIdentity(a.r.To.Kind, p.GoalID, p.MigrationID), Tenant: a.r.To.Tenant,
-		Elsewhere: a.r.To.Elsewhere(), Place: a.r.To.Place()}
+	p.Phase, p.MigrationID = manifest.PhaseNone, pl.newMigrationID(pl.r.OperationID)
+	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind}
+	p.Target = PlanSide{Kind: pl.r.To.Kind, Identity: side.MintIdentity(pl.r.To.Kind, p.GoalID, p.MigrationID), Tenant: pl.r.To.Tenant,
+		Elsewhere: pl.r.To.Elsewhere(), Place: pl.r.To.Place()}
 	return p
 }
 
@@ -125,18 +125,18 @@ func planSide(b manifest.Binding) PlanSide {
 	return PlanSide{Kind: b.Kind, Identity: b.Identity, Tenant: b.Tenant, Elsewhere: b.Elsewhere, Cursor: b.Cursor, Revision: b.Revision}
 }
 
-// freshID mints the id of a migration that begins, from the operation that opens it: the same
+// newMigrationID mints the id of a migration that begins, from the operation that opens it: the same
 // command means the same migration. An operation id that opened one under another principal is
 // another operation here, and gets an id of its own.
-func (a asked) freshID(operationID string) string {
+func (pl planner) newMigrationID(operationID string) string {
 	mint := func(operation string) string {
-		goal := a.f.Place.GoalID()
+		goal := pl.f.Place.GoalID()
 		sum := authority.DigestOf(fmt.Appendf(nil, "loopx-migrate migration\n%d:%s\n%s", len(goal), goal, operation))
 		return "mig-" + sum.String()[:16]
 	}
 	id := mint(operationID)
-	if m := a.now.Snapshot.Manifest; slices.Contains(a.now.closed, id) || m != nil && m.MigrationID == id {
-		return mint(operationID + "\n" + a.f.Principal)
+	if m := pl.seen.Snapshot.Manifest; slices.Contains(pl.seen.closedIDs, id) || m != nil && m.MigrationID == id {
+		return mint(operationID + "\n" + pl.f.Principal)
 	}
 	return id
 }
@@ -153,15 +153,15 @@ func previousPromotion(before manifest.Snapshot) string {
 	return ""
 }
 
-// lastWayBack is what a promotion costs a Goal that an earlier migration promoted: there is a
+// rollbackLimitEffect is what a promotion costs a Goal that an earlier migration promoted: there is a
 // way back through the newest migration only.
-func lastWayBack(previous string, source authority.Kind) string {
+func rollbackLimitEffect(previous string, source authority.Kind) string {
 	return "from then on a rollback leads to " + source.Called() + " and no further: migration " + previous + " can never be rolled back again"
 }
 
-// asked is a request over what was seen when it came: what every plan is made of.
-type asked struct {
-	f   *Flow
-	now Seen
-	r   Request
+// planner is a request over what was seen when it came: what every plan is made of.
+type planner struct {
+	f    *Flow
+	seen Seen
+	r    Request
 }

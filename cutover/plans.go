@@ -16,43 +16,43 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func (a asked) freeze(ctx context.Context) (Plan, error) {
-	if err := a.sameTarget(); err != nil {
+func (pl planner) planFreeze(ctx context.Context) (Plan, error) {
+	if err := pl.checkSameTarget(); err != nil {
 		return Plan{}, err
 	}
-	p, err := a.liveForLoopX(ctx)
-	p.Effects = slices.Concat(a.effects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
+	p, err := pl.planLiveMove(ctx)
+	p.Effects = slices.Concat(pl.planEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	return p, err
 }
 
-func (a asked) imports(ctx context.Context) (p Plan, err error) {
-	if m := a.now.Snapshot.Manifest; m == nil || opens(a.r.Command, m.Phase) || m.Phase == manifest.PhasePlanned {
-		if err := a.sameTarget(); err != nil {
+func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
+	if m := pl.seen.Snapshot.Manifest; m == nil || startsMigration(pl.r.Command, m.Phase) || m.Phase == manifest.PhasePlanned {
+		if err := pl.checkSameTarget(); err != nil {
 			return Plan{}, err
 		}
-		p, err = a.liveForCopy(ctx)
+		p, err = pl.planLiveCopy(ctx)
 	} else {
-		p, err = a.newPlan(), errors.Join(side.CannotFollow(a.r.Follow), frozenAs(a.now, m))
+		p, err = pl.newPlan(), errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m))
 	}
-	p.Effects = a.effects(p.Source.Kind, p.Target.Kind)
-	if a.r.Follow {
+	p.Effects = pl.planEffects(p.Source.Kind, p.Target.Kind)
+	if pl.r.Follow {
 		p.Effects = append(p.Effects, "keep copying and comparing new commits until the command is stopped")
 	}
 	return p, err
 }
 
-func (a asked) promote(ctx context.Context) (Plan, error) {
-	p, m, g := a.newPlan(), a.now.Snapshot.Manifest, a.f.Goal()
+func (pl planner) planPromote(ctx context.Context) (Plan, error) {
+	p, m, g := pl.newPlan(), pl.seen.Snapshot.Manifest, pl.f.Goal()
 	if m.Target.Elsewhere {
-		return p, notPromotable()
+		return p, notPromotableError()
 	}
-	if err := frozenAs(a.now, m); err != nil {
+	if err := checkStillFrozen(pl.seen, m); err != nil {
 		return p, err
 	}
-	if state := a.now.Observation.WriterFence.State; state != fence.WriterFenceEngaged {
+	if state := pl.seen.Observation.WriterFence.State; state != fence.WriterFenceEngaged {
 		return p, hold.Refuse(hold.KindUnproved, "fence_lost", "LoopX's writer fence is %s, so it would not use the promoted store", state)
 	}
-	p.Holds = a.addDestinationHolds(p.Holds, m)
+	p.Holds = pl.addDestinationHolds(p.Holds, m)
 	source, target := g.Store(m, side.Source), g.Store(m, side.Target)
 	taken, err := target.Taken(ctx)
 	if err != nil {
@@ -72,159 +72,159 @@ func (a asked) promote(ctx context.Context) (Plan, error) {
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "no writer was seen to be refused behind this fence"})
 	}
-	p.Effects = a.effects(m.Source.Kind, m.Target.Kind)
+	p.Effects = pl.planEffects(m.Source.Kind, m.Target.Kind)
 	if m.Previous != "" {
-		p.Effects = append(p.Effects, lastWayBack(m.Previous, m.Source.Kind))
+		p.Effects = append(p.Effects, rollbackLimitEffect(m.Previous, m.Source.Kind))
 	}
 	kept, err := source.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
 		return p, err
 	}
-	rehearsal, err := a.rehearsalHolds(ctx, p, kept)
+	rehearsal, err := pl.rehearsalHolds(ctx, p, kept)
 	if err != nil {
 		return p, err
 	}
-	p.Holds, p.Limits = append(p.Holds, rehearsal...), a.r.Demand.Limits(p.Limits)
-	err = a.promotionForLoopX(ctx, &p, kept)
+	p.Holds, p.Limits = append(p.Holds, rehearsal...), pl.r.Demand.Limits(p.Limits)
+	err = pl.addPromotionLoopXHolds(ctx, &p, kept)
 	return p, err
 }
 
 // planCutover plans freeze, tail, compare and promote as one command.
-func (a asked) cutover(ctx context.Context) (Plan, error) {
-	if err := a.sameTarget(); err != nil {
+func (pl planner) planCutover(ctx context.Context) (Plan, error) {
+	if err := pl.checkSameTarget(); err != nil {
 		return Plan{}, err
 	}
 	begun := time.Now()
-	p, err := a.liveForLoopX(ctx)
-	if p.stall = a.r.MaxStall; p.stall == 0 {
-		if p.proved == nil { // legacy files have no tail: behind the fence they are read as a whole, and more than once
-			p.stall = (10 * time.Since(begun)).Truncate(time.Second)
+	p, err := pl.planLiveMove(ctx)
+	if p.stallLimit = pl.r.MaxStall; p.stallLimit == 0 {
+		if p.verifiedStore == nil { // legacy files have no tail: behind the fence they are read as a whole, and more than once
+			p.stallLimit = (10 * time.Since(begun)).Truncate(time.Second)
 		}
-		p.Summary.Flushes = a.f.flushCost()
-		p.stall += defaultStall(p.Summary.Flushes)
+		p.Summary.Flushes = pl.f.flushCost()
+		p.stallLimit += defaultStall(p.Summary.Flushes)
 	}
-	p.Limits = a.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stall.Milliseconds(), 10)})
-	p.Effects = slices.Concat(a.effects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
-	if previous := previousPromotion(a.now.Snapshot); previous != "" {
-		p.Effects = append(p.Effects, lastWayBack(previous, a.now.Verdict.Kind))
+	p.Limits = pl.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stallLimit.Milliseconds(), 10)})
+	p.Effects = slices.Concat(pl.planEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
+	if previous := previousPromotion(pl.seen.Snapshot); previous != "" {
+		p.Effects = append(p.Effects, rollbackLimitEffect(previous, pl.seen.Verdict.Kind))
 	}
 	return p, err
 }
 
-func (a asked) abort(ctx context.Context) (Plan, error) {
-	p, m := a.newPlan(), a.now.Snapshot.Manifest
-	if accepted(m, hold.TargetRewound) {
+func (pl planner) planAbort(ctx context.Context) (Plan, error) {
+	p, m := pl.newPlan(), pl.seen.Snapshot.Manifest
+	if intentAccepts(m, hold.TargetRewound) {
 		return p, hold.Refuse(hold.KindRefused, "already_given_up", "the migration is already being aborted; resume finishes that")
 	}
-	ends, err := a.f.committedSince(ctx, m)
+	ends, err := pl.f.lastAbandonedCursor(ctx, m)
 	if err != nil {
 		return p, err
 	}
 	if ends != "" {
-		if err := a.keepsCommits(ctx, ends); err != nil {
+		if err := pl.refuseAvoidableLoss(ctx, ends); err != nil {
 			return p, err
 		}
 		p.Holds = []hold.Hold{{Code: hold.CommitsLost, Record: ends, Acceptable: true,
 			Detail: "only the store that is given up has the commits after the publication; it is kept in the quarantine"}}
 	}
-	source, v := a.f.Goal().Store(m, side.Source).Traits(), a.now.Verdict
-	if m.Promotion != nil && !a.f.refrozen(m) {
+	source, v := pl.f.Goal().Store(m, side.Source).Traits(), pl.seen.Verdict
+	if m.Promotion != nil && !pl.f.promotionFrozenAgain(m) {
 		p.Effects = []string{"put the target back and lift the fence inside it", "set the export aside in quarantine (it is kept)",
 			"publish the target's selector again", "the target stays the authority, with every commit it had"}
 		// Of a rollback to the legacy files only the writer fence may be left to lift.
-		lifting := source.Files && m.Phase == manifest.PhaseExported && original(a.now.Observation.Selector, m) && v.Reason == "authority_missing"
-		return p, published(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the source is already the authority again")
+		lifting := source.Files && m.Phase == manifest.PhaseExported && isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
+		return p, refuseIfPublished(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the source is already the authority again")
 	}
 	restore, back := "leave the selector as it is", "put the journal back if a promotion had moved it"
 	if m.Fence != nil {
-		restore = restoring(m.Selector)
+		restore = restoreSelectorEffect(m.Selector)
 	}
 	if source.Files {
 		back = "lift the writer fence that this migration engaged, last of all"
 	}
 	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
 	// A target that is gone does not change that the selector names it.
-	named := m.Fence != nil && selects(a.now.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
-	return p, published(named, "already_published", "the target is already the authority")
+	named := m.Fence != nil && selectsTarget(pl.seen.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
+	return p, refuseIfPublished(named, "already_published", "the target is already the authority")
 }
 
-// published refuses to undo what was published: LoopX may be working on it.
-func published(is bool, reason, sentence string) error {
+// refuseIfPublished refuses to undo what was published: LoopX may be working on it.
+func refuseIfPublished(is bool, reason, sentence string) error {
 	if !is {
 		return nil
 	}
 	return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
 }
 
-func restoring(s manifest.Selector) string {
+func restoreSelectorEffect(s manifest.Selector) string {
 	if s.Present {
 		return "restore the previous selector"
 	}
 	return "remove the frozen selector"
 }
 
-func (a asked) rollback(ctx context.Context) (Plan, error) {
-	p, m, g := a.newPlan(), a.now.Snapshot.Manifest, a.f.Goal()
-	if !selects(a.now.Observation.Selector, m) {
-		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s", a.now.Verdict.Row)
+func (pl planner) planRollback(ctx context.Context) (Plan, error) {
+	p, m, g := pl.newPlan(), pl.seen.Snapshot.Manifest, pl.f.Goal()
+	if !selectsTarget(pl.seen.Observation.Selector, m) {
+		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s", pl.seen.Verdict.Row)
 	}
-	installed, err := a.f.checker(ctx)
+	installed, err := pl.f.findLoopX(ctx)
 	if err != nil {
 		return p, err
 	}
-	if stand := g.Stands(ctx, m, side.Target); stand.Err == nil && stand.End.Cursor < m.Target.Cursor || errors.Is(stand.Err, authority.ErrMissing) {
-		p = a.rewound(p, stand.End.Cursor)
-		err = a.rollbackForLoopX(ctx, installed, &p, m.Source, nil)
+	if target := g.Stands(ctx, m, side.Target); target.Err == nil && target.End.Cursor < m.Target.Cursor || errors.Is(target.Err, authority.ErrMissing) {
+		p = pl.planRewoundRollback(p, target.End.Cursor)
+		err = pl.addRollbackLoopXHolds(ctx, installed, &p, m.Source, nil)
 		return p, err
 	}
-	if a.now.Verdict.Identity != m.Target.Identity {
+	if pl.seen.Verdict.Identity != m.Target.Identity {
 		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s",
-			cmp.Or(a.now.Verdict.Detail, a.now.Verdict.Row))
+			cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row))
 	}
-	onto, err := returning(m, a.r, installed.Release)
+	onto, err := sourceAfterRollback(m, pl.r, installed.Release)
 	if err != nil {
 		return p, err
 	}
-	found, err := side.ProveLive(ctx, g, g.Live(m.Target, side.AccessUntouched), onto, a.r.Through)
+	found, err := side.ProveLive(ctx, g, g.Live(m.Target, side.AccessUntouched), onto, pl.r.Through)
 	if err != nil {
 		return p, err
 	}
-	p.Manifest, p.proved = authority.Digest{}, &found.Proof
-	p.bind(&p.Target, found.At)
-	if p.Holds, err = a.rollbackHolds(ctx, m, found, onto); err != nil {
+	p.Manifest, p.verifiedStore = authority.Digest{}, &found.Proof
+	p.pinCommit(&p.Target, found.At)
+	if p.Holds, err = pl.rollbackHolds(ctx, m, found, onto); err != nil {
 		return p, err
 	}
-	if err := a.rollbackForLoopX(ctx, installed, &p, onto, found.Head); err != nil {
+	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}
-	p.Effects = a.effects(m.Target.Kind, m.Source.Kind)
+	p.Effects = pl.planEffects(m.Target.Kind, m.Source.Kind)
 	if onto.Format != m.Source.Format {
 		format := strings.TrimPrefix(string(onto.Format), "file-")
 		p.Effects = append(p.Effects, "rewrite the whole journal in format "+format)
 		p.Notes = append(p.Notes, Note{Label: "Journal", Text: "rewritten in format " + format + ", with the same commits and revisions"})
 	}
-	if a.r.MaxStall != 0 {
-		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(a.r.MaxStall.Milliseconds(), 10)}
+	if pl.r.MaxStall != 0 {
+		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(pl.r.MaxStall.Milliseconds(), 10)}
 	}
 	return p, nil
 }
 
 // planRewound goes back from a target that is gone, or ends before the place where it was
 // promoted: the source comes back as it was retired, and what only the target had is lost.
-func (a asked) rewound(p Plan, ends authority.Cursor) Plan {
-	m := a.now.Snapshot.Manifest
+func (pl planner) planRewoundRollback(p Plan, ends authority.Cursor) Plan {
+	m := pl.seen.Snapshot.Manifest
 	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
 		Detail: "the target ends there and was promoted at cursor " + m.Target.Cursor.String() + ": it was restored, or its rows are gone"}}
 	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
-		"set aside what is left of the target (it is kept)", restoring(m.Selector),
+		"set aside what is left of the target (it is kept)", restoreSelectorEffect(m.Selector),
 		"commits that only the target had are lost; leases continue above the epochs that were seen there"}
 	return p
 }
 
 // rollbackHolds: open work, a retired store that was written to, and what the source
 // cannot hold.
-func (a asked) rollbackHolds(ctx context.Context, m *manifest.Manifest, found side.LiveProof, onto manifest.Binding) ([]hold.Hold, error) {
-	g := a.f.Goal()
+func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found side.LiveProof, onto manifest.Binding) ([]hold.Hold, error) {
+	g := pl.f.Goal()
 	holds, err := g.HoldsBack(ctx, m, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
 	if err != nil {
 		return nil, err
@@ -241,61 +241,61 @@ func (a asked) rollbackHolds(ctx context.Context, m *manifest.Manifest, found si
 	if err != nil {
 		return nil, err
 	}
-	around, err := hold.Around(a.f.Place, a.f.Registration)
-	holds = hold.OncePerRecord(slices.Concat(a.addDestinationHolds(holds, m), long, around, found.Oversized))
+	around, err := hold.Around(pl.f.Place, pl.f.Registration)
+	holds = hold.OncePerRecord(slices.Concat(pl.addDestinationHolds(holds, m), long, around, found.Oversized))
 	hold.Sort(holds)
 	return holds, err
 }
 
-// sameTarget refuses a --to that is not where the migration goes that was begun.
-func (a asked) sameTarget() error {
-	m := a.now.Snapshot.Manifest
-	if m == nil || m.Phase != manifest.PhasePlanned || a.r.To.Kind == "" {
+// checkSameTarget refuses a --to that is not where the migration goes that was begun.
+func (pl planner) checkSameTarget() error {
+	m := pl.seen.Snapshot.Manifest
+	if m == nil || m.Phase != manifest.PhasePlanned || pl.r.To.Kind == "" {
 		return nil
 	}
-	host, err := a.f.Folder.LoadHost()
+	host, err := pl.f.Folder.LoadHost()
 	if err != nil {
 		return err
 	}
-	if m.Target.Kind == a.r.To.Kind && (a.r.To.Tenant == "" || a.r.To.Tenant == m.Target.Tenant) && host.Targets[m.MigrationID] == a.r.To.Path {
+	if m.Target.Kind == pl.r.To.Kind && (pl.r.To.Tenant == "" || pl.r.To.Tenant == m.Target.Tenant) && host.Targets[m.MigrationID] == pl.r.To.Path {
 		return nil
 	}
 	return hold.Refuse(hold.KindRefused, "target_differs",
 		"migration %s has another target than --to names; abort it first, or omit --to", m.MigrationID)
 }
 
-// ours reports whether the selector is frozen by this migration.
-func ours(v fence.SelectorView, m *manifest.Manifest) bool {
+// frozenByMigration reports whether the selector is frozen by this migration.
+func frozenByMigration(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorFrozen && v.Frozen.MigrationID == m.MigrationID
 }
 
-// selection is the target as LoopX's selector names it.
-func selection(m *manifest.Manifest) fence.Selection {
+// targetSelection is the target as LoopX's selector names it.
+func targetSelection(m *manifest.Manifest) fence.Selection {
 	return fence.Selection{Provider: m.Target.Kind, GoalID: m.GoalID, StoreIdentity: m.Target.Identity, TenantID: m.Target.Tenant}
 }
 
-// selects reports whether the selector names a migration's target.
-func selects(v fence.SelectorView, m *manifest.Manifest) bool {
+// selectsTarget reports whether the selector names a migration's target.
+func selectsTarget(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorSelection && v.Selection.StoreIdentity == m.Target.Identity
 }
 
-// original reports whether the selector is what it was before the migration.
-func original(v fence.SelectorView, m *manifest.Manifest) bool {
+// isOriginalSelector reports whether the selector is what it was before the migration.
+func isOriginalSelector(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorAbsent && !m.Selector.Present || m.Selector.Present && string(v.Text) == m.Selector.Text
 }
 
-// selectorMoved refuses to touch a selector that somebody else has changed: LoopX may
+// selectorChangedError refuses to touch a selector that somebody else has changed: LoopX may
 // be working behind it.
-func selectorMoved(v fence.SelectorView) error {
+func selectorChangedError(v fence.SelectorView) error {
 	return hold.Refuse(hold.KindUnproved, "selector_changed",
 		"the selector is neither this migration's nor what it was before (%s): somebody changed it", v.State)
 }
 
-// frozenAs refuses a step behind the fence when the fence is not there.
-func frozenAs(now Seen, m *manifest.Manifest) error {
-	if ours(now.Observation.Selector, m) {
+// checkStillFrozen refuses a step behind the fence when the fence is not there.
+func checkStillFrozen(seen Seen, m *manifest.Manifest) error {
+	if frozenByMigration(seen.Observation.Selector, m) {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "fence_lost",
-		"the goal is not frozen by migration %s any more (%s)", m.MigrationID, now.Verdict.Row)
+		"the goal is not frozen by migration %s any more (%s)", m.MigrationID, seen.Verdict.Row)
 }

@@ -24,15 +24,15 @@ import (
 // CommandProject renders what a promoted Goal's state file shows.
 const CommandProject = "project"
 
-// display is a state file as it is, and as the authority's head would have it.
-type display struct {
+// rendering is a state file as it is, and as the authority's head would have it.
+type rendering struct {
 	before legacy.Files
 	head   authority.Head
 	from   side.Ref
-	shown  legacy.Shown
-	// kept is where the state file as it is goes before another replaces it, named after
+	after  legacy.Shown
+	// backupPath is where the state file as it is goes before another replaces it, named after
 	// its bytes.
-	kept string
+	backupPath string
 	// rebuilt is a file that was removed, emptied or cut before its Todo sections.
 	rebuilt bool
 }
@@ -46,7 +46,7 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	if err := f.Permitted(ctx, r); err != nil {
 		return Result{}, err
 	}
-	d, err := shown(ctx, f)
+	d, err := renderStateFile(ctx, f)
 	if hold.AsRefusal(err).Reason == validationMissing {
 		if found, err := sharedgoal.FindValidations(ctx, f.Goal(), d.head.Projection); err != nil {
 			return Result{}, err
@@ -59,34 +59,34 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	}
 	plan := planProject(f, r, d)
 	switch {
-	case !r.Execute && !d.shown.Changed:
+	case !r.Execute && !d.after.Changed:
 		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
 	case !r.Execute:
 		return f.PreviewCopy(r, plan)
-	case d.shown.Changed:
+	case d.after.Changed:
 		if err := SamePlan(plan, r); err != nil {
 			return Result{}, err
 		}
 	}
-	if !d.shown.Changed {
+	if !d.after.Changed {
 		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
 	}
 	return writeDisplay(ctx, f, r, d)
 }
 
-// shown reads head and file and renders.
-func shown(ctx context.Context, f *Flow) (d display, err error) {
-	now, err := f.Look(ctx)
+// renderStateFile reads head and file and renders.
+func renderStateFile(ctx context.Context, f *Flow) (d rendering, err error) {
+	seen, err := f.Look(ctx)
 	if err != nil {
 		return d, err
 	}
-	return shownAt(ctx, f, now, f.load)
+	return renderStateFileFrom(ctx, f, seen, f.loadHead)
 }
 
-// shownAt is shown for a caller that has looked at the Goal, and may have its head.
-func shownAt(ctx context.Context, f *Flow, now Seen, load func(context.Context, side.Ref) (authority.Head, error)) (d display, err error) {
-	if !f.InStore(now) {
-		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "only a goal in a store has a display: %s", now.Verdict.Row)
+// renderStateFileFrom is shown for a caller that has looked at the Goal, and may have its head.
+func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, load func(context.Context, side.Ref) (authority.Head, error)) (d rendering, err error) {
+	if !f.InStore(seen) {
+		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "only a goal in a store has a display: %s", seen.Verdict.Row)
 	}
 	if f.Registration.Outside() {
 		return d, hold.Refuse(hold.KindRefused, hold.StateOutside, "the state file is outside the project's folder")
@@ -97,19 +97,19 @@ func shownAt(ctx context.Context, f *Flow, now Seen, load func(context.Context, 
 	if d.before.StateMissing && !pathname.Exists(cmp.Or(f.Registration.Project, filepath.Dir(f.Registration.StateFile))) {
 		return d, hold.Refuse(hold.KindRefused, legacy.CodeStateMissing, "%s", legacy.Moved)
 	}
-	d.kept = beforeProject(f, now, d.before)
-	d.from = side.Beside(f.Goal(), now.Authority())
+	d.backupPath = stateFileBackupPath(f, seen, d.before)
+	d.from = side.Beside(f.Goal(), seen.Authority())
 	if d.head, err = load(ctx, d.from); err != nil {
 		return d, err
 	}
-	if err := side.OtherProject(f.Goal(), now.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), now.Authority(), d.head)) > 0 {
+	if err := side.OtherProject(f.Goal(), seen.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), seen.Authority(), d.head)) > 0 {
 		return d, err
 	}
-	return d, d.render(f.Goal())
+	return d, d.renderSections(f.Goal())
 }
 
-// render makes the new state file, and refuses one that could not be written.
-func (d *display) render(g *side.Goal) (err error) {
+// renderSections makes the new state file, and refuses one that could not be written.
+func (d *rendering) renderSections(g *side.Goal) (err error) {
 	base := d.before.State
 	found := legacy.Inspect(legacy.Files{State: base}, time.Time{})
 	for _, finding := range found.Findings {
@@ -120,15 +120,15 @@ func (d *display) render(g *side.Goal) (err error) {
 	show := func(base []byte) (legacy.Shown, error) {
 		return legacy.Display(base, d.head.Projection, d.head.Revision, d.before.Declarations())
 	}
-	d.shown, err = show(base)
+	d.after, err = show(base)
 	hasRows := found.Listing != nil && len(found.Listing.Rows)+found.Counts().Outside > 0
 	// Rows under another heading are left to the user: new sections would show those Todos twice.
 	if missing, is := errors.AsType[*legacy.RenderError](err); is && missing.Reason == "section_missing" && !hasRows {
 		d.rebuilt = true
-		d.shown, err = show(withSection(base))
+		d.after, err = show(withSection(base))
 	}
-	if err != nil || !d.shown.Changed {
-		return undisplayed(err)
+	if err != nil || !d.after.Changed {
+		return renderError(err)
 	}
 	if holds := side.Irreplaceable(g); len(holds) > 0 {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: holds[0].Code, Sentence: holds[0].Detail, Err: errors.New(holds[0].Local)}
@@ -163,40 +163,40 @@ func (d Displayed) Pending() bool { return d.Shown < d.Committed }
 // Display compares the state file with the newest commit. Committed is 0 for a file that displays nothing. Nil where the
 // file is itself the authority.
 func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
-	now, err := f.Look(ctx)
-	if err != nil || now.Verdict.Blocked {
+	seen, err := f.Look(ctx)
+	if err != nil || seen.Verdict.Blocked {
 		return nil, err
 	}
 	var head authority.Head
-	if f.InStore(now) {
-		if head, err = f.load(ctx, side.Beside(f.Goal(), now.Authority())); err != nil {
+	if f.InStore(seen) {
+		if head, err = f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); err != nil {
 			return nil, err
 		}
 	}
-	return f.display(ctx, now, head)
+	return f.compareDisplay(ctx, seen, head)
 }
 
-func (f *Flow) display(ctx context.Context, now Seen, head authority.Head) (*Displayed, error) {
+func (f *Flow) compareDisplay(ctx context.Context, seen Seen, head authority.Head) (*Displayed, error) {
 	state, err := legacy.ReadState(f.Registration.StateFile)
-	if !f.InStore(now) && f.Registration.StateFile != "" {
+	if !f.InStore(seen) && f.Registration.StateFile != "" {
 		if remark := tooLargeToMove(f.Goal()); remark != nil {
 			return &Displayed{Remarks: remark}, nil
 		}
 	}
 	switch {
-	case !f.InStore(now) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
+	case !f.InStore(seen) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
 		return &Displayed{Missing: true}, nil
 	case err != nil:
-		return unshown(f.Goal(), now, err)
-	case !f.InStore(now):
+		return unreadableDisplay(f.Goal(), seen, err)
+	case !f.InStore(seen):
 		if marks, err := legacy.Watermarks(state); err == nil && len(marks) > 0 {
 			return &Displayed{Elsewhere: marks[0].Revision}, nil
 		}
 		return nil, nil
 	}
-	d := &Displayed{Served: now.Authority().Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
-	d.Remarks = remarks(ctx, f.Goal(), now, head)
-	if shown, found := side.Displayed(f.Goal(), now.Snapshot.Manifest, head); found {
+	d := &Displayed{Served: seen.Authority().Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
+	d.Remarks = statusRemarks(ctx, f.Goal(), seen, head)
+	if shown, found := side.Displayed(f.Goal(), seen.Snapshot.Manifest, head); found {
 		d.Committed, d.Shown = head.Cursor, shown
 	}
 	return d, nil
@@ -211,8 +211,8 @@ func tooLargeToMove(g *side.Goal) []hold.Hold {
 	return nil
 }
 
-// undisplayed words why there is no display. LoopX leaves the file alone then, too.
-func undisplayed(err error) error {
+// renderError words why there is no display. LoopX leaves the file alone then, too.
+func renderError(err error) error {
 	var render *legacy.RenderError
 	var syntax *legacy.SyntaxError
 	switch {
@@ -233,71 +233,71 @@ func undisplayed(err error) error {
 	return err
 }
 
-// beforeProject names the copy of a state file. A Goal that LoopX promoted has no
+// stateFileBackupPath names the copy of a state file. A Goal that LoopX promoted has no
 // migration, and a folder of its own.
-func beforeProject(f *Flow, now Seen, files legacy.Files) string {
+func stateFileBackupPath(f *Flow, seen Seen, files legacy.Files) string {
 	migration := "no-migration"
-	if m := now.Snapshot.Manifest; m != nil {
+	if m := seen.Snapshot.Manifest; m != nil {
 		migration = m.MigrationID
 	}
 	return filepath.Join(f.Folder.Frozen(migration), "before-project-"+authority.DigestOf(files.State).String()[:16]+".json")
 }
 
-func planProject(f *Flow, r Request, d display) Plan {
+func planProject(f *Flow, r Request, d rendering) Plan {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
-		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.shown.State).String()}}
-	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the display there is " + staleness(d)}
+		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String()}}
+	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the display there is " + displayState(d)}
 	if d.rebuilt {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
 	}
-	for _, row := range d.shown.Vanished {
-		p.Effects = append(p.Effects, vanishes(row))
+	for _, row := range d.after.Vanished {
+		p.Effects = append(p.Effects, droppedRowEffect(row))
 	}
-	p.Effects = append(p.Effects, "keep the state file as it is now in "+f.Place.Rel(d.kept))
+	p.Effects = append(p.Effects, "keep the state file as it is now in "+f.Place.Rel(d.backupPath))
 	p.Effects = append(p.Effects, "every byte outside the sections stays; the store is not touched")
 	return p
 }
 
-// vanishes names a row that the display will not have. A line that was added by hand has
+// droppedRowEffect names a row that the display will not have. A line that was added by hand has
 // no id, and its text is nobody's business here: the number of its line names it.
-func vanishes(row *legacy.Row) string {
+func droppedRowEffect(row *legacy.Row) string {
 	todo := cmp.Or(row.TodoID, "a Todo without an id")
 	return "drop " + todo + " from the file, which the head does not have (line " + strconv.Itoa(row.Line) + ")"
 }
 
-// staleness says what the file shows now. A display whose watermark is the one of this
+// displayState says what the file shows now. A display whose watermark is the one of this
 // head and that still differs was edited by hand.
-func staleness(d display) string {
+func displayState(d rendering) string {
 	marks, err := legacy.Watermarks(d.before.State)
 	switch {
 	case err != nil || len(marks) == 0:
 		return "missing"
-	case !d.shown.Changed:
+	case !d.after.Changed:
 		return "current"
 	}
 	for _, mark := range marks {
-		if mark.Revision != d.head.Revision || mark.Records != d.shown.Sections[mark.Role] {
+		if mark.Revision != d.head.Revision || mark.Records != d.after.Sections[mark.Role] {
 			return "stale"
 		}
 	}
 	return "edited by hand"
 }
 
-func displayFacts(d display) map[string]string {
+func displayFacts(d rendering) map[string]string {
 	return map[string]string{"cursor": d.head.Cursor.String(), "provider_revision": string(d.head.Revision),
-		"todos": strconv.Itoa(d.shown.Todos), "display": staleness(d), "prose_sha256": d.shown.Narrative.String()}
+		"todos": strconv.Itoa(d.after.Todos), "display": displayState(d), "prose_sha256": d.after.Narrative.String()}
 }
 
 // writeDisplay writes the file under the locks of LoopX's Todo writers, if it is still the
 // one that was rendered over, and reads it back.
-func writeDisplay(ctx context.Context, f *Flow, r Request, d display) (_ Result, err error) {
+func writeDisplay(ctx context.Context, f *Flow, r Request, d rendering) (_ Result, err error) {
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: f.Registration.StateFile, Wait: f.LockWait, Operation: "loopx-migrate " + r.Command})
 	if err != nil {
 		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, held.Release()) }()
-	again, err := shown(ctx, f)
+	again, err := renderStateFile(ctx, f)
 	if err != nil {
 		return Result{}, err
 	}
@@ -305,25 +305,25 @@ func writeDisplay(ctx context.Context, f *Flow, r Request, d display) (_ Result,
 		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "head or state file changed meanwhile")
 	}
 	if err := replaceDisplay(f, r, d); err != nil {
-		return Result{begun: r.OperationID}, err
+		return Result{begunOperation: r.OperationID}, err
 	}
-	if again, err = shown(ctx, f); err != nil {
-		return Result{begun: r.OperationID}, err
+	if again, err = renderStateFile(ctx, f); err != nil {
+		return Result{begunOperation: r.OperationID}, err
 	}
-	if again.shown.Changed || again.shown.Narrative != d.shown.Narrative {
-		return Result{begun: r.OperationID}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
+	if again.after.Changed || again.after.Narrative != d.after.Narrative {
+		return Result{begunOperation: r.OperationID}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
 	}
 	facts := displayFacts(again)
-	facts["kept"] = f.Place.Rel(d.kept)
+	facts["kept"] = f.Place.Rel(d.backupPath)
 	return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: facts}, nil
 }
 
 // replaceDisplay keeps the state file first: what people wrote inside the sections would
 // be nowhere else.
-func replaceDisplay(f *Flow, r Request, d display) error {
+func replaceDisplay(f *Flow, r Request, d rendering) error {
 	before := legacy.Files{Goal: f.Place.GoalID(), State: d.before.State}
-	if _, err := f.Goal().WriteKept(d.kept, legacy.Kept{Files: before, OperationID: r.OperationID}); err != nil {
+	if _, err := f.Goal().WriteKept(d.backupPath, legacy.Kept{Files: before, OperationID: r.OperationID}); err != nil {
 		return err
 	}
-	return side.PutFile(f.Registration.StateFile, d.shown.State)
+	return side.PutFile(f.Registration.StateFile, d.after.State)
 }

@@ -43,14 +43,14 @@ func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgo
 	}
 	for _, offer := range chosen {
 		if err := validation.Install(f.Place, offer.Command); err != nil {
-			return Result{begun: r.OperationID}, err
+			return Result{begunOperation: r.OperationID}, err
 		}
 	}
 	// Whatever keeps the file from being updated is for the next project or status to explain.
 	result := Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
-	if d, err := shown(ctx, f); err == nil && !d.shown.Changed {
+	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
 		result.Facts = displayFacts(d)
-	} else if err == nil && !d.rebuilt && len(d.shown.Vanished) == 0 {
+	} else if err == nil && !d.rebuilt && len(d.after.Vanished) == 0 {
 		if written, err := writeDisplay(ctx, f, r, d); err == nil {
 			result = written
 		}

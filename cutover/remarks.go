@@ -12,13 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// remarks are what status says of a Goal in a store beyond its state.
-func remarks(ctx context.Context, g *side.Goal, now Seen, head authority.Head) []hold.Hold {
-	m := now.Snapshot.Manifest
+// statusRemarks are what status says of a Goal in a store beyond its state.
+func statusRemarks(ctx context.Context, g *side.Goal, seen Seen, head authority.Head) []hold.Hold {
+	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil {
 		return nil // a command may be replacing the files
 	}
-	found := side.StrayWork(ctx, g, now.Authority(), head)
+	found := side.StrayWork(ctx, g, seen.Authority(), head)
 	for i := range found {
 		other, foreign := errors.AsType[*hold.Refusal](side.OtherProject(g, m))
 		switch stray := &found[i]; {
@@ -26,7 +26,7 @@ func remarks(ctx context.Context, g *side.Goal, now Seen, head authority.Head) [
 			stray.Local = other.Err.Error()
 			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
 				"To keep them, give this Goal another id in its registry"
-		case malformed(g): // LoopX leaves such a file alone, and so does project
+		case stateFileMalformed(g): // LoopX leaves such a file alone, and so does project
 			stray.Detail += ". To keep it, add it with loopx todo add"
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
 			stray.Detail += ". LoopX's next write discards it. To keep it, run rollback: the store is as it was imported, so the newer files stay"
@@ -34,11 +34,11 @@ func remarks(ctx context.Context, g *side.Goal, now Seen, head authority.Head) [
 			stray.Detail += ". LoopX's next write discards it. To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
 		}
 	}
-	return append(found, rollbackBlocked(g, m)...)
+	return append(found, rollbackObstacles(g, m)...)
 }
 
-// malformed reports whether the state file has a syntax that LoopX refuses.
-func malformed(g *side.Goal) bool {
+// stateFileMalformed reports whether the state file has a syntax that LoopX refuses.
+func stateFileMalformed(g *side.Goal) bool {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err == nil {
 		_, err = legacy.Parse(state).Read(legacy.Later)
@@ -47,9 +47,9 @@ func malformed(g *side.Goal) bool {
 	return is
 }
 
-// unshown is the display of a Goal whose state file is unknown or unreadable.
-func unshown(g *side.Goal, now Seen, err error) (*Displayed, error) {
-	found := rollbackBlocked(g, now.Snapshot.Manifest)
+// unreadableDisplay is the display of a Goal whose state file is unknown or unreadable.
+func unreadableDisplay(g *side.Goal, seen Seen, err error) (*Displayed, error) {
+	found := rollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		found = append(found, hold.Hold{Code: "file_too_large", Record: "state_file", Detail: "the state file was not checked: it " + limit.Error()})
 	}
@@ -59,7 +59,7 @@ func unshown(g *side.Goal, now Seen, err error) (*Displayed, error) {
 	return &Displayed{Remarks: found}, nil
 }
 
-func rollbackBlocked(g *side.Goal, m *manifest.Manifest) []hold.Hold {
+func rollbackObstacles(g *side.Goal, m *manifest.Manifest) []hold.Hold {
 	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() {
 		return nil
 	}

@@ -20,7 +20,7 @@ func (f *Flow) otherCommand() string {
 }
 
 func isMove(command string) bool {
-	_, is := commands()[command]
+	_, is := stepCommands()[command]
 	return is || command == CommandResume
 }
 

@@ -17,11 +17,11 @@ func TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress(t *testing.T) {
 		defer timer.stop()
 		for range 10 {
 			time.Sleep(29 * time.Second)
-			timer.progress()
+			timer.noteProgress()
 		}
 		last := time.Now()
 		<-watched.Done()
-		why := hold.AsRefusal(timer.explain(watched.Err()))
+		why := hold.AsRefusal(timer.explainFailure(watched.Err()))
 		if took := time.Since(last); took != 30*time.Second || why.Reason != "stall_exceeded" || !strings.Contains(why.Sentence, "no progress") {
 			t.Errorf("ended %s after the last progress: %v", took, why)
 		}
@@ -45,7 +45,7 @@ func TestSilentServerIsGivenUpWithinTwoSecondsOfTheLimit(t *testing.T) {
 		if err := silence(watched); time.Since(begun) != limit {
 			t.Errorf("a step ended after %s: %v", time.Since(begun), err)
 		}
-		undo := timer.undoing(t.Context())
+		undo := timer.undoContext(t.Context())
 		if err := silence(undo); time.Since(begun) >= limit+2*time.Second || undo.Err() != nil {
 			t.Errorf("the undo's wait ended after %s (%v), its local work with %v", time.Since(begun), err, undo.Err())
 		}
@@ -53,7 +53,7 @@ func TestSilentServerIsGivenUpWithinTwoSecondsOfTheLimit(t *testing.T) {
 		begun = time.Now()
 		timer, _ = startStall(t.Context(), limit, 80*time.Millisecond)
 		defer timer.stop()
-		why := hold.AsRefusal(timer.opening(t.Context(), silence))
+		why := hold.AsRefusal(timer.unfenceWithRetry(t.Context(), silence))
 		if time.Since(begun) >= limit+2*time.Second || why.Kind != hold.KindUnproved {
 			t.Errorf("opening ended after %s: %v", time.Since(begun), why)
 		}

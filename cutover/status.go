@@ -50,28 +50,28 @@ func (f *Flow) Check(ctx context.Context) (Status, error) {
 
 func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error) {
 	running := f.otherCommand()
-	record, seen, err := f.sight(ctx)
+	record, seen, err := f.observeConsistently(ctx)
 	if err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
 	if running = cmp.Or(f.otherCommand(), running); isMove(running) {
 		ignoreStoresInTransit(record, &seen)
 	} else {
-		f.verify(ctx, record, &seen)
+		f.findDamage(ctx, record, &seen)
 	}
 	p := position.Locate(record, seen)
 	s := Status{Health: HealthOf(f.Place.GoalID(), p), Manifest: record.Manifest, Observation: seen.Observation, Position: p,
 		Verdict: p.Authority, State: p.State(), Next: p.Ways(), Idle: p.Row().Idle}
-	if s.Nothing, err = f.nothing(seen.Observation); s.Nothing {
-		s.Next, s.Idle, s.Health = nil, false, Unexamined(f.Place.GoalID(), notFound())
-		s.Health.err = notFound()
+	if s.Nothing, err = f.isUnknownGoal(seen.Observation); s.Nothing {
+		s.Next, s.Idle, s.Health = nil, false, Unexamined(f.Place.GoalID(), goalNotFoundError())
+		s.Health.err = goalNotFoundError()
 		return s, nil
 	}
 	if err == nil {
 		s.Tripped, err = f.Goal().Tripped(ctx, record.Manifest, false)
 	}
 	if err == nil {
-		f.examine(ctx, &s, Seen{Snapshot: manifest.Snapshot{Manifest: record.Manifest}, Observation: seen.Observation, Verdict: seen.Observation.Authority()}, checked)
+		f.examineHealth(ctx, &s, Seen{Snapshot: manifest.Snapshot{Manifest: record.Manifest}, Observation: seen.Observation, Verdict: seen.Observation.Authority()}, checked)
 		err = ctx.Err()
 	}
 	if err != nil {
@@ -83,39 +83,39 @@ func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error
 	return s, err
 }
 
-func notFound() error {
+func goalNotFoundError() error {
 	return hold.Refuse(hold.KindRefused, "goal_not_found",
 		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")
 }
 
-// locate says where the Goal stands now.
-func (f *Flow) locate(ctx context.Context) (Position, error) {
-	record, seen, err := f.sight(ctx)
+// currentPosition says where the Goal stands now.
+func (f *Flow) currentPosition(ctx context.Context) (Position, error) {
+	record, seen, err := f.observeConsistently(ctx)
 	return position.Locate(record, seen), err
 }
 
-// reconciled refuses a command unless this runtime root owns the Goal and the heads of its copies fit together.
-func (f *Flow) reconciled(ctx context.Context, r Request) error {
-	if err := side.Leads(ctx, f.Goal(), leaving[r.Command]); err != nil {
+// checkOwnedAndConsistent refuses a command unless this runtime root owns the Goal and the heads of its copies fit together.
+func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
+	if err := side.Leads(ctx, f.Goal(), storeMoves[r.Command]); err != nil {
 		return err
 	}
-	p, err := f.locate(ctx)
+	p, err := f.currentPosition(ctx)
 	if err != nil {
 		return err
 	}
 	return p.Refusal(r)
 }
 
-// sight gathers what position.Locate needs. It takes no lock, and a migration that advances meanwhile would look
+// observeConsistently gathers what position.Locate needs. It takes no lock, and a migration that advances meanwhile would look
 // like a restore, so it looks again if the manifest or the selector changed.
-func (f *Flow) sight(ctx context.Context) (position.Record, position.Sight, error) {
+func (f *Flow) observeConsistently(ctx context.Context) (position.Record, position.Sight, error) {
 	const tries = 20
 	for try := 1; ; try++ {
 		snap, unreadable := f.Folder.Load()
 		if _, newer := errors.AsType[*versioned.NewerError](unreadable); newer {
 			return position.Record{}, position.Sight{}, unreadable
 		}
-		record, seen, err := f.gather(ctx, snap, unreadable)
+		record, seen, err := f.observeOnce(ctx, snap, unreadable)
 		if err != nil || try == tries {
 			return record, seen, err
 		}
@@ -128,8 +128,8 @@ func (f *Flow) sight(ctx context.Context) (position.Record, position.Sight, erro
 	}
 }
 
-// gather reads selector and fence, and asks each store one question. err is why the manifest is unreadable.
-func (f *Flow) gather(ctx context.Context, snap manifest.Snapshot, err error) (position.Record, position.Sight, error) {
+// observeOnce reads selector and fence, and asks each store one question. err is why the manifest is unreadable.
+func (f *Flow) observeOnce(ctx context.Context, snap manifest.Snapshot, err error) (position.Record, position.Sight, error) {
 	record := position.Record{Manifest: snap.Manifest, Err: err}
 	if err != nil {
 		record.Manifest = nil
@@ -144,7 +144,7 @@ func (f *Flow) gather(ctx context.Context, snap manifest.Snapshot, err error) (p
 	if seen.Known, err = f.Folder.Known(); err != nil {
 		return record, seen, err
 	}
-	if seen.Transfer, err = f.transfer(); err != nil {
+	if seen.Transfer, err = f.transferState(); err != nil {
 		return record, seen, err
 	}
 	a, b := record.Stores(o)
@@ -153,21 +153,21 @@ func (f *Flow) gather(ctx context.Context, snap manifest.Snapshot, err error) (p
 		m = &manifest.Manifest{Source: a, Target: b, Lead: snap.Lead()} // what stands here is not what the record speaks of
 	}
 	if b.Kind != "" {
-		seen.B = glance(g.Stands(ctx, m, side.Target), m.Target)
+		seen.B = toGlance(g.Stands(ctx, m, side.Target), m.Target)
 	}
-	seen.A = glance(g.Stands(ctx, m, side.Source), m.Source) // second, so that a copy that follows it never looks longer
+	seen.A = toGlance(g.Stands(ctx, m, side.Source), m.Source) // second, so that a copy that follows it never looks longer
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
-		seen.Server = glance(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
+		seen.Server = toGlance(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
 		if seen.Server.Fence == "" {
 			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
 		}
 	}
-	seen.Begin = f.begins(a)
+	seen.Begin = f.suggestedMigration(a)
 	return record, seen, nil
 }
 
-// begins is what a migration of a store asks for: a target that suits it.
-func (f *Flow) begins(live manifest.Binding) Request {
+// suggestedMigration is what a migration of a store asks for: a target that suits it.
+func (f *Flow) suggestedMigration(live manifest.Binding) Request {
 	r := Request{To: Target{Kind: side.TargetOf(live.Kind)}}
 	if r.WritersStopped = f.Goal().Store(&manifest.Manifest{Source: live}, side.Source).Traits().Files; r.WritersStopped {
 		r.HandoffMode = side.SuggestMode(f.Goal())
@@ -175,8 +175,8 @@ func (f *Flow) begins(live manifest.Binding) Request {
 	return r
 }
 
-// glance says of a store what position.Locate wants to know.
-func glance(s side.Stand, b manifest.Binding) position.Glance {
+// toGlance says of a store what position.Locate wants to know.
+func toGlance(s side.Stand, b manifest.Binding) position.Glance {
 	places := map[side.Place]position.Where{side.OwnPlace: position.WhereHome, side.Staged: position.WhereStaged, side.Retired: position.WhereAside, side.Quarantine: position.WhereAside}
 	g := position.Glance{Where: position.WhereNowhere, Name: s.Name, Asked: s.Asked, Err: s.Err, Identity: s.Identity, End: s.End, Fence: s.Fence, Lacks: s.Lacks, Lead: s.Lead, LeadName: s.LeadName, Went: s.Went, Mark: s.Mark, Other: s.Other, Ahead: s.Ahead,
 		Missing: s.Missing, Rewound: s.Rewound, Superseded: s.Superseded}
@@ -191,9 +191,9 @@ func glance(s side.Stand, b manifest.Binding) position.Glance {
 	return g
 }
 
-// addNext says which ways lead on after a command, unless its answer names one. Why it was
+// addNextSteps says which ways lead on after a command, unless its answer names one. Why it was
 // refused is known here, and nowhere else a next command is decided.
-func (f *Flow) addNext(ctx context.Context, r Request, result Result, err error) (Result, error) {
+func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err error) (Result, error) {
 	if len(result.Next) > 0 {
 		return result, err
 	}
@@ -204,7 +204,7 @@ func (f *Flow) addNext(ctx context.Context, r Request, result Result, err error)
 		refusal := hold.AsRefusal(err)
 		reason, holds = refusal.Reason, refusal.Holds
 	}
-	record, seen, failed := f.sight(context.WithoutCancel(ctx))
+	record, seen, failed := f.observeConsistently(context.WithoutCancel(ctx))
 	if failed != nil {
 		return result, err // what cannot be seen now takes nothing from the answer
 	}
@@ -212,7 +212,7 @@ func (f *Flow) addNext(ctx context.Context, r Request, result Result, err error)
 	if r.Execute && result.Status != "replayed" {
 		executed = r.Command
 	}
-	f.verifyAfter(ctx, executed, err, record, &seen)
+	f.findDamageAfterCommand(ctx, executed, err, record, &seen)
 	p := position.Locate(record, seen)
 	if newest := p.Newest(); r.Execute && err == nil && reason == manifest.Done && newest.Cursor != 0 {
 		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // where it cannot be kept, a loss of commits is not noticed

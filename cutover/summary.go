@@ -29,32 +29,32 @@ type Summary struct {
 	Supersedes string `json:"supersedes,omitempty"`
 }
 
-// notes explain options that the plan's other fields do not show.
-func (a asked) notes() (notes []Note) {
-	if a.r.UpgradeJournal {
+// optionNotes explain options that the plan's other fields do not show.
+func (pl planner) optionNotes() (notes []Note) {
+	if pl.r.UpgradeJournal {
 		notes = append(notes, Note{"Format", "the journal is rewritten in format v1"})
 	}
-	if a.r.Follow {
+	if pl.r.Follow {
 		notes = append(notes, Note{"Follow", "new commits are copied until the command is stopped"})
 	}
 	return notes
 }
 
-func (a asked) summary(p Plan) Summary {
-	s := Summary{MaxStall: cmp.Or(p.stall, a.r.MaxStall), Flushes: p.Summary.Flushes}
+func (pl planner) summarizePlan(p Plan) Summary {
+	s := Summary{MaxStall: cmp.Or(p.stallLimit, pl.r.MaxStall), Flushes: p.Summary.Flushes}
 	if s.Flushes == 0 && (p.Command == CommandCutover || p.Command == CommandRollback) {
-		s.Flushes = a.f.flushCost()
+		s.Flushes = pl.f.flushCost()
 	}
-	if read := cmp.Or(p.proved, p.files); read != nil && len(read.Head) > 0 {
+	if read := cmp.Or(p.verifiedStore, p.verifiedFiles); read != nil && len(read.Head) > 0 {
 		state := head.Of(read.Head)
 		s.Todos, s.Leases, s.Commits = len(state.Todos), len(state.Leases), uint64(read.End.Cursor)
 		s.Bytes, s.HeadBytes = read.Bytes, int64(len(read.Head))
 	}
 	switch p.Command {
 	case CommandCutover:
-		s.Supersedes = previousPromotion(a.now.Snapshot)
+		s.Supersedes = previousPromotion(pl.seen.Snapshot)
 	case CommandPromote:
-		s.Supersedes = a.now.Snapshot.Manifest.Previous
+		s.Supersedes = pl.seen.Snapshot.Manifest.Previous
 	}
 	return s
 }

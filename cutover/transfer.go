@@ -6,8 +6,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 )
 
-// transfer is the state of the Goal's open restore or hand-over, or "".
-func (f *Flow) transfer() (string, error) {
+// transferState is the state of the Goal's open restore or hand-over, or "".
+func (f *Flow) transferState() (string, error) {
 	open, err := record.Open(f.Folder)
 	if open == nil {
 		return "", err
@@ -15,8 +15,8 @@ func (f *Flow) transfer() (string, error) {
 	return open.State, nil
 }
 
-// transferring refuses a command that could open or move a store while a restore or a hand-over is open.
-func (f *Flow) transferring(r Request) error {
+// checkNoOpenTransfer refuses a command that could open or move a store while a restore or a hand-over is open.
+func (f *Flow) checkNoOpenTransfer(r Request) error {
 	if !r.WithoutRecord && slices.Contains([]string{"restore", "export", CommandResume, CommandAbort, CommandGrant, CommandRevoke}, r.Command) {
 		return nil
 	}

@@ -33,25 +33,25 @@ func (f *Flow) Validate(r Request) error {
 	case r.Follow && r.Command != CommandImport, r.For != 0 && !r.Follow:
 		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--for needs --follow, which applies to import only")
 	}
-	if err := cmp.Or(hold.Selectable(r.To.Kind), validOperation(r.OperationID)); err != nil {
+	if err := cmp.Or(hold.Selectable(r.To.Kind), checkOperationID(r.OperationID)); err != nil {
 		return err
 	}
-	return f.shareable(r.Accept)
+	return f.checkLabelsShareable(r.Accept)
 }
 
 var operationShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._:-]{0,128}$`) })
 
-// validOperation keeps an operation id usable in file names and messages.
-func validOperation(id string) error {
+// checkOperationID keeps an operation id usable in file names and messages.
+func checkOperationID(id string) error {
 	if operationShape().MatchString(id) {
 		return nil
 	}
 	return hold.Refuse(hold.KindUsage, "operation_id_invalid", "an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
 }
 
-// shareable refuses labels that evidence must not contain. Once in the manifest, they would
+// checkLabelsShareable refuses labels that evidence must not contain. Once in the manifest, they would
 // make every later report of the migration fail.
-func (f *Flow) shareable(accepted []manifest.Accepted) error {
+func (f *Flow) checkLabelsShareable(accepted []manifest.Accepted) error {
 	if f.Actor == "" && len(accepted) == 0 {
 		return nil
 	}
@@ -70,8 +70,8 @@ func (f *Flow) shareable(accepted []manifest.Accepted) error {
 	return err
 }
 
-// admit checks the Flow and the request, and fills in the Flow's optional fields.
-func (f *Flow) admit(r Request) error {
+// admitRequest checks the Flow and the request, and fills in the Flow's optional fields.
+func (f *Flow) admitRequest(r Request) error {
 	if f.Folder == nil || f.Stores == nil {
 		return hold.Refuse(hold.KindUsage, "usage", "a Flow needs Place, Folder and Stores; migrate.Open sets them")
 	}
@@ -81,7 +81,7 @@ func (f *Flow) admit(r Request) error {
 	if f.Probes == nil {
 		f.Probes = func(arm authority.Kind) fence.Prober { return simulatedWriter{f, arm} }
 	}
-	return cmp.Or(f.Validate(r), f.transferring(r))
+	return cmp.Or(f.Validate(r), f.checkNoOpenTransfer(r))
 }
 
 // simulatedWriter tests a fence from inside this process.

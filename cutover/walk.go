@@ -14,9 +14,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// walk is a command on its way along the line: the record it changes and what it will have
+// run is a command on its way along the line: the record it changes and what it will have
 // said.
-type walk struct {
+type run struct {
 	f        *Flow
 	g        *side.Goal
 	snap     manifest.Snapshot
@@ -25,23 +25,23 @@ type walk struct {
 	facts    map[string]string
 	evidence map[string]string
 	report   *Report
-	// old and new are what this run has proved of the two ends of the leg, nil for nothing.
-	old, new *side.Proof
-	// copied is the row of the old store up to which a way back brings the new one before the fence.
-	copied authority.Bookmark
-	// joins says that both were compared before the fence: behind it, equal digests of what came
+	// oldVerified and new are what this run has proved of the two ends of the leg, nil for nothing.
+	oldVerified, newVerified *side.Proof
+	// preCopied is the row of the old store up to which a way back brings the new one before the fence.
+	preCopied authority.Bookmark
+	// preCompared says that both were compared before the fence: behind it, equal digests of what came
 	// since join that verdict.
-	joins bool
-	// reread says that this run has read both stores in full since an earlier one compared them.
-	reread bool
-	// unsaved says that the end is bound in memory only.
-	unsaved bool
-	// resumed is when a command that had died was taken up again, zero for one that did not.
-	resumed time.Time
-	// writer is who has to be refused behind the fence, nil as long as nobody stands ready.
-	writer fence.Prober
-	// held are LoopX's locks, nil when they are not held.
-	held *fence.Held
+	preCompared bool
+	// bothVerified says that this run has read both stores in full since an earlier one compared them.
+	bothVerified bool
+	// pinUnsaved says that the end is bound in memory only.
+	pinUnsaved bool
+	// resumedAt is when a command that had died was taken up again, zero for one that did not.
+	resumedAt time.Time
+	// prober is who has to be refused behind the fence, nil as long as nobody stands ready.
+	prober fence.Prober
+	// locks are LoopX's locks, nil when they are not held.
+	locks *fence.Held
 	// agentsWait says that the locks stay held, and the selector suspended, until a store takes writes.
 	agentsWait bool
 	// resumeReaders ends that suspension, nil without one.
@@ -50,83 +50,83 @@ type walk struct {
 	roundTrip time.Duration
 	// timer is nil unless this run found the Goal live and walks the whole line.
 	timer *stallTimer
-	// thawed says that an undo has let writers back into the old store.
-	thawed bool
-	// inDoubt says that the walk failed on a COMMIT without an answer.
-	inDoubt bool
+	// oldStoreWritable says that an undo has let writers back into the old store.
+	oldStoreWritable bool
+	// commitInDoubt says that the walk failed on a COMMIT without an answer.
+	commitInDoubt bool
 }
 
-func (f *Flow) walk(snap manifest.Snapshot, r Request) *walk {
-	return &walk{f: f, g: f.Goal(), snap: snap, m: snap.Manifest, request: r, facts: map[string]string{}, evidence: map[string]string{}}
+func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
+	return &run{f: f, g: f.Goal(), snap: snap, m: snap.Manifest, request: r, facts: map[string]string{}, evidence: map[string]string{}}
 }
 
-// leg is the line walked one way: from is the store that takes writes when it begins, to the
+// direction is the line walked one way: from is the store that takes writes when it begins, to the
 // one that does in the end.
-type leg struct {
-	w        *walk
+type direction struct {
+	run      *run
 	from, to side.Store
-	kind     authority.Kind // of from
-	back     bool
+	fromKind authority.Kind // of from
+	rollback bool
 	fenceID  string     // id of the frozen selector, and of the fence inside from
-	rest     side.Place // where from rests after the exchange
-	dropTo   side.Place // where to goes when the leg is given up
+	retireTo side.Place // where from rests after the exchange
+	abortTo  side.Place // where to goes when the leg is given up
 }
 
-// leg is forward until a promotion is settled; all that begins then is the way back.
-func (w *walk) leg() leg {
-	source, target := w.g.Store(w.m, side.Source), w.g.Store(w.m, side.Target)
-	id := "loopx-migrate:" + w.m.MigrationID
-	if w.m.Promotion != nil && w.m.Promotion.FullReread {
-		return leg{w: w, from: target, to: source, kind: w.m.Target.Kind, back: true, fenceID: id + ":rollback", rest: side.Quarantine, dropTo: side.Discarded}
+// direction is forward until a promotion is settled; all that begins then is the way back.
+func (r *run) direction() direction {
+	source, target := r.g.Store(r.m, side.Source), r.g.Store(r.m, side.Target)
+	id := "loopx-migrate:" + r.m.MigrationID
+	if r.m.Promotion != nil && r.m.Promotion.FullReread {
+		return direction{run: r, from: target, to: source, fromKind: r.m.Target.Kind, rollback: true, fenceID: id + ":rollback", retireTo: side.Quarantine, abortTo: side.Discarded}
 	}
-	return leg{w: w, from: source, to: target, kind: w.m.Source.Kind, fenceID: id, rest: side.Retired, dropTo: side.Quarantine}
+	return direction{run: r, from: source, to: target, fromKind: r.m.Source.Kind, fenceID: id, retireTo: side.Retired, abortTo: side.Quarantine}
 }
 
-// ready does the long reading and takes LoopX's locks, where the command wants them.
-func (w *walk) ready(ctx context.Context, c command) error {
+// prepareAndLock does the long reading and takes LoopX's locks, where the command wants them.
+func (r *run) prepareAndLock(ctx context.Context, c stepCommand) error {
 	if c.prepare != nil {
-		if err := c.prepare(w, ctx); err != nil {
+		if err := c.prepare(r, ctx); err != nil {
 			return err
 		}
 	}
-	if !c.locked {
+	if !c.needsLocks {
 		return nil
 	}
-	return w.lock(ctx)
+	return r.lock(ctx)
 }
 
 // lock keeps LoopX's writers out until unlock.
-func (w *walk) lock(ctx context.Context) error {
-	if w.held != nil {
+func (r *run) lock(ctx context.Context) error {
+	if r.locks != nil {
 		return nil
 	}
-	request := fence.LockRequest{StateFile: w.f.Registration.StateFile, Wait: w.f.LockWait, Operation: "loopx-migrate " + w.request.Command}
-	if w.g.Store(w.m, side.Source).Traits().Files {
-		request.Legacy = &fence.LegacyLocks{Registry: w.f.Registration.Path}
+	request := fence.LockRequest{StateFile: r.f.Registration.StateFile, Wait: r.f.LockWait, Operation: "loopx-migrate " + r.request.Command}
+	if r.g.Store(r.m, side.Source).Traits().Files {
+		request.Legacy = &fence.LegacyLocks{Registry: r.f.Registration.Path}
 	}
-	held, err := fence.Lock(ctx, w.f.Place, request)
+	held, err := fence.Lock(ctx, r.f.Place, request)
 	if err == nil {
-		w.held = held
+		r.locks = held
 	}
 	return err
 }
 
 // unlock ends all waiting. Readers that were not forwarded to a store are refused.
-func (w *walk) unlock() error {
-	if w.resumeReaders != nil {
-		w.resumeReaders(nil)
+func (r *run) unlock() error {
+	if r.resumeReaders != nil {
+		r.resumeReaders(nil)
 	}
-	w.agentsWait, w.resumeReaders = false, nil
-	if w.held == nil {
+	r.agentsWait, r.resumeReaders = false, nil
+	if r.locks == nil {
 		return nil
 	}
-	held := w.held
-	w.held = nil
+	held := r.locks
+	r.locks = nil
 	return held.Release()
 }
 
-// intend writes the intent. What a path of the operator's is, stays on this host.
-func (w *walk) intend(plan Plan, fingerprint authority.Digest) error {
+// recordIntent writes the intent. What a path of the operator's is, stays on this host.
+func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	digest, err := plan.Digest()
 	if err != nil {
 		return err
@@ -135,84 +135,84 @@ func (w *walk) intend(plan Plan, fingerprint authority.Digest) error {
 	if err != nil {
 		return err
 	}
-	if w.m.Leads() || w.snap.Manifest == nil || w.snap.Manifest.MigrationID != w.m.MigrationID {
-		if err := w.rememberHost(); err != nil {
+	if r.m.Leads() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
+		if err := r.saveHostRecord(); err != nil {
 			return err
 		}
 	}
-	w.request.Demand.Limits(w.evidence)
+	r.request.Demand.Limits(r.evidence)
 	for _, a := range plan.Accepted {
-		a.OperationID = w.request.OperationID
-		w.m.Accepted = append(w.m.Accepted, a)
+		a.OperationID = r.request.OperationID
+		r.m.Accepted = append(r.m.Accepted, a)
 	}
 	if plan.Command == CommandFreeze || plan.Command == CommandCutover {
-		w.m.Mode = plan.Mode
+		r.m.Mode = plan.Mode
 	}
-	w.m.Begin(manifest.Intent{Command: w.request.Command, OperationID: w.request.OperationID, Fingerprint: fingerprint,
-		Principal: w.f.Principal, PlanDigest: planDigest, MaxStallMillis: w.request.MaxStall.Milliseconds(),
-		Through: plan.through, Parity: intentParity(w.request.Parity), UpgradeJournal: w.request.UpgradeJournal, At: w.f.Now()})
-	w.chooseFormats()
-	return w.save()
+	r.m.Begin(manifest.Intent{Command: r.request.Command, OperationID: r.request.OperationID, Fingerprint: fingerprint,
+		Principal: r.f.Principal, PlanDigest: planDigest, MaxStallMillis: r.request.MaxStall.Milliseconds(),
+		Through: plan.pinned, Parity: intentParity(r.request.Parity), UpgradeJournal: r.request.UpgradeJournal, At: r.f.Now()})
+	r.chooseFormats()
+	return r.saveManifest()
 }
 
-func (w *walk) rememberHost() error {
-	host, err := w.f.Folder.LoadHost()
+func (r *run) saveHostRecord() error {
+	host, err := r.f.Folder.LoadHost()
 	if err != nil {
 		return err
 	}
-	host.RuntimeRoot = w.f.Place.Root()
-	if w.leg().from.Traits().Files {
-		host.StateFile = w.f.Registration.StateFile
+	host.RuntimeRoot = r.f.Place.Root()
+	if r.direction().from.Traits().Files {
+		host.StateFile = r.f.Registration.StateFile
 	}
-	if to := w.request.To; to.Elsewhere() {
+	if to := r.request.To; to.Elsewhere() {
 		if host.Targets == nil {
 			host.Targets = map[string]string{}
 		}
-		host.Targets[w.m.MigrationID] = to.Path
+		host.Targets[r.m.MigrationID] = to.Path
 	}
-	if w.f.Server != "" {
-		host.Postgres = w.f.Server
+	if r.f.Server != "" {
+		host.Postgres = r.f.Server
 	}
-	if w.m.Served() {
-		if err := w.f.Folder.Bind(&host, w.f.Now()); err != nil {
+	if r.m.Served() {
+		if err := r.f.Folder.Bind(&host, r.f.Now()); err != nil {
 			return err
 		}
 	}
-	return w.f.Folder.SaveHost(host)
+	return r.f.Folder.SaveHost(host)
 }
 
-// save writes the record as it stands and takes what was read back.
-func (w *walk) save() error {
-	snap, err := w.f.Folder.Save(w.snap, w.m)
+// saveManifest writes the record as it stands and takes what was read back.
+func (r *run) saveManifest() error {
+	snap, err := r.f.Folder.Save(r.snap, r.m)
 	if err != nil {
 		return err
 	}
-	w.unsaved = false
-	*w.m = *snap.Manifest // the stores of the leg hold on to the same record
-	w.snap = manifest.Snapshot{Manifest: w.m, Digest: snap.Digest}
+	r.pinUnsaved = false
+	*r.m = *snap.Manifest // the stores of the leg hold on to the same record
+	r.snap = manifest.Snapshot{Manifest: r.m, Digest: snap.Digest}
 	return nil
 }
 
-// dropIntent saves the record without the intent. Where that fails it still stands on disk.
-func (w *walk) dropIntent() error {
-	intent := w.m.Intent
-	w.m.Intent = nil
-	err := w.save()
+// clearIntent saves the record without the intent. Where that fails it still stands on disk.
+func (r *run) clearIntent() error {
+	intent := r.m.Intent
+	r.m.Intent = nil
+	err := r.saveManifest()
 	if err != nil {
-		w.m.Intent = intent
+		r.m.Intent = intent
 	}
 	return err
 }
 
-// on walks the steps that are left, up to the one a command ends after.
-func (w *walk) on(ctx context.Context, last string) error {
-	at := w.reached(ctx)
+// runStepsThrough walks the steps that are left, up to the one a command ends after.
+func (r *run) runStepsThrough(ctx context.Context, last string) error {
+	at := r.completedStage(ctx)
 	for _, step := range Line() {
 		if at == position.ReachedLive || step.Reaches > at {
-			if err := step.do(w.leg(), ctx); err != nil {
+			if err := step.do(r.direction(), ctx); err != nil {
 				return err
 			}
-			w.timer.progress()
+			r.timer.noteProgress()
 		}
 		if step.Name == last {
 			return nil
@@ -221,93 +221,93 @@ func (w *walk) on(ctx context.Context, last string) error {
 	return nil
 }
 
-// reached is how far the leg was walked: what the record says, and what the selector does.
+// completedStage is how far the leg was walked: what the record says, and what the selector does.
 // Each step sees for itself what it had done when a run died in the middle of it.
-func (w *walk) reached(ctx context.Context) position.Reached {
-	if w.leg().opened(ctx) {
+func (r *run) completedStage(ctx context.Context) position.Reached {
+	if r.direction().newStoreSelected(ctx) {
 		return position.ReachedExchanged
 	}
-	places := map[manifest.Phase]position.Reached{manifest.PhaseFrozen: position.ReachedClosed, manifest.PhaseTargetFenced: position.ReachedClosed,
+	stages := map[manifest.Phase]position.Reached{manifest.PhaseFrozen: position.ReachedClosed, manifest.PhaseTargetFenced: position.ReachedClosed,
 		manifest.PhaseImported: position.ReachedLoaded, manifest.PhaseVerified: position.ReachedProved, manifest.PhaseExported: position.ReachedProved}
-	return places[w.m.Phase]
+	return stages[r.m.Phase]
 }
 
-// opened reports whether the selector is the one that the new store of the leg wants. On the way
+// newStoreSelected reports whether the selector is the one that the new store of the leg wants. On the way
 // back an absent one may be that, or may have been removed by hand: then the target is still there.
-func (l leg) opened(ctx context.Context) bool {
-	v := fence.ReadSelector(l.w.f.Place)
-	if !l.back {
-		return selects(v, l.w.m)
+func (d direction) newStoreSelected(ctx context.Context) bool {
+	v := fence.ReadSelector(d.run.f.Place)
+	if !d.rollback {
+		return selectsTarget(v, d.run.m)
 	}
-	if l.w.m.Rollback == nil || l.w.m.Phase != manifest.PhaseExported || !original(v, l.w.m) {
+	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported || !isOriginalSelector(v, d.run.m) {
 		return false
 	}
-	target := l.w.g.Stands(ctx, l.w.m, side.Target)
+	target := d.run.g.Stands(ctx, d.run.m, side.Target)
 	gone := errors.Is(target.Err, authority.ErrMissing) || target.Asked && target.Err == nil && target.End.Cursor == 0 // a server answers without the Goal
 	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.OwnPlace) || gone
 }
 
-// whole walks the whole line within a stall budget. Until the selector names the new store
+// performMove walks the whole line within a stall budget. Until the selector names the new store
 // everything can be taken back, and is, whatever it was that failed: nobody may wait behind a
 // fence for an operator who is not there.
-func (w *walk) whole(ctx context.Context) error {
-	if w.halfUndone(ctx) {
-		return w.finishUndo(ctx)
+func (r *run) performMove(ctx context.Context) error {
+	if r.undoWasInterrupted(ctx) {
+		return r.finishUndo(ctx)
 	}
-	if accepted(w.m, hold.TargetRewound) {
-		return w.asRetired(ctx)
+	if intentAccepts(r.m, hold.TargetRewound) {
+		return r.rollBackToRetired(ctx)
 	}
-	if w.leg().failed() { // to undo it would drop the commits that the new store took
-		return notAgain()
+	if r.direction().frozenAfterMismatch() { // to undo it would drop the commits that the new store took
+		return republishError()
 	}
 	watched := ctx
-	if w.reached(ctx) == position.ReachedLive && !ours(fence.ReadSelector(w.f.Place), w.m) {
-		if err := w.ahead(ctx); err != nil {
-			return w.giveUp(ctx, err)
+	if r.completedStage(ctx) == position.ReachedLive && !frozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
+		if err := r.preCopy(ctx); err != nil {
+			return r.undoAndExplain(ctx, err)
 		}
-		if err := w.leg().tryDestinations(); err != nil {
-			return w.giveUp(ctx, err)
+		if err := r.direction().tryDestinations(); err != nil {
+			return r.undoAndExplain(ctx, err)
 		}
-		if err := w.leg().writeJournalIdentity(); err != nil {
-			return w.giveUp(ctx, err)
+		if err := r.direction().writeJournalIdentity(); err != nil {
+			return r.undoAndExplain(ctx, err)
 		}
-		if err := w.leg().prepareFromFiles(ctx); err != nil {
-			return w.giveUp(ctx, err)
+		if err := r.direction().prepareFromFiles(ctx); err != nil {
+			return r.undoAndExplain(ctx, err)
 		}
-		w.timer, watched = startStall(ctx, w.request.MaxStall, w.roundTrip)
-		defer w.timer.stop()
-		w.g.Watch = func(p side.Progress) {
-			w.timer.progress()
-			w.f.Goal().Tell(p)
+		r.timer, watched = startStall(ctx, r.request.MaxStall, r.roundTrip)
+		defer r.timer.stop()
+		r.g.Watch = func(p side.Progress) {
+			r.timer.noteProgress()
+			r.f.Goal().Tell(p)
 		}
 	}
-	err := w.refreeze(ctx)
+	err := r.restoreFreeze(ctx)
 	if err == nil {
-		err = w.on(watched, StepSelected)
+		err = r.runStepsThrough(watched, StepSelected)
 	}
 	if err == nil {
-		if err := w.timer.opening(ctx, w.leg().open); err != nil {
+		if err := r.timer.unfenceWithRetry(ctx, r.direction().unfenceNewStore); err != nil {
 			return err
 		}
-		return w.leg().settle(ctx)
+		return r.direction().verifyAndFinish(ctx)
 	}
-	if w.m.Intent == nil || w.leg().opened(context.WithoutCancel(ctx)) {
+	if r.m.Intent == nil || r.direction().newStoreSelected(context.WithoutCancel(ctx)) {
 		return err // it was taken back already, or it is published and there is nothing to take back
 	}
-	return w.giveUp(ctx, err)
+	return r.undoAndExplain(ctx, err)
 }
 
-// refreeze goes on with a run that died behind the fence: whoever looked meanwhile is kept out, and
+// restoreFreeze goes on with a run that died behind the fence: whoever looked meanwhile is kept out, and
 // the frozen selector stands again where somebody took it away.
-func (w *walk) refreeze(ctx context.Context) error {
-	if at := w.reached(ctx); at == position.ReachedLive || at >= position.ReachedExchanged {
+func (r *run) restoreFreeze(ctx context.Context) error {
+	if at := r.completedStage(ctx); at == position.ReachedLive || at >= position.ReachedExchanged {
 		return nil
 	}
-	if err := w.lock(ctx); err != nil {
+	if err := r.lock(ctx); err != nil {
 		return err
 	}
-	return w.leg().freeze(ctx)
+	return r.direction().freezeSelector(ctx)
 }
 
-// stall is how long nobody could write, in milliseconds.
-func stall(from, until time.Time) int64 { return max(0, until.Sub(from).Milliseconds()) }
+// stallMillis is how long nobody could write, in milliseconds.
+func stallMillis(from, until time.Time) int64 { return max(0, until.Sub(from).Milliseconds()) }
