@@ -13,9 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// renewAcceptances accepts the holds that an earlier migration accepted for a record which has not changed
-// since, and returns those acceptances. It covers findings in the state file only: never lost commits,
-// ownership or running writers. What cannot be read of an earlier migration is asked again.
+// renewAcceptances accepts each hold that an earlier migration accepted, if the text that it
+// concerns has not changed since, and returns those acceptances. It covers only findings in the
+// state file: never lost commits, ownership or running writers. If an earlier migration's data
+// cannot be read, the operator is asked again.
 func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewed []manifest.Accepted) {
 	now := acceptableRecords(goal)
 	if len(now) == 0 {
@@ -30,14 +31,15 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 	pl.addAccepted(earlier, pl.seen.Snapshot.Manifest)
 	for i, h := range holds {
 		if accepted, same := earlier[now[holdName{h.Code, h.Record}]]; same && h.Acceptable {
-			accepted.Record, accepted.OperationID = h.Record, "" // a line's number may have changed
+			accepted.Record, accepted.OperationID = h.Record, "" // the name may contain a line number, which may have changed
 			holds[i].Accepted, renewed = true, append(renewed, accepted)
 		}
 	}
 	return renewed
 }
 
-// addAccepted adds what a migration accepted, by the text that each record had at its freeze. m may be nil.
+// addAccepted adds the acceptances of migration m to the map, keyed by the text that each concerned
+// when the state file was frozen. m may be nil.
 func (pl planner) addAccepted(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
 	if m == nil || m.Kept == nil {
 		return
@@ -60,11 +62,12 @@ func (pl planner) addAccepted(to map[recordText]manifest.Accepted, m *manifest.M
 
 type holdName struct{ code, record string }
 
-// recordText is a kind of finding with the text that it is about.
+// recordText identifies a finding in the state file by its kind and the text that it concerns.
 type recordText struct{ code, key, text string }
 
-// acceptableRecords are the acceptable findings of a state file. Their text runs from the Todo's line through the
-// finding's and the indented lines after it, or is the whole file where the finding names no line.
+// acceptableRecords returns the findings in a state file that an operator may accept. A finding's
+// text runs from its Todo's line through its own line and the indented lines after it. If the
+// finding names no line, its text is the whole file.
 func acceptableRecords(goal *legacy.Goal) map[holdName]recordText {
 	findings := slices.DeleteFunc(goal.Holds(), func(f legacy.Finding) bool {
 		return f.Weight != legacy.Acceptable || f.Code == legacy.CodeWriterDied

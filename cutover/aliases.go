@@ -5,18 +5,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// What is asked for and where it leads is package position's to say; here it is done.
+// These aliases let callers use a Flow without importing packages position and parity. Request is a
+// command with its options, Target a store to migrate to, Way a suggested next command, and
+// Position a Goal's state.
 type (
 	Request  = position.Request
 	Target   = position.Target
 	Way      = position.Way
 	Position = position.Position
 
-	ParityOptions = parity.Options // what an operator asks of a comparison
-	Report        = parity.Report  // what it found
+	ParityOptions = parity.Options // the options of a comparison
+	Report        = parity.Report  // the result of a comparison
 )
 
-// The commands.
+// The names of the commands.
 const (
 	CommandFreeze   = position.CommandFreeze
 	CommandImport   = position.CommandImport

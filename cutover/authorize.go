@@ -9,16 +9,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// authorize refuses a principal that holds no grant now.
+// authorize refuses the Flow's user unless that user currently has a grant to change the Goal.
 func (f *Flow) authorize() error { return side.Authorize(f.Goal(), f.Principal) }
 
-// handleDenial answers a principal that may not run a command. The refusal of an operation id
-// that was never seen is stored, once; for one that is known not a byte is written, and
-// nothing of what is stored under it is said.
+// handleDenial returns the refusal for a user without a grant. If the operation id is new, it
+// stores the refusal as the outcome. If the id is known, it writes nothing and reveals nothing of
+// the stored outcome.
 func (op Operation) handleDenial(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
 	if refusal.Reason != hold.Denied {
-		return err // whether there is a grant could not be found out
+		return err // the grants could not be read, which is no denial
 	}
 	if stored, err := op.f.Folder.Outcome(op.Command); err != nil || stored != nil {
 		return refusal
@@ -33,10 +33,9 @@ func (op Operation) handleDenial(ctx context.Context, err error) error {
 	return refusal
 }
 
-// Permitted refuses an executed command that works beside a migration, an export or a copy
-// for one, to a principal without a grant on the Goal, and repeats a refusal that is stored
-// under its operation id. What such a command makes is named after its content and its
-// operation, so that the thing itself is its outcome and none is stored here.
+// Permitted checks the grant for a command that stores no outcome when it succeeds, such as an
+// export or a standalone copy. For an execution, it also repeats a refusal that is stored under the
+// operation id. The file or store that such a command creates serves as its outcome.
 func (f *Flow) Permitted(ctx context.Context, r Request) error {
 	if !r.Execute {
 		return f.authorize()

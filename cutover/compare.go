@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planCompare makes the comparison: reading is all it does. Executing it records the
-// verdict, and lets an imported migration go on to verified.
+// planCompare compares the stores while planning, since a comparison only reads. Executing the plan
+// records the verdict.
 func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 	p, m := pl.newPlan(), pl.seen.Snapshot.Manifest
 	if m.Phase != manifest.PhasePlanned {
@@ -28,8 +28,8 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
-// performCompare records what the comparison found. It was made while the plan was, and is
-// made again if the step died since.
+// performCompare records the comparison's verdict and, if it passed, advances an imported migration
+// to the phase verified.
 func (r *run) performCompare(ctx context.Context) error {
 	if err := r.recordVerdict(ctx); err != nil {
 		return err
@@ -40,7 +40,9 @@ func (r *run) performCompare(ctx context.Context) error {
 	return nil
 }
 
-// recordVerdict puts the verdict of a comparison on record, also one that did not pass.
+// recordVerdict adds the comparison's verdict to the manifest, and returns an error if it did not
+// pass. It compares the stores first unless this run already has a report, as it does from the
+// plan.
 func (r *run) recordVerdict(ctx context.Context) error {
 	if r.report == nil {
 		report, err := side.Parity(ctx, r.g, r.m, r.request.Parity)
@@ -62,7 +64,7 @@ func (r *run) recordVerdict(ctx context.Context) error {
 	return nil
 }
 
-// compareArms views the arms side by side, and hashes meanwhile what they keep.
+// compareArms compares stores, and names each in the report by its kind.
 func (f *Flow) compareArms(ctx context.Context, options ParityOptions, refs ...side.Ref) (Report, error) {
 	var names []string
 	for _, ref := range refs {

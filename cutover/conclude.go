@@ -11,7 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// finalStatusTimeout limits the examination once the command has been told to stop.
+// finalStatusTimeout limits how long Conclude examines the Goal after the command was interrupted
+// or timed out.
 const finalStatusTimeout = 4 * time.Second
 
 // Conclude completes the result of a command with the Goal's health and, after a failure, with what
@@ -25,12 +26,13 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(finalStatusTimeout, stop) })()
 	checked := result.LoopX
 	if result.Plan != nil {
-		checked = nil // it is about the store after the move
+		checked = nil // a preview's report describes the planned store, not the current one
 	}
 	s, statusErr := f.status(statusCtx, checked)
 	h := s.Health
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
-		// A step that leaves a migration open keeps its next step, and a finished move its rollback.
+		// Replace the next steps only if an otherwise idle Goal has a problem that stops agents. An
+		// open migration keeps its next step, and a finished move keeps its offer of a rollback.
 		if result.Idle && !s.Idle && s.Position.Row().Idle && h.Answer == no {
 			result.Next, result.Idle = s.Next, false
 		}
@@ -49,7 +51,8 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
 		}
 	}
-	// An error that a signal caused counts as the interruption, unless it leaves writers out.
+	// After a signal, report any error as an interruption, unless the Goal is left unwritable or
+	// with an unfinished command.
 	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted || s.Position.Live() && s.Position.Walk == position.WalkStanding
 	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
 		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: errors.Join(err, ctx.Err()),

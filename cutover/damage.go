@@ -15,20 +15,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Up to this size a live journal and the stores of an open migration are verified unasked, which takes well under a second.
+// A live journal and the stores of an open migration are checked for damage automatically up to
+// this size, which takes well under a second.
 const (
 	quickCommits = 5000
 	quickBytes   = 16 << 20
 )
 
-// mismatchReasons are the refusals that a store which verifies by itself can cause by having other content.
+// mismatchReasons are the reason codes that can result when a store is consistent in itself but has
+// the wrong content.
 var mismatchReasons = []string{"store_not_as_bound", "incident", "candidate_diverged", "parity_differs", "export_differs", "read_back_differs",
 	"history_rewritten", "source_moved_while_frozen", "target_moved_while_frozen", hold.CommitsMissing}
 
-// findDamageAfterCommand is verify after a command. One that was executed leaves word for status of the damage that stopped it,
-// until the damage is gone or adopt has accepted it. A preview changes nothing, so it leaves no word.
+// findDamageAfterCommand runs findDamage if a command failed or damage is already suspected. An
+// executed command leaves a marker of the damage for status, until the damage is gone or adopt
+// accepts it. executed is the command's name, or empty for a preview, which must not write the
+// marker.
 func (f *Flow) findDamageAfterCommand(ctx context.Context, executed string, failure error, record position.Record, seen *position.Sight) {
-	// The marker only spares status a reading, so failing to keep it fails no command.
+	// The marker is only a hint for status, so a failure to write it does not fail the command.
 	if failure == nil && executed == CommandAdopt {
 		_ = reconcile.Remember(f.Goal(), false)
 	}
@@ -43,7 +47,8 @@ func (f *Flow) findDamageAfterCommand(ctx context.Context, executed string, fail
 	}
 }
 
-// worthVerifying reports whether to read the stores in full. A glance misses damage in an old row.
+// worthVerifying reports whether to read the stores in full. Reading only the newest commit misses
+// damage in older rows.
 func (f *Flow) worthVerifying(ctx context.Context, record position.Record, seen position.Sight) bool {
 	p, m := position.Locate(record, seen), record.Manifest
 	switch running := lockfile.Running(f.Folder.OperatorLock()).PID; {
@@ -52,14 +57,15 @@ func (f *Flow) worthVerifying(ctx context.Context, record position.Record, seen 
 	case damage.Is(seen.A.Err), damage.Is(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
 		return true
 	case running != 0 && running != os.Getpid(), max(seen.A.End.Cursor, seen.B.End.Cursor) > quickCommits:
-		return false // a running command reads them itself
+		return false // another command is verifying them, or they are too large
 	case m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled && max(m.Source.Cursor, m.Target.Cursor) > 0:
 		return max(m.Source.Bytes, m.Target.Bytes) <= quickBytes
 	}
 	return !p.Authority.Blocked && reconcile.Traits(f.Goal(), p.Authority.Kind).Bare && f.smallJournalFails(ctx)
 }
 
-// smallJournalFails looks at a live journal, because LoopX refuses all of it for one damaged row.
+// smallJournalFails reports whether the live journal is small enough to check and is damaged. LoopX
+// refuses a whole journal for one damaged row.
 func (f *Flow) smallJournalFails(ctx context.Context) bool {
 	journal := f.Goal().Ref(authority.KindFile, side.AccessUntouched)
 	if info, err := os.Stat(journal.Path); err != nil || info.Size() > quickBytes {
@@ -69,10 +75,11 @@ func (f *Flow) smallJournalFails(ctx context.Context) bool {
 	return damage.Is(err)
 }
 
-// findDamage adds to a sight which store is damaged, and what adopt could do about it. It reports whether it read them.
+// findDamage verifies the stores if that is worthwhile, and notes in seen which are damaged and
+// what adopt could repair. It reports whether it verified them.
 func (f *Flow) findDamage(ctx context.Context, record position.Record, seen *position.Sight) bool {
 	a, b := record.Stores(seen.Observation)
-	seen.A.Verified = reconcile.Traits(f.Goal(), a.Kind).Files // a glance reads all of them
+	seen.A.Verified = reconcile.Traits(f.Goal(), a.Kind).Files // any look at Markdown files reads them in full
 	if !f.worthVerifying(ctx, record, *seen) {
 		return false
 	}
@@ -124,7 +131,8 @@ func possibleRepair(ctx context.Context, g *side.Goal, m *manifest.Manifest, cop
 	return ""
 }
 
-// refuseAvoidableLoss refuses to abandon the commits that a store took after its publication while adopt can keep some.
+// refuseAvoidableLoss refuses an abort that would lose commits made after the new store's
+// publication, if adopt could keep some of them and the operator has not accepted the loss.
 func (pl planner) refuseAvoidableLoss(ctx context.Context, ends string) error {
 	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
 		return nil

@@ -12,8 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// syncUnfinished makes durable what an unfinished command has changed. An abort does without the
-// folders that it only cleans up, since a fault in one of them may be why it is needed.
+// syncUnfinished flushes the folders that an interrupted command may have changed. If that fails,
+// an abort flushes only the folders that the old store needs: a fault in one of the others may be
+// the reason for the abort.
 func (r *run) syncUnfinished(m *manifest.Manifest) error {
 	err := side.Harden(r.g, m)
 	if err == nil || r.request.Command != CommandAbort {
@@ -35,8 +36,9 @@ func (r *run) syncUnfinished(m *manifest.Manifest) error {
 	return nil
 }
 
-// abortWithoutSaving gives the Goal back although the manifest cannot be saved. The manifest then still calls the
-// Goal frozen, and a later abort closes it. An abort that loses something has to be on record first.
+// abortWithoutSaving makes the old store writable again although the manifest cannot be saved. The
+// manifest then still calls the Goal frozen, until a later abort closes it. An abort that could
+// lose data is not done this way, because the loss must be recorded first.
 func (r *run) abortWithoutSaving(ctx context.Context, plan Plan, unsaved error) error {
 	cause := hold.AsRefusal(unsaved)
 	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || r.direction().frozenAfterMismatch() {
@@ -50,8 +52,9 @@ func (r *run) abortWithoutSaving(ctx context.Context, plan Plan, unsaved error) 
 		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + "); repeat it once that is corrected"}
 }
 
-// requireFrozen refuses to resume a single step after abortUnrecorded: the source may have taken commits that
-// the step knows nothing of. A cutover or a rollback finishes the undo instead.
+// requireFrozen refuses to resume a freeze, import, compare or promote after abortWithoutSaving has
+// unfrozen the Goal: the source may have taken commits since. A cutover or a rollback finishes the
+// undo instead.
 func (r *run) requireFrozen(ctx context.Context) error {
 	switch r.request.Command {
 	case CommandAbort, CommandCutover, CommandRollback:

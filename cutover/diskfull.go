@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// explainFullDisk words an error that a full disk caused, with the space that the command needs. A store
-// may be unsure whether its last commit happened, but only copies take commits in a walk, and
-// a copy is verified before it is used.
+// explainFullDisk turns an error from a full disk into a refusal that names the space needed. It
+// hides a store's doubt about whether its last commit happened: a run commits only to copies, and a
+// copy is verified before it is used.
 func (r *run) explainFullDisk(err error) error {
 	if _, worded := errors.AsType[*hold.Refusal](err); worded || r == nil || r.m == nil || !system.DiskFull(err) {
 		return err
@@ -32,7 +32,8 @@ func (r *run) explainFullDisk(err error) error {
 	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: "no_space", Sentence: sentence, Err: diskError{err}}
 }
 
-// diskError keeps a store's advice about its commit off the screen.
+// diskError wraps an error from a full disk and hides its text, which may wrongly advise checking
+// whether a commit happened.
 type diskError struct{ cause error }
 
 func (e diskError) Error() string { return "no space left on device" }

@@ -1,70 +1,96 @@
-// Package cutover moves the authority of a Goal from one store to another, and back again. Read this
-// page first, then position/position.go (where a Goal can stand), line.go (the steps) and walk.go (how
-// they are walked).
+// Package cutover moves a Goal from one store to another, rolls such a migration back, and reports
+// whether agents can work. Read docs/concepts.md first, then steptable.go (the steps), sequencer.go
+// (how they run), undo.go and protocol.go.
 //
-// # Words
+// # Terms
 //
-// The source is the store that a migration begins with, the target the one it goes to. Package position
-// calls them A and B. They keep these names on the way back.
+// The source is the store that a migration leaves, and the target is the store that it enters. They
+// keep these names during a rollback. Package position calls them A and B.
 //
-// A leg is the line walked one way: forward from source to target, or back from target to source. It
-// leaves the old store and goes to the new one. The steps are the same, whichever way.
+// The steps run in one of two directions: from source to target, or from target to source in a
+// rollback. In either direction, the old store is the one that takes writes at the start, and the
+// new store is the one that takes them at the end.
 //
-// A step is one row of [Line]. What it does to a store or the selector is durable when the next one
-// begins. A cutover or a rollback may save the bound end later, with the verdict.
+// A run is one process's execution of a command. A command that was killed and resumed has several
+// runs. A move is a command that changes which store is the authority.
 //
-// A position is all that decides what can be done next: the record, the selector, both stores. A way is
-// a command that leads on from there.
+// To pin a commit is to record its cursor, its revision and the digest of the history up to it, in
+// a plan or in the manifest. Later checks compare the store with that record. The tail is the
+// commits that arrived after the last copy.
 //
-// # The line
+// The intent is the manifest's entry for a command that has begun and not finished. The outcome is
+// a command's stored result, which a retry gets again. The operator lock admits one loopx-migrate
+// command to a Goal at a time; LoopX's locks keep agents from writing.
 //
-//	      step                           who takes writes then   a command ends here
-//	 1    recorded                       the old store
-//	 2    selector frozen                nobody [1]
-//	 3    own fence engaged              nobody
-//	 4    end bound                      nobody                  freeze
-//	 5    loaded                         nobody                  import
-//	 6    proved                         nobody                  compare
-//	 7    new store entered              nobody
-//	 8    old store left                 nobody
-//	 9    selector names the new store   the new store [2]
-//	10    new store opened               the new store
-//	11    settled                        the new store           promote, cutover, rollback
+// # The steps
 //
-//	[1] A LoopX that only looks at the writer fence of the legacy files writes to them until step 3.
-//	[2] One that was fenced, or was built in a server, takes writes from step 10 on.
+// [Line] returns the table of steps.
 //
-// Before step 1 a cutover or a rollback loads and compares what it can while the old store is live, so
-// that only the rest is left behind the fence.
+//	      step               store that takes writes afterwards   last step of
+//	 1    recordStart        old
+//	 2    freezeSelector     none [1]
+//	 3    fenceOldStore      none
+//	 4    recordLastCommit   none                                 freeze
+//	 5    copyRemainder      none                                 import
+//	 6    compareStores      none                                 compare
+//	 7    installNewStore    none
+//	 8    retireOldStore     none
+//	 9    publishSelector    new [2]
+//	10    unfenceNewStore    new
+//	11    verifyAndFinish    new                                  promote, cutover, rollback
 //
-// # After a kill
+//	[1] A LoopX release that obeys only the writer fence can write Markdown files until step 3.
+//	[2] A store that was fenced, or was built in a server, takes writes only after step 10.
 //
-// The record says which command is begun before that changes anything else (its intent). Nothing goes on
-// by itself: the Goal stays as the table says, until an operator gives one of two commands.
+// A step's changes to the stores and the selector are durable before the next step begins. A
+// cutover or a rollback may delay saving the result of step 4 until step 6. Before step 1, both
+// commands pre-copy and compare the history while the old store is live, so that only the tail is
+// left for the downtime.
 //
-// Resume, or the same command line again, walks the line to the end of the command that died. It begins
-// after the last place that the record knows, and each step sees for itself what it had done.
+// At most one store accepts writes at any instant. Only a change of the selector passes that right
+// from one store to another, and the selector is frozen in between.
 //
-// Abort undoes the leg: the old store returns to its place and is proved, the new one goes out of
-// it, the selector is what it was, and then the old store's own fence goes. It has every commit it had.
-// Once step 9 is done the new store leads, and abort refuses: only resume is left.
+// # Failures
 //
-// An abort that is killed is finished by resume. So it is with a command that died while it took itself
-// back, which [Flow.Run] lets freeze, cutover and rollback do when they fail and live: nobody waits
-// behind a fence for an operator. Import, compare and promote stay where they are.
+// A command saves its intent before it changes a store or the selector. After a kill, nothing
+// continues by itself: the Goal stays as the table says until an operator resumes or aborts.
 //
-// An undo must work while the fault that caused it lasts. It therefore opens the old store even if the
-// new one cannot be set aside or the manifest cannot be saved, and leaves those to resume (brokendisk.go).
+// Resume, or the same command again, runs the remaining steps of the interrupted command. It starts
+// from the phase in the manifest, and each step skips work that is already done.
 //
-// If the new store turns out to be wrong in step 11, the selector is frozen again, and abort gives the
-// Goal back to the old one.
+// Abort undoes the steps. It moves the old store back and verifies it, sets the new store aside,
+// restores the selector, and then lifts the old store's fence. The old store keeps every commit.
+// After step 9 the new store is the authority, so abort refuses and only resume remains.
 //
-// # The protocol
+// Freeze, cutover and rollback undo their own steps when they fail, so that agents do not wait for
+// an operator. Import, compare and promote leave the Goal as it is. Resume finishes an undo or an
+// abort that was killed.
 //
-// Every command goes through the same beats (run.go): the outcome of the same operation is returned if
-// there is one; the plan is made again and must have the digest that was previewed; the intent is
-// recorded; the steps are walked; what they left is read back; the outcome is stored.
+// An undo must work while the fault that caused it lasts. It therefore makes the old store writable
+// even if the new store cannot be set aside or the manifest cannot be saved, and leaves the rest to
+// resume (undo.go, diskfaults.go).
 //
-// At every instant at most one store accepts writes. The selector is the only thing that moves that
-// right, and it passes through "frozen" on its way.
+// If step 11 finds that the new store has the wrong content, the Goal is frozen again, and abort
+// returns it to the old store.
+//
+// # The command protocol
+//
+// [Flow.Run] executes the commands of the table in this order (protocol.go): check the grant;
+// return the operation's stored outcome, if any; take the operator lock; plan again and require the
+// previewed digest; save the intent; run the steps; record the completion in the manifest; store
+// the outcome. [Flow.Once] gives other commands the same protocol without the intent and the steps.
+//
+// # Other code that switches stores
+//
+// There are two sequencers. This package runs migrations and rollbacks. Package internal/transfer
+// runs restores and hand-overs through [Flow.Once], with its own states, freeze, undo and resume.
+//
+// Four packages write the selector of a live Goal, all through package fence, and each has its own
+// mark of an unfinished command:
+//
+//	package             commands                    mark
+//	cutover             those above, resume, abort  the intent in the manifest
+//	internal/transfer   restore, hand-over          transfer.json
+//	beside              adopt                       the file "adopting"
+//	internal/sharing    join, leave                 joining.json (join only)
 package cutover

@@ -15,7 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// recordPromotion puts on record that the target takes writes.
+// recordPromotion saves in the manifest that the target now takes writes, and where the retired
+// source ends, so that later writes to it are noticed.
 func (d direction) recordPromotion() error {
 	at := d.run.f.Now()
 	d.run.m.Phase = manifest.PhasePromoted
@@ -31,8 +32,8 @@ func (d direction) recordPromotion() error {
 	return d.run.saveManifest()
 }
 
-// verifyAndFinish reads both whole histories again, which the fast path before the publication trusted
-// in part, and closes the leg.
+// verifyAndFinish is step 11. It reads both histories in full, because only the newest commits were
+// verified during the downtime, and marks the migration or rollback as finished.
 func (d direction) verifyAndFinish(ctx context.Context) error {
 	if d.rollback {
 		return d.finishRollback(ctx)
@@ -44,7 +45,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 		return d.freezeAfterMismatch(ctx, err)
 	}
 	list, err := d.verifyRetiredSource(ctx)
-	if err != nil { // the authority is proved good; only what was retired is not
+	if err != nil { // the authority is verified; only the retired source is in doubt
 		return d.finishWithoutRetiredSource(err)
 	}
 	d.run.m.Translation = &manifest.Revisions{Rule: revisionRule(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
@@ -59,7 +60,8 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	return nil
 }
 
-// revisionRule says how the target's revisions follow from the cursors.
+// revisionRule describes, for the manifest, how the target derives a commit's revision from its
+// cursor.
 func revisionRule(target manifest.Binding, store side.Store) string {
 	if store.Traits().Bare {
 		return "file:<cursor>:<24 hex of SHA-256 over goal, previous revision, store identity and transaction>"
@@ -67,8 +69,8 @@ func revisionRule(target manifest.Binding, store side.Store) string {
 	return string(target.Identity) + ":<cursor>"
 }
 
-// verifyPublishedTarget audits the target and refuses unless its rows through N are the source's. It
-// may have grown meanwhile.
+// verifyPublishedTarget verifies the target, and refuses unless its history begins with the whole
+// history of the source. Agents may have added commits since.
 func (d direction) verifyPublishedTarget(ctx context.Context) error {
 	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessLive)
 	if err = errors.Join(err, d.to.Settle(ctx)); err != nil {
@@ -82,7 +84,8 @@ func (d direction) verifyPublishedTarget(ctx context.Context) error {
 	return err
 }
 
-// verifyRetiredSource audits the retired source and returns the list of its revisions.
+// verifyRetiredSource verifies the retired source, and returns its cursors and revisions as JSON
+// lines.
 func (d direction) verifyRetiredSource(ctx context.Context) ([]byte, error) {
 	ref, err := d.from.Now(side.AccessUntouched)
 	if err != nil {
@@ -104,19 +107,21 @@ func (d direction) verifyRetiredSource(ctx context.Context) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// isTransient reports trouble that proves nothing: a store that could not be read just now.
+// isTransient reports whether err is an interruption or an unreachable store, which says nothing
+// about the store's content.
 func isTransient(err error) bool {
 	kind := hold.AsRefusal(err).Kind
 	return kind == hold.KindUnreachable || kind == hold.KindInterrupted
 }
 
-// freezeAfterMismatch stops all writing after a leg that turned out to be wrong: the selector is frozen
-// again and the new store fenced inside itself. Abort leads out.
+// freezeAfterMismatch stops all writes after the published new store has failed verification: it
+// freezes the selector again and fences that store. The operator can then abort or adopt. A
+// transient error is only returned.
 func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 	if isTransient(found) {
 		return found
 	}
-	if d.rollback { // the record does not say yet that the source was open, and a frozen selector would hide it
+	if d.rollback { // first record that the source took writes; the frozen selector would hide that
 		if err := d.run.saveManifest(); err != nil {
 			return err
 		}
@@ -136,13 +141,15 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 		Sentence: "the new store was read again after publication and is not what was verified; the goal is frozen", Err: found}
 }
 
-// promotionFrozenAgain reports whether a promotion froze the Goal again because it turned out wrong. The
-// selector says it, which turns before anything else of it is on record.
+// promotionFrozenAgain reports whether the Goal was frozen again because the promoted target failed
+// verification. It relies on the selector, which is frozen before the manifest records the
+// incident.
 func (f *Flow) promotionFrozenAgain(m *manifest.Manifest) bool {
 	return m.Promotion != nil && !m.Promotion.FullReread && m.Rollback == nil && frozenByMigration(fence.ReadSelector(f.Place), m)
 }
 
-// frozenAfterMismatch reports whether the leg's new store was open, and the Goal was then frozen again by foundWrong.
+// frozenAfterMismatch reports whether the new store was published and freezeAfterMismatch then
+// froze the Goal again.
 func (d direction) frozenAfterMismatch() bool {
 	m := d.run.m
 	return d.run.f.promotionFrozenAgain(m) || d.rollback && m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() && frozenByMigration(fence.ReadSelector(d.run.f.Place), m)
@@ -153,7 +160,8 @@ func republishError() error {
 		"the new store was found to differ after its publication and the Goal was frozen; it is not published again")
 }
 
-// finishSupersededPromotion closes a promotion that died after LoopX had taken the Goal elsewhere.
+// finishSupersededPromotion finishes an interrupted promotion after LoopX has moved the Goal on to
+// a third store.
 func (d direction) finishSupersededPromotion(row string) error {
 	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "authority_moved_on", Cursor: d.run.m.Target.Cursor,
 		Detail: "another store was the authority when the promotion was finished: " + row, At: d.run.f.Now()})
@@ -162,8 +170,9 @@ func (d direction) finishSupersededPromotion(row string) error {
 	return d.run.unlock()
 }
 
-// finishWithoutRetiredSource closes a promotion whose target holds everything and whose retired source
-// does not verify any more. The authority stays: it is the store that is proved.
+// finishWithoutRetiredSource finishes a promotion whose retired source no longer verifies, and
+// records an incident. The target stays the authority, since it is verified to have the whole
+// history.
 func (d direction) finishWithoutRetiredSource(found error) error {
 	if isTransient(found) {
 		return found
@@ -176,8 +185,8 @@ func (d direction) finishWithoutRetiredSource(found error) error {
 	return nil
 }
 
-// finishRollback proves that the source is the authority again and closes the migration.
-// LoopX may have continued with it already, when a dead run had published it.
+// finishRollback verifies that the source is the authority again and has the target's history, and
+// marks the migration as rolled back. LoopX may already have added commits to the source.
 func (d direction) finishRollback(ctx context.Context) error {
 	now, err := d.run.g.Observe(ctx)
 	if err != nil {
@@ -190,7 +199,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !d.to.Traits().Files { // they were read before they were given back, and may be written since
+	if !d.to.Traits().Files { // Markdown files were verified before publication, and may have changed since
 		if err := d.verifyRestoredSource(ctx, inPlace); err != nil {
 			return d.freezeAfterMismatch(ctx, err)
 		}
@@ -217,7 +226,8 @@ func (d direction) finishRollback(ctx context.Context) error {
 	return nil
 }
 
-// compareServerAfterRollback compares what a server took in the stall, where only its digests were, field by field.
+// compareServerAfterRollback compares the stores field by field after a rollback into PostgreSQL.
+// The commits that were copied during the downtime had been compared only by digest.
 func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref) error {
 	if !d.run.preCompared || !d.isRollbackToServer() || d.run.m.Rollback.Exported == 0 {
 		return nil
@@ -230,7 +240,7 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	options.Through, live.Moving = d.run.m.Rollback.RolledBackFrom.Cursor, true
 	report, err := d.run.f.compareArms(ctx, options, live, aside)
 	switch {
-	case err != nil && !isTransient(err): // the server has just passed its audit, so this is no reason to freeze it
+	case err != nil && !isTransient(err): // the server has just been verified, so this is no reason to freeze it
 		d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "set_aside_unreadable",
 			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason, At: d.run.f.Now()})
 		return nil
@@ -240,19 +250,21 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	return err
 }
 
-// recordSeenHead notes the head of a file that came back, before the manifest is closed. The manifest does not have
-// its revision, so after a crash nothing else would tell it from an older backup that was written to.
+// recordSeenHead records the newest commit of a journal or SQLite store after a rollback, before
+// the manifest is closed. The manifest lacks that revision, so after a crash nothing else could
+// tell the store from an older backup that was restored and written to.
 func (d direction) recordSeenHead(ctx context.Context, ref side.Ref) {
 	if now, err := d.run.g.Stores.Glance(ctx, ref); err == nil {
 		seen := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark}
 		if d.to.Traits().Bare {
 			seen.Mark = string(now.End.Revision)
 		}
-		_ = side.Remember(ctx, d.run.g, seen) // the Goal is live, and the command tries again at its end
+		_ = side.Remember(ctx, d.run.g, seen) // the Goal is writable, and the command records the head again when it ends
 	}
 }
 
-// verifyRestoredSource refuses a source that comes back unless it holds what the target held.
+// verifyRestoredSource refuses unless the source, after a rollback, contains the target's whole
+// history.
 func (d direction) verifyRestoredSource(ctx context.Context, ref side.Ref) error {
 	from := d.run.m.Rollback.RolledBackFrom
 	_, err := d.run.g.Carries(ctx, ref, d.run.m.Source, from.Cursor, from.LogicalDigest)

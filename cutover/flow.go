@@ -14,10 +14,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Probes makes the negative probe for an arm: a process that tries to write.
+// Probes returns the test writer for a kind of store. The test writer attempts a write after the
+// freeze, and must be refused.
 type Probes func(arm authority.Kind) fence.Prober
 
-// Flow is a migration of one Goal, as one principal sees it. migrate.Open builds one with safe defaults.
+// Flow runs commands on one Goal on behalf of one user. migrate.Open builds a Flow with safe
+// defaults.
 type Flow struct {
 	Place     authority.Place
 	Folder    *manifest.Folder
@@ -25,21 +27,23 @@ type Flow struct {
 	Probes    Probes           // nil for a simulated writer in this process
 	Clock     func() time.Time // nil for time.Now
 	Principal string           // operating-system user, or a database role; see manifest.Principal
-	Actor     string           // label beside it
+	Actor     string           // free-text label that is recorded with Principal
 	Watch     func(side.Progress)
 	LockWait  time.Duration
-	// Registration is what the registry says of the Goal; empty without a registry.
+	// Registration is the Goal's entry in the registry; empty without a registry.
 	Registration fence.Registration
-	// Server is the URL of a database server as it was given now, without a password.
+	// Server is the PostgreSQL URL that was given for this command, without a password.
 	Server string
-	Tenant string // in that server, as it was given now
-	// Program is this program and its version, which a rehearsal must have been made by.
+	Tenant string // the tenant that was given for this command
+	// Program is this program's name and version. A rehearsal counts only if the same version made
+	// it.
 	Program string
-	// LoopX is the installation that has to work on the Goal; nil ignores any.
+	// LoopX is the LoopX installation that must be able to use the Goal; nil skips all checks of
+	// LoopX.
 	LoopX *loopx.Installation
 }
 
-// Result is what a command answers.
+// Result is the result of a command's preview or execution.
 type Result struct {
 	Command     string
 	Status      string // preview, done, replayed, nothing_to_do
@@ -49,25 +53,25 @@ type Result struct {
 	Plan        *Plan
 	PlanDigest  string
 	Facts       map[string]string
-	// Observed is what a fresh look says, beside an outcome that was stored long ago.
+	// Observed describes the Goal's current state when a stored outcome is replayed.
 	Observed map[string]string
-	Report   *Report // of a comparison
-	// Next are the ways on, also where the command was refused. Idle is set where nothing has to be done,
-	// and they are there for whoever wants them.
+	Report   *Report // the result of a comparison, if one was made
+	// Next lists the possible next commands, also after a refusal. Idle is set if all of them are
+	// optional.
 	Next []Way
 	Idle bool
-	// Notes are shown to people beside the result. They are not stored.
+	// Notes are shown to people with the result. They are not stored.
 	Notes []Note
 	// Agents says what agents can do after the command; empty if that was not checked.
 	Agents position.Agents
 	// LoopX says whether the installed LoopX can use the Goal; nil if that was not asked.
 	LoopX *loopx.Report
-	// Health is the Goal's health after an execution or a refusal, and Effect says as a clause what a
-	// command that failed has changed, if anything. [Flow.Conclude] sets both.
+	// Health is the Goal's health after an execution or a refusal. Effect is a clause that says
+	// what a failed command has changed, if anything. [Flow.Conclude] sets both.
 	Health *Health
 	Effect string
 
-	begunOperation string // the operation whose effects began, where the command failed
+	begunOperation string // after a failure, the id of the operation if it had begun to make changes
 }
 
 // Downtime is how long a finished move kept agents from writing; zero for any other result.
@@ -76,10 +80,11 @@ func (r Result) Downtime() time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// Authority is the store that a finished move ended in; empty for a result that names none.
+// Authority is the kind of store that holds the Goal after the command; empty if the result names
+// none.
 func (r Result) Authority() authority.Kind { return authority.Kind(r.Facts["authority"]) }
 
-// Now is the time, as records hold it.
+// Now returns the current time as the manifest stores it: in UTC, to the millisecond.
 func (f *Flow) Now() time.Time { return f.clock()().UTC().Truncate(time.Millisecond) }
 
 func (f *Flow) clock() func() time.Time {
@@ -89,13 +94,14 @@ func (f *Flow) clock() func() time.Time {
 	return f.Clock
 }
 
-// Goal is where everything of the Goal lies.
+// Goal returns the Goal's locations and stores, in the form that package side works with.
 func (f *Flow) Goal() *side.Goal {
 	return &side.Goal{Place: f.Place, Folder: f.Folder, Stores: f.Stores, Registration: f.Registration, Server: f.Server, Tenant: f.Tenant,
 		Clock: f.clock(), Watch: f.Watch}
 }
 
-// Seen is a fresh look at record and Goal.
+// Seen is the Goal's state at one moment: its manifest, its selector and fences, and which store
+// they make the authority.
 type Seen struct {
 	Snapshot    manifest.Snapshot
 	closedIDs   []string // ids of earlier migrations
@@ -103,7 +109,7 @@ type Seen struct {
 	Verdict     fence.Verdict
 }
 
-// Look reads the record and the Goal. It changes nothing.
+// Look reads the Goal's current state. It changes nothing.
 func (f *Flow) Look(ctx context.Context) (Seen, error) {
 	snap, err := f.Folder.Load()
 	if err != nil {
@@ -117,7 +123,7 @@ func (f *Flow) Look(ctx context.Context) (Seen, error) {
 	return Seen{Snapshot: snap, closedIDs: closed, Observation: o, Verdict: o.Authority()}, err
 }
 
-// Authority is the store that takes writes, as a migration would bind it.
+// Authority identifies the store that takes writes, in the form that the manifest records.
 func (seen Seen) Authority() manifest.Binding {
 	live := manifest.Binding{Kind: seen.Verdict.Kind, Identity: seen.Verdict.Identity}
 	if s := seen.Observation.Selector.Selection; s != nil {
@@ -126,9 +132,9 @@ func (seen Seen) Authority() manifest.Binding {
 	return live
 }
 
-// Recordless is the refusal of every command on a Goal that is frozen by a migration of this
-// tool whose record is not where it belongs: what was bound, and with it the way out,
-// stands in the record alone. Nil where no such fence stands.
+// Recordless returns a refusal if the Goal is frozen by a migration other than m, whose manifest is
+// therefore missing. Only that manifest has what is needed to finish or undo the migration safely.
+// It returns nil otherwise; m may be nil.
 func (f *Flow) Recordless(m *manifest.Manifest) error {
 	v := fence.ReadSelector(f.Place)
 	if v.State != fence.SelectorFrozen || m != nil && m.MigrationID == v.Frozen.MigrationID {
@@ -138,12 +144,13 @@ func (f *Flow) Recordless(m *manifest.Manifest) error {
 		"put it back into %s: until then nobody can write", v.Frozen.MigrationID, f.Place.Rel(f.Folder.Dir()))
 }
 
-// authorityTraits are those of the authority.
+// authorityTraits returns the traits of the store that is the authority.
 func (f *Flow) authorityTraits(seen Seen) side.Traits {
 	return f.Goal().Store(&manifest.Manifest{Source: seen.Authority()}, side.Source).Traits()
 }
 
-// InStore reports whether a store is the authority, and not the files before any.
+// InStore reports whether the authority is a journal or a database. It is false for Markdown files
+// and when there is no authority.
 func (f *Flow) InStore(seen Seen) bool {
 	return !seen.Verdict.Blocked && !f.authorityTraits(seen).Files
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// renameRoute is a pair of folders between which a file is renamed behind the fence. They are the same
-// where a file is only written.
+// renameRoute is a pair of folders between which a file is renamed during the downtime. Both are
+// the same folder if a file is only written.
 type renameRoute struct{ from, to string }
 
-// renameRoutes lists where the leg writes while the Goal is frozen. It leaves out the folders of LoopX's
-// locks and of the selector: taking the locks tries the first, and the freeze itself the second.
+// renameRoutes lists the folders that the steps write to while the Goal is frozen. It omits those
+// of LoopX's locks and of the selector, because taking the locks and freezing already test them.
 func (d direction) renameRoutes() (routes []renameRoute, err error) {
 	folder := func(store side.Store, place side.Place) string {
 		ref, failed := store.Ref(place, side.AccessUntouched)
@@ -38,7 +38,7 @@ func (d direction) renameRoutes() (routes []renameRoute, err error) {
 		routes = append(routes, renameRoute{folder(d.to, side.Staged), folder(d.to, side.OwnPlace)})
 	}
 	switch from := d.from.Traits(); {
-	case from.Files && d.to.Traits().Bare: // the undo cannot leave that journal in place
+	case from.Files && d.to.Traits().Bare: // an undo has to move the new journal away
 		routes = append(routes, within(own.Frozen(id)), renameRoute{folder(d.to, side.OwnPlace), folder(d.to, side.Discarded)})
 	case from.Files:
 		routes = append(routes, within(own.Frozen(id)))
@@ -48,8 +48,8 @@ func (d direction) renameRoutes() (routes []renameRoute, err error) {
 	return routes, err
 }
 
-// tryDestinations takes a file along each route while agents still work. It leaves the folders, which
-// would cost a flush each behind the fence.
+// tryDestinations moves a test file along each rename route while agents still work. It leaves the
+// folders that it creates, because creating them during the downtime would cost a flush each.
 func (d direction) tryDestinations() error {
 	routes, err := d.renameRoutes()
 	if err != nil {
@@ -64,8 +64,9 @@ func (d direction) tryDestinations() error {
 	return nil
 }
 
-// writeJournalIdentity gives the folder of journals its identity while agents still work, which saves two
-// flushes behind the fence. A cutover from Markdown builds its journal only after the freeze.
+// writeJournalIdentity writes the identity file of a target journal's folder while agents still
+// work, which saves two flushes during the downtime. It skips a cutover from Markdown files, which
+// builds its journal only after the freeze.
 func (d direction) writeJournalIdentity() error {
 	if d.rollback || !d.to.Traits().Bare || d.from.Traits().Files {
 		return nil
@@ -78,8 +79,8 @@ func (d direction) writeJournalIdentity() error {
 	return d.run.g.Stores.AdoptIdentity(ref)
 }
 
-// addDestinationHolds adds what can be seen, without writing, of the failures that the locks and
-// tryDestinations would meet.
+// addDestinationHolds adds a hold for each problem with a folder or lock file that would stop the
+// command and can be found without writing.
 func (pl planner) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) []hold.Hold {
 	add := func(code, path, detail string) {
 		found := hold.Hold{Code: code, Record: pl.f.Place.Rel(path), Local: path, Detail: detail}
@@ -96,7 +97,7 @@ func (pl planner) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) [
 			add("place_taken", file, "this lock file is a link or a folder, or has a second name: remove it while no agent works")
 		}
 	}
-	routes, _ := d.renameRoutes() // only a target outside the runtime root can fail, and none of those is frozen for
+	routes, _ := d.renameRoutes() // fails only for a target outside the runtime root, which never gets as far as a freeze
 	for _, r := range routes {
 		folders = append(folders, r.from, r.to)
 		if from, to := nearestEntry(r.from), nearestEntry(r.to); !system.SameMount(from, to) {
@@ -118,7 +119,8 @@ func (pl planner) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) [
 
 const differentFileSystems = "different_file_systems"
 
-// lockTargets are the paths that walk.lock locks, but for those whose folder it would skip.
+// lockTargets returns the paths that run.lock would lock. Like run.lock, it omits optional ones
+// whose folder does not exist.
 func (d direction) lockTargets() []string {
 	f := d.run.f
 	targets := fence.LockTargets(f.Place, f.Registration.StateFile)

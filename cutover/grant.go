@@ -9,11 +9,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// GrantList is who may run mutating commands on a Goal, from a fresh look.
+// GrantList lists the users who have a grant, which is the right to run commands that change the
+// Goal.
 type GrantList struct {
-	Owner   string // of the runtime root; holds the first grant
+	Owner   string // owner of the runtime root, who always has a grant
 	Holders []manifest.GrantChange
-	Changes []manifest.GrantChange // all there ever were, in order
+	Changes []manifest.GrantChange // every grant and revocation, oldest first
 }
 
 // Grants reads who holds a grant and changes nothing.
@@ -26,9 +27,9 @@ func (f *Flow) Grants() (GrantList, error) {
 	return GrantList{Owner: owner, Holders: grants.Holders(), Changes: grants.Changes}, err
 }
 
-// ChangeGrants previews or executes a grant or its withdrawal. Whoever holds a grant may
-// do either, since he may run every other command too; the owner's own grant follows from
-// the file system and cannot be withdrawn. The whole effect is one replaced document.
+// ChangeGrants previews or executes grant or revoke. Any holder of a grant may run both, since a
+// holder may run every other command too. The grant of the runtime root's owner cannot be revoked.
+// The only effect is one atomic replacement of grants.json.
 func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 	change := func(grants manifest.Grants, digest authority.Digest, op Operation) (*Result, error) {
 		c := grants.Of(f.Principal, r.OperationID)
@@ -68,9 +69,10 @@ func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 	})
 }
 
-// planGrants says what would change, over the grants as they stand.
+// planGrants plans a grant or a revocation against the current list of grants.
 func planGrants(f *Flow, r Request) (Plan, error) {
-	// A record that cannot be trusted stops no withdrawal; one that is away would be begun anew.
+	// A damaged manifest must not prevent a revocation. A missing one does, because the command
+	// would start a new migration folder in its place.
 	if snap, err := f.Folder.Load(); err == nil {
 		if err := f.Recordless(snap.Manifest); err != nil {
 			return Plan{}, err

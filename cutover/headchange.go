@@ -17,13 +17,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// headChangeActor is the actor of the declared transactions. Who ran the command stands in the
-// outcome, which stays on the host; a receipt goes wherever the history goes.
+// headChangeActor is the actor in the receipts of upgrade-head and rebind. The real user is named
+// only in the outcome, because a receipt travels wherever the history goes.
 var headChangeActor = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "operator"}
 
-// ChangeHead previews or executes upgrade-head or rebind on the store that is the
-// authority. Effect and outcome are one transaction of that store: its receipt is found
-// under the operation, also by a retry after a crash, and is what the command answers.
+// ChangeHead previews or executes upgrade-head or rebind on the authority. The change and its
+// receipt are one transaction. The result is made from that receipt, which a retry after a crash
+// finds by its operation id.
 func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 	return f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) {
@@ -43,8 +43,8 @@ func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 	})
 }
 
-// executeHeadChange commits the transaction under the lock that LoopX's writers wait for; the
-// document's own is the store's to take.
+// executeHeadChange commits the transaction under LoopX's maintenance lock, which keeps agents from
+// writing. A journal takes its own file lock itself.
 func executeHeadChange(ctx context.Context, f *Flow, r Request, op Operation) (result Result, err error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(f.Place.MaintenanceLock()), 0o700); err != nil {
 		return Result{}, err
@@ -56,7 +56,7 @@ func executeHeadChange(ctx context.Context, f *Flow, r Request, op Operation) (r
 	defer func() { err = errors.Join(err, lock.Release()) }()
 	c, err := planHeadChange(ctx, f, r)
 	if err == nil {
-		err = SamePlan(c.plan, r) // it may have changed before the lock was had
+		err = SamePlan(c.plan, r) // the head may have changed while waiting for the lock
 	}
 	if err != nil {
 		return Result{}, err
@@ -65,15 +65,15 @@ func executeHeadChange(ctx context.Context, f *Flow, r Request, op Operation) (r
 	return Result{Facts: receiptFacts(receipt)}, err
 }
 
-// headChange is a declared transaction that was looked into.
+// headChange is a planned upgrade-head or rebind transaction.
 type headChange struct {
 	plan  Plan
-	ref   side.Ref // of the authority, to be written
+	ref   side.Ref // the authority, with write access
 	apply func(context.Context, *coordination.Authority, string) coordination.Result
 }
 
-// planHeadChange makes the plan of a declared transaction: which store, from which head, and
-// what the library says to it. Nothing is written.
+// planHeadChange plans upgrade-head or rebind: it verifies the authority, pins its head, and checks
+// that package coordination would accept the change. It writes nothing.
 func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error) {
 	seen, err := f.Look(ctx)
 	if err != nil {
@@ -107,8 +107,9 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 	return planRebind(f, c, head, seen)
 }
 
-// planUpgradeHead looks into a head of schema v0. The identity it is bound to is the one the
-// operator verified and named; it is never taken from whichever store the head came through.
+// planUpgradeHead plans the upgrade of a head from schema v0 to v1, which names its store. The
+// operator must give that store's identity: it is never taken from whichever store happens to hold
+// the head.
 func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (headChange, error) {
 	if r.Store != c.plan.Source.Identity {
 		return c, hold.Refuse(hold.KindRefused, string(coordination.ReasonLineage),
@@ -128,7 +129,7 @@ func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (hea
 	return c, nil
 }
 
-// planRebind looks into a head that a migration brought into another store.
+// planRebind plans the transaction that makes a migrated head name the store that now holds it.
 func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChange, error) {
 	m, identity := seen.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
@@ -153,11 +154,11 @@ func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChan
 	return c, nil
 }
 
-// previewOperationID stands for the operation while a preview asks the library.
+// previewOperationID is a placeholder for the operation id while a head change is only planned.
 const previewOperationID = "loopx-migrate:preview"
 
-// storeOperationID is the id of the transaction in the store. The store knows neither
-// principals nor fingerprints, so that both are in the id.
+// storeOperationID returns the operation id that a head change has in the store. It is derived from
+// the user and the request's fingerprint too, because a store has no fields for them.
 func storeOperationID(op Operation) string {
 	var text []byte
 	for _, part := range []string{op.Principal, op.GoalID, op.OperationID, op.Fingerprint.String()} {
@@ -166,11 +167,12 @@ func storeOperationID(op Operation) string {
 	return "loopx-migrate:" + op.Kind + ":" + authority.DigestOf(text).String()[:32]
 }
 
-// findHeadChangeReceipt looks for the receipt of the transaction in the store that is the authority.
+// findHeadChangeReceipt looks in the authority for the receipt of an earlier attempt at the
+// operation.
 func findHeadChangeReceipt(ctx context.Context, f *Flow, operation string) (receipt coordination.Receipt, found bool, err error) {
 	seen, err := f.Look(ctx)
 	if err != nil || !f.InStore(seen) {
-		return receipt, false, err // what stands against it, the plan says
+		return receipt, false, err // planning will report why there is no store
 	}
 	store, err := f.Stores.Open(ctx, f.Goal().Live(seen.Authority(), side.AccessUntouched))
 	if err != nil {
@@ -205,8 +207,8 @@ func commitHeadChange(ctx context.Context, f *Flow, c headChange, operation stri
 	return receipt, headChangeError(errors.Join(applied.Refusal, applied.Err))
 }
 
-// headChangeError sorts what the library says: a head or a request that it refuses is decided;
-// a store that did not answer, and an outcome that is not proved, are not.
+// headChangeError converts an error of package coordination. A rejected head or request becomes a
+// final refusal. An unreachable store or an unknown result does not, so the command can be retried.
 func headChangeError(err error) error {
 	var refusal *coordination.Refusal
 	var head *coordination.HeadError
@@ -228,7 +230,8 @@ func headChangeError(err error) error {
 	return result
 }
 
-// headChangeFailure sorts a failure of the library by its reason.
+// headChangeFailure classifies a failure that is neither a rejection nor a conflict: as a store's
+// error, an invalid head, or a commit whose result is unknown.
 func headChangeFailure(result *hold.Refusal, refusal *coordination.Refusal) error {
 	var store *authority.Error
 	switch {

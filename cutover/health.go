@@ -16,11 +16,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Health is the one answer to "can agents work on this Goal?". Whatever reports on a Goal prints
-// it, and judges nothing itself. Its JSON form contains no absolute path.
+// Health answers the question "can agents work on this Goal?". Every report on a Goal prints this
+// answer instead of deriving its own. Its JSON form contains no absolute path.
 type Health struct {
-	// Answer is "yes" if the authority would take a write now and the project's LoopX fits it, "no"
-	// if something is known to stop agents, and "unknown" if something could not be examined.
+	// Answer is "yes" if the authority would take a write now and the project's LoopX can use it,
+	// "no" if something is known to stop agents, and "unknown" if something could not be examined.
 	Answer string `json:"agents_can_work"`
 	// Reason is the reason code of any answer but "yes".
 	Reason string `json:"reason_code,omitempty"`
@@ -34,10 +34,11 @@ type Health struct {
 	// Joined is set if a service on another host holds the Goal. The selector then names PostgreSQL, whatever the store is.
 	Joined bool `json:"joined,omitempty"`
 
-	// Live reports whether the store accepts writes, whichever LoopX makes them.
+	// Live reports whether the store accepts writes, regardless of whether the installed LoopX can
+	// use it.
 	Live   bool            `json:"-"`
 	Agents position.Agents `json:"-"`
-	// The remaining fields are what the answer was made from. Each is zero if it was not examined.
+	// The remaining fields are the findings behind the answer. Each is zero if it was not examined.
 	LoopX    *loopx.Report     `json:"-"`
 	Locks    []lockfile.Stuck  `json:"-"`
 	Running  lockfile.Holder   `json:"-"` // another command at work on the Goal
@@ -53,7 +54,7 @@ type Health struct {
 type Warning struct {
 	Reason  string `json:"reason_code,omitempty"`
 	Summary string `json:"summary"`
-	Path    string `json:"-"` // of the file that it is about, if a person needs it
+	Path    string `json:"-"` // the file that the warning concerns, if the reader needs it
 }
 
 const (
@@ -63,11 +64,12 @@ const (
 )
 
 // Err is the error that the status command ends with; its Kind is the exit status. It is nil for a
-// live Goal whose LoopX is absent or merely does not fit, since agents may use another installation.
-// It is not nil for a warning that work is about to be lost.
+// writable Goal whose LoopX is absent or incompatible, since agents may use another installation.
+// It is not nil if a warning says that work is about to be lost.
 func (h Health) Err() error { return h.err }
 
-// HealthOf is the answer as far as selector, fences and manifest give it. [Flow.Status] starts from it.
+// HealthOf derives a Goal's health from its state p alone, without testing a write or asking LoopX.
+// [Flow.Status] starts from this answer.
 func HealthOf(goal string, p Position) Health {
 	h := Health{Answer: no, Agents: p.Agents(), Live: p.Live() && p.State() != "fence_lost", goal: goal}
 	switch {
@@ -105,14 +107,15 @@ func HealthOf(goal string, p Position) Health {
 	return h
 }
 
-// Unexamined is the health of a Goal that an error kept from being examined.
+// Unexamined returns the health of a Goal that could not be examined because of err.
 func Unexamined(goal string, err error) Health {
 	h := Health{Agents: position.AgentsUnknown, goal: goal}
 	h.markUnexamined("it", err)
 	return h
 }
 
-// downgrade gives a worse answer than the present one, or else adds the cause as a warning.
+// downgrade sets the answer if it is worse than the current one ("no" is worse than "unknown"), and
+// reports whether it did. Otherwise it adds the cause as a warning.
 func (h *Health) downgrade(answer, reason, cause string) (decides bool) {
 	if h.Answer == no || h.Answer == answer {
 		h.warn(reason, cause)
@@ -132,7 +135,7 @@ func (h *Health) warn(reason, summary string) {
 	h.Warnings = append(h.Warnings, Warning{Reason: reason, Summary: summary})
 }
 
-// markUnexamined turns an error while looking into the answer "unknown".
+// markUnexamined downgrades the answer to "unknown" because err prevented the examination of what.
 func (h *Health) markUnexamined(what string, err error) {
 	r := hold.AsRefusal(err)
 	if h.downgrade(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
@@ -140,14 +143,15 @@ func (h *Health) markUnexamined(what string, err error) {
 	}
 }
 
-// examination is a status that is being completed.
+// examination holds a Status while the health checks fill it in.
 type examination struct {
 	*Status
 	f    *Flow
 	seen Seen
 }
 
-// examineHealth completes the answer. checked is the report of a check with LoopX that was just made, or nil.
+// examineHealth runs the health checks and updates s with their findings. checked is the report of
+// a LoopX check that was just made, or nil.
 func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked *loopx.Report) {
 	x, h := examination{s, f, seen}, &s.Health
 	h.Running = lockfile.Running(f.Folder.OperatorLock())
@@ -165,7 +169,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	if !seen.Verdict.Blocked && s.Position.Live() {
 		head = x.checkStore(ctx)
 	} else if h.Agents == position.AgentsUnknown && f.InStore(seen) {
-		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) { // LoopX refuses it too
+		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) { // LoopX cannot read it either
 			h.downgrade(no, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
@@ -180,7 +184,8 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0
 }
 
-// markBlocked records that the store of a live Goal would refuse a write.
+// markBlocked records that the authority would refuse a write, and makes removing the obstacle the
+// first next step.
 func (x examination) markBlocked(f writable.Finding) {
 	h := &x.Health
 	if !h.Live && h.Answer != no || !h.downgrade(no, f.Code, f.Cause) {
@@ -188,11 +193,13 @@ func (x examination) markBlocked(f writable.Finding) {
 	}
 	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
 	x.setNextStep(f.Remedy, Request{Command: "status"})
-	last := len(x.Next) - 1 // the obstacle would stop the other steps too
+	last := len(x.Next) - 1 // the obstacle would stop the other next steps too
 	x.Next = append([]Way{x.Next[last]}, x.Next[:last]...)
 }
 
-// setNextStep replaces the next steps of a Goal at rest. Those of an open migration or a damaged store come first.
+// setNextStep advises the operator to do what need says and then run the command then. This
+// replaces the next steps of an idle Goal, and of one that takes no writes. Otherwise it follows
+// the first two existing steps.
 func (x examination) setNextStep(need string, then Request) {
 	step, row := x.Position.Remedy(need, then), x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {
@@ -226,8 +233,8 @@ func (x examination) checkRetiredStores() {
 	}
 }
 
-// checkStore reads the head as LoopX would, and tests whether a commit would be accepted. The head is
-// zero for Markdown files and after a failure.
+// checkStore reads the head as LoopX would, and tests whether a commit would be accepted. The
+// returned head is zero for Markdown files and if it cannot be read.
 func (x examination) checkStore(ctx context.Context) (head authority.Head) {
 	h, g, live := &x.Health, x.f.Goal(), x.seen.Authority()
 	var err error

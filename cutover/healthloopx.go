@@ -11,7 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// checkInstallation examines the project's LoopX. A check that was just made replaces what is on record.
+// checkInstallation examines whether the project's LoopX can use the Goal. checked, the report of a
+// check that was just made, takes precedence over the recorded one; it may be nil.
 func (x examination) checkInstallation(ctx context.Context, head authority.Head, checked *loopx.Report) {
 	h := &x.Health
 	if x.f.LoopX == nil {
@@ -37,7 +38,7 @@ func (x examination) checkInstallation(ctx context.Context, head authority.Head,
 	case known.Status == loopx.Compatible || known.Status == loopx.Checked:
 		h.Evidence = append(h.Evidence, known.Summary)
 		return
-	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // only a symptom of the missing store
+	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // this only follows from the missing store
 		h.Answer = ""
 		h.downgrade(no, h.Reason, h.Cause)
 	case known.Status == loopx.NotChecked:
@@ -57,12 +58,13 @@ func (x examination) checkInstallation(ctx context.Context, head authority.Head,
 			x.adviseLoopX(known, recheck)
 		}
 		if h.Agents == position.AgentsWork {
-			h.Agents = position.AgentsUnknown // they may use another installation
+			h.Agents = position.AgentsUnknown // agents may use another installation
 		}
 	}
 }
 
-// knownIncompatible reports whether the installed release is known not to fit the Goal, so that LoopX need not be asked.
+// knownIncompatible reports whether the installed LoopX is already known to be unable to use the
+// Goal, so that it need not be run.
 func knownIncompatible(known *loopx.Report) bool {
 	return known.Unusable() && loopx.IsProblem(known.Reason)
 }
@@ -71,7 +73,7 @@ func knownIncompatible(known *loopx.Report) bool {
 func (x examination) adviseLoopX(report *loopx.Report, recheck Request) {
 	steps := x.Position.Ways()
 	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
-		x.Next = steps // a migration is the remedy
+		x.Next = steps // a migration solves the problem
 		return
 	}
 	if report.Remedy != "" { // a rollback would not help

@@ -12,7 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// statusRemarks are what status says of a Goal in a store beyond its state.
+// statusRemarks returns the remarks of status on a Goal in a journal or database: work that was
+// written to the Markdown files instead of the store, and obstacles to a rollback.
 func statusRemarks(ctx context.Context, g *side.Goal, seen Seen, head authority.Head) []hold.Hold {
 	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil {
@@ -26,7 +27,7 @@ func statusRemarks(ctx context.Context, g *side.Goal, seen Seen, head authority.
 			stray.Local = other.Err.Error()
 			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
 				"To keep them, give this Goal another id in its registry"
-		case stateFileMalformed(g): // LoopX leaves such a file alone, and so does project
+		case stateFileMalformed(g): // neither LoopX nor project overwrites such a file
 			stray.Detail += ". To keep it, add it with loopx todo add"
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
 			stray.Detail += ". LoopX's next write discards it. To keep it, run rollback: the store is as it was imported, so the newer files stay"
@@ -47,7 +48,8 @@ func stateFileMalformed(g *side.Goal) bool {
 	return is
 }
 
-// unreadableDisplay is the display of a Goal whose state file is unknown or unreadable.
+// unreadableDisplay returns the remarks that can be made without the state file, or err if there
+// are none.
 func unreadableDisplay(g *side.Goal, seen Seen, err error) (*Displayed, error) {
 	found := rollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {

@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// checkService replaces what the selector of a joined host suggests. It names PostgreSQL, but whatever
-// goes wrong there concerns the service, the link to it or this host's token.
+// checkService corrects the health on a host that has joined a shared Goal. Its selector names
+// PostgreSQL, but any failure there concerns the service, the network or this host's token.
 func (x examination) checkService() {
 	h := &x.Health
 	if h.Joined = gateway.Joined(x.f.Place); !h.Joined {
@@ -29,7 +29,7 @@ func (x examination) checkService() {
 		}
 		return
 	}
-	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) { // the agents' user may well have the token
+	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) { // this user cannot read the token, but the agents' user may
 		h.Answer, h.Live, h.Agents, h.err = "", false, position.AgentsUnknown, nil
 		h.markUnexamined("the service", x.seen.Observation.SelectedErr)
 		x.setNextStep("switch to the user that agents run as", Request{Command: "status"})
@@ -58,7 +58,8 @@ func (x examination) checkService() {
 	}
 }
 
-// checkJoinedHosts warns on a serving host of what stops the other hosts' agents.
+// checkJoinedHosts warns, on the host that serves a shared Goal, of problems that stop the other
+// hosts' agents.
 func (x examination) checkJoinedHosts() {
 	h := &x.Health
 	if !h.Live {

@@ -15,7 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// checkStateFile examines the Markdown file: the authority itself, or the display of a store with that head.
+// checkStateFile examines the state file, which is either the authority itself or a display of the
+// given head.
 func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	h, inStore := &x.Health, x.f.InStore(x.seen)
 	if x.seen.Verdict.Blocked || inStore && head.Cursor == 0 {
@@ -51,8 +52,9 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	}
 }
 
-// reportMissingStore advises on a Goal that only seems to be in Markdown: its state file was rendered from a store.
-// A migration would start a second history, so it is offered last.
+// reportMissingStore handles a Goal that only seems to be in Markdown files: its state file was
+// rendered from a store that is now missing. A migration would start a second history, so it is
+// offered last.
 func (x examination) reportMissingStore() {
 	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
@@ -70,7 +72,8 @@ func (x examination) reportMissingStore() {
 	x.Next, x.Idle = append([]Way{restore}, migrations...), false
 }
 
-// reportMissingProject advises on a Goal that the registry still lists although its project is not there.
+// reportMissingProject handles a Goal that the registry still lists although its project folder is
+// gone.
 func (x examination) reportMissingProject(inStore bool) {
 	const cause = "its project folder is gone"
 	remedy := "if the project was moved, correct its repo in the registry; if it was deleted, run `" +
@@ -83,8 +86,8 @@ func (x examination) reportMissingProject(inStore bool) {
 	x.Idle = false
 }
 
-// checkDisplay warns of a state file that LoopX no longer updates. Its commits succeed all the same.
-// unread is why the file could not be read.
+// checkDisplay warns if the state file is behind the store or LoopX cannot update it. Agents can
+// still commit in both cases. unread is the error from reading the file, if any.
 func (x examination) checkDisplay(ctx context.Context, head authority.Head, unread error) {
 	h := &x.Health
 	d, project := h.Display, Request{Command: CommandProject}
@@ -123,7 +126,7 @@ func (x examination) checkDisplay(ctx context.Context, head authority.Head, unre
 		stale(r.Reason, r.Sentence, "get the command from the host that added the Todo")
 	case malformed:
 		stale(r.Reason, syntax.Error(), "correct that in the state file")
-	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // only project is hindered
+	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // these stop only the project command, not LoopX
 	case r.Kind == hold.KindRefused:
 		stale(r.Reason, r.Sentence, "repair the state file, or restore it from version control")
 	case err != nil:

@@ -14,17 +14,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Inspection is everything that can be learnt of a Goal without changing a byte.
+// Inspection is the result of inspect: everything that can be learned about a Goal without changing
+// it.
 type Inspection struct {
 	Observation fence.Observation
 	Verdict     fence.Verdict
-	// Position is where the Goal stands, and Next the ways on from there.
+	// Position is the Goal's state, and Next lists the possible next commands.
 	Position Position
 	Next     []Way
-	// Nothing is set where no file of such a Goal was found: its id may be mistyped.
+	// Nothing is set if no file of the Goal was found: its id may be mistyped.
 	Nothing bool
 	Stores  []StoreInspection
-	// Legacy are the legacy files, where they are the authority and could be found.
+	// Legacy describes the Markdown files if they are the authority and were found.
 	Legacy *legacy.Goal
 	Holds  []hold.Hold
 
@@ -32,20 +33,20 @@ type Inspection struct {
 	sight  position.Sight
 }
 
-// StoreInspection is one store at LoopX's own place, audited in full.
+// StoreInspection describes a store at its default location after its whole history was verified.
 type StoreInspection struct {
 	Kind      authority.Kind
 	Where     string // relative to the runtime root
 	Authority bool
 	Lineage   authority.Lineage
 	Head      authority.Head
-	NoKV      authority.NoKVDocument // that the history would be
-	// Defect is why the audit ended early, nil for a history that verifies.
+	NoKV      authority.NoKVDocument // the history, measured as one document in LoopX's NoKV store
+	// Defect is the error that ended the verification; nil for a sound history.
 	Defect error
 }
 
-// Inspect says who the authority is and why, audits every store that stands at
-// LoopX's places, and names what would hold a migration.
+// Inspect finds out which store is the authority and why, verifies every store at its default
+// location, and lists the holds that would block a migration.
 func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 	seen, err := f.Look(ctx)
 	if err != nil {
@@ -63,9 +64,9 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 		}
 		store.Authority = !seen.Verdict.Blocked && seen.Verdict.Kind == kind
 		inspection.Stores = append(inspection.Stores, store)
-		// What would hold a migration stands in the head of the authority. No store may be it: a
-		// fence blocks it, or the files before any store are it. Then it stands in the journal's,
-		// which was frozen or is here to be imported.
+		// Holds come from the authority's head. If the Goal is frozen or in Markdown files, they
+		// come from the journal's head instead: that journal is the frozen source, or is there to
+		// be imported.
 		if store.Defect == nil && (store.Authority || !f.InStore(seen) && hasNoFence(f.Goal(), kind)) {
 			inspection.Holds = append(inspection.Holds, hold.Head(store.Head.Projection, f.Place.GoalID(), store.Lineage.Identity)...)
 		}
@@ -84,15 +85,16 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 	return inspection, err
 }
 
-// locateWithHolds says where the Goal stands with these holds.
+// locateWithHolds recomputes the inspection's state and next commands, given these holds.
 func (i *Inspection) locateWithHolds(holds []hold.Hold) {
 	i.sight.Holds, i.sight.HoldsAsked = holds, true
 	i.Position = position.Locate(i.record, i.sight)
 	i.Next = i.Position.Ways()
 }
 
-// Foresee previews the first way of an inspection, so that the inspection says what the printed line
-// would say. The holds of that preview join those of the inspection; any other refusal is returned.
+// Foresee previews the first next command of an inspection, so that inspect reports the same
+// obstacles as that command would. The preview's holds are added to the inspection; any other
+// refusal is returned.
 func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	if err := f.tryAddedFields(ctx, inspection); err != nil {
 		return err
@@ -101,7 +103,7 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 		return nil
 	}
 	next := inspection.Next[0].Do
-	next.Accept = nil // what may be accepted is to be named
+	next.Accept = nil // so that acceptable holds are listed too
 	result, err := f.Run(ctx, next)
 	if err == nil {
 		return nil
@@ -109,14 +111,14 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	refusal := hold.AsRefusal(err)
 	if len(refusal.Holds) == 0 || refusal.Reason == hold.Denied {
 		inspection.Next = result.Next
-		if refusal.Reason == hold.Denied || refusal.Reason == "state_file_required" { // it can be looked at
+		if refusal.Reason == hold.Denied || refusal.Reason == "state_file_required" { // neither prevents an inspection
 			return nil
 		}
 		return err
 	}
 	against := slices.Clone(refusal.Holds)
 	inspection.locateWithHolds(hold.OncePerRecord(append(against, inspection.Holds...)))
-	if next.Command == CommandRollback { // nothing has to be done: what may be accepted is in the line, and no trouble
+	if next.Command == CommandRollback { // a rollback is optional, and its command already accepts these holds
 		against = slices.DeleteFunc(against, func(h hold.Hold) bool { return h.Acceptable })
 	}
 	inspection.Holds = hold.OncePerRecord(append(against, inspection.Holds...))
@@ -124,9 +126,9 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	return nil
 }
 
-// isUnknownGoal reports whether the Goal is known by its id alone: no registry and no flag names
-// it, and neither LoopX nor this tool has a file of it below the runtime root. Such a Goal
-// looks like one in the legacy files, whose place nobody said.
+// isUnknownGoal reports whether nothing but the id is known of the Goal: no registry or flag
+// locates it, and the runtime root has no file of it. Such a Goal cannot be told from one in
+// Markdown files whose location was not given.
 func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
 	if f.Registration.Path != "" || f.Registration.StateFile != "" || o.Journal || o.Database ||
 		o.Selector.State != fence.SelectorAbsent || o.WriterFence.State != fence.WriterFenceAbsent {
@@ -140,8 +142,8 @@ func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
 	return true, nil
 }
 
-// inspectFiles reads the legacy files where they are the authority, and says what of
-// them would hold a migration. Without a registry nobody knows where they are.
+// inspectFiles reads the Markdown files if they are the authority and their location is known, and
+// adds the holds that they would cause.
 func (f *Flow) inspectFiles(seen Seen, found *Inspection) error {
 	if seen.Verdict.Blocked || f.InStore(seen) || f.Registration.StateFile == "" {
 		return nil
@@ -172,7 +174,7 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 		return s, err
 	}
 	defer side.Closing(store, &err)
-	var last []byte // the head of a history that verifies is its last row
+	var last []byte // the last row of a verified history is its head
 	s.Lineage, s.Defect = f.Goal().Audit(ctx, store, nil, func(row authority.Row) error {
 		last = append(last[:0], row.Projection...)
 		s.NoKV.Add(row.Transaction)
@@ -185,7 +187,7 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 	return s, nil
 }
 
-// hasNoFence reports whether a kind of store has no fence inside: that is the journal.
+// hasNoFence reports whether a kind of store cannot be fenced, which is true of the journal.
 func hasNoFence(g *side.Goal, kind authority.Kind) bool {
 	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits().Bare
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-// checkNoOtherWriter is the last check before publication: the locks are still held, and no writer has
-// got past them.
+// checkNoOtherWriter is the last check before the new store is published: this run still holds
+// LoopX's locks, and no writer has bypassed them.
 func (d direction) checkNoOtherWriter(ctx context.Context) error {
 	if err := d.run.locks.Check(); err != nil {
-		// Whoever took the lock may be writing, so the undo waits for it, even beyond the stall limit.
+		// The process that took the lock may be writing, so the undo waits for it, even beyond the
+		// stall limit.
 		return errors.Join(err, d.run.unlock(), d.run.lock(context.WithoutCancel(ctx)))
 	}
 	switch traits := d.from.Traits(); {
@@ -46,7 +47,7 @@ func (f *Flow) StuckLocks() []lockfile.Stuck {
 	return stuck
 }
 
-// lockWarning says how to free a lock.
+// lockWarning describes a stuck lock and how to release it.
 func lockWarning(lock lockfile.Stuck) Warning {
 	w := Warning{Reason: "lock_stuck", Path: lock.File}
 	switch {

@@ -17,19 +17,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// LoopXStatus says whether the installed LoopX can work on the Goal, by the table of releases and
-// the latest check on record. It returns nil while the Goal has no authority.
+// LoopXStatus says whether the installed LoopX can work on the Goal, from the table of releases and
+// the latest recorded check. It returns nil while the Goal has no authority.
 //
 // Deprecated: use Health.LoopX of [Flow.Status].
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
 	seen, err := f.Look(ctx)
 	if err != nil || f.LoopX == nil {
-		return nil, ctx.Err() // Status reports a damaged manifest
+		return nil, ctx.Err() // a damaged manifest is left for Status to report
 	}
 	return f.knownLoopXReport(ctx, seen, nil), ctx.Err()
 }
 
-// knownLoopXReport judges without running LoopX. head is the live store's, or nil if it has not been read.
+// knownLoopXReport says whether the installed LoopX can use the Goal, from the table of releases
+// and the latest recorded check, without running LoopX on the Goal. head is the authority's head,
+// or nil if it has not been read.
 func (f *Flow) knownLoopXReport(ctx context.Context, seen Seen, head authority.Canonical) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	c.Head = head
@@ -94,13 +96,13 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	if c.Release == "" {
 		return c.NotChecked(c.Missing), nil
 	}
-	// Status reports a damaged manifest or a blocked Goal in its own words.
+	// A damaged manifest or a Goal without an authority is left for Status to report.
 	seen, err := f.Look(ctx)
 	if err != nil || seen.Verdict.Blocked {
 		return nil, ctx.Err()
 	}
 	report := f.runCheck(ctx, c, seen)
-	if ctx.Err() != nil && report.Status != loopx.Checked { // it was stopped, and has not failed
+	if ctx.Err() != nil && report.Status != loopx.Checked { // an interrupted check has not failed
 		return nil, ctx.Err()
 	}
 	if report.Status != loopx.NotChecked {
@@ -117,7 +119,7 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 
 func (f *Flow) runCheck(ctx context.Context, c check.Checker, seen Seen) *loopx.Report {
 	m := seen.Snapshot.Manifest
-	problem, _ := c.Current(ctx, seen.Authority(), seen.Observation) // List reports a store that cannot be read
+	problem, _ := c.Current(ctx, seen.Authority(), seen.Observation) // c.List below reports an unreadable store
 	switch {
 	case f.LoopX.SkipCheck:
 		return c.NotChecked("--no-loopx-check was given")
@@ -138,13 +140,14 @@ func (f *Flow) runCheck(ctx context.Context, c check.Checker, seen Seen) *loopx.
 	return report
 }
 
-// locksBusy reports whether a dry run would wait for a lock, or take one from a holder that it cannot see.
+// locksBusy reports whether another command is running or a lock is stuck. LoopX's dry run of a
+// write would then wait, or take the lock from a holder that it cannot see.
 func (f *Flow) locksBusy() bool {
 	return lockfile.Running(f.Folder.OperatorLock()).PID != 0 || len(f.StuckLocks()) > 0
 }
 
-// changedByOtherCommand reports whether a command of this program has frozen or moved the Goal since it was seen, or is
-// about to. A refusal of LoopX is then that command's work.
+// changedByOtherCommand reports whether another loopx-migrate command is running, or has changed
+// the selector or manifest since before. That command may then be the reason why LoopX was refused.
 func (f *Flow) changedByOtherCommand(ctx context.Context, before Seen) bool {
 	if lockfile.Running(f.Folder.OperatorLock()).PID != 0 {
 		return true
@@ -154,8 +157,9 @@ func (f *Flow) changedByOtherCommand(ctx context.Context, before Seen) bool {
 		!reflect.DeepEqual(seen.Snapshot.Manifest, before.Snapshot.Manifest))
 }
 
-// askLoopX replaces what is known of the installed LoopX by its own answer. It returns nil if LoopX was not
-// asked. A failure is not recorded, since it may be that of this user's environment alone.
+// askLoopX has the installed LoopX test the Goal, normally by a dry run of a write. It returns nil
+// if LoopX was not run or the result is inconclusive. A failure is not recorded, since it may occur
+// only in this user's environment.
 func (f *Flow) askLoopX(ctx context.Context, seen Seen) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	if err != nil || c.Release == "" || f.locksBusy() || releaseHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
@@ -163,7 +167,7 @@ func (f *Flow) askLoopX(ctx context.Context, seen Seen) *loopx.Report {
 	}
 	var report *loopx.Report
 	last, unread := c.Recorded(ctx)
-	if last != nil && !last.Passed { // it may have been the listing that failed
+	if last != nil && !last.Passed { // repeat the full check, since a dry run would miss a failure to list the Goal
 		report = f.runCheck(ctx, c, seen)
 	} else if report = c.DryRun(ctx, seen.Verdict.Kind); report.Unusable() && f.changedByOtherCommand(ctx, seen) {
 		return nil
@@ -175,18 +179,18 @@ func (f *Flow) askLoopX(ctx context.Context, seen Seen) *loopx.Report {
 		return report
 	}
 	report.CheckedAt = f.Now()
-	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() { // status creates no folder
+	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() { // status must not create the migration folder
 		_ = c.Save(ctx, seen.Verdict.Kind, report) // status must work on a read-only disk
 	}
 	return report
 }
 
-// checkStopped marks a move that is done, and whose check was ended by a signal or a time-out.
+// checkStopped wraps the signal or timeout that ended the LoopX check after a move had succeeded.
 type checkStopped struct{ error }
 
 func (c checkStopped) Unwrap() error { return c.error }
 
-// describeMove says what a finished move did.
+// describeMove says in a clause what a finished migration or rollback did.
 func (f *Flow) describeMove(result Result) string {
 	if result.Phase == manifest.PhaseRolledBack {
 		return "rolled " + f.Place.GoalID() + " back to " + result.Authority().Called()
@@ -194,9 +198,9 @@ func (f *Flow) describeMove(result Result) string {
 	return "migrated " + f.Place.GoalID() + " to " + result.Authority().Called()
 }
 
-// addLoopXReport adds what is known of the installed LoopX to a command's result.
-// The check runs after the outcome is stored and every lock is released. It is
-// no part of that outcome, so a retry of the command checks again.
+// addLoopXReport adds to a move's result whether the installed LoopX can use the Goal. After an
+// execution it runs the check, once the outcome is stored and all locks are released. The check is
+// not part of the outcome, so a retry of the command checks again.
 func (f *Flow) addLoopXReport(ctx context.Context, r Request, result Result, err error) (Result, error) {
 	_, moves := storeMoves[r.Command]
 	switch {
@@ -238,7 +242,8 @@ func (f *Flow) addLoopXReport(ctx context.Context, r Request, result Result, err
 	return result, err
 }
 
-// isLatestMove reports whether a result is that of the Goal's latest move. A replayed one may be older.
+// isLatestMove reports whether result belongs to the Goal's latest migration or rollback. A
+// replayed result may belong to an older one.
 func (f *Flow) isLatestMove(result Result) bool {
 	if result.Phase != manifest.PhasePromoted && result.Phase != manifest.PhaseRolledBack {
 		return false
@@ -250,7 +255,8 @@ func (f *Flow) isLatestMove(result Result) bool {
 	return err == nil && now.Phase() == result.Phase && now.Manifest.MigrationID == result.MigrationID
 }
 
-// plannedLoopXReport reports what a plan found of the installed LoopX.
+// plannedLoopXReport says, for a preview, whether the installed LoopX will be able to use the Goal
+// after plan p.
 func (f *Flow) plannedLoopXReport(ctx context.Context, p Plan) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	if err != nil {

@@ -12,25 +12,29 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Deed is a command that changes something beside the line: it has no intent on record, since
-// its whole effect is one durable change that names its operation.
+// Deed is a command that runs through [Flow.Once] instead of the migration steps, such as grant,
+// adopt or restore. The manifest records no intent for it. Its effect must therefore be one durable
+// change, be safe to repeat, or be tracked by the command itself.
 type Deed struct {
 	// Plan says what would be done. It changes nothing.
 	Plan func(context.Context) (Plan, error)
-	// Found is the result of an earlier run that died between its effect and its outcome, nil
-	// for none. It is nil itself for a deed that can be done again.
+	// Found returns the result of an earlier run that made the change but was killed before it
+	// stored the outcome, or nil if there was none. Found may be nil if the command is safe to
+	// repeat.
 	Found func(context.Context, Operation) (*Result, error)
 	Do    func(context.Context, Operation) (Result, error)
 }
 
-// Operation is a command that is executed.
+// Operation identifies one execution of a command: its operation id, its user and the fingerprint
+// of its arguments.
 type Operation struct {
 	f *Flow
 	manifest.Command
 	Fingerprint authority.Digest
 }
 
-// Once previews or executes a deed, by the protocol of every command that changes something.
+// Once previews or executes the command d. An execution checks the grant, replays a stored outcome
+// if there is one, takes the operator lock, requires the previewed plan, and stores the outcome.
 func (f *Flow) Once(ctx context.Context, r Request, d Deed) (Result, error) {
 	if err := f.admitRequest(r); err != nil {
 		return Result{}, err
@@ -76,8 +80,8 @@ func (op Operation) executeOnce(ctx context.Context, r Request, d Deed) (Result,
 	return op.storeSuccess(ctx, result)
 }
 
-// storeIfFinalRefusal stores what was decided against a command. An error of a store is passing trouble,
-// whatever it is: the same command tries again.
+// storeIfFinalRefusal is storeIfFinal for explicit refusals only. A store's own error is never
+// stored, whatever its kind, so that the same command can be retried.
 func (op Operation) storeIfFinalRefusal(ctx context.Context, err error) error {
 	var decided *hold.Refusal
 	if !errors.As(err, &decided) {
@@ -86,8 +90,8 @@ func (op Operation) storeIfFinalRefusal(ctx context.Context, err error) error {
 	return op.storeIfFinal(ctx, decided)
 }
 
-// previewResult is what the preview of a plan answers: what stands against it, and the request that
-// executes it. More holds come before all others: to clear these would not lead on.
+// previewResult builds a preview's result: the plan, its holds, and the command that executes it.
+// The holds in more are listed first, because clearing the others would not help while they remain.
 func (f *Flow) previewResult(r Request, plan Plan, more ...hold.Hold) (Result, error) {
 	digest, err := plan.Digest()
 	if err != nil {
@@ -112,8 +116,8 @@ func (f *Flow) previewResult(r Request, plan Plan, more ...hold.Hold) (Result, e
 	return result, nil
 }
 
-// PreviewCopy answers the preview of a command that works beside any record: who may run it was
-// asked before.
+// PreviewCopy builds the preview's result for a command outside any migration, such as a copy or an
+// export. It does not check the grant; the caller does.
 func (f *Flow) PreviewCopy(r Request, plan Plan) (Result, error) {
 	result, err := f.previewResult(r, plan)
 	result.Phase = ""

@@ -6,7 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 )
 
-// transferState is the state of the Goal's open restore or hand-over, or "".
+// transferState returns the state of the Goal's open restore or hand-over, or "" if there is none.
 func (f *Flow) transferState() (string, error) {
 	open, err := record.Open(f.Folder)
 	if open == nil {
@@ -15,7 +15,8 @@ func (f *Flow) transferState() (string, error) {
 	return open.State, nil
 }
 
-// checkNoOpenTransfer refuses a command that could open or move a store while a restore or a hand-over is open.
+// checkNoOpenTransfer refuses a command that could unfence or move a store while a restore or a
+// hand-over is open.
 func (f *Flow) checkNoOpenTransfer(r Request) error {
 	if !r.WithoutRecord && slices.Contains([]string{"restore", "export", CommandResume, CommandAbort, CommandGrant, CommandRevoke}, r.Command) {
 		return nil

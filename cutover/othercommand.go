@@ -8,8 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// otherCommand is the command that holds the Goal's operator lock, or empty. adopt and prune ask for
-// the status under their own lock, so one of this process counts only if it is a move.
+// otherCommand returns the name of the loopx-migrate command that is running on the Goal, or "".
+// Adopt and prune ask for the status while they hold the operator lock, so a command of this
+// process counts only if it runs migration steps.
 func (f *Flow) otherCommand() string {
 	holder := lockfile.Running(f.Folder.OperatorLock())
 	name := strings.TrimPrefix(holder.Operation, "loopx-migrate ")
@@ -24,9 +25,9 @@ func isMove(command string) bool {
 	return is || command == CommandResume
 }
 
-// ignoreStoresInTransit forgets what looks like a loss in a store that a running move is loading,
-// locking or renaming. That move verifies it, and nobody else can act on it meanwhile. What was
-// seen of the authority always counts.
+// ignoreStoresInTransit discards observations of a store that looks lost or changed while a running
+// command is copying, locking or renaming it. That command verifies the store, and no other command
+// can act on it meanwhile. Observations of the authority are always kept.
 func ignoreStoresInTransit(record position.Record, seen *position.Sight) {
 	if record.Manifest == nil || record.Manifest.Intent == nil {
 		return

@@ -14,8 +14,9 @@ import (
 
 func (f *Flow) outcomes() side.Outcomes { return side.Outcomes{Goal: f.Goal()} }
 
-// findRecordedStep is the record that holds the finished step of an operation, the current one or
-// an earlier one: it died before its outcome was stored, and another may have begun since.
+// findRecordedStep returns the manifest that records this operation as completed, if any. That
+// finds a command that was killed before it stored its outcome. Earlier manifests are searched too,
+// since another migration may have begun since.
 func (op Operation) findRecordedStep(seen Seen) (manifest.Snapshot, error) {
 	if m := seen.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
 		return seen.Snapshot, nil
@@ -29,8 +30,8 @@ func (op Operation) findRecordedStep(seen Seen) (manifest.Snapshot, error) {
 	return manifest.Snapshot{}, nil
 }
 
-// finishRun stores the outcome of a step that is recorded, and answers with it. The phase is
-// the one it ended in.
+// finishRun stores and returns the outcome of a command that the manifest records as completed in
+// phase. After an abort, it first makes the previous migration's manifest current again.
 func (op Operation) finishRun(ctx context.Context, run *run, phase manifest.Phase) (Result, error) {
 	if err := op.f.Folder.Reinstate(run.m); err != nil {
 		return Result{}, err
@@ -38,7 +39,7 @@ func (op Operation) finishRun(ctx context.Context, run *run, phase manifest.Phas
 	return op.storeSuccess(ctx, Result{MigrationID: run.m.MigrationID, Phase: phase, Facts: run.facts, Report: run.report})
 }
 
-// storeSuccess stores the outcome of a command whose effect was read back, and answers with it.
+// storeSuccess stores r as the outcome of a successful command, and returns it.
 func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) {
 	err := op.f.outcomes().Keep(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal,
@@ -54,8 +55,9 @@ func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
 		GoalID: op.GoalID, Fingerprint: op.Fingerprint, Exit: int(r.Kind), ReasonCode: r.Reason, Sentence: r.Sentence, Holds: r.Holds, At: op.f.Now()})
 }
 
-// storeIfFinal stores an error that came before the first effect, if it is a decided
-// refusal and no passing trouble, and returns it.
+// storeIfFinal stores err as the operation's outcome if it is a final refusal rather than a
+// transient failure, and returns it. Callers use it only when the command has left nothing
+// unfinished.
 func (op Operation) storeIfFinal(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
 	if !refusal.Kind.Decided() {
@@ -64,9 +66,9 @@ func (op Operation) storeIfFinal(ctx context.Context, err error) error {
 	return errors.Join(refusal, op.storeRefusal(ctx, refusal))
 }
 
-// replayOutcome answers a command whose outcome is stored: the same content gets it again,
-// unchanged, and beside it what a fresh look says; other content is a conflict. Neither
-// changes a byte.
+// replayOutcome returns the operation's stored outcome together with the Goal's current state, and
+// changes nothing. Reusing an operation id with other arguments is a conflict. The boolean is false
+// if no outcome is stored, so that the command has to run.
 func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	stored, err := op.f.outcomes().Of(ctx, op.Command, op.Fingerprint)
 	if err != nil || stored == nil {
@@ -86,7 +88,7 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	result := Result{Command: stored.Command, Status: "replayed", OperationID: stored.OperationID,
 		MigrationID: stored.MigrationID, Phase: stored.Phase, Facts: stored.Facts, Observed: op.currentFacts(ctx)}
 	if stored.Exit != 0 {
-		// Earlier releases stored this ending with the cause.
+		// Earlier releases stored these suffixes as part of the sentence.
 		cause := strings.TrimSuffix(strings.TrimSuffix(stored.Sentence, "; nothing was changed"), "; nothing was done")
 		refusal := hold.Refuse(hold.Kind(stored.Exit), stored.ReasonCode, "%s", cause)
 		refusal.Holds = stored.Holds
@@ -95,8 +97,9 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	return result, true, nil
 }
 
-// replayOrRefuse is what a command gets that may not run in this runtime root: the stored outcome, if it ran
-// already, wherever that was, or else the refusal.
+// replayOrRefuse handles a command that may not run in this runtime root. If the operation has
+// already run, here or on another host, it returns the stored outcome; otherwise it returns
+// refused.
 func (f *Flow) replayOrRefuse(ctx context.Context, r Request, refused error) (Result, error) {
 	if op, err := f.newOperation(r); r.Execute && err == nil && f.authorize() == nil {
 		if result, done, err := op.replayOutcome(ctx); done {
@@ -106,8 +109,9 @@ func (f *Flow) replayOrRefuse(ctx context.Context, r Request, refused error) (Re
 	return f.addNextSteps(ctx, r, Result{}, refused)
 }
 
-// manifestOf is the record of an outcome's migration, nil if this host has none. It refuses an outcome that the
-// record contradicts: then one of the two is not what this tool wrote, and neither is believed.
+// manifestOf returns the manifest of an outcome's migration, or nil if the outcome has none on this
+// host. If the manifest contradicts the outcome, one of them was tampered with, and it returns an
+// error.
 func (op Operation) manifestOf(o *manifest.Outcome) (*manifest.Manifest, error) {
 	if o.MigrationID == "" || o.Host != "" {
 		return nil, nil
@@ -128,7 +132,7 @@ func (op Operation) manifestOf(o *manifest.Outcome) (*manifest.Manifest, error) 
 		return nil, contradiction("there is no manifest of migration %s", o.MigrationID)
 	}
 	if o.Command == CommandResume {
-		return snap.Manifest, nil // it finished another operation's step and has none of its own
+		return snap.Manifest, nil // resume completes another operation, and has no entry of its own
 	}
 	step := snap.Manifest.StepOf(o.Principal, o.OperationID)
 	if step == nil || step.Command != o.Command || step.Fingerprint != o.Fingerprint {
@@ -137,8 +141,8 @@ func (op Operation) manifestOf(o *manifest.Outcome) (*manifest.Manifest, error) 
 	return snap.Manifest, nil
 }
 
-// currentFacts is what a fresh look says of the Goal: facts of today, not of the outcome
-// they stand beside. What cannot be seen now takes nothing from the outcome.
+// currentFacts describes the Goal's current state, to be shown with a replayed outcome. A failure
+// to read the state is reported as a fact and does not fail the replay.
 func (op Operation) currentFacts(ctx context.Context) map[string]string {
 	seen, err := op.f.Look(ctx)
 	if err != nil {

@@ -6,9 +6,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// allowedPhases is the table of legal moves: in which phases a command may begin. Which
-// phase it ends in is the command's own result; an import of a live source, for
-// one, stays planned.
+// allowedPhases lists the manifest phases in which each command may begin. The phase in which it
+// ends depends on the command: an import from a live source, for example, stays in the phase
+// planned.
 var allowedPhases = map[string][]manifest.Phase{
 	CommandFreeze: {manifest.PhaseNone, manifest.PhasePlanned, manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
 	CommandImport: {manifest.PhaseNone, manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified,

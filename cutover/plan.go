@@ -12,12 +12,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// PlanSchema of a plan.
+// PlanSchema is the schema version of a [Plan].
 const PlanSchema = "loopx_migrate_plan_v1"
 
-// Plan is what a command would do. The preview shows it, the execution does it, and
-// its digest is its name. Over a live source it binds a cursor, its revision and the digest
-// of the history up to it; over a frozen one, the exact manifest.
+// Plan describes what a command will do. A preview shows the plan and its digest, and the execution
+// requires the same digest. For a live store, a plan pins one commit and the history up to it, so
+// later commits do not invalidate it. For a frozen Goal, it pins the manifest's digest.
 type Plan struct {
 	SchemaVersion string              `json:"schema_version"`
 	Command       string              `json:"command"`
@@ -32,7 +32,8 @@ type Plan struct {
 	Holds         []hold.Hold         `json:"holds,omitempty"`
 	Accepted      []manifest.Accepted `json:"accepted,omitempty"`
 	Mode          *manifest.Mode      `json:"handoff_mode,omitempty"`
-	// Principal is whose grant a plan changes, and Grants what is granted before it.
+	// Principal is the user whose grant the plan changes, and Grants is the digest of the grants
+	// before the change.
 	Principal string           `json:"principal,omitempty"`
 	Grants    authority.Digest `json:"grants,omitzero"`
 	Effects   []string         `json:"effects"`
@@ -41,30 +42,31 @@ type Plan struct {
 	Notes   []Note  `json:"-"`
 	Summary Summary `json:"-"`
 
-	verifiedFiles *side.Proof        // what was read of legacy files
-	retained      *manifest.Archive  // what the history of legacy files begins with
-	verifiedStore *side.Proof        // what was proved of the live store while the plan was made
-	pinned        authority.Bookmark // the place that is bound in a live history; none in legacy files
-	stallLimit    time.Duration      // the longest write stall that a cutover may cause
-	report        *Report            // the comparison, where the plan is one
+	verifiedFiles *side.Proof        // the result of reading the Markdown files while planning
+	retained      *manifest.Archive  // the history that an earlier rollback to Markdown files archived
+	verifiedStore *side.Proof        // the result of verifying the live store while planning
+	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
+	stallLimit    time.Duration      // the longest downtime that a cutover may cause
+	report        *Report            // the comparison's result, in a plan of compare
 }
 
-// PlanSide is one side as a plan binds it.
+// PlanSide identifies the source or the target in a plan.
 type PlanSide struct {
 	Kind      authority.Kind     `json:"kind"`
 	Identity  authority.Identity `json:"store_identity"`
 	Tenant    string             `json:"tenant_id,omitempty"`
 	Elsewhere bool               `json:"elsewhere,omitempty"`
-	Place     string             `json:"place_sha256,omitempty"` // of a path or URL that is not said
+	Place     string             `json:"place_sha256,omitempty"` // digest of a path or URL, which the plan must not reveal
 	Cursor    authority.Cursor   `json:"cursor,omitempty"`
 	Revision  authority.Revision `json:"revision,omitempty"`
-	Copied    authority.Cursor   `json:"copied,omitempty"` // how far a copy that follows had come at the preview
-	// Logical is the digest of a live history through Cursor, or as far as a copy has followed it. A database's
-	// revision only counts commits.
+	Copied    authority.Cursor   `json:"copied,omitempty"` // the cursor that import --follow had reached at the preview
+	// Logical is the digest of a live history through Cursor, or as far as import --follow has
+	// copied it. Revision cannot pin the content, because a database's revision only counts
+	// commits.
 	Logical authority.Digest `json:"logical_digest,omitzero"`
 }
 
-// pinCommit makes one side of the plan name a place in a live history.
+// pinCommit records in s, the plan's source or target, the commit that a live history must contain.
 func (p *Plan) pinCommit(s *PlanSide, at authority.Bookmark) {
 	s.Cursor, s.Revision, p.pinned = at.Cursor, at.Revision, at
 	if rows, err := authority.ResumeLogicalHash(at.Logical); err == nil && at.Cursor != 0 {
@@ -72,7 +74,8 @@ func (p *Plan) pinCommit(s *PlanSide, at authority.Bookmark) {
 	}
 }
 
-// liveSide is the side of a plan whose store takes writes.
+// liveSide returns the side whose store takes writes before the command: the target in a rollback,
+// otherwise the source.
 func (p Plan) liveSide() PlanSide {
 	if p.Command == CommandRollback {
 		return p.Target
@@ -80,13 +83,13 @@ func (p Plan) liveSide() PlanSide {
 	return p.Source
 }
 
-// Digest names the plan: sha256: and 64 hexadecimal digits.
+// Digest returns the plan's digest: "sha256:" followed by 64 hexadecimal digits.
 func (p Plan) Digest() (string, error) {
 	d, err := manifest.DigestOf(p)
 	return "sha256:" + d.String(), err
 }
 
-// Held refuses a plan with standing holds.
+// Held returns a refusal if the plan has holds that were not accepted, and nil otherwise.
 func Held(p Plan) error {
 	left := hold.Standing(p.Holds)
 	if len(left) == 0 {
@@ -103,7 +106,8 @@ func Held(p Plan) error {
 	return r
 }
 
-// newPlan begins a plan from what was seen.
+// newPlan returns a plan with the ids and both stores filled in, from the current manifest or, for
+// a new migration, from the request.
 func (pl planner) newPlan() Plan {
 	p := Plan{SchemaVersion: PlanSchema, Command: pl.r.Command, GoalID: pl.f.Place.GoalID(), OperationID: pl.r.OperationID,
 		Phase: pl.seen.Snapshot.Phase()}
@@ -111,7 +115,7 @@ func (pl planner) newPlan() Plan {
 		bound := pl.seen.Snapshot.Bound()
 		p.MigrationID, p.Manifest = m.MigrationID, bound.Digest
 		p.Source, p.Target = planSide(m.Source), planSide(bound.Manifest.Target)
-		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place() // a copy of the folder has the same record
+		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place() // distinguishes a copied runtime root, which has the same manifest
 		return p
 	}
 	p.Phase, p.MigrationID = manifest.PhaseNone, pl.newMigrationID(pl.r.OperationID)
@@ -125,9 +129,9 @@ func planSide(b manifest.Binding) PlanSide {
 	return PlanSide{Kind: b.Kind, Identity: b.Identity, Tenant: b.Tenant, Elsewhere: b.Elsewhere, Cursor: b.Cursor, Revision: b.Revision}
 }
 
-// newMigrationID mints the id of a migration that begins, from the operation that opens it: the same
-// command means the same migration. An operation id that opened one under another principal is
-// another operation here, and gets an id of its own.
+// newMigrationID derives a new migration's id from the operation id, so that a repeated command
+// gets the same migration. If that id is taken because another user chose the same operation id,
+// the user's name is hashed in too.
 func (pl planner) newMigrationID(operationID string) string {
 	mint := func(operation string) string {
 		goal := pl.f.Place.GoalID()
@@ -141,25 +145,26 @@ func (pl planner) newMigrationID(operationID string) string {
 	return id
 }
 
-// previousPromotion is the migration whose target is the authority while another begins.
+// previousPromotion returns the id of the migration whose target is the authority when a new
+// migration begins, or "" if there is none.
 func previousPromotion(before manifest.Snapshot) string {
 	switch m := before.Manifest; {
 	case m == nil:
 	case m.Phase == manifest.PhasePromoted:
 		return m.MigrationID
-	case m.Phase == manifest.PhaseAborted, m.Phase == manifest.PhasePlanned: // or a copy was begun while the source is live
+	case m.Phase == manifest.PhaseAborted, m.Phase == manifest.PhasePlanned: // neither has changed the authority
 		return m.Previous
 	}
 	return ""
 }
 
-// rollbackLimitEffect is what a promotion costs a Goal that an earlier migration promoted: there is a
-// way back through the newest migration only.
+// rollbackLimitEffect is the plan's warning that an earlier migration can no longer be rolled back,
+// because only the newest one can.
 func rollbackLimitEffect(previous string, source authority.Kind) string {
 	return "from then on a rollback leads to " + source.Called() + " and no further: migration " + previous + " can never be rolled back again"
 }
 
-// planner is a request over what was seen when it came: what every plan is made of.
+// planner makes the plan for a request, from the Goal's state when the request arrived.
 type planner struct {
 	f    *Flow
 	seen Seen

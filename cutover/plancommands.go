@@ -89,7 +89,8 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
-// planCutover plans freeze, tail, compare and promote as one command.
+// planCutover plans freeze, import, compare and promote as one command, and chooses the stall limit
+// if none was given.
 func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 	if err := pl.checkSameTarget(); err != nil {
 		return Plan{}, err
@@ -97,7 +98,7 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 	begun := time.Now()
 	p, err := pl.planLiveMove(ctx)
 	if p.stallLimit = pl.r.MaxStall; p.stallLimit == 0 {
-		if p.verifiedStore == nil { // legacy files have no tail: behind the fence they are read as a whole, and more than once
+		if p.verifiedStore == nil { // Markdown files are read in full several times during the downtime
 			p.stallLimit = (10 * time.Since(begun)).Truncate(time.Second)
 		}
 		p.Summary.Flushes = pl.f.flushCost()
@@ -131,7 +132,8 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	if m.Promotion != nil && !pl.f.promotionFrozenAgain(m) {
 		p.Effects = []string{"put the target back and lift the fence inside it", "set the export aside in quarantine (it is kept)",
 			"publish the target's selector again", "the target stays the authority, with every commit it had"}
-		// Of a rollback to the legacy files only the writer fence may be left to lift.
+		// A rollback to Markdown files is as good as published when only the writer fence is left
+		// to lift.
 		lifting := source.Files && m.Phase == manifest.PhaseExported && isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
 		return p, refuseIfPublished(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the source is already the authority again")
 	}
@@ -143,12 +145,13 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		back = "lift the writer fence that this migration engaged, last of all"
 	}
 	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
-	// A target that is gone does not change that the selector names it.
+	// The selector can name the target even if the target is missing.
 	named := m.Fence != nil && selectsTarget(pl.seen.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
 	return p, refuseIfPublished(named, "already_published", "the target is already the authority")
 }
 
-// refuseIfPublished refuses to undo what was published: LoopX may be working on it.
+// refuseIfPublished refuses an abort once the new store is published, because LoopX may be writing
+// to it.
 func refuseIfPublished(is bool, reason, sentence string) error {
 	if !is {
 		return nil
@@ -209,8 +212,9 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	return p, nil
 }
 
-// planRewound goes back from a target that is gone, or ends before the place where it was
-// promoted: the source comes back as it was retired, and what only the target had is lost.
+// planRewoundRollback plans a rollback from a target that is missing or ends before the commit at
+// which it was promoted. The source returns as it was retired, and commits that only the target had
+// are lost.
 func (pl planner) planRewoundRollback(p Plan, ends authority.Cursor) Plan {
 	m := pl.seen.Snapshot.Manifest
 	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
@@ -221,8 +225,8 @@ func (pl planner) planRewoundRollback(p Plan, ends authority.Cursor) Plan {
 	return p
 }
 
-// rollbackHolds: open work, a retired store that was written to, and what the source
-// cannot hold.
+// rollbackHolds collects the holds against a rollback, such as open work, writes to the retired
+// source, and data that the source cannot store.
 func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found side.LiveProof, onto manifest.Binding) ([]hold.Hold, error) {
 	g := pl.f.Goal()
 	holds, err := g.HoldsBack(ctx, m, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
@@ -247,7 +251,8 @@ func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found
 	return holds, err
 }
 
-// checkSameTarget refuses a --to that is not where the migration goes that was begun.
+// checkSameTarget refuses a --to that differs from the target of the migration that is already
+// open.
 func (pl planner) checkSameTarget() error {
 	m := pl.seen.Snapshot.Manifest
 	if m == nil || m.Phase != manifest.PhasePlanned || pl.r.To.Kind == "" {
@@ -264,12 +269,12 @@ func (pl planner) checkSameTarget() error {
 		"migration %s has another target than --to names; abort it first, or omit --to", m.MigrationID)
 }
 
-// frozenByMigration reports whether the selector is frozen by this migration.
+// frozenByMigration reports whether the selector is frozen by migration m.
 func frozenByMigration(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorFrozen && v.Frozen.MigrationID == m.MigrationID
 }
 
-// targetSelection is the target as LoopX's selector names it.
+// targetSelection returns the selector content that names the migration's target.
 func targetSelection(m *manifest.Manifest) fence.Selection {
 	return fence.Selection{Provider: m.Target.Kind, GoalID: m.GoalID, StoreIdentity: m.Target.Identity, TenantID: m.Target.Tenant}
 }
@@ -284,14 +289,14 @@ func isOriginalSelector(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorAbsent && !m.Selector.Present || m.Selector.Present && string(v.Text) == m.Selector.Text
 }
 
-// selectorChangedError refuses to touch a selector that somebody else has changed: LoopX may
-// be working behind it.
+// selectorChangedError is the refusal to overwrite a selector that another program has changed:
+// LoopX may be writing to the store that it names.
 func selectorChangedError(v fence.SelectorView) error {
 	return hold.Refuse(hold.KindUnproved, "selector_changed",
 		"the selector is neither this migration's nor what it was before (%s): somebody changed it", v.State)
 }
 
-// checkStillFrozen refuses a step behind the fence when the fence is not there.
+// checkStillFrozen refuses a command that needs a frozen Goal if migration m's freeze is gone.
 func checkStillFrozen(seen Seen, m *manifest.Manifest) error {
 	if frozenByMigration(seen.Observation.Selector, m) {
 		return nil

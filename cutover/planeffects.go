@@ -6,7 +6,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planEffects lists what a command does between two stores. The text is printed as it is, and enters the plan's digest.
+// planEffects lists what the command will do with the two stores. The text is part of the plan's
+// digest, so rewording it invalidates previewed plans.
 func (pl planner) planEffects(from, to authority.Kind) []string {
 	traits := func(kind authority.Kind) side.Traits {
 		return pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()

@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planLive plans over a source that is still live: it must be the authority, verify
-// in full, and pass through the bound cursor.
+// planLiveSource plans a command whose source still takes writes. The source must be the authority,
+// its history must verify, and it must still contain the commit that the preview pinned.
 func (pl planner) planLiveSource(ctx context.Context) (Plan, error) {
 	p := pl.newPlan()
 	p.Manifest = authority.Digest{}
@@ -33,15 +33,15 @@ func (pl planner) planLiveSource(ctx context.Context) (Plan, error) {
 	if traits.Files {
 		return pl.planMarkdownSource(ctx, p)
 	}
-	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // a candidate may hold a part already; it is to hold all
+	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // no cursor: check for the whole history, even if part is copied already
 	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, g.Live(source, side.AccessUntouched), target, pl.r.Through)
 	if err != nil {
 		return p, err
 	}
-	p.Target.Cursor, p.Target.Revision, p.Target.Copied = 0, "", found.Copied // a candidate that follows goes on meanwhile
+	p.Target.Cursor, p.Target.Revision, p.Target.Copied = 0, "", found.Copied // import --follow may advance the candidate meanwhile
 	p.verifiedStore = &found.Proof
 	p.Source = PlanSide{Kind: source.Kind, Identity: found.Identity, Tenant: source.Tenant,
-		Place: Target{Path: pl.f.Place.Root()}.Place()} // a copy of the folder has the same store
+		Place: Target{Path: pl.f.Place.Root()}.Place()} // distinguishes a copied runtime root, whose store has the same identity
 	p.pinCommit(&p.Source, found.At)
 	if m := pl.seen.Snapshot.Manifest; found.Copied != 0 {
 		p.Source.Cursor, p.Source.Revision = m.Following.Since, m.Following.Revision
@@ -50,7 +50,7 @@ func (pl planner) planLiveSource(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
-// checkSupportedMove refuses a pair of stores that no migration goes between.
+// checkSupportedMove refuses a plan whose source, target or Goal id rules out a migration.
 func checkSupportedMove(seen Seen, p Plan) error {
 	switch {
 	case seen.Verdict.Blocked:
@@ -73,12 +73,12 @@ func notPromotableError() error {
 		"a selector cannot name a path: only a store at its default location can be promoted; use --to sqlite:")
 }
 
-// resolveTargetIdentity asks the target's place for the identity that it gives to every store in it.
-// Where it gives none the target brings the one that the plan minted. A migration that was
-// begun keeps its own, and refuses when the place has got another one since.
+// resolveTargetIdentity sets the target's identity if its location dictates one, as a server and a
+// folder of journals do. Otherwise the plan keeps the identity that it generated. It refuses if the
+// location's identity has changed since the migration began.
 func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan) error {
 	if p.Target.Elsewhere && !to.Elsewhere() {
-		return nil // a migration that was begun goes where it goes
+		return nil // the open migration's target is at another path, and keeps its identity
 	}
 	found, err := pl.f.Goal().GivenIdentity(ctx, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, to.Path)
 	if err != nil || found == "" {
@@ -92,8 +92,8 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 	return nil
 }
 
-// migrationHolds gathers every named reason why a migration of a live source may not begin; one
-// that promotes has to have been rehearsed.
+// migrationHolds collects the holds against migrating a live source. For a cutover they include
+// those about its rehearsal.
 func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveProof) ([]hold.Hold, error) {
 	g, holds := pl.f.Goal(), found.Oversized
 	if len(found.Head) > 0 {
@@ -101,7 +101,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	}
 	source := manifest.Binding{Kind: p.Source.Kind, Identity: p.Source.Identity, Tenant: p.Source.Tenant}
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
-	if p.Phase == manifest.PhasePlanned { // what an earlier import of this migration left in a server is its own candidate
+	if p.Phase == manifest.PhasePlanned { // rows that this migration imported into a server earlier are no obstacle
 		target.Identity = p.Target.Identity
 	}
 	pair := &manifest.Manifest{MigrationID: p.MigrationID, Source: source, Target: target, Retained: p.retained}
@@ -147,9 +147,9 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	return holds, nil
 }
 
-// rehearsalHolds are what stands against a promotion that was not tried beforehand. The history
-// was proved in full by this command or at the freeze: it only has to pass through the place
-// that was rehearsed.
+// rehearsalHolds returns the holds for a required rehearsal that is missing or outdated. The source
+// was already verified by this command or at the freeze, so it only has to contain the rehearsed
+// commit.
 func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]hold.Hold, error) {
 	promotion := hold.Promotion{GoalID: p.GoalID, From: p.Source.Kind, To: p.Target.Kind, Identity: p.Source.Identity, Cursor: max(p.Source.Cursor, p.Target.Copied), Program: pl.f.Program, At: pl.f.Now()}
 	return pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
@@ -169,9 +169,9 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 	})
 }
 
-// planFiles plans over the live legacy files. They are no chain with a place to bind: the
-// plan binds what stands against the step, and takes the files as they are behind the
-// fence. A write since the preview is therefore in the import, and a new hold refuses it.
+// planMarkdownSource plans a command whose source is the live Markdown files. They have no history
+// in which to pin a commit, so the plan pins their holds, and the command takes the files as they
+// are once fenced. A write after the preview is therefore migrated, unless it causes a new hold.
 func (pl planner) planMarkdownSource(ctx context.Context, p Plan) (Plan, error) {
 	if pl.r.Command == CommandImport {
 		return p, hold.Refuse(hold.KindRefused, "source_not_frozen",
@@ -195,7 +195,8 @@ func (pl planner) planMarkdownSource(ctx context.Context, p Plan) (Plan, error) 
 	}
 	p.Accepted = pl.renewAcceptances(goal, holds)
 	holds = append(holds, pl.strayFileHolds()...)
-	// Another project may have a Goal of the same name, and files have no other identity.
+	// Markdown files have no store identity, so their paths tell this Goal from another with the
+	// same id.
 	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind, Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place()}
 	var found side.LiveProof
 	if _, err := goal.Projection(); err == nil {
@@ -224,9 +225,10 @@ func (pl planner) planMarkdownSource(ctx context.Context, p Plan) (Plan, error) 
 	return p, nil
 }
 
-// markdownHolds are the holds of legacy files, and that of an old release also where the record of
-// it was overwritten by the locks of an earlier migration: what was accepted then was accepted
-// for that migration alone. A later LoopX that held the lock since ends it.
+// markdownHolds returns the holds that the Markdown files cause. An earlier migration's locks
+// overwrite the trace that an old LoopX release leaves in the lock file, and an acceptance counts
+// for one migration only. The hold about that release is therefore raised again until LoopX has
+// taken the lock anew.
 func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	id := pl.f.Place.GoalID()
 	holds := hold.Files(goal, id, pl.f.Registration)
@@ -250,8 +252,9 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	return hold.OncePerRecord(holds), nil
 }
 
-// verifyRetainedHistory is the history that a migration of legacy files begins with: that which the
-// last one brought back and the files could not hold. It must be the one that was written.
+// verifyRetainedHistory returns the archive in which the last rollback to Markdown files kept the
+// history, or nil if there is none. The next migration starts from that history, so the archive
+// must match its recorded digest.
 func (pl planner) verifyRetainedHistory(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
 	archive := m.BroughtBack()
 	if archive == nil {
@@ -268,8 +271,8 @@ func (pl planner) verifyRetainedHistory(ctx context.Context, m *manifest.Manifes
 	return archive, nil
 }
 
-// useRecordedStateFile sees to it that every later command of a migration of legacy files works on
-// the state file that it began with, whatever flags it is given.
+// useRecordedStateFile makes later commands of a migration from Markdown files use the state file
+// that the migration began with, whatever their flags say.
 func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
 	m := seen.Snapshot.Manifest
 	if m == nil || startsMigration(r.Command, m.Phase) || !f.Goal().Store(m, side.Source).Traits().Files {
@@ -282,8 +285,8 @@ func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
 	return err
 }
 
-// strayFileHolds are stores that LoopX left beside legacy files which are the authority, and a state
-// file that is not this Goal's to write.
+// strayFileHolds returns holds for stores that LoopX left although the Markdown files are the
+// authority, and for a state file outside the Goal's project.
 func (pl planner) strayFileHolds() []hold.Hold {
 	return append(hold.Beside(pl.seen.Verdict.Findings, pl.f.Place), hold.Outside(pl.f.Registration, pl.f.Place.GoalID())...)
 }

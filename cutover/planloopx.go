@@ -16,10 +16,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// projectLoopX is LoopX as it resolves in the Goal's project.
+// projectLoopX returns the LoopX installation as it resolves in the Goal's project folder.
 func (f *Flow) projectLoopX() *loopx.Installation { return f.LoopX.In(f.Registration.Project) }
 
-// findLoopX finds the installed LoopX. Its Release is empty if there is none.
+// findLoopX locates the installed LoopX and returns a checker for it. The checker's Release is
+// empty if LoopX is not installed.
 func (f *Flow) findLoopX(ctx context.Context) (check.Checker, error) {
 	program, err := f.projectLoopX().Find(ctx)
 	if err != nil && ctx.Err() == nil {
@@ -29,7 +30,8 @@ func (f *Flow) findLoopX(ctx context.Context) (check.Checker, error) {
 	return check.Checker{Program: program, Installation: f.projectLoopX(), Goal: f.Goal()}, err
 }
 
-// planLiveMove plans over a live source, with the holds of the installed LoopX.
+// planLiveMove is planLiveSource for a freeze or a cutover. It adds a hold if the installed LoopX
+// could not use the target.
 func (pl planner) planLiveMove(ctx context.Context) (Plan, error) {
 	c, err := pl.f.findLoopX(ctx)
 	if err != nil {
@@ -42,14 +44,14 @@ func (pl planner) planLiveMove(ctx context.Context) (Plan, error) {
 	defer c.AskAhead(ctx, pl.r.To.Kind)()
 	pl.startLoopXEarly(ctx, c, pl.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
-		unattested.r.WritersStopped = false // live refuses it for a store; addProblem takes it
+		unattested.r.WritersStopped = false // planLiveSource allows this flag only for Markdown files; addProblemHold handles it here
 	}
 	p, err := unattested.planLiveSource(ctx)
 	if err != nil {
 		return p, err
 	}
 	projection, err := pl.liveHead(ctx, p)
-	if err != nil && Held(p) == nil { // else a hold says why the files have no head
+	if err != nil && Held(p) == nil { // otherwise a hold already explains why the files cannot be read
 		return p, err
 	}
 	layout := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}
@@ -62,8 +64,9 @@ func (pl planner) planLiveMove(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
-// startLoopXEarly has LoopX's background process start while a history is verified and copied.
-// Markdown files have no history, and move in less time than that start would save.
+// startLoopXEarly starts LoopX's background process for the check after a move, so that it starts
+// up while the history is verified and copied. It skips moves from or to Markdown files, where
+// starting early saves no time.
 func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to authority.Kind) {
 	whole := pl.r.Command == CommandCutover || pl.r.Command == CommandRollback
 	target := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
@@ -72,8 +75,9 @@ func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to autho
 	}
 }
 
-// planLiveCopy plans a copy beside a live source. No agent works on that yet, so LoopX adds no hold,
-// but its trial lifts the one about added Todo fields.
+// planLiveCopy is planLiveSource for an import. No agent uses the copy yet, so an incompatible
+// LoopX causes no hold. A successful trial with LoopX still removes the hold about unknown Todo
+// fields.
 func (pl planner) planLiveCopy(ctx context.Context) (Plan, error) {
 	p, err := pl.planLiveSource(ctx)
 	if err != nil || !slices.ContainsFunc(p.Holds, isAddedFieldsHold) {
@@ -90,12 +94,14 @@ func (pl planner) planLiveCopy(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
-// isAddedFieldsHold reports whether a hold stands for Todo fields that a newer LoopX added.
+// isAddedFieldsHold reports whether h is an unaccepted hold about Todo fields that a newer LoopX
+// added.
 func isAddedFieldsHold(h hold.Hold) bool {
 	return h.Code == "contract_unknown" && h.Acceptable && !h.Accepted
 }
 
-// tryAddedFields lifts that hold from an inspection where a plan would lift it.
+// tryAddedFields removes the hold about unknown Todo fields from an inspection if the installed
+// LoopX reads them in a trial, as planning would.
 func (f *Flow) tryAddedFields(ctx context.Context, inspection *Inspection) error {
 	live := slices.IndexFunc(inspection.Stores, func(s StoreInspection) bool { return s.Authority })
 	if live < 0 || !slices.ContainsFunc(inspection.Holds, isAddedFieldsHold) {
@@ -130,7 +136,8 @@ func (f *Flow) loadProjection(ctx context.Context, ref side.Ref) (authority.Cano
 	return h.Projection, err
 }
 
-// addPromotionLoopXHolds judges again, since LoopX may have been replaced after the freeze.
+// addPromotionLoopXHolds checks the installed LoopX again for promote, since it may have been
+// replaced after the freeze.
 func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source side.Ref) error {
 	c, err := pl.f.findLoopX(ctx)
 	if err != nil || c.Release == "" {
@@ -149,13 +156,15 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 	return err
 }
 
-// addRollbackLoopXHolds adds the holds of the installed LoopX against the returning source.
+// addRollbackLoopXHolds adds a hold if the installed LoopX could not use the source after a
+// rollback.
 func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p *Plan, onto manifest.Binding, projection authority.Canonical) error {
 	if c.Release == "" {
 		return nil
 	}
 	pl.startLoopXEarly(ctx, c, onto.Kind)
-	// This hold is raised for any LoopX as long as none is known.
+	// Remove the general hold, which is meant for an unknown LoopX release. The check below adds it
+	// again if it applies.
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
 	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: pl.seen.Snapshot.Manifest.Selector.Present,
 		Fence: pl.seen.Observation.WriterFence.Schema}, projection, false)
@@ -163,8 +172,9 @@ func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p 
 	return err
 }
 
-// findLoopXProblem says why LoopX could not work on a head in a layout: by what is known of its release, and
-// for a release that is not tested by a trial. What the trial shows besides goes into the plan.
+// findLoopXProblem returns why the installed LoopX could not use the given head in the planned kind
+// of store, or nil. It relies on what is known of the release, and tries an untested release on a
+// disposable copy. That trial may add notes to p, and remove its hold about unknown Todo fields.
 func findLoopXProblem(ctx context.Context, c check.Checker, p *Plan, layout loopx.Layout, projection authority.Canonical, imported bool) (*loopx.Problem, error) {
 	problem, err := c.Planned(ctx, layout, projection)
 	if problem != nil || err != nil || projection == nil {
@@ -192,7 +202,8 @@ func findLoopXProblem(ctx context.Context, c check.Checker, p *Plan, layout loop
 	return nil, nil
 }
 
-// addProblemHold adds a hold that can be accepted, since agents may use another installation.
+// addProblemHold adds a hold for a problem with the installed LoopX. The hold can be accepted,
+// since agents may use another installation.
 func (pl planner) addProblemHold(p *Plan, release loopx.Release, problem *loopx.Problem) {
 	if problem == nil {
 		return
@@ -210,8 +221,9 @@ func (pl planner) addProblemHold(p *Plan, release loopx.Release, problem *loopx.
 	hold.Sort(p.Holds)
 }
 
-// holdRecord is the release, so that accepting one release accepts no other.
-// Scripts already name the hold of the legacy files by the Goal.
+// holdRecord returns the name under which a hold about LoopX is accepted. It is the release, so
+// that accepting one release accepts no other. The hold about read-only Markdown files uses the
+// Goal id, because existing scripts accept it by that name.
 func holdRecord(code string, release loopx.Release, goal string) string {
 	if code == loopx.LegacyReadOnly {
 		return goal
@@ -219,15 +231,16 @@ func holdRecord(code string, release loopx.Release, goal string) string {
 	return string(release)
 }
 
-// releaseHoldAccepted reports whether a hold about a release was accepted for the migration's latest move.
+// releaseHoldAccepted reports whether a hold about a LoopX release was accepted for the migration
+// or, if it was rolled back, for the rollback.
 func releaseHoldAccepted(m *manifest.Manifest, release loopx.Release, code string) bool {
 	return m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
 		return a.Hold == code && a.Record == holdRecord(code, release, m.GoalID) && (m.Rollback == nil || a.OperationID == m.Rollback.OperationID)
 	})
 }
 
-// sourceAfterRollback is the source as a rollback brings it back. A journal takes the
-// format that the installed release opens, and is then written from its first row.
+// sourceAfterRollback describes the source as a rollback will restore it. If the installed LoopX
+// needs another journal format, the journal gets that format and is rewritten from its first row.
 func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release) (manifest.Binding, error) {
 	b, err := side.Returning(m, r.UpgradeJournal)
 	journal := b.Format == authority.FormatFileV0 || b.Format == authority.FormatFileV1
@@ -237,8 +250,8 @@ func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release)
 	return b, err
 }
 
-// chooseFormats records in the intent what the plan chose, so that a resumed
-// command writes the same whichever LoopX it finds.
+// chooseFormats records in the manifest which file formats the command will write, so that a
+// resumed command writes the same ones even if LoopX was replaced.
 func (r *run) chooseFormats() {
 	release, intent := r.f.projectLoopX().Found(), r.m.Intent
 	switch {

@@ -8,14 +8,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// findingNotes name no record, so that a preview of many Goals shows each once. inspect lists the records.
+// findingNotes are the preview's notes for harmless findings in Markdown files. They name no Todo,
+// so that a preview of many Goals can show each note once; inspect lists the details.
 var findingNotes = map[string]Note{
 	legacy.CodeTextOver500:   {"Texts", "long ones move whole; LoopX shows 500 characters"},
 	legacy.CodeTodoIDMissing: {"Todo ids", "typed rows keep the ids that LoopX derives"},
 	legacy.CodeLeaseExpired:  {"Leases", "some expired unreleased; stop their agents too"},
 }
 
-// markdownNotes are what a preview says of legacy files beside their holds.
+// markdownNotes returns a preview's notes about Markdown files: findings that do not block the
+// migration.
 func markdownNotes(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, f := range goal.Findings {
 		if f.Code == legacy.CodeRowsUnlisted {

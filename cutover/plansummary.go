@@ -29,7 +29,7 @@ type Summary struct {
 	Supersedes string `json:"supersedes,omitempty"`
 }
 
-// optionNotes explain options that the plan's other fields do not show.
+// optionNotes returns preview notes for options that the plan's other fields do not show.
 func (pl planner) optionNotes() (notes []Note) {
 	if pl.r.UpgradeJournal {
 		notes = append(notes, Note{"Format", "the journal is rewritten in format v1"})

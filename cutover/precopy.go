@@ -14,9 +14,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// preCopy does everything that does not need the fence: the new store takes what the old one
-// holds now, and both are compared. Behind the fence only what came since is left. It refuses,
-// before anything is fenced, what cannot fit into the stall budget.
+// preCopy copies and compares the history while the old store still takes writes, so that only the
+// newest commits are left for the downtime. It refuses a cutover whose predicted downtime exceeds
+// the stall limit, before anything is fenced.
 func (r *run) preCopy(ctx context.Context) error {
 	d := r.direction()
 	switch {
@@ -25,7 +25,7 @@ func (r *run) preCopy(ctx context.Context) error {
 			return err
 		}
 		return r.connectServer(ctx)
-	case d.from.Traits().Files: // they have no history of which a part could be copied
+	case d.from.Traits().Files: // Markdown files have no history to pre-copy, so only time a read
 		begun := time.Now()
 		live, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 		if err != nil {
@@ -36,22 +36,22 @@ func (r *run) preCopy(ctx context.Context) error {
 		}
 		return r.predictStall(ctx, 5, time.Since(begun), 0)
 	}
-	if err := d.copyRemainder(ctx); err != nil { // it reads all of a copy that an earlier process left
+	if err := d.copyRemainder(ctx); err != nil { // this also verifies all of a copy that an earlier run left
 		return err
 	}
 	if err := r.recordVerdict(ctx); err != nil {
 		return err
 	}
 	begun, copied := time.Now(), r.m.Target.Cursor
-	if err := d.copyRemainder(ctx); err != nil { // what came meanwhile, to see what a tail costs
+	if err := d.copyRemainder(ctx); err != nil { // copy the commits made meanwhile, to measure what that costs
 		return err
 	}
 	r.preCompared = true
-	tail, trips := time.Since(begun), 1 // the audit of a store in a server
+	tail, trips := time.Since(begun), 1 // one round trip verifies a store in a server
 	if d.to.Traits().Fixed {
-		trips++ // to open its candidate
+		trips++ // to open the candidate
 		if r.m.Target.Cursor > copied {
-			trips += 2 // to load the tail
+			trips += 2 // to copy the new commits
 		}
 	}
 	if err := r.verifySource(ctx); err != nil {
@@ -60,8 +60,9 @@ func (r *run) preCopy(ctx context.Context) error {
 	return r.predictStall(ctx, 3, tail, trips)
 }
 
-// prepareFromFiles does before the freeze what costs a cutover from Markdown most of its flushes: it copies the
-// files, and creates a local target without rows. The manifest that binds the copy is saved with the fence.
+// prepareFromFiles does the work that needs most disk flushes in a cutover from Markdown files,
+// before the freeze: it saves a copy of the files and creates an empty local target. The copy's
+// digest reaches the manifest later, together with the fence.
 func (d direction) prepareFromFiles(ctx context.Context) error {
 	files, is := d.from.(interface{ KeepAhead() error })
 	if !is || d.run.m.Fence != nil { // a resumed run may have fenced the files already
@@ -81,8 +82,8 @@ func (d direction) prepareFromFiles(ctx context.Context) error {
 	return candidate.Close()
 }
 
-// connectServer leaves a connection to the leg's server open for the stall. It refuses a server that does not answer,
-// takes no writes or is locked, while writers still work.
+// connectServer opens the PostgreSQL connection that the downtime will use, and measures a round
+// trip. It fails while agents can still work if the server is unreachable, read-only or locked.
 func (r *run) connectServer(ctx context.Context) error {
 	server := r.direction().from
 	if !server.Traits().Fixed {
@@ -105,8 +106,9 @@ func (r *run) connectServer(ctx context.Context) error {
 	return err
 }
 
-// predictStall refuses a walk, before anything is fenced, whose stall cannot fit.
-// The stall does the local work of a sample several times, and a known number of round trips.
+// predictStall estimates the downtime and refuses the command if it exceeds the stall limit. sample
+// is the duration of similar work that included sampleTrips round trips. The estimate is the
+// sample's local part multiplied by times, plus a fixed number of round trips.
 func (r *run) predictStall(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
 	if err := r.connectServer(ctx); err != nil {
 		return err
@@ -126,11 +128,11 @@ func (r *run) predictStall(ctx context.Context, times int, sample time.Duration,
 	return r.saveManifest()
 }
 
-// preCopyRollback brings the returning store to where the live target is, and compares both. Only the run that
-// did it knows of it; one that finishes for a dead run compares all of it behind the fence.
+// preCopyRollback brings the retired source up to date with the live target, and compares the two.
+// The result is not saved, so a resumed rollback compares both stores in full during the downtime.
 func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	if d.to.Traits().Files || d.isRollbackToServer() && (d.from.Traits().Fixed || r.request.Parity.Gated()) {
-		return nil // compared in full behind the fence
+		return nil // these are compared in full during the downtime
 	}
 	live, err := d.from.Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {
@@ -144,7 +146,8 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 		}
 		r.oldVerified = &proof
 	}
-	// Rows cannot be taken out of a server again, so it is compared as it was retired and loaded behind the fence.
+	// Rows cannot be removed from a server again. A source in a server is therefore compared as it
+	// was retired, and gets the newer commits only during the downtime.
 	through, logical := r.m.Source.Cursor, r.m.Source.LogicalDigest
 	if d.to.Traits().Ahead {
 		r.preCopied, through, logical = r.oldVerified.End, r.oldVerified.End.Cursor, r.oldVerified.Logical
@@ -173,15 +176,15 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	return nil
 }
 
-// performImport brings the candidate to the source's end, once more where it was compared already.
+// performImport copies to the candidate all commits that it lacks, even if it was compared already.
 func (r *run) performImport(ctx context.Context) error { return r.direction().copyRemainder(ctx) }
 
-// verifySource proves the source before any lock is taken, so that behind the fence only the
-// tail is left to read.
+// verifySource verifies the source's history before LoopX's locks are taken, so that only newer
+// commits have to be read during the downtime.
 func (r *run) verifySource(ctx context.Context) error {
 	source := r.g.Store(r.m, side.Source)
 	if r.oldVerified != nil || !source.Traits().Follows {
-		return nil // proved while the plan was made; or it is read behind the fence only
+		return nil // already verified for the plan, or can only be verified once fenced
 	}
 	inPlace, err := source.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
@@ -192,7 +195,8 @@ func (r *run) verifySource(ctx context.Context) error {
 	return err
 }
 
-// pinnedCommit is the place that the plan bound.
+// pinnedCommit returns the commit that the running command's plan pinned in the live store's
+// history.
 func (r *run) pinnedCommit() authority.Bookmark {
 	if r.m.Intent == nil {
 		return authority.Bookmark{}
@@ -200,8 +204,8 @@ func (r *run) pinnedCommit() authority.Bookmark {
 	return r.m.Intent.Through
 }
 
-// performFreeze is a freeze: the walk up to the place where nobody may write and the end is bound.
-// What cannot be had on the way there is given back at once.
+// performFreeze runs steps 1 to 4, after which no store takes writes and the source's last commit
+// is recorded. If a step fails, the freeze is undone at once.
 func (r *run) performFreeze(ctx context.Context) error {
 	if r.m.Phase == manifest.PhasePlanned {
 		err := r.direction().tryDestinations()
@@ -212,9 +216,9 @@ func (r *run) performFreeze(ctx context.Context) error {
 			return errors.Join(err, r.undoAndClearIntent(ctx, err))
 		}
 	}
-	if len(r.m.Fence.Probes) == 0 { // an earlier build bound the end before it saw a writer refused
+	if len(r.m.Fence.Probes) == 0 { // an older release recorded the last commit before testing the fence
 		_, err := r.direction().verifyBehindFence(ctx)
-		if err := errors.Join(err, r.saveManifest()); err != nil { // what was seen is kept either way
+		if err := errors.Join(err, r.saveManifest()); err != nil { // save the test's result even if it failed
 			return err
 		}
 	}
@@ -224,7 +228,8 @@ func (r *run) performFreeze(ctx context.Context) error {
 	return nil
 }
 
-// performPromote makes the candidate the authority, and reads both whole histories again.
+// performPromote runs the remaining steps, which make the candidate the authority and verify both
+// stores again.
 func (r *run) performPromote(ctx context.Context) error {
 	if r.direction().frozenAfterMismatch() {
 		return republishError()
@@ -232,11 +237,11 @@ func (r *run) performPromote(ctx context.Context) error {
 	return r.runStepsThrough(ctx, StepSettled)
 }
 
-// verifyBothStores reads both whole histories before anything is moved. A cutover, whose
-// stall must not depend on the history, does it before the fence instead.
+// verifyBothStores verifies both histories in full before promote moves any store. A cutover
+// verifies them before the freeze instead, because its downtime must not grow with the history.
 func (r *run) verifyBothStores(ctx context.Context) error {
 	if r.m.Phase != manifest.PhaseVerified || !frozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
-		return nil // published before the step died
+		return nil // an interrupted run has already published the target
 	}
 	for end, bound := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {
 		ref, err := r.g.Store(r.m, side.End(end)).Now(side.AccessUntouched)

@@ -21,26 +21,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// CommandProject renders what a promoted Goal's state file shows.
+// CommandProject is the command that updates the state file from the store.
 const CommandProject = "project"
 
-// rendering is a state file as it is, and as the authority's head would have it.
+// rendering is a state file before and after its Todo sections are rendered from the authority's
+// head.
 type rendering struct {
 	before legacy.Files
 	head   authority.Head
 	from   side.Ref
 	after  legacy.Shown
-	// backupPath is where the state file as it is goes before another replaces it, named after
-	// its bytes.
+	// backupPath is where the old state file is saved before it is replaced.
 	backupPath string
-	// rebuilt is a file that was removed, emptied or cut before its Todo sections.
+	// rebuilt is set if the Todo sections had to be added, because the file was missing, empty or
+	// truncated.
 	rebuilt bool
 }
 
-// Project renders the Todo sections of a promoted Goal once, as LoopX's projection does:
-// watermark and all, prose untouched. It is previewed first; the plan binds the head and
-// the file. What it writes is never read for a decision, and no record is made of it.
-// If the file needs validation commands that other hosts offer, each is a hold to accept.
+// Project previews or executes an update of the state file's Todo sections from the store. Like
+// LoopX, it marks the sections with the revision and leaves the prose untouched. The plan pins the
+// head and the file's content. The file is only a display, so no outcome is stored. If rendering
+// needs validation commands that other hosts offer, each becomes a hold to accept.
 func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandProject
 	if err := f.Permitted(ctx, r); err != nil {
@@ -74,7 +75,8 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	return writeDisplay(ctx, f, r, d)
 }
 
-// renderStateFile reads head and file and renders.
+// renderStateFile reads the authority's head and the state file, and renders the new file in
+// memory.
 func renderStateFile(ctx context.Context, f *Flow) (d rendering, err error) {
 	seen, err := f.Look(ctx)
 	if err != nil {
@@ -83,7 +85,8 @@ func renderStateFile(ctx context.Context, f *Flow) (d rendering, err error) {
 	return renderStateFileFrom(ctx, f, seen, f.loadHead)
 }
 
-// renderStateFileFrom is shown for a caller that has looked at the Goal, and may have its head.
+// renderStateFileFrom is renderStateFile for a caller that has already read the Goal's state. load
+// supplies the head.
 func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, load func(context.Context, side.Ref) (authority.Head, error)) (d rendering, err error) {
 	if !f.InStore(seen) {
 		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "only a goal in a store has a display: %s", seen.Verdict.Row)
@@ -108,7 +111,7 @@ func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, load func(cont
 	return d, d.renderSections(f.Goal())
 }
 
-// renderSections makes the new state file, and refuses one that could not be written.
+// renderSections computes the new state file, and refuses if the old one could not be replaced.
 func (d *rendering) renderSections(g *side.Goal) (err error) {
 	base := d.before.State
 	found := legacy.Inspect(legacy.Files{State: base}, time.Time{})
@@ -145,23 +148,26 @@ func withSection(state []byte) []byte {
 	return slices.Concat(state, legacy.WithLineEndsOf(state, section))
 }
 
-// Displayed is what the state file shows of a Goal in a store.
+// Displayed says how the state file compares with the Goal's store.
 type Displayed struct {
-	Committed, Shown authority.Cursor // shown is the last commit that concerned a Todo, or Committed for all of them
-	Served           bool             // the Goal is in a server, where LoopX's command line shows nothing
-	Unknown          []string         // Todos that are in the file alone
-	Missing          bool             // there is no file, and the Goal is in no store: LoopX cannot read it
-	// Elsewhere is what a file shows that is itself the authority: the revision of a store that this runtime root lacks.
+	Committed, Shown authority.Cursor // the newest commit, and the last one that the file shows; equal if the file is current
+	Served           bool             // the Goal is in PostgreSQL, where LoopX's commands do not update the file
+	Unknown          []string         // Todos that are in the file but not in the store
+	Missing          bool             // the Goal is in Markdown files and the file is missing, so LoopX cannot read the Goal
+	// Elsewhere is set if the file counts as the authority but was rendered from a store that this
+	// runtime root lacks. It is that store's revision.
 	Elsewhere authority.Revision
-	// Remarks are work outside the authority and what blocks a rollback, each with its remedy.
+	// Remarks describe work that was written outside the authority and obstacles to a rollback,
+	// each with advice.
 	Remarks []hold.Hold
 }
 
-// Pending reports whether the file lacks something.
+// Pending reports whether the store has commits that the file does not show yet.
 func (d Displayed) Pending() bool { return d.Shown < d.Committed }
 
-// Display compares the state file with the newest commit. Committed is 0 for a file that displays nothing. Nil where the
-// file is itself the authority.
+// Display compares the state file with the newest commit. Committed is 0 if the file shows no
+// commit. The result is nil if there is no authority, or if the file is the authority and nothing
+// is wrong with it.
 func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 	seen, err := f.Look(ctx)
 	if err != nil || seen.Verdict.Blocked {
@@ -202,7 +208,8 @@ func (f *Flow) compareDisplay(ctx context.Context, seen Seen, head authority.Hea
 	return d, nil
 }
 
-// tooLargeToMove is the remark on legacy files with which no migration begins.
+// tooLargeToMove returns a remark for status if the Markdown files exceed the size that can be
+// migrated.
 func tooLargeToMove(g *side.Goal) []hold.Hold {
 	_, err := g.AdmitFiles()
 	if limit, is := errors.AsType[*system.LimitError](err); is {
@@ -211,7 +218,8 @@ func tooLargeToMove(g *side.Goal) []hold.Hold {
 	return nil
 }
 
-// renderError words why there is no display. LoopX leaves the file alone then, too.
+// renderError turns a failure to render the state file into a refusal. LoopX leaves the file
+// unchanged in these cases too.
 func renderError(err error) error {
 	var render *legacy.RenderError
 	var syntax *legacy.SyntaxError
@@ -233,8 +241,8 @@ func renderError(err error) error {
 	return err
 }
 
-// stateFileBackupPath names the copy of a state file. A Goal that LoopX promoted has no
-// migration, and a folder of its own.
+// stateFileBackupPath returns the path for a backup of the state file, named after its content. A
+// Goal that LoopX itself moved to a store has no migration id, and uses a fixed folder name.
 func stateFileBackupPath(f *Flow, seen Seen, files legacy.Files) string {
 	migration := "no-migration"
 	if m := seen.Snapshot.Manifest; m != nil {
@@ -259,15 +267,15 @@ func planProject(f *Flow, r Request, d rendering) Plan {
 	return p
 }
 
-// droppedRowEffect names a row that the display will not have. A line that was added by hand has
-// no id, and its text is nobody's business here: the number of its line names it.
+// droppedRowEffect is the plan's entry for a row that rendering removes from the state file. A row
+// added by hand has no id, and a plan must not contain Todo text, so the line number identifies it.
 func droppedRowEffect(row *legacy.Row) string {
 	todo := cmp.Or(row.TodoID, "a Todo without an id")
 	return "drop " + todo + " from the file, which the head does not have (line " + strconv.Itoa(row.Line) + ")"
 }
 
-// displayState says what the file shows now. A display whose watermark is the one of this
-// head and that still differs was edited by hand.
+// displayState says whether the state file's Todo sections are missing, current, stale or edited by
+// hand. They count as edited if they are marked with the head's revision and still differ from it.
 func displayState(d rendering) string {
 	marks, err := legacy.Watermarks(d.before.State)
 	switch {
@@ -289,8 +297,8 @@ func displayFacts(d rendering) map[string]string {
 		"todos": strconv.Itoa(d.after.Todos), "display": displayState(d), "prose_sha256": d.after.Narrative.String()}
 }
 
-// writeDisplay writes the file under the locks of LoopX's Todo writers, if it is still the
-// one that was rendered over, and reads it back.
+// writeDisplay replaces the state file under LoopX's locks and reads it back. It refuses if the
+// file or the head has changed since d was rendered.
 func writeDisplay(ctx context.Context, f *Flow, r Request, d rendering) (_ Result, err error) {
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: f.Registration.StateFile, Wait: f.LockWait, Operation: "loopx-migrate " + r.Command})
 	if err != nil {
@@ -318,8 +326,8 @@ func writeDisplay(ctx context.Context, f *Flow, r Request, d rendering) (_ Resul
 	return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: facts}, nil
 }
 
-// replaceDisplay keeps the state file first: what people wrote inside the sections would
-// be nowhere else.
+// replaceDisplay saves the old state file before replacing it, because text that people wrote
+// inside the Todo sections exists nowhere else.
 func replaceDisplay(f *Flow, r Request, d rendering) error {
 	before := legacy.Files{Goal: f.Place.GoalID(), State: d.before.State}
 	if _, err := f.Goal().WriteKept(d.backupPath, legacy.Kept{Files: before, OperationID: r.OperationID}); err != nil {

@@ -18,11 +18,13 @@ const (
 	validationOffered = "validation_offered"
 )
 
-// offerRecord names an offer in --accept. It is long enough that no host can make two commands with one name.
+// offerRecord returns the name under which an offered validation command is accepted with --accept.
+// It is long enough that no host can craft two commands with the same name.
 func offerRecord(offer sharedgoal.Offer) string { return offer.Digest[:32] }
 
-// installCommands is project on a host to which others offer validation commands. Its plan binds only
-// the commands, so that the team's commits do not void it while a person reads them.
+// installCommands runs project on a host that lacks validation commands which other hosts offer.
+// Its plan pins only those commands, so that new commits do not invalidate it while a person
+// reviews them.
 func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
 	plan, chosen, err := f.planCommands(r, offers)
 	if err != nil {
@@ -30,7 +32,7 @@ func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgo
 	}
 	if !r.Execute {
 		result, err := f.PreviewCopy(r, plan)
-		if len(plan.Accepted) == 0 { // the next command names each one, so that it accepts none unseen
+		if len(plan.Accepted) == 0 { // the next command names each offer, so that it accepts none that was not shown
 			for _, h := range plan.Holds {
 				r.Accept = append(r.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record})
 			}
@@ -46,7 +48,8 @@ func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgo
 			return Result{begunOperation: r.OperationID}, err
 		}
 	}
-	// Whatever keeps the file from being updated is for the next project or status to explain.
+	// The commands are installed, so a failure to update the state file is not an error. The next
+	// project or status explains it.
 	result := Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
 	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
 		result.Facts = displayFacts(d)
@@ -59,7 +62,8 @@ func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgo
 	return result, nil
 }
 
-// planCommands raises a hold for each offer. Once some are accepted, the others are left out.
+// planCommands raises a hold for each offered validation command. If the request accepts some of
+// them, the plan omits the others.
 func (f *Flow) planCommands(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
 	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
 	for _, offer := range offers {

@@ -16,20 +16,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// stepCommand is one that walks the line: how it is planned, and how it is done.
+// stepCommand defines how a command that runs migration steps is planned and executed.
 type stepCommand struct {
-	// plan says what would be done, from a fresh look. It changes nothing.
+	// plan says what the command would do. It changes nothing.
 	plan func(planner, context.Context) (Plan, error)
-	// prepare does the long reading before any lock is taken. It is nil where there is none.
+	// prepare does slow verification before LoopX's locks are taken. It may be nil.
 	prepare func(*run, context.Context) error
-	// needsLocks says that LoopX's writers are kept out before the intent is recorded.
+	// needsLocks says that LoopX's locks are taken before the manifest records the command as
+	// begun.
 	needsLocks bool
-	// perform walks, or sees that it is done already. The intent stands in the record when it is
-	// called; what it leaves in the walk is recorded.
+	// perform runs the command's steps, skipping those already done. The manifest records the
+	// command as begun before the call; the caller saves the run's manifest and facts afterwards.
 	perform func(*run, context.Context) error
 }
 
-// makePlan is the plan with what the request accepts of its holds, and what it means to others in a server.
+// makePlan plans the command, applies the request's acceptances to its holds, and adds its effects
+// on other hosts and tenants of a server.
 func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	p, err := c.plan(pl, ctx)
 	if err != nil {
@@ -53,7 +55,7 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	return p, err
 }
 
-// stepCommands are those that walk the line, in the order of events.
+// stepCommands returns the commands that run migration steps, by name.
 func stepCommands() map[string]stepCommand {
 	return map[string]stepCommand{
 		CommandFreeze:   {plan: planner.planFreeze, prepare: (*run).verifySource, needsLocks: true, perform: (*run).performFreeze},
@@ -66,10 +68,12 @@ func stepCommands() map[string]stepCommand {
 	}
 }
 
-// storeMoves is which store a command takes out of use, or into it, and has to be able to.
+// storeMoves lists the commands that take the Goal out of its store or into a new one. For a store
+// in a server, the right to do so is checked before anything is frozen.
 var storeMoves = map[string]side.Moves{CommandFreeze: side.Leaves, CommandCutover: side.Leaves, CommandRollback: side.Leaves, CommandPromote: side.Enters}
 
-// Run previews or executes one command of the line, and says which ways lead on then.
+// Run previews or executes freeze, import, compare, promote, abort, cutover or rollback. The result
+// lists the possible next commands.
 func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	c, known := stepCommands()[r.Command]
 	if !known {
@@ -130,10 +134,10 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	return result, err
 }
 
-// executeGuarded lets an executed command through once: a principal without a grant is
-// refused whatever is stored, a stored outcome is the answer, and two commands of this
-// tool never work on one Goal at a time. Both are asked again under the lock, which a
-// withdrawal takes too: what holds there holds until the command ends.
+// executeGuarded calls do under the operator lock, which admits one loopx-migrate command to a Goal
+// at a time. A user without a grant is refused even if an outcome is stored; otherwise a stored
+// outcome is returned instead of calling do. Both are checked again under the lock. Revoke takes
+// that lock too, so the grant lasts until the command ends.
 func (f *Flow) executeGuarded(ctx context.Context, r Request, do func(Operation) (Result, error)) (Result, error) {
 	op, err := f.newOperation(r)
 	if err != nil {
@@ -149,7 +153,7 @@ func (f *Flow) executeGuarded(ctx context.Context, r Request, do func(Operation)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := f.authorize(); err != nil { // it was withdrawn while this command waited
+	if err := f.authorize(); err != nil { // the grant was revoked while waiting for the lock
 		return Result{}, errors.Join(op.storeIfFinal(ctx, err), unlock())
 	}
 	if result, done, err := op.replayOutcome(ctx); done {
@@ -159,7 +163,8 @@ func (f *Flow) executeGuarded(ctx context.Context, r Request, do func(Operation)
 	return result, errors.Join(err, unlock())
 }
 
-// takeOperatorLock keeps other commands of this tool out of the Goal's folder.
+// takeOperatorLock keeps other loopx-migrate commands off the Goal, and returns the function that
+// releases the lock. For most commands it also checks that the disk supports what they need.
 func (f *Flow) takeOperatorLock(ctx context.Context, operation string) (func() error, error) {
 	if err := atomicfile.MkdirAll(f.Folder.Dir(), 0o700); err != nil {
 		return nil, err
@@ -169,7 +174,7 @@ func (f *Flow) takeOperatorLock(ctx context.Context, operation string) (func() e
 		return nil, err
 	}
 	if operation == CommandAbort || operation == CommandResume || operation == "prune" {
-		return lock.Release, nil // they have to work on a disk that fails or is full
+		return lock.Release, nil // these commands must work on a failing or full disk
 	}
 	if err := trial.Ensure(ctx, f.Folder.Dir()); err != nil {
 		return nil, errors.Join(err, lock.Release())
@@ -177,8 +182,8 @@ func (f *Flow) takeOperatorLock(ctx context.Context, operation string) (func() e
 	return lock.Release, nil
 }
 
-// executeSteps walks, records what came of it, and answers. An error that leaves no intent is one
-// that changed nothing or was taken back: if it was decided, it is the outcome.
+// executeSteps runs or resumes a command's steps, records its completion in the manifest, and
+// stores the outcome.
 func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) (result Result, err error) {
 	run, err := op.beginRun(ctx, c, r)
 	if run != nil {
@@ -190,7 +195,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	if err != nil {
 		return Result{}, op.reportFailure(ctx, err, run)
 	}
-	if step := run.m.StepOf(op.Principal, r.OperationID); step != nil { // it died between its record and its outcome
+	if step := run.m.StepOf(op.Principal, r.OperationID); step != nil { // an earlier run completed, but did not store the outcome
 		if step.Command != r.Command || step.Fingerprint != op.Fingerprint {
 			return Result{}, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
 				"operation %s was a %s with other content", r.OperationID, step.Command)
@@ -201,7 +206,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		run.facts = step.Facts
 		return op.finishRun(ctx, run, step.Phase)
 	}
-	if run.m.Leads() { // the record is an earlier program's
+	if run.m.Leads() { // true if an older release wrote the manifest without an owner
 		err = errors.Join(run.saveHostRecord(), run.saveManifest())
 	}
 	if err == nil {
@@ -216,8 +221,9 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	return op.finishRun(ctx, run, run.m.Phase)
 }
 
-// reportFailure says what an error comes to. While an intent stands no refusal can be the outcome:
-// the same command, or resume, goes on from it.
+// reportFailure returns the error that a failed command ends with. If the command changed nothing
+// or was undone, a final refusal is stored as its outcome. If the manifest still records it as
+// unfinished, nothing is stored, so that a retry or resume can continue it.
 func (op Operation) reportFailure(ctx context.Context, err error, run *run) error {
 	err = run.explainFullDisk(err)
 	if run == nil || run.m == nil || run.m.Intent == nil {
@@ -239,11 +245,13 @@ func (op Operation) reportFailure(ctx context.Context, err error, run *run) erro
 	return left
 }
 
-// beginRun brings the record to the point where the command's intent stands in it and the
-// locks it needs are held: either an earlier run of the same operation left the
-// intent, or the plan is made again, is the one that was previewed, and nothing
-// holds it. An error leaves no lock and no new intent; it comes with the walk where the
-// intent of an earlier run stands.
+// beginRun returns a run that holds the locks the command needs, with the command recorded as begun
+// (its intent) in the manifest. An intent left by an earlier run of the same operation is reused.
+// Otherwise the plan is made again, and must match the preview and have no open holds. If the
+// operation has already completed, the run only carries the manifest that says so.
+//
+// After an error, no lock is held and no new intent is saved. The run is then nil, unless an
+// earlier run's intent remains.
 func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*run, error) {
 	seen, err := op.f.Look(ctx)
 	if err != nil {
@@ -294,7 +302,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	return run, nil
 }
 
-// newManifest is the record of a migration that a plan opens.
+// newManifest returns the manifest of the migration that plan begins.
 func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 	bind := func(s PlanSide) manifest.Binding {
 		return manifest.Binding{Kind: s.Kind, Identity: s.Identity, Tenant: s.Tenant, Elsewhere: s.Elsewhere}
@@ -304,8 +312,8 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 		Retained: plan.retained}
 }
 
-// confirmPlan makes the plan again and returns it if it is the one that was previewed
-// and nothing holds it.
+// confirmPlan makes the plan again, and returns an error if it differs from the preview or has open
+// holds.
 func (f *Flow) confirmPlan(ctx context.Context, c stepCommand, r Request, seen Seen) (Plan, error) {
 	if err := f.checkMayBegin(r, seen); err != nil {
 		return Plan{}, err
@@ -317,7 +325,7 @@ func (f *Flow) confirmPlan(ctx context.Context, c stepCommand, r Request, seen S
 	return plan, errors.Join(Held(plan), SamePlan(plan, r))
 }
 
-// SamePlan refuses to execute another plan than the previewed one.
+// SamePlan returns a refusal unless p has the digest of the previewed plan that r names.
 func SamePlan(p Plan, r Request) error {
 	digest, err := p.Digest()
 	if err != nil || digest == r.PlanDigest {
@@ -341,8 +349,8 @@ func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
 	return nil
 }
 
-// overridesIntent reports whether a command may begin although another one died: giving
-// up undoes whatever that one did.
+// overridesIntent reports whether a command may begin although another one is unfinished. Only
+// abort may, because it undoes whatever the other command did.
 func overridesIntent(r Request, intent *manifest.Intent) bool {
 	return r.Command == CommandAbort && intent.Command != CommandAbort
 }
@@ -355,7 +363,8 @@ func checkSameIntent(intent *manifest.Intent, r Request, fingerprint authority.D
 		intent.Command, intent.OperationID)
 }
 
-// Unfinished refuses a command while another one is not finished; nil for none, and no record.
+// Unfinished returns a refusal if the manifest records a command that has begun and not finished. m
+// may be nil.
 func Unfinished(m *manifest.Manifest) error {
 	if m == nil || m.Intent == nil {
 		return nil
@@ -363,7 +372,7 @@ func Unfinished(m *manifest.Manifest) error {
 	return checkSameIntent(m.Intent, Request{}, authority.Digest{})
 }
 
-// checkMayBegin refuses a command that the record does not allow now.
+// checkMayBegin refuses a command that the manifest does not allow now.
 func (f *Flow) checkMayBegin(r Request, seen Seen) error {
 	if err := f.Recordless(seen.Snapshot.Manifest); err != nil {
 		return err
@@ -372,7 +381,7 @@ func (f *Flow) checkMayBegin(r Request, seen Seen) error {
 	if m != nil && m.Intent != nil && r.Command != CommandAbort {
 		return Unfinished(m)
 	}
-	// What froze the Goal can be given up whatever the record says, and so can a way back that was begun.
+	// In any phase, abort may undo this migration's freeze or an unfinished rollback.
 	undoable := m != nil && (frozenByMigration(seen.Observation.Selector, m) || m.Intent != nil && m.Intent.Command == CommandRollback)
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {
 		return f.useRecordedStateFile(seen, r)
@@ -380,7 +389,8 @@ func (f *Flow) checkMayBegin(r Request, seen Seen) error {
 	return hold.Refuse(hold.KindRefused, "wrong_phase", "%s is not possible now: %s", r.Command, seen.Snapshot.Phase().Means())
 }
 
-// recordCompletion closes the command: chained into the record, the intent gone.
+// recordCompletion appends the finished command to the manifest's chain of steps, clears its mark
+// as unfinished, and saves the manifest.
 func (op Operation) recordCompletion(run *run) error {
 	started := op.f.Now()
 	if run.m.Intent != nil {

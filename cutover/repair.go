@@ -13,13 +13,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// repairs is how each thing that resume mends is done. Each can be done again without harm.
+// repairs maps each inconsistency that resume can repair to its repair. Each repair is safe to
+// repeat.
 var repairs = map[position.Mend]func(*run, context.Context) error{
 	position.MendFence: (*run).liftLeftoverFence, position.MendRecord: (*run).closeOutdatedManifest, position.MendPromotion: (*run).recordMissedPromotion,
 	position.MendFrozen: (*run).undoUnrecordedFreeze, position.MendSelector: (*run).republishSelector,
 }
 
-// performRepair does what there is to mend under LoopX's locks, and nothing without them.
+// performRepair takes LoopX's locks, examines the Goal again under them, and runs the repair that
+// it needs.
 func (r *run) performRepair(ctx context.Context) error {
 	if err := r.lock(ctx); err != nil {
 		return err
@@ -39,7 +41,8 @@ func nothingToResumeError() error {
 	return hold.Refuse(hold.KindRefused, "nothing_to_resume", "no step of this goal is unfinished")
 }
 
-// closeOutdatedManifest closes a record that was restored from before a rollback.
+// closeOutdatedManifest closes a manifest that was restored from a backup taken before a rollback
+// or an abort. It verifies the source first.
 func (r *run) closeOutdatedManifest(ctx context.Context) error {
 	if err := r.verifyAgainstManifest(ctx, side.Source, r.m.Source); err != nil {
 		return err
@@ -55,7 +58,8 @@ func (r *run) closeOutdatedManifest(ctx context.Context) error {
 	return r.saveManifest()
 }
 
-// recordMissedPromotion puts a promotion on record that an older record does not know.
+// recordMissedPromotion updates an outdated manifest to the promotion that the selector shows, and
+// verifies both stores.
 func (r *run) recordMissedPromotion(ctx context.Context) error {
 	if bound, err := side.BindAgain(ctx, r.g, r.snap); !bound {
 		return err
@@ -73,7 +77,8 @@ func (r *run) recordMissedPromotion(ctx context.Context) error {
 	return r.saveManifest()
 }
 
-// undoUnrecordedFreeze gives a Goal back that is frozen further than the record says.
+// undoUnrecordedFreeze makes the old store writable again after a freeze that an outdated manifest
+// does not record.
 func (r *run) undoUnrecordedFreeze(ctx context.Context) error {
 	r.recoverFreezeRecord(fence.ReadSelector(r.f.Place))
 	if err := r.undoSteps(ctx, side.Staged); err != nil {
@@ -83,8 +88,9 @@ func (r *run) undoUnrecordedFreeze(ctx context.Context) error {
 	return r.saveManifest()
 }
 
-// recoverFreezeRecord takes from a frozen selector what the record lacks: which way the line was being
-// walked, since when nobody writes, and what stood at the selector's place before.
+// recoverFreezeRecord adds a freeze to a manifest that lacks it. The frozen selector tells whether
+// a migration or a rollback froze the Goal, and holds the previous selector. The current time
+// replaces the unknown time of the freeze.
 func (r *run) recoverFreezeRecord(v fence.SelectorView) {
 	back := v.State == fence.SelectorFrozen && strings.HasSuffix(v.Frozen.FenceID, ":rollback")
 	switch at := r.f.Now(); {
@@ -94,7 +100,7 @@ func (r *run) recoverFreezeRecord(v fence.SelectorView) {
 		}
 		r.m.Promotion.FullReread, r.m.Phase = true, manifest.PhasePromoted
 		r.m.Rollback = &manifest.Rollback{OperationID: r.request.OperationID, FenceID: v.Frozen.FenceID, FrozenAt: at,
-			RolledBackFrom: r.m.Target} // its end was never bound in this record
+			RolledBackFrom: r.m.Target} // this manifest never recorded the target's last commit
 	case !back && r.m.Fence == nil:
 		r.m.Fence = &manifest.Fence{ID: r.direction().fenceID, FrozenAt: at}
 		if v.State == fence.SelectorFrozen {
@@ -106,8 +112,8 @@ func (r *run) recoverFreezeRecord(v fence.SelectorView) {
 	}
 }
 
-// republishSelector puts the selector back that names the store which the record says to be the
-// authority. It is proved first.
+// republishSelector restores a lost selector so that it names the store that the manifest calls the
+// authority. It verifies that store first.
 func (r *run) republishSelector(ctx context.Context) error {
 	end, bound := side.Source, r.m.Source
 	if r.m.Phase == manifest.PhasePromoted {
@@ -125,7 +131,8 @@ func (r *run) republishSelector(ctx context.Context) error {
 	return fence.Restore(r.f.Place, r.m.Selector)
 }
 
-// verifyAgainstManifest proves that a store at LoopX's place has what was bound of it.
+// verifyAgainstManifest verifies that the source or target, at its default location, contains the
+// history that the manifest records for it.
 func (r *run) verifyAgainstManifest(ctx context.Context, end side.End, bound manifest.Binding) error {
 	inPlace, err := r.g.Store(r.m, end).Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil || bound.Cursor == 0 || r.g.Store(r.m, end).Traits().Files {
@@ -134,18 +141,18 @@ func (r *run) verifyAgainstManifest(ctx context.Context, end side.End, bound man
 	return r.g.Holds(ctx, inPlace, bound)
 }
 
-// liftLeftoverFence lifts a fence of this tool from the store that the selector names: the record, or what
-// is left of it, speaks of no leg that needs it.
+// liftLeftoverFence lifts a loopx-migrate fence that remains in a store although no open migration
+// or rollback needs it.
 func (r *run) liftLeftoverFence(ctx context.Context) error {
 	for _, end := range []side.End{side.Source, side.Target} {
 		if end == side.Target && r.m.Target.Kind == "" {
-			continue // there is no record, and the authority stands for the source
+			continue // without a manifest, the caller passes the authority as the source
 		}
 		found, store := r.g.Stands(ctx, r.m, end), r.g.Store(r.m, end)
 		if !strings.HasPrefix(found.Fence, "loopx-migrate:") || !slices.Contains(found.At, side.OwnPlace) {
 			continue
 		}
-		if found.End.Cursor == 0 { // what was set aside comes back first: an empty place must not take writes
+		if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes
 			if err := store.Return(ctx); err != nil {
 				return err
 			}
@@ -175,15 +182,15 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 		return o.Selector.Frozen, source, nil
 	}
 	found, err := g.Prove(ctx, g.Live(manifest.Binding{Kind: source.Kind}, side.AccessUntouched), nil, authority.Bookmark{})
-	// A missing store verifies as an empty one.
+	// A missing store verifies as an empty one, so an empty store is refused.
 	if err == nil && (found.End.Cursor == 0 || source.Identity != "" && found.Identity != source.Identity) {
 		err = refusal
 	}
 	return o.Selector.Frozen, source, err
 }
 
-// unfreezeWithoutManifest unfreezes a Goal whose manifest is missing or damaged: the frozen selector holds the one
-// that it replaced.
+// unfreezeWithoutManifest unfreezes a Goal whose manifest is missing or damaged. That is possible
+// because a frozen selector contains the selector that it replaced.
 func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, error) {
 	frozen, source, err := f.verifyFrozenSource(ctx)
 	if err != nil {
@@ -199,8 +206,9 @@ func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, err
 	return source.Kind, store.Open(ctx, frozen.FenceID)
 }
 
-// abortWithoutManifest is an abort that no record speaks of: of a Goal that is frozen without one, or of
-// a fence that was left in the store which takes writes. Nil for every other command.
+// abortWithoutManifest returns the command to run for the two aborts that use no manifest: abort
+// --without-record, and lifting a leftover fence from the authority. It returns nil for any other
+// request.
 func (f *Flow) abortWithoutManifest(ctx context.Context, r Request) (*Deed, error) {
 	if r.Command != CommandAbort {
 		return nil, nil
@@ -210,7 +218,7 @@ func (f *Flow) abortWithoutManifest(ctx context.Context, r Request) (*Deed, erro
 		return nil, err
 	}
 	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // there is no record that names one Goal
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // no manifest tells this Goal from another with the same id
 	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:

@@ -12,8 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// checkStoreNotReplaced refuses to repeat a success whose store has been replaced by another identity. A store that was
-// only retired or quarantined, or does not answer now, takes nothing from the outcome. m may be nil.
+// checkStoreNotReplaced refuses to replay a successful outcome if its store has been replaced by
+// one with another identity. The outcome stays valid if the store was only retired or quarantined,
+// or is unreachable. m may be nil.
 func (op Operation) checkStoreNotReplaced(ctx context.Context, m *manifest.Manifest, facts map[string]string) error {
 	g := op.f.Goal()
 	for _, named := range op.storesOfOutcome(m, facts) {
@@ -33,7 +34,8 @@ func (op Operation) checkStoreNotReplaced(ctx context.Context, m *manifest.Manif
 	return nil
 }
 
-// storesOfOutcome are the stores at LoopX's locations for which an outcome holds.
+// storesOfOutcome returns the stores that an outcome concerns and that belong at their default
+// locations.
 func (op Operation) storesOfOutcome(m *manifest.Manifest, facts map[string]string) []manifest.Binding {
 	if id := cmp.Or(facts["store_identity"], facts["store_binding"]); id != "" {
 		kind, _, _ := strings.Cut(id, ":")
@@ -44,7 +46,8 @@ func (op Operation) storesOfOutcome(m *manifest.Manifest, facts map[string]strin
 	}
 	var named []manifest.Binding
 	for _, b := range []manifest.Binding{m.Source, m.Target} {
-		// An old store may stand at the location of a local target that is still staged.
+		// A local target does not count yet: while it is staged, an unrelated store may be at its
+		// default location.
 		counts := b.Kind == m.Source.Kind || b.Tenant != ""
 		if live := facts["authority"]; live != "" {
 			counts = live == string(b.Kind)

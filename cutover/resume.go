@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// Resume previews or executes the end of the command that died. It is finished under its own
-// operation id, so that its caller gets its outcome.
+// Resume previews or executes the rest of an interrupted command. That command is finished under
+// its original operation id, so that a retry of it gets the outcome.
 func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandResume
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
@@ -23,8 +23,8 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	return f.addLoopXReport(ctx, r, result, err)
 }
 
-// planResume says which command died and that it would be finished. Where none did, what was
-// lost beside the record is mended.
+// planResume plans to finish the interrupted command. If there is none, it plans to repair a
+// mismatch between the manifest, the selector and the fences.
 func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 	seen, err := f.Look(ctx)
 	if err != nil {

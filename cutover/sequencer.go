@@ -14,45 +14,50 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// run is a command on its way along the line: the record it changes and what it will have
-// said.
+// run is one process's execution of a command's steps. It holds the manifest being changed, the
+// locks, and the facts for the result.
 type run struct {
 	f        *Flow
 	g        *side.Goal
 	snap     manifest.Snapshot
-	m        *manifest.Manifest // == snap.Manifest, changed in place and saved
+	m        *manifest.Manifest // same as snap.Manifest; changed in place, then saved
 	request  Request
 	facts    map[string]string
 	evidence map[string]string
 	report   *Report
-	// oldVerified and new are what this run has proved of the two ends of the leg, nil for nothing.
+	// oldVerified and newVerified say how far this run has verified the old and the new store; nil
+	// if it has not.
 	oldVerified, newVerified *side.Proof
-	// preCopied is the row of the old store up to which a way back brings the new one before the fence.
+	// preCopied is the last commit that a rollback copied to the source before the freeze.
 	preCopied authority.Bookmark
-	// preCompared says that both were compared before the fence: behind it, equal digests of what came
-	// since join that verdict.
+	// preCompared says that the stores were compared before the freeze. Matching digests then
+	// suffice for the commits made since.
 	preCompared bool
-	// bothVerified says that this run has read both stores in full since an earlier one compared them.
+	// bothVerified says that this run has verified both stores in full, after an earlier run
+	// compared them.
 	bothVerified bool
-	// pinUnsaved says that the end is bound in memory only.
+	// pinUnsaved says that the old store's last commit is recorded in m, but not yet saved to disk.
 	pinUnsaved bool
-	// resumedAt is when a command that had died was taken up again, zero for one that did not.
+	// resumedAt is when this run resumed an interrupted command; zero in a command's first run.
 	resumedAt time.Time
-	// prober is who has to be refused behind the fence, nil as long as nobody stands ready.
+	// prober is the test writer that the freeze must refuse; nil until step 1 has prepared it.
 	prober fence.Prober
-	// locks are LoopX's locks, nil when they are not held.
+	// locks are LoopX's locks; nil while this run does not hold them.
 	locks *fence.Held
-	// agentsWait says that the locks stay held, and the selector suspended, until a store takes writes.
+	// agentsWait says that agents wait during the downtime instead of being refused: the run keeps
+	// LoopX's locks and blocks readers of the selector until a store takes writes.
 	agentsWait bool
-	// resumeReaders ends that suspension, nil without one.
+	// resumeReaders releases the readers that are blocked on the selector, giving them its new
+	// content; nil if none are blocked.
 	resumeReaders func(selector []byte)
-	// roundTrip is the time of one to the leg's server, zero without a server.
+	// roundTrip is the measured round-trip time to the PostgreSQL server; zero without a server.
 	roundTrip time.Duration
-	// timer is nil unless this run found the Goal live and walks the whole line.
+	// timer enforces the stall limit. It is nil unless this run is a cutover or a rollback that
+	// found the Goal live.
 	timer *stallTimer
 	// oldStoreWritable says that an undo has let writers back into the old store.
 	oldStoreWritable bool
-	// commitInDoubt says that the walk failed on a COMMIT without an answer.
+	// commitInDoubt says that the run failed on a COMMIT that the server did not answer.
 	commitInDoubt bool
 }
 
@@ -60,19 +65,21 @@ func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
 	return &run{f: f, g: f.Goal(), snap: snap, m: snap.Manifest, request: r, facts: map[string]string{}, evidence: map[string]string{}}
 }
 
-// direction is the line walked one way: from is the store that takes writes when it begins, to the
-// one that does in the end.
+// direction gives the steps their two stores. from is the old store, which takes writes at the
+// start, and to is the new store. They are source and target in a migration, and the reverse in a
+// rollback.
 type direction struct {
 	run      *run
 	from, to side.Store
-	fromKind authority.Kind // of from
+	fromKind authority.Kind
 	rollback bool
-	fenceID  string     // id of the frozen selector, and of the fence inside from
-	retireTo side.Place // where from rests after the exchange
-	abortTo  side.Place // where to goes when the leg is given up
+	fenceID  string     // id of the frozen selector and of the old store's fence
+	retireTo side.Place // where step 8 moves the old store
+	abortTo  side.Place // where an abort moves the new store
 }
 
-// direction is forward until a promotion is settled; all that begins then is the way back.
+// direction returns the direction of the steps: source to target until the promotion has finished
+// step 11, and the rollback's direction after that.
 func (r *run) direction() direction {
 	source, target := r.g.Store(r.m, side.Source), r.g.Store(r.m, side.Target)
 	id := "loopx-migrate:" + r.m.MigrationID
@@ -82,7 +89,8 @@ func (r *run) direction() direction {
 	return direction{run: r, from: source, to: target, fromKind: r.m.Source.Kind, fenceID: id, retireTo: side.Retired, abortTo: side.Quarantine}
 }
 
-// prepareAndLock does the long reading and takes LoopX's locks, where the command wants them.
+// prepareAndLock runs the command's slow preparation, and then takes LoopX's locks if the command
+// needs them from the start.
 func (r *run) prepareAndLock(ctx context.Context, c stepCommand) error {
 	if c.prepare != nil {
 		if err := c.prepare(r, ctx); err != nil {
@@ -111,7 +119,8 @@ func (r *run) lock(ctx context.Context) error {
 	return err
 }
 
-// unlock ends all waiting. Readers that were not forwarded to a store are refused.
+// unlock releases LoopX's locks and any readers that wait on the selector. Readers that were not
+// forwarded to a store are refused.
 func (r *run) unlock() error {
 	if r.resumeReaders != nil {
 		r.resumeReaders(nil)
@@ -125,7 +134,8 @@ func (r *run) unlock() error {
 	return held.Release()
 }
 
-// recordIntent writes the intent. What a path of the operator's is, stays on this host.
+// recordIntent saves in the manifest that the command has begun, with everything that resume needs.
+// Paths go to the host's own record instead, because the manifest may be shared.
 func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	digest, err := plan.Digest()
 	if err != nil {
@@ -181,19 +191,20 @@ func (r *run) saveHostRecord() error {
 	return r.f.Folder.SaveHost(host)
 }
 
-// saveManifest writes the record as it stands and takes what was read back.
+// saveManifest writes the manifest, and continues with the version that was read back.
 func (r *run) saveManifest() error {
 	snap, err := r.f.Folder.Save(r.snap, r.m)
 	if err != nil {
 		return err
 	}
 	r.pinUnsaved = false
-	*r.m = *snap.Manifest // the stores of the leg hold on to the same record
+	*r.m = *snap.Manifest // update in place: the side.Store values share this pointer
 	r.snap = manifest.Snapshot{Manifest: r.m, Digest: snap.Digest}
 	return nil
 }
 
-// clearIntent saves the record without the intent. Where that fails it still stands on disk.
+// clearIntent saves the manifest without the mark of an unfinished command. If that fails, it keeps
+// the mark in memory too, to match the disk.
 func (r *run) clearIntent() error {
 	intent := r.m.Intent
 	r.m.Intent = nil
@@ -204,7 +215,7 @@ func (r *run) clearIntent() error {
 	return err
 }
 
-// runStepsThrough walks the steps that are left, up to the one a command ends after.
+// runStepsThrough runs the remaining steps, up to and including the one named last.
 func (r *run) runStepsThrough(ctx context.Context, last string) error {
 	at := r.completedStage(ctx)
 	for _, step := range Line() {
@@ -221,8 +232,8 @@ func (r *run) runStepsThrough(ctx context.Context, last string) error {
 	return nil
 }
 
-// completedStage is how far the leg was walked: what the record says, and what the selector does.
-// Each step sees for itself what it had done when a run died in the middle of it.
+// completedStage returns how far the steps have come, from the manifest's phase and the selector.
+// Steps after that stage may be partly done; each one detects that itself.
 func (r *run) completedStage(ctx context.Context) position.Reached {
 	if r.direction().newStoreSelected(ctx) {
 		return position.ReachedExchanged
@@ -232,8 +243,9 @@ func (r *run) completedStage(ctx context.Context) position.Reached {
 	return stages[r.m.Phase]
 }
 
-// newStoreSelected reports whether the selector is the one that the new store of the leg wants. On the way
-// back an absent one may be that, or may have been removed by hand: then the target is still there.
+// newStoreSelected reports whether the selector leads LoopX to the new store. In a rollback, a
+// missing selector may be the restored original state or may have been deleted by hand. It counts
+// as restored only if the target has left its default location.
 func (d direction) newStoreSelected(ctx context.Context) bool {
 	v := fence.ReadSelector(d.run.f.Place)
 	if !d.rollback {
@@ -243,13 +255,13 @@ func (d direction) newStoreSelected(ctx context.Context) bool {
 		return false
 	}
 	target := d.run.g.Stands(ctx, d.run.m, side.Target)
-	gone := errors.Is(target.Err, authority.ErrMissing) || target.Asked && target.Err == nil && target.End.Cursor == 0 // a server answers without the Goal
+	gone := errors.Is(target.Err, authority.ErrMissing) || target.Asked && target.Err == nil && target.End.Cursor == 0 // a server answers even without the Goal
 	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.OwnPlace) || gone
 }
 
-// performMove walks the whole line within a stall budget. Until the selector names the new store
-// everything can be taken back, and is, whatever it was that failed: nobody may wait behind a
-// fence for an operator who is not there.
+// performMove runs the pre-copy and all steps of a cutover or a rollback, within the stall limit.
+// Any failure before the new store is published is undone at once, so that agents do not wait for
+// an absent operator.
 func (r *run) performMove(ctx context.Context) error {
 	if r.undoWasInterrupted(ctx) {
 		return r.finishUndo(ctx)
@@ -257,7 +269,7 @@ func (r *run) performMove(ctx context.Context) error {
 	if intentAccepts(r.m, hold.TargetRewound) {
 		return r.rollBackToRetired(ctx)
 	}
-	if r.direction().frozenAfterMismatch() { // to undo it would drop the commits that the new store took
+	if r.direction().frozenAfterMismatch() { // an undo would drop the commits that the new store took
 		return republishError()
 	}
 	watched := ctx
@@ -292,13 +304,13 @@ func (r *run) performMove(ctx context.Context) error {
 		return r.direction().verifyAndFinish(ctx)
 	}
 	if r.m.Intent == nil || r.direction().newStoreSelected(context.WithoutCancel(ctx)) {
-		return err // it was taken back already, or it is published and there is nothing to take back
+		return err // already undone, or published and therefore too late to undo
 	}
 	return r.undoAndExplain(ctx, err)
 }
 
-// restoreFreeze goes on with a run that died behind the fence: whoever looked meanwhile is kept out, and
-// the frozen selector stands again where somebody took it away.
+// restoreFreeze prepares to resume a run that was interrupted while the Goal was frozen. It takes
+// LoopX's locks again, and freezes the selector again in case it was removed meanwhile.
 func (r *run) restoreFreeze(ctx context.Context) error {
 	if at := r.completedStage(ctx); at == position.ReachedLive || at >= position.ReachedExchanged {
 		return nil
@@ -309,5 +321,6 @@ func (r *run) restoreFreeze(ctx context.Context) error {
 	return r.direction().freezeSelector(ctx)
 }
 
-// stallMillis is how long nobody could write, in milliseconds.
+// stallMillis returns the downtime between two instants in milliseconds, and 0 if the clock went
+// backwards.
 func stallMillis(from, until time.Time) int64 { return max(0, until.Sub(from).Milliseconds()) }

@@ -14,46 +14,54 @@ import (
 )
 
 const (
-	// noProgressLimit is how long a rollback without a stall limit may stand still.
+	// noProgressLimit is how long a rollback without a stall limit may make no progress.
 	noProgressLimit = 30 * time.Second
-	// serverGrace is how long after the limit a server is waited for, to undo the walk or to finish it.
+	// serverGrace is how long after the stall limit a run waits for a server, to undo its steps or
+	// to finish them.
 	serverGrace = 1700 * time.Millisecond
-	// graceTrips extends that for a distant server: it covers a new connection and the longest undo.
+	// graceTrips extends serverGrace to this many round trips for a distant server. It covers a new
+	// connection and the longest undo.
 	graceTrips = 20
-	// stallTrips is the round trips in the stall of a cutover into a server while agents write.
+	// stallTrips is the number of round trips during the downtime of a cutover into a server, if
+	// agents wrote until the freeze.
 	stallTrips = 7
-	// markdownStallTrips is the same from legacy files, which are loaded and compared in the stall.
+	// markdownStallTrips is that number for Markdown files, which are copied and compared entirely
+	// during the downtime.
 	markdownStallTrips = 10
-	// flushesPerStall is about how many flushes a move has between taking LoopX's locks and giving them back.
+	// flushesPerStall is roughly how many disk flushes a move needs while it holds LoopX's locks.
 	flushesPerStall = 18
-	// maxDefaultStall keeps a limit that follows from the disk below the 8 s for which readers are made to wait.
+	// maxDefaultStall caps the default stall limit below the 8 s for which readers can be kept
+	// waiting.
 	maxDefaultStall = 7 * time.Second
 )
 
-// flushCost measures how long the flushes of a stall take on the Goal's disk.
+// flushCost estimates how long the disk flushes during the downtime will take, by timing a flush on
+// the Goal's disk.
 func (f *Flow) flushCost() time.Duration {
 	return flushesPerStall * faultio.FlushTime(side.Nearest(f.Folder.Dir()))
 }
 
-// defaultStall is the limit of a cutover that was given none. It is in whole seconds, so that previews agree.
+// defaultStall returns the stall limit for a cutover without --max-stall. It is in whole seconds,
+// so that repeated previews give the same plan.
 func defaultStall(flushes time.Duration) time.Duration {
 	return min(time.Second+(3*flushes).Truncate(time.Second), maxDefaultStall)
 }
 
 var errStall = errors.New("the stall limit was reached")
 
-// stallTimer is the deadline of a run that freezes a live Goal. A run that finds the Goal frozen has none,
-// because finishing is then the shortest way out. Methods that accept nil say so.
+// stallTimer enforces the stall limit of a run that freezes a live Goal. A run that finds the Goal
+// already frozen has no timer, because finishing is then the quickest way to end the downtime.
+// Methods that accept a nil timer say so.
 type stallTimer struct {
-	limit    time.Duration   // zero: noProgress since the last sign of it
-	grace    time.Duration   // for this server
-	ends     context.Context // at the limit, or when the command is interrupted
-	idle     *time.Timer     // nil with a limit
+	limit    time.Duration   // zero means noProgressLimit since the last progress
+	grace    time.Duration   // extra time for a server after the limit
+	ends     context.Context // done at the limit, or when the command is interrupted
+	idle     *time.Timer     // fires after noProgressLimit; nil if there is a limit
 	unwatch  func() bool
 	releases []context.CancelFunc
 }
 
-// startStall returns the timer, and the context of the steps that it may cut short.
+// startStall starts the timer. The returned context is for the steps that the limit may cancel.
 func startStall(ctx context.Context, limit, roundTrip time.Duration) (*stallTimer, context.Context) {
 	t := &stallTimer{limit: limit, grace: max(serverGrace, graceTrips*roundTrip)}
 	if limit != 0 {
@@ -76,24 +84,26 @@ func (t *stallTimer) stop() {
 	}
 }
 
-// noteProgress notes that the walk moves. It accepts nil.
+// noteProgress restarts the wait for progress in a run without a stall limit. It accepts a nil
+// timer.
 func (t *stallTimer) noteProgress() {
 	if t != nil && t.idle != nil {
 		t.idle.Reset(noProgressLimit)
 	}
 }
 
-// finishAnyway lets local steps run past the limit, once undoing would take longer than they do. It accepts nil.
+// finishAnyway lets the remaining local steps run past the limit. It is called once an undo would
+// take longer than they do. It accepts a nil timer.
 func (t *stallTimer) finishAnyway() {
 	if t != nil {
 		t.unwatch()
 	}
 }
 
-// expired accepts nil.
+// expired reports whether the stall limit was reached. It accepts a nil timer.
 func (t *stallTimer) expired() bool { return t != nil && errors.Is(context.Cause(t.ends), errStall) }
 
-// dueTime is the deadline, or now if that has passed.
+// dueTime returns when the stall limit will be reached, or the current time if it has been.
 func (t *stallTimer) dueTime() time.Time {
 	if t.expired() {
 		return time.Now()
@@ -110,7 +120,8 @@ func (t *stallTimer) contextUntil(at time.Time) context.Context {
 	return ends
 }
 
-// undoContext limits how long an undo waits for a server; its local work is never cut short. It accepts nil.
+// undoContext returns a context that limits how long an undo waits for a server. The undo's local
+// work is never cut short. It accepts a nil timer.
 func (t *stallTimer) undoContext(ctx context.Context) context.Context {
 	if t == nil {
 		return ctx
@@ -118,8 +129,9 @@ func (t *stallTimer) undoContext(ctx context.Context) context.Context {
 	return deadline.Final(ctx, t.contextUntil(t.dueTime().Add(t.grace)))
 }
 
-// unfenceWithRetry lets writers into a store that the selector names already. Nothing is undone any more, and an
-// interrupt does not stop it. A connection that goes silent is replaced once. It accepts nil.
+// unfenceWithRetry calls open to lift the fence of a store that the selector already names. Nothing
+// is undone at this point, so an interrupt does not stop it. If the server does not answer in time,
+// it tries once more on a new connection. It accepts a nil timer.
 func (t *stallTimer) unfenceWithRetry(ctx context.Context, open func(context.Context) error) error {
 	if t == nil {
 		return open(ctx)
@@ -137,7 +149,8 @@ func (t *stallTimer) unfenceWithRetry(ctx context.Context, open func(context.Con
 	return err
 }
 
-// abandonedWait is the wait for a server that an error gave up, nil for none.
+// abandonedWait returns the details if err comes from giving up a wait for a server, and nil
+// otherwise.
 func abandonedWait(err error) *deadline.Error {
 	wait, _ := errors.AsType[*deadline.Error](err)
 	return wait
@@ -147,7 +160,8 @@ func writersBlockedError(state string, wait *deadline.Error) error {
 	return hold.Refuse(hold.KindUnproved, "writers_blocked", "%s: %v; agents may be unable to write until resume is run", state, wait)
 }
 
-// explainFailure names the limit or the session that ended a walk. It accepts nil.
+// explainFailure replaces err by a refusal that names its cause, if that is the stall limit or a
+// blocking PostgreSQL session. It accepts a nil timer.
 func (t *stallTimer) explainFailure(err error) error {
 	wait := abandonedWait(err)
 	switch {

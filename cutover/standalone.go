@@ -17,14 +17,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Copies have no record: the thing itself, which the plan names, is the outcome. The same
-// operation goes on with its own, does nothing to one that is finished, and never touches
-// another's.
+// The commands in this file store no outcome: the copy or archive that the plan names serves as
+// one. Repeating an operation continues its own copy, leaves a finished copy unchanged, and never
+// touches the copy of another operation.
 
-// CopyAlone copies a history from one store into another that no migration stands
-// behind: no fence, no manifest, and whatever is the authority stays it. It serves
-// rehearsals and looking. The target's identity follows from the operation id.
-// A preview's Next lacks --from: only the caller knows how the source was typed.
+// CopyAlone copies a history from one store to another outside any migration, for rehearsals and
+// inspection. It uses no fence and no manifest, and does not change the authority. The target's
+// identity is derived from the operation id. A preview's Next lacks --from, because only the caller
+// knows how the source was typed.
 func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Result, error) {
 	err := f.Goal().SuitsCopy(to)
 	if err == nil {
@@ -40,7 +40,7 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 		return Result{}, err
 	}
 	if !r.Execute {
-		r.Through = plan.Source.Cursor // the source may go on
+		r.Through = plan.Source.Cursor // the source may take more commits before the execution
 		return f.PreviewCopy(r, plan)
 	}
 	if err := errors.Join(Held(plan), SamePlan(plan, r)); err != nil {
@@ -60,7 +60,8 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 	return result, copyAndVerify(ctx, *g, from, to)
 }
 
-// copyAndVerify reports a failure after the first write as copy_unfinished.
+// copyAndVerify copies a history and verifies the copy. It reports a failure after the first write
+// as copy_unfinished.
 func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 	var written atomic.Bool
 	caller := g
@@ -80,7 +81,8 @@ func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 	return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" was written but is not verified")
 }
 
-// unfinishedCopyError wraps a failure that left something in the target. An interruption keeps its exit status.
+// unfinishedCopyError wraps a failure that left data in the target; left describes that data. An
+// interruption keeps its exit status.
 func unfinishedCopyError(err error, left string) error {
 	switch {
 	case err == nil:
@@ -91,7 +93,8 @@ func unfinishedCopyError(err error, left string) error {
 	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "copy_unfinished", Sentence: hold.AsRefusal(err).Sentence + "; " + left, Err: err}
 }
 
-// planCopy binds the head; a history that goes on meanwhile is copied at least that far.
+// planCopy plans a copy and pins the source's newest commit. If the source grows afterwards, the
+// copy reaches at least that commit.
 func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSide, effects ...string) (Plan, error) {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: from.Goal, OperationID: r.OperationID, Target: to, Effects: effects}
 	if r.Execute && (r.OperationID == "" || r.PlanDigest == "") {
@@ -105,9 +108,8 @@ func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSid
 	return p, err
 }
 
-// ExportArchive writes a store's whole history as LoopX's portable archive, beside
-// whatever is the authority. An archive that stands there already and is the same one is
-// only proved again.
+// ExportArchive writes a store's history as LoopX's portable archive, without changing the
+// authority. If path already holds an archive of the same history, it is only verified.
 func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path string) (Result, error) {
 	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.Place()}
 	plan, err := planCopy(ctx, f, r, from, target, "write every transaction as one line of an archive, and read all of it back", "no authority, fence or record is touched")
@@ -115,7 +117,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 		return Result{}, err
 	}
 	if !r.Execute {
-		r.Through = plan.Source.Cursor // the source may go on
+		r.Through = plan.Source.Cursor // the source may take more commits before the execution
 		return f.PreviewCopy(r, plan)
 	}
 	if err := SamePlan(plan, r); err != nil {
@@ -148,7 +150,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 		"bytes": strconv.FormatInt(info.Size(), 10)}}, nil
 }
 
-// pinnedSource is a store whose head is the commit that a plan names, whatever came since.
+// pinnedSource presents a store as if its history ended at the commit that a plan pinned.
 type pinnedSource struct {
 	side.History
 	through authority.Cursor
@@ -167,7 +169,7 @@ func (s pinnedSource) Load(ctx context.Context) (authority.Head, error) {
 	return authority.Head{Cursor: pinned.Cursor, Revision: pinned.Revision, Projection: pinned.Projection}, nil
 }
 
-// CompareAlone compares two stores that no migration stands behind, and records nothing.
+// CompareAlone compares two stores outside any migration, and records nothing.
 func (f *Flow) CompareAlone(ctx context.Context, options ParityOptions, left, right side.Ref) (Report, error) {
 	return f.Goal().Compare(ctx, options, []string{"left", "right"}, left, right)
 }

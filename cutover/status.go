@@ -22,13 +22,13 @@ type Status struct {
 	Manifest    *manifest.Manifest
 	Observation fence.Observation
 	Position    Position
-	Verdict     fence.Verdict // who the authority is
-	State       string        // one word for where the Goal stands
-	// Tripped names retired stores that somebody wrote to since.
+	Verdict     fence.Verdict // which store is the authority, and why
+	State       string        // the Goal's state in one word
+	// Tripped lists the retired stores that were written to after their retirement.
 	Tripped []side.Trip
-	// Nothing is set where no file of such a Goal was found: its id may be mistyped.
+	// Nothing is set if no file of the Goal was found: its id may be mistyped.
 	Nothing bool
-	// Next lists the possible next steps, best first. Idle is set where nothing has to be done.
+	// Next lists the possible next commands, best first. Idle is set if all of them are optional.
 	Next []Way
 	Idle bool
 }
@@ -36,8 +36,8 @@ type Status struct {
 // Status examines the Goal and changes nothing. With an error, the answer of Health is "unknown".
 func (f *Flow) Status(ctx context.Context) (Status, error) { return f.status(ctx, nil) }
 
-// Check is Status after [Flow.CheckLoopX] with LoopX's dry run of a write. A check that fails is reported by
-// Health, and is no error.
+// Check runs [Flow.CheckLoopX], including LoopX's dry run of a write, and then returns the status.
+// A failed check is reported in Health, not as an error.
 func (f *Flow) Check(ctx context.Context) (Status, error) {
 	asking := *f
 	asking.LoopX = f.LoopX.With(loopx.DryRunEachGoal)
@@ -77,7 +77,7 @@ func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error
 	if err != nil {
 		s.Health, s.Idle = Unexamined(f.Place.GoalID(), err), false
 	}
-	if running != "" { // any other command would only wait for it
+	if running != "" { // any other command would only wait for the running one
 		s.Next, s.Idle = []Way{p.Remedy("", Request{Command: "status"})}, false
 	}
 	return s, err
@@ -88,13 +88,14 @@ func goalNotFoundError() error {
 		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")
 }
 
-// currentPosition says where the Goal stands now.
+// currentPosition reads the Goal's current state.
 func (f *Flow) currentPosition(ctx context.Context) (Position, error) {
 	record, seen, err := f.observeConsistently(ctx)
 	return position.Locate(record, seen), err
 }
 
-// checkOwnedAndConsistent refuses a command unless this runtime root owns the Goal and the heads of its copies fit together.
+// checkOwnedAndConsistent refuses a command unless this runtime root owns the Goal and the manifest
+// and the stores agree on its history.
 func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
 	if err := side.Leads(ctx, f.Goal(), storeMoves[r.Command]); err != nil {
 		return err
@@ -106,8 +107,9 @@ func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
 	return p.Refusal(r)
 }
 
-// observeConsistently gathers what position.Locate needs. It takes no lock, and a migration that advances meanwhile would look
-// like a restore, so it looks again if the manifest or the selector changed.
+// observeConsistently gathers the input of position.Locate. It takes no lock, and a migration that
+// advances meanwhile would look like a restored backup, so it starts again if the manifest or the
+// selector changed.
 func (f *Flow) observeConsistently(ctx context.Context) (position.Record, position.Sight, error) {
 	const tries = 20
 	for try := 1; ; try++ {
@@ -128,7 +130,8 @@ func (f *Flow) observeConsistently(ctx context.Context) (position.Record, positi
 	}
 }
 
-// observeOnce reads selector and fence, and asks each store one question. err is why the manifest is unreadable.
+// observeOnce reads the selector, the fences and the newest commit of each store. err is the error
+// from loading the manifest, if any.
 func (f *Flow) observeOnce(ctx context.Context, snap manifest.Snapshot, err error) (position.Record, position.Sight, error) {
 	record := position.Record{Manifest: snap.Manifest, Err: err}
 	if err != nil {
@@ -150,12 +153,12 @@ func (f *Flow) observeOnce(ctx context.Context, snap manifest.Snapshot, err erro
 	a, b := record.Stores(o)
 	m := record.Manifest
 	if m == nil || m.Source.Kind != a.Kind || m.Target.Kind != b.Kind {
-		m = &manifest.Manifest{Source: a, Target: b, Lead: snap.Lead()} // what stands here is not what the record speaks of
+		m = &manifest.Manifest{Source: a, Target: b, Lead: snap.Lead()} // the manifest is missing or describes other stores
 	}
 	if b.Kind != "" {
 		seen.B = toGlance(g.Stands(ctx, m, side.Target), m.Target)
 	}
-	seen.A = toGlance(g.Stands(ctx, m, side.Source), m.Source) // second, so that a copy that follows it never looks longer
+	seen.A = toGlance(g.Stands(ctx, m, side.Source), m.Source) // read second, so that a copy in progress never looks longer than its source
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
 		seen.Server = toGlance(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
 		if seen.Server.Fence == "" {
@@ -166,7 +169,7 @@ func (f *Flow) observeOnce(ctx context.Context, snap manifest.Snapshot, err erro
 	return record, seen, nil
 }
 
-// suggestedMigration is what a migration of a store asks for: a target that suits it.
+// suggestedMigration returns the target and the options to suggest for migrating the given store.
 func (f *Flow) suggestedMigration(live manifest.Binding) Request {
 	r := Request{To: Target{Kind: side.TargetOf(live.Kind)}}
 	if r.WritersStopped = f.Goal().Store(&manifest.Manifest{Source: live}, side.Source).Traits().Files; r.WritersStopped {
@@ -175,7 +178,7 @@ func (f *Flow) suggestedMigration(live manifest.Binding) Request {
 	return r
 }
 
-// toGlance says of a store what position.Locate wants to know.
+// toGlance converts an observation of a store into the form that position.Locate takes.
 func toGlance(s side.Stand, b manifest.Binding) position.Glance {
 	places := map[side.Place]position.Where{side.OwnPlace: position.WhereHome, side.Staged: position.WhereStaged, side.Retired: position.WhereAside, side.Quarantine: position.WhereAside}
 	g := position.Glance{Where: position.WhereNowhere, Name: s.Name, Asked: s.Asked, Err: s.Err, Identity: s.Identity, End: s.End, Fence: s.Fence, Lacks: s.Lacks, Lead: s.Lead, LeadName: s.LeadName, Went: s.Went, Mark: s.Mark, Other: s.Other, Ahead: s.Ahead,
@@ -191,8 +194,9 @@ func toGlance(s side.Stand, b manifest.Binding) position.Glance {
 	return g
 }
 
-// addNextSteps says which ways lead on after a command, unless its answer names one. Why it was
-// refused is known here, and nowhere else a next command is decided.
+// addNextSteps fills in the result's next commands, unless it has some. It gives package position,
+// which chooses them, the Goal's current state and the reason for any refusal. After a successful
+// execution it also records the newest commit, so that a later loss is noticed.
 func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err error) (Result, error) {
 	if len(result.Next) > 0 {
 		return result, err
@@ -206,7 +210,7 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	}
 	record, seen, failed := f.observeConsistently(context.WithoutCancel(ctx))
 	if failed != nil {
-		return result, err // what cannot be seen now takes nothing from the answer
+		return result, err // the result is valid without next commands
 	}
 	executed := ""
 	if r.Execute && result.Status != "replayed" {
@@ -215,9 +219,9 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	f.findDamageAfterCommand(ctx, executed, err, record, &seen)
 	p := position.Locate(record, seen)
 	if newest := p.Newest(); r.Execute && err == nil && reason == manifest.Done && newest.Cursor != 0 {
-		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // where it cannot be kept, a loss of commits is not noticed
+		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // if this fails, a later loss of commits may go unnoticed
 	}
-	idle := p.Row().Idle || r.Command == CommandAdopt && p.Live() && p.Record == position.RecordNone // nobody asked for a migration
+	idle := p.Row().Idle || r.Command == CommandAdopt && p.Live() && p.Record == position.RecordNone // do not urge a migration after adopt
 	result.Agents = p.Agents()
 	result.Next, result.Idle = p.After(r, reason, holds...).Ways(), err == nil && reason == manifest.Done && idle
 	return result, err

@@ -17,7 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// recordStart puts down what is begun. The write stall counts from here, also over a crash.
+// recordStart is step 1. It takes LoopX's locks and records the coming freeze in the manifest. The
+// downtime counts from here, even across a crash.
 func (d direction) recordStart(ctx context.Context) error {
 	writer, agentsWait := d.chooseProber()
 	d.run.prober, d.run.agentsWait = fence.Ready(ctx, writer), agentsWait
@@ -47,7 +48,7 @@ func (d direction) recordStart(ctx context.Context) error {
 	return d.run.saveManifest()
 }
 
-// freezeSelector publishes the frozen selector.
+// freezeSelector is step 2. It publishes the frozen selector, which names no store.
 func (d direction) freezeSelector(ctx context.Context) error {
 	if d.run.agentsWait {
 		return d.suspendSelector(ctx)
@@ -59,8 +60,9 @@ func (d direction) freezeSelector(ctx context.Context) error {
 	return fence.Freeze(d.run.f.Place, frozen)
 }
 
-// fenceOldStore fences the old store inside itself. Writers that are to wait stay locked out: one that got
-// the lock would hold it while it waits for the selector.
+// fenceOldStore is step 3. It engages the old store's own fence and releases LoopX's locks. If
+// agents are to wait for this run, it keeps the locks: a writer that got one would hold it while
+// waiting for the selector.
 func (d direction) fenceOldStore(ctx context.Context) error {
 	if err := d.from.Close(ctx, d.fenceID, d.run.saveManifest); err != nil || d.run.agentsWait {
 		return err
@@ -68,8 +70,9 @@ func (d direction) fenceOldStore(ctx context.Context) error {
 	return d.run.unlock()
 }
 
-// recordLastCommit reads the old store again behind the fence and binds its end. Open work that began
-// since the plan was made takes the fence back.
+// recordLastCommit is step 4. It verifies the fenced old store and records its last commit in the
+// manifest. It fails if a hold, such as open work, has appeared since the plan was made; the caller
+// then undoes the freeze.
 func (d direction) recordLastCommit(ctx context.Context) error {
 	verified, err := d.verifyBehindFence(ctx)
 	if err != nil {
@@ -80,7 +83,8 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	case d.to.Traits().Files:
 		holds = hold.OpenWork(verified.Head, d.run.f.Now())
 	case !d.rollback:
-		// Added Todo fields are copied exactly; whether LoopX reads them was the plan's question.
+		// Unknown Todo fields are copied exactly, and the plan has already settled whether LoopX
+		// reads them.
 		holds = slices.DeleteFunc(hold.Head(verified.Head, d.run.f.Place.GoalID(), verified.Identity), isAddedFieldsHold)
 	}
 	if left := hold.Unaccepted(holds, d.run.m.Accepted, false); len(left) > 0 {
@@ -96,21 +100,22 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		d.run.m.Fence.Consumers = side.Consumers(d.run.g, d.run.m, verified.Newest())
 	}
 	d.run.oldVerified = &verified
-	local := d.run.timer != nil && !d.to.Traits().Fixed // until prove, such a run writes only in the migration's folder
+	local := d.run.timer != nil && !d.to.Traits().Fixed // until step 6, such a run writes only in the migration folder
 	if d.run.pinUnsaved = local || d.run.preCompared && !d.isRollbackToServer(); d.run.pinUnsaved {
-		return nil // prove saves it before a store moves; a run that dies earlier binds again
+		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
 	}
 	return d.run.saveManifest()
 }
 
-// isRollbackToServer reports a rollback into a server. Its load changes the retired store itself, which an abort
-// can tell only from the saved phase.
+// isRollbackToServer reports whether this is a rollback into PostgreSQL. Its copy step changes the
+// retired store itself, which an abort can tell only from the phase saved in the manifest.
 func (d direction) isRollbackToServer() bool { return d.rollback && d.to.Traits().Fixed }
 
-// preCopyIsCurrent reports whether nothing came since both were compared, so that nothing is left to do.
+// preCopyIsCurrent reports whether the old store has taken no commit since the pre-copy was
+// compared, so that nothing is left to copy.
 func (d direction) preCopyIsCurrent() bool {
 	if d.isRollbackToServer() {
-		return false // loading makes it a candidate again
+		return false // the copy step must still turn the retired store into a candidate
 	}
 	bound := d.run.m.Source
 	if d.rollback && d.run.m.Rollback != nil {
@@ -119,8 +124,9 @@ func (d direction) preCopyIsCurrent() bool {
 	return d.run.preCompared && d.run.newVerified.End.Cursor == bound.Cursor && d.run.newVerified.Logical == bound.LogicalDigest
 }
 
-// copyRemainder brings the new store to the old one's end, and proves it by a full audit of its own,
-// from an earlier proof of it if there is one.
+// copyRemainder is step 5, and is also used for the pre-copy and for import. It copies the commits
+// that the new store lacks. In a migration it then verifies the new store, skipping the part that
+// this run has already verified.
 func (d direction) copyRemainder(ctx context.Context) error {
 	if d.preCopyIsCurrent() {
 		if !d.rollback {
@@ -133,7 +139,7 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	}
 	how := side.AccessUntouched
 	if d.run.m.Phase == manifest.PhasePlanned {
-		how = side.AccessLive // a database that is written all the time never rests
+		how = side.AccessLive // the source is not frozen, and agents may write to it without a pause
 	}
 	source, err := d.from.Ref(side.OwnPlace, how)
 	if err != nil {
@@ -160,7 +166,7 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	d.run.facts["copied_through"], d.run.facts["logical_digest"] = copied.End.Cursor.String(), copied.Logical.String()
 	d.run.evidence["candidate"] = copied.Logical.String()
 	if d.run.m.Phase == manifest.PhasePlanned {
-		return nil // over a live source it stays there
+		return nil // the phase stays planned while the source is live
 	}
 	if err := side.SameEnd(d.run.m.Source, copied); err != nil {
 		return err
@@ -169,7 +175,8 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	return nil
 }
 
-// verifyCandidate audits the new store. Where the comparison follows in the same stall, its audit serves both.
+// verifyCandidate verifies the new store. In a cutover from Markdown files into a server it
+// compares the stores as well, so that the server is read only once during the downtime.
 func (d direction) verifyCandidate(ctx context.Context) (side.Proof, error) {
 	if d.run.timer != nil && d.from.Traits().Files && d.to.Traits().Fixed {
 		candidate, report, err := side.ProveByParity(ctx, d.run.g, d.run.m, d.run.request.Parity)
@@ -185,8 +192,9 @@ func (d direction) verifyCandidate(ctx context.Context) (side.Proof, error) {
 	return d.run.g.ProveCandidate(ctx, staged, d.run.newVerified)
 }
 
-// copyToSource brings the returning store to a row of the target. It is not loaded onto one that
-// somebody wrote to after it was retired, unless that was accepted: then it is built anew.
+// copyToSource copies the target's commits through a cursor to the retired source, for a rollback.
+// It refuses a source that was written to after its retirement. If the operator accepted that, the
+// source is rebuilt instead.
 func (d direction) copyToSource(ctx context.Context, through authority.Cursor, access side.Access) error {
 	if d.to.Traits().Ahead && !side.Rebuilds(d.run.m) {
 		retired, err := d.to.Now(side.AccessUntouched)
@@ -201,7 +209,7 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 		}
 	}
 	if d.to.Traits().Files {
-		if err := d.run.lock(ctx); err != nil { // until they are opened
+		if err := d.run.lock(ctx); err != nil { // held until the files are writable again
 			return err
 		}
 	}
@@ -215,8 +223,8 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 	return err
 }
 
-// compareStores compares both, all of them, or joins what came since to the comparison that was made
-// before the fence.
+// compareStores is step 6. It compares both stores in full, unless they were compared before the
+// freeze: then matching digests extend that result to the newer commits.
 func (d direction) compareStores(ctx context.Context) error {
 	if d.rollback {
 		return d.compareForRollback(ctx)
@@ -274,9 +282,10 @@ func exportDiffersError() error {
 	return hold.Refuse(hold.KindUnproved, "export_differs", "the returning store and the target differ; the target has everything")
 }
 
-// installNewStore brings the new store to its place, behind the frozen selector. LoopX's locks keep out a
-// writer that looked before the freeze; an old store with a fence inside refuses him by itself.
-// A new store that was made over files which somebody wrote to since is made again.
+// installNewStore is step 7. It moves the new store to its default location while the selector is
+// frozen. A writer may have read the selector before the freeze: a database's fence refuses it, and
+// for a journal or Markdown files LoopX's locks keep it out. If a rollback prepared Markdown files
+// from ones that have changed since, they are prepared again.
 func (d direction) installNewStore(ctx context.Context) error {
 	if d.from.Traits().Bare || d.from.Traits().Files || d.to.Traits().Files {
 		if err := d.run.lock(ctx); err != nil {
@@ -303,7 +312,8 @@ func (d direction) installNewStore(ctx context.Context) error {
 	return d.run.direction().to.Enter(ctx)
 }
 
-// checkOldStoreUnchanged refuses an old store without a fence inside that somebody has written to.
+// checkOldStoreUnchanged refuses if the old store is a journal, which has no fence, and was written
+// to after its last commit was recorded.
 func (d direction) checkOldStoreUnchanged(ctx context.Context) error {
 	if !d.from.Traits().Bare {
 		return nil
@@ -322,7 +332,8 @@ func (d direction) checkOldStoreUnchanged(ctx context.Context) error {
 	return err
 }
 
-// retireOldStore takes the old store out of its place, and reads both back.
+// retireOldStore is step 8. It takes the old store out of its default location, and reads both
+// stores back.
 func (d direction) retireOldStore(ctx context.Context) error {
 	if err := d.from.Leave(ctx, d.retireTo); err != nil {
 		return err
@@ -335,15 +346,15 @@ func (d direction) retireOldStore(ctx context.Context) error {
 	}
 	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil || d.rollback && d.to.Traits().Files {
-		return err // they were read when they were written
+		return err // Markdown files were read back when they were written
 	}
 	verified := d.run.m.Target
 	if d.rollback {
-		if d.run.newVerified == nil { // by a run that died
+		if d.run.newVerified == nil { // an earlier, interrupted run made the copy
 			return d.verifyRestoredSource(ctx, inPlace)
 		}
 		verified = d.run.newVerified.Bound(d.run.m.Source)
-	} else if d.run.newVerified == nil && d.run.report == nil && !d.run.bothVerified { // it was compared by a run that died
+	} else if d.run.newVerified == nil && d.run.report == nil && !d.run.bothVerified { // only an earlier, interrupted run has verified it
 		return d.run.g.Holds(ctx, inPlace, verified)
 	}
 	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
@@ -356,7 +367,8 @@ func (d direction) retireOldStore(ctx context.Context) error {
 	return nil
 }
 
-// publishSelector lets LoopX go to the new store: this is the moment.
+// publishSelector is step 9. It publishes the selector that leads LoopX to the new store, after
+// which the steps are no longer undone.
 func (d direction) publishSelector(ctx context.Context) error {
 	if err := d.checkNoOtherWriter(ctx); err != nil {
 		return err
@@ -376,7 +388,8 @@ func (d direction) publishSelector(ctx context.Context) error {
 	return err
 }
 
-// unfenceNewStore lets everybody write to the new store, after a fresh look at who the authority is.
+// unfenceNewStore is step 10. It lifts the new store's fence and releases LoopX's locks. In a
+// migration, it first checks that the selector makes the target the authority.
 func (d direction) unfenceNewStore(ctx context.Context) error {
 	if d.rollback {
 		if err := d.to.Open(ctx, ""); err != nil {
@@ -396,11 +409,11 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 	if v.Blocked || v.Kind != d.run.m.Target.Kind || v.Identity != d.run.m.Target.Identity {
 		return hold.Refuse(hold.KindUnproved, "authority_not_published", "after publication the authority reads as %q", v.Row)
 	}
-	if d.run.m.Promotion == nil { // else it was recorded before the step died
+	if d.run.m.Promotion == nil { // otherwise an interrupted run has already done this
 		if err := d.to.Open(ctx, ""); err != nil {
 			return err
 		}
-		if err := d.run.unlock(); err != nil { // writers need not wait for the record
+		if err := d.run.unlock(); err != nil { // writers need not wait for the manifest to be saved
 			return err
 		}
 		return d.recordPromotion()
@@ -408,8 +421,9 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 	return d.run.unlock()
 }
 
-// observePublished reads the selector back. A server that this run has just read back is not asked again:
-// the transaction that opens it checks its identity.
+// observePublished reads the selector back after its publication. It does not query a server that
+// this run has just read back, because the transaction that lifts the fence checks the server's
+// identity.
 func (d direction) observePublished(ctx context.Context) (fence.Observation, error) {
 	if d.run.timer == nil || !d.to.Traits().Fixed {
 		return d.run.g.Observe(ctx)
@@ -419,13 +433,14 @@ func (d direction) observePublished(ctx context.Context) (fence.Observation, err
 	})
 }
 
-// fencedAnswers are what a writer is told behind a frozen selector: this tool's model
-// of one, and LoopX (docs/formats.md, "Answers").
+// fencedAnswers are the error codes that a frozen selector causes: in the simulated writer, and in
+// LoopX (docs/formats.md, "Answers").
 var fencedAnswers = []string{"migration_frozen", "local_authority_selector_invalid"}
 
-// verifyBehindFence proves the old store behind its fence. Meanwhile two writers try: a process that looks
-// before it writes, and one that goes past every file and offers a real commit to a store with a
-// fence inside. The process is waited for in any case: it must not write to a Goal given back.
+// verifyBehindFence verifies the frozen old store and tests the freeze with two writes. A test
+// writer reads the selector first, as LoopX does; the other write bypasses the selector and commits
+// directly to a fenced database. It always waits for the test writer, which could otherwise write
+// after an undo has unfrozen the Goal.
 func (d direction) verifyBehindFence(ctx context.Context) (p side.Proof, err error) {
 	inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
@@ -433,7 +448,7 @@ func (d direction) verifyBehindFence(ctx context.Context) (p side.Proof, err err
 	}
 	try := sync.OnceValues(func() (manifest.Probe, error) { return cmp.Or(d.run.prober, d.run.f.Probes(d.fromKind)).Probe(ctx) })
 	go func() {
-		defer func() { _ = recover() }() // it panics again where it is waited for
+		defer func() { _ = recover() }() // the deferred call of try below raises the panic again
 		_, _ = try()
 	}()
 	defer func() {
@@ -454,8 +469,8 @@ func (d direction) verifyBehindFence(ctx context.Context) (p side.Proof, err err
 	return p, err
 }
 
-// checkProbeRefused judges the answer to the process. A write that went through is an incident: the fence
-// does not hold.
+// checkProbeRefused records the test writer's result, and returns an error unless the freeze is
+// what refused the write. A write that succeeded is recorded as an incident.
 func (d direction) checkProbeRefused(found manifest.Probe, err error) error {
 	if err != nil {
 		return err
@@ -473,7 +488,7 @@ func (d direction) checkProbeRefused(found manifest.Probe, err error) error {
 }
 
 func (d direction) probeStoreFence(ctx context.Context, store side.History, head authority.Head) (err error) {
-	if len(head.Projection) == 0 { // the audit went on from a bookmark and met no row
+	if len(head.Projection) == 0 { // the verification resumed at the last commit, and read no row
 		if head, err = store.Load(ctx); err != nil {
 			return err
 		}
@@ -487,12 +502,13 @@ func (d direction) probeStoreFence(ctx context.Context, store side.History, head
 		return d.recordFenceBreach(head.Cursor + 1)
 	}
 	if reason != authority.ReasonTransactionFailed || d.from.Traits().Fixed && !strings.Contains(tried.Error(), authority.FenceMessage) {
-		return tried // it was refused for another reason, which proves nothing
+		return tried // the commit failed for another reason, so the fence is untested
 	}
 	return nil
 }
 
-// recordFenceBreach puts on record that a write went through a fence.
+// recordFenceBreach adds an incident to the manifest for a test write that got through the fence,
+// and returns the refusal.
 func (d direction) recordFenceBreach(at authority.Cursor) error {
 	const found = "a write went through the fence"
 	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "fence_does_not_hold", Cursor: at, Detail: found, At: d.run.f.Now()})

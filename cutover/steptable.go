@@ -6,12 +6,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// Step is one step of the line.
+// Step is one of the eleven steps of a migration. Does and Undo describe it for the manual.
 type Step struct {
 	do func(direction, context.Context) error
 
 	Name    string
-	Reaches position.Reached // where the line stands when it is done
+	Reaches position.Reached // the stage that the migration has reached after this step
 	Does    string
 	Undo    string
 }
@@ -31,10 +31,13 @@ const (
 	StepSettled  = "settled"
 )
 
-// Line is every step of a migration, in order, and just so every step of the way back. A step's effects on
-// stores are durable when the next begins. A process may die anywhere: what is done is seen and not done
-// again. Two rules keep the order: the record says what is begun before anything changes, and
-// the selector turns before a store's own fence does, to close as well as to open.
+// Line returns the steps of a migration in order. A rollback takes the same steps with the stores
+// exchanged. Each step's changes to the stores are durable before the next begins. A process may be
+// killed at any point, so each step skips work that is already done.
+//
+// Two rules fix the order. The manifest records what is begun before anything changes. The selector
+// changes before a store's own fence does, both when writes are stopped and when they are allowed
+// again.
 func Line() []Step {
 	return []Step{
 		{direction.recordStart, StepRecorded, position.ReachedLive,

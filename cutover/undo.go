@@ -13,34 +13,35 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// undoSteps walks a leg back to where it began: the old store returns to its place, the new one goes
-// out of it, the selector is what it was, and then the old store's own fence goes. Nothing is
-// opened before the old store is proved to hold what was bound. If the new store cannot be set
-// aside, the old one is opened all the same, and the error leaves the rest to resume.
+// undoSteps reverses the steps: it moves the old store back and verifies it, moves the new store to
+// the location to, restores the selector, and then lifts the old store's fence. The old store takes
+// no write before it is verified. If the new store cannot be set aside, the old one is normally
+// made writable anyway, and the returned error leaves the clean-up to resume.
 func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	d := r.direction()
 	defer func() {
-		if err == nil && r.facts["left_behind"] == "" { // writers do not wait for the reading
+		if err == nil && r.facts["left_behind"] == "" { // unlock first, so that writers do not wait while the new store is read
 			err = errors.Join(r.unlock(), side.List(ctx, r.g, r.m, d.to, to))
 		}
 	}()
-	if d.recordedFenceID() == "" { // no fence is on record: whoever is the authority stays it
+	if d.recordedFenceID() == "" { // no freeze is recorded, so the authority has not changed
 		err := d.setNewStoreAside(ctx, to)
-		if d.rollback { // an earlier build fenced the target before it said so
+		if d.rollback { // an older release fenced the target before recording it
 			err = errors.Join(err, d.from.Open(ctx, d.fenceID))
 		}
 		return err
 	}
 	v := fence.ReadSelector(r.f.Place)
-	sourcePublished := d.rollback && d.newStoreSelected(ctx) // the source was published and is lost
+	sourcePublished := d.rollback && d.newStoreSelected(ctx) // the rollback had published the source, which is now lost
 	if !frozenByMigration(v, r.m) && !d.selectsOldStore(v) && !sourcePublished && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
-		return selectorChangedError(v) // one that is gone or unreadable serves nobody, and both stores are proved
+		return selectorChangedError(v) // a missing or unreadable selector leads to no store, so it may be replaced
 	}
 	bounded := r.timer.undoContext(ctx)
 	if err := d.restoreOldStore(bounded); err != nil {
 		return err
 	}
-	// This run saw the server's copy closed and never opened it, so writers need not wait for that server.
+	// The copy in the server is still fenced, because this run never unfenced it. Writers can
+	// therefore be let back in before that server is cleaned up.
 	unfreezeFirst := r.timer != nil && d.to.Traits().Fixed
 	if unfreezeFirst {
 		if err := errors.Join(d.unfreezeOldStore(ctx), r.unlock()); err != nil || to == side.Staged {
@@ -49,7 +50,7 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	}
 	cleanup := d.setNewStoreAside(ctx, to)
 	if cleanup == nil && to == side.Discarded && !d.rollback {
-		r.m.Copied = nil // nothing can go on with it
+		r.m.Copied = nil // a discarded copy cannot be continued
 	}
 	if unfreezeFirst || cleanup != nil && d.newStoreMayTakeWrites(sourcePublished) {
 		return cleanup
@@ -57,8 +58,9 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	return errors.Join(d.unfreezeOldStore(bounded), cleanup)
 }
 
-// newStoreMayTakeWrites reports whether the old store has to stay closed until the new one is set aside. Other hosts
-// may use a server that was published, and LoopX goes to a journal between the selector's removal and the writer fence's.
+// newStoreMayTakeWrites reports whether the new store could take writes, so that the old store must
+// stay fenced until the new one is set aside. Other hosts may use a server that was published.
+// LoopX uses a journal while there is no selector and the writer fence is still engaged.
 func (d direction) newStoreMayTakeWrites(selected bool) bool {
 	m := d.run.m
 	switch to := d.to.Traits(); {
@@ -73,13 +75,14 @@ func (d direction) newStoreMayTakeWrites(selected bool) bool {
 	return false
 }
 
-// restoreOldStore returns the old store to its place and proves that it holds what was bound.
+// restoreOldStore moves the old store back to its default location, and verifies that it has the
+// history that the manifest records.
 func (d direction) restoreOldStore(ctx context.Context) error {
 	r, bound := d.run, d.run.m.Source
 	if d.rollback {
 		bound = r.m.Rollback.RolledBackFrom
 	}
-	if r.commitInDoubt { // a COMMIT that is still on its way could fence the store after it was found open
+	if r.commitInDoubt { // wait, or a COMMIT still in flight could fence the store after the undo
 		if err := side.AwaitServer(ctx, d.from); err != nil {
 			return err
 		}
@@ -87,10 +90,11 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	if err := side.Return(ctx, r.g, r.m, d.from, bound); err != nil || bound.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
 		return err
 	}
-	if d.from.Traits().Files { // they never moved, and a proof would only read their copy, which may be what failed
+	if d.from.Traits().Files { // Markdown files never moved; verifying would only read their saved copy, which may be what failed
 		return nil
 	}
-	// This run proved the history a moment ago. To read it again would make the stall as long as the history.
+	// This run has just verified the history, so check only its last commit. Reading all of it
+	// again would make the downtime grow with the history.
 	if t := d.from.Traits(); t.Follows && r.timer.expired() || t.Fixed && r.timer != nil {
 		inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 		if err == nil {
@@ -103,14 +107,14 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	return side.GoesOn(ctx, r.g, r.m, d.from, d.fenceID, bound)
 }
 
-// setNewStoreAside takes the new store of a leg out of use that is given up. One that is somebody else's by
-// now is left behind, and the record says so. So is a candidate that cannot be reached: it never
-// was selected.
+// setNewStoreAside takes the new store out of use during an undo. Two kinds of store are left where
+// they are, with an incident in the manifest: one that now belongs to another migration, and an
+// unreachable candidate that was never published.
 func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	err := d.to.Leave(ctx, to)
 	refusal := hold.AsRefusal(err)
 	foreign := refusal.Kind == hold.KindConflict && (d.rollback || d.run.m.Promotion == nil)
-	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present // without a selector LoopX goes to a journal
+	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present // without a selector, LoopX uses any journal that it finds
 	unusable := refusal.Kind == hold.KindUnreachable || refusal.Reason == "loopx_migrate_not_installed"
 	if err == nil || !foreign && (!unusable || loopXWouldUse || d.run.m.Promotion != nil) {
 		return err
@@ -125,7 +129,8 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	return nil
 }
 
-// recordedFenceID is the fence of the leg, empty while none was on record.
+// recordedFenceID returns the id of this direction's fence, or "" if the manifest records no freeze
+// for it yet.
 func (d direction) recordedFenceID() string {
 	if d.rollback && d.run.m.Rollback == nil || !d.rollback && d.run.m.Fence == nil {
 		return ""
@@ -133,8 +138,8 @@ func (d direction) recordedFenceID() string {
 	return d.fenceID
 }
 
-// unfreezeOldStore lets everybody write to the old store again: the selector is the one it wants, and
-// then its own fence goes.
+// unfreezeOldStore makes the old store writable again: it restores the selector that leads to it,
+// and then lifts its fence.
 func (d direction) unfreezeOldStore(ctx context.Context) error {
 	publish := d.restoreSourceSelector
 	if d.rollback {
@@ -150,8 +155,9 @@ func (d direction) unfreezeOldStore(ctx context.Context) error {
 	return err
 }
 
-// restoreSourceSelector puts the selector back that the source had. Without one LoopX goes to the journal, but
-// not while anything stands at the database's place: then the source is named outright.
+// restoreSourceSelector restores the selector from before the migration. Without a selector LoopX
+// uses the journal, but not while a file is at the SQLite database's location. In that case it
+// publishes a selector that names the source.
 func (d direction) restoreSourceSelector() error {
 	m := d.run.m
 	if m.Selector.Present || d.from.Traits().Files || m.Source.Identity == "" {
@@ -165,7 +171,8 @@ func (d direction) restoreSourceSelector() error {
 		StoreIdentity: d.run.m.Source.Identity, TenantID: d.run.m.Source.Tenant})
 }
 
-// undoAndExplain undoes a walk of the whole line that failed, and says what came of both.
+// undoAndExplain undoes a failed cutover or rollback, and returns an error that describes both the
+// failure and the result of the undo.
 func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 	r.commitInDoubt = errors.Is(failure, authority.ErrAmbiguous)
 	why, expired := r.timer.explainFailure(failure), r.timer.expired()
@@ -182,12 +189,13 @@ func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 	return errors.Join(why, err)
 }
 
-// undoAndClearIntent undoes a leg that failed, and closes the command: the old store is live again,
-// and what was loaded is there to go on with, where anything can.
+// undoAndClearIntent undoes a failed command and clears its mark as unfinished in the manifest. The
+// old store is live again. A migration keeps its copy for the next attempt; a copy of Markdown
+// files and a rollback's copy are discarded.
 func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 	ctx = context.WithoutCancel(ctx)
 	if r.pinUnsaved {
-		_ = r.saveManifest() // lets resume recognise an interrupted undo; a full disk must not prevent the undo
+		_ = r.saveManifest() // lets resume recognize an interrupted undo; a full disk must not prevent the undo
 	}
 	to := side.Staged
 	if d := r.direction(); d.rollback || d.from.Traits().Files {
@@ -200,13 +208,13 @@ func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 	return errors.Join(r.unlock(), r.clearIntent())
 }
 
-// recordUndo takes from the record what a leg that was undone had put there.
+// recordUndo removes the undone steps' results from the manifest, and records why they were undone.
 func (r *run) recordUndo(why string) {
 	r.m.TurnBack(r.direction().rollback, manifest.Undone{Command: r.request.Command, OperationID: r.request.OperationID, Why: why, At: r.f.Now()})
 }
 
-// undoWasInterrupted reports whether a run died while it undid the leg: the record says that nobody
-// may write, and the selector is the one that the old store wants.
+// undoWasInterrupted reports whether an earlier undo stopped halfway: the manifest calls the Goal
+// frozen, but the selector already leads to the old store.
 func (r *run) undoWasInterrupted(ctx context.Context) bool {
 	frozenPhases := map[manifest.Phase]bool{manifest.PhaseFrozen: true, manifest.PhaseImported: true, manifest.PhaseVerified: true,
 		manifest.PhaseTargetFenced: true, manifest.PhaseExported: true}
@@ -214,16 +222,17 @@ func (r *run) undoWasInterrupted(ctx context.Context) bool {
 	return frozenPhases[r.m.Phase] && !d.newStoreSelected(ctx) && d.selectsOldStore(v)
 }
 
-// selectsOldStore reports whether the selector is the one that the old store of the leg wants.
+// selectsOldStore reports whether the selector leads LoopX to the old store.
 func (d direction) selectsOldStore(v fence.SelectorView) bool {
 	if d.rollback {
 		return selectsTarget(v, d.run.m)
 	}
-	source := d.run.m.Source // restore names it outright beside a store that could not be set aside
+	source := d.run.m.Source // restoreSourceSelector may have named the source explicitly
 	return isOriginalSelector(v, d.run.m) || v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
 }
 
-// finishUndo finishes an undo that died.
+// finishUndo finishes an interrupted undo. It returns a refusal even on success, because the
+// command itself was not carried out.
 func (r *run) finishUndo(ctx context.Context) error {
 	d := r.direction()
 	candidate := "the copy is kept for the next try"
@@ -243,16 +252,16 @@ func (r *run) finishUndo(ctx context.Context) error {
 	return undone
 }
 
-// performAbort gives a migration up, or the way back of one: the store that had the Goal before has it
-// again, with every commit.
+// performAbort abandons an open migration or rollback. The old store becomes the authority again,
+// with all its commits.
 func (r *run) performAbort(ctx context.Context) error {
 	v := fence.ReadSelector(r.f.Place)
 	if frozenByMigration(v, r.m) {
-		r.recoverFreezeRecord(v) // the record may be from before the freeze
+		r.recoverFreezeRecord(v) // the manifest may predate the freeze
 	}
 	d := r.direction()
 	if r.m.Fence != nil && v.State == fence.SelectorSelection && !selectsTarget(v, r.m) && !isOriginalSelector(v, r.m) && !d.selectsOldStore(v) {
-		r.m.Phase, r.m.Previous = manifest.PhaseAborted, "" // a third store leads: the record is closed, and no store is touched
+		r.m.Phase, r.m.Previous = manifest.PhaseAborted, "" // a third store is the authority: close the manifest and touch no store
 		r.facts["authority"] = string(v.Selection.Provider)
 		return nil
 	}
@@ -282,9 +291,9 @@ func (r *run) performAbort(ctx context.Context) error {
 	return nil
 }
 
-// checkNoCommitsLost lets a leg that turned out to be wrong be given up only while no commit would
-// be lost with it, or while all that would be were accepted by where the store ends. The old store
-// then refuses a retry of what it lacks, where it can.
+// checkNoCommitsLost refuses to abandon a new store that has taken commits, unless the operator
+// accepted their loss through exactly its last cursor. If the old store is in PostgreSQL, the lost
+// operation ids are then reserved there, so that a retry of one is refused.
 func (d direction) checkNoCommitsLost(ctx context.Context) error {
 	ends, err := d.run.f.lastAbandonedCursor(ctx, d.run.m)
 	if err != nil || ends == "" {
@@ -300,15 +309,16 @@ func (d direction) checkNoCommitsLost(ctx context.Context) error {
 	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s", ends)
 }
 
-// lastAbandonedCursor is where a store ends that took commits after it was opened and is to be given
-// up: it was found wrong, or it was lost, and then nobody can say what it took. Empty for none.
+// lastAbandonedCursor returns the last cursor of a published new store if an abort would lose
+// commits with it, and "" otherwise. That concerns a store that took commits and then failed
+// verification, and one that is missing or truncated, so that its commits are unknown.
 func (f *Flow) lastAbandonedCursor(ctx context.Context, m *manifest.Manifest) (string, error) {
 	end, bound, lost := side.Target, m.Target.Cursor, false
 	switch back := m.Rollback; {
 	case f.promotionFrozenAgain(m):
 	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().newStoreSelected(ctx):
 		end, bound = side.Source, back.RolledBackFrom.Cursor
-		lost = m.Intent == nil || m.Intent.Command != CommandAbort // which sets it aside itself
+		lost = m.Intent == nil || m.Intent.Command != CommandAbort // an interrupted abort may have set the store aside itself
 	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported:
 		end, bound = side.Source, back.RolledBackFrom.Cursor
 	default:
@@ -319,7 +329,7 @@ func (f *Flow) lastAbandonedCursor(ctx context.Context, m *manifest.Manifest) (s
 	switch {
 	case lost && (gone || store.Err == nil && store.End.Cursor < bound):
 		return store.End.Cursor.String(), nil
-	case gone: // it was set aside before the command died
+	case gone: // the interrupted command had already set it aside
 		return "", nil
 	case store.Err != nil || store.End.Cursor <= bound:
 		return "", store.Err
@@ -327,21 +337,22 @@ func (f *Flow) lastAbandonedCursor(ctx context.Context, m *manifest.Manifest) (s
 	return store.End.Cursor.String(), nil
 }
 
-// intentAccepts reports whether the command that is under way accepted a hold.
+// intentAccepts reports whether the unfinished command in the manifest accepted a hold with this
+// code.
 func intentAccepts(m *manifest.Manifest, code string) bool {
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
 		return a.OperationID == m.Intent.OperationID && a.Hold == code
 	})
 }
 
-// rollBackToRetired goes back to the source as a promotion retired it, from a target that lost what it
-// had. That undoes the promotion: nothing is exported.
+// rollBackToRetired rolls back from a target that has lost commits. It undoes the promotion and
+// copies nothing, so the source returns exactly as it was retired.
 func (r *run) rollBackToRetired(ctx context.Context) error {
 	if err := r.lock(ctx); err != nil {
 		return err
 	}
 	back := &manifest.Rollback{OperationID: r.m.Intent.OperationID, FenceID: r.direction().fenceID, FrozenAt: r.f.Now(), RolledBackFrom: r.m.Source}
-	r.m.Promotion.FullReread = false // the leg is the promotion's until it is turned
+	r.m.Promotion.FullReread = false // so that r.direction() is the migration's, whose steps are undone below
 	if err := r.direction().freezeSelector(ctx); err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 const autoMode = "auto"
 
 // Validate refuses a request that no state of the Goal could make valid. It reads no file.
-// [Flow.Run], [Flow.Resume] and [Flow.Once] call it before their first effect.
+// [Flow.Run], [Flow.Resume] and [Flow.Once] call it before they change anything.
 func (f *Flow) Validate(r Request) error {
 	switch {
 	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0 || r.Demand.MaxAge < 0:
@@ -41,7 +41,7 @@ func (f *Flow) Validate(r Request) error {
 
 var operationShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._:-]{0,128}$`) })
 
-// checkOperationID keeps an operation id usable in file names and messages.
+// checkOperationID refuses an operation id that would be unsafe in file names and messages.
 func checkOperationID(id string) error {
 	if operationShape().MatchString(id) {
 		return nil
@@ -49,8 +49,8 @@ func checkOperationID(id string) error {
 	return hold.Refuse(hold.KindUsage, "operation_id_invalid", "an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
 }
 
-// checkLabelsShareable refuses labels that evidence must not contain. Once in the manifest, they would
-// make every later report of the migration fail.
+// checkLabelsShareable refuses an actor, owner or reason with private text, such as a path. Once in
+// the manifest, it would make every later evidence report of the migration fail.
 func (f *Flow) checkLabelsShareable(accepted []manifest.Accepted) error {
 	if f.Actor == "" && len(accepted) == 0 {
 		return nil

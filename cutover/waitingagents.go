@@ -11,18 +11,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// maxIdleWait limits the wait for reads in flight, since a LoopX that serves other Goals may never be idle.
+// maxIdleWait limits the wait for reads in flight, since a LoopX that serves other Goals may never
+// be idle.
 const maxIdleWait = 2 * time.Second
 
-// simulatedProbeSource is a test writer that has a substitute which neither opens the selector nor takes a lock behind a fence.
+// simulatedProbeSource is a test writer that offers a simulated substitute. The substitute never
+// blocks on the frozen selector or on LoopX's locks.
 type simulatedProbeSource interface{ Model() fence.Prober }
 
-// chooseProber chooses who has to be refused behind the fence, and with that whether agents wait for this run: its
-// writers on LoopX's locks, its readers on the selector. A test write by LoopX itself would wait with them.
+// chooseProber chooses the writer that tests the freeze, and decides whether agents wait for this
+// run instead of being refused. Waiting writers block on LoopX's locks, and readers on the
+// selector. A test write by LoopX itself would block too, so agents wait only if a simulated writer
+// can do the test.
 func (d direction) chooseProber() (writer fence.Prober, agentsWait bool) {
 	writer = d.run.f.Probes(d.fromKind)
-	// A server can keep a run waiting for long, and the hook waits for it. A reader that has seen the writer
-	// fence cannot be sent back to Markdown.
+	// Agents do not wait if a server is involved: it can delay a run for long, and the hook for
+	// plain LoopX does the waiting there. Nor do they in a rollback to Markdown files, since a
+	// reader that has seen the writer fence cannot be sent back to them.
 	if to := d.to.Traits(); d.run.timer == nil || d.from.Traits().Fixed || to.Fixed || to.Files {
 		return writer, false
 	}
@@ -32,7 +37,8 @@ func (d direction) chooseProber() (writer fence.Prober, agentsWait bool) {
 	case fence.CommandProbe:
 		return writer, writer.By == "model"
 	case simulatedProbeSource:
-		// Only its own test write shows that any other release obeys the frozen selector.
+		// For any other release, only a test write by LoopX itself shows that it obeys the frozen
+		// selector.
 		if r := d.run.f.projectLoopX().Found(); (r.Known() || r.Read()) && !r.IgnoresSelector() {
 			return writer.Model(), true
 		}
@@ -40,25 +46,27 @@ func (d direction) chooseProber() (writer fence.Prober, agentsWait bool) {
 	return writer, false
 }
 
-// suspendSelector freezes the selector so that readers wait, and lets those finish that have read the old one.
+// suspendSelector freezes the selector so that new readers wait, and lets reads finish that began
+// under the old selector.
 func (d direction) suspendSelector(ctx context.Context) (err error) {
 	runtimes := make(chan []int, 1)
 	go func() { runtimes <- system.Processes(isAgentRuntime) }()
 	d.run.resumeReaders, err = fence.Suspend(d.run.f.Place, d.run.m)
-	if err == nil && !d.from.Traits().Files { // Markdown stays where it is
+	if err == nil && !d.from.Traits().Files { // Markdown files are not moved, so reads in flight are safe
 		awaitIdle(ctx, <-runtimes, min(time.Until(d.run.timer.dueTime())/2, maxIdleWait))
 	}
 	return err
 }
 
-// isAgentRuntime recognizes LoopX's background process, which reads every store. Those of this program's checks
-// are left out.
+// isAgentRuntime reports whether a command line is that of LoopX's background process, which reads
+// the stores for agents. It excludes the processes that loopx-migrate starts for its own checks.
 func isAgentRuntime(args []byte) bool {
 	return bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) && !bytes.Contains(args, []byte("loopx-migrate-loopx-"))
 }
 
-// awaitIdle waits until each process has been idle once. A read takes no lock and opens the store by name several
-// times, so it would fail if the store moved. But it never sleeps, so an idle process has none in flight.
+// awaitIdle waits until each process has been idle once. A read by LoopX takes no lock and opens
+// the store by name several times, so it would fail if the store moved. A read never sleeps, so an
+// idle process has none in flight.
 func awaitIdle(ctx context.Context, pids []int, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -71,16 +79,18 @@ func awaitIdle(ctx context.Context, pids []int, limit time.Duration) {
 	}
 }
 
-// forwardReaders sends waiting readers to a store, once the selector durably leads there.
+// forwardReaders releases the readers that wait on the frozen selector, and directs them to a
+// store. The selector on disk must already lead there durably.
 func (r *run) forwardReaders(to side.Store) {
 	if r.resumeReaders == nil {
 		return
 	}
 	switch now := fence.ReadSelector(r.f.Place); {
-	case to.Traits().Files: // no selector leads to Markdown
+	case to.Traits().Files: // Markdown files cannot be named by a selector, so the readers are refused
 		r.resumeReaders(nil)
 	case now.State == fence.SelectorAbsent:
-		// They have opened a selector and cannot be told that there is none, so it names the journal.
+		// The readers have already opened a selector and cannot be told that there is none, so give
+		// them one that names the journal.
 		text, _ := fence.SelectionText(fence.Selection{Provider: r.m.Source.Kind, GoalID: r.m.GoalID, StoreIdentity: r.m.Source.Identity})
 		r.resumeReaders(text)
 	default:
