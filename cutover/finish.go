@@ -138,7 +138,7 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 		return err
 	}
 	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "incident",
-		Sentence: "the new store was read again after publication and is not what was verified; the goal is frozen", Err: found}
+		Sentence: "the new store was read again after publication and is not what was verified; the Goal is frozen", Err: found}
 }
 
 // promotionFrozenAgain reports whether the Goal was frozen again because the promoted target failed
@@ -157,7 +157,7 @@ func (d direction) frozenAfterMismatch() bool {
 
 func republishError() error {
 	return hold.Refuse(hold.KindUnproved, "incident",
-		"the new store was found to differ after its publication and the Goal was frozen; it is not published again")
+		"the new store failed verification after its publication, and is not published again; the Goal is frozen")
 }
 
 // finishSupersededPromotion finishes an interrupted promotion after LoopX has moved the Goal on to

@@ -37,7 +37,7 @@ func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 			return nil, nil
 		}
 		if c.Fingerprint != op.Fingerprint {
-			return nil, &manifest.TamperedError{File: "grants.json", Detail: "operation " + r.OperationID + " changed something else there"}
+			return nil, &manifest.TamperedError{File: "grants.json", Detail: "operation " + r.OperationID + " is recorded there with other arguments"}
 		}
 		return &Result{Facts: map[string]string{"principal": c.Principal, "grant": c.Change, "change": strconv.Itoa(c.Seq),
 			"grants_digest": digest.String()}}, nil
@@ -92,7 +92,7 @@ func planGrants(f *Flow, r Request) (Plan, error) {
 	standing := grants.Standing(r.Principal)
 	switch {
 	case r.Principal == owner:
-		return p, hold.Refuse(hold.KindRefused, "owner_grant", "%s owns the runtime root: that grant follows from the file system, is not given and cannot be withdrawn", owner)
+		return p, hold.Refuse(hold.KindRefused, "owner_grant", "%s owns the runtime root and always has a grant; it cannot be given or revoked", owner)
 	case r.Command == CommandGrant && standing != nil:
 		return p, hold.Refuse(hold.KindRefused, "already_granted", "%s holds a grant already", r.Principal)
 	case r.Command == CommandRevoke && standing == nil:

@@ -86,7 +86,7 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 	case v.Blocked:
 		return headChange{}, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail)
 	case !f.InStore(seen):
-		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Markdown files are the authority, and hold no such head")
+		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is in Markdown files; this command needs a journal or a database")
 	}
 	ref := f.Goal().Live(seen.Authority(), side.AccessUntouched)
 	found, err := f.Goal().Prove(ctx, ref, nil, authority.Bookmark{})
@@ -134,7 +134,7 @@ func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChan
 	m, identity := seen.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
 	case m == nil:
-		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "this goal was never migrated by this tool: there is no manifest that a binding could name")
+		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "loopx-migrate has never migrated this Goal, so there is no manifest for the receipt to name")
 	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity, m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
 	default:
 		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "in phase %s migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)

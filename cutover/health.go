@@ -81,7 +81,7 @@ func HealthOf(goal string, p Position) Health {
 	case h.Agents == position.AgentsNothing:
 		h.Summary = "agents can neither read nor write " + goal
 	case h.Agents == position.AgentsUnknown:
-		h.Answer, h.Summary = unknown, "nobody can tell from here whether agents can write "+goal
+		h.Answer, h.Summary = unknown, "this host cannot tell whether agents can write "+goal
 	case p.Leads == position.EndOther:
 		h.Answer, h.Summary = unknown, "agents can write "+goal+", in a third store"
 	default:
@@ -228,7 +228,7 @@ func (x examination) checkRetiredStores() {
 	for _, trip := range x.Tripped {
 		h.warn(hold.RetiredWritten, "a retired store was written to: "+trip.Detail)
 		if h.err == nil {
-			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten, "a store that was retired was written to: %s", trip.Detail)
+			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten, "a retired store was written to: %s", trip.Detail)
 		}
 	}
 }
@@ -281,7 +281,7 @@ func (x examination) checkRollbackRoom(ctx context.Context) {
 	if h.Rollback.Full < nearlyFull {
 		return
 	}
-	text := fmt.Sprintf("a rollback is possible for about %d more commits, and the journal would be %d%% full: roll back before that, or stay for good",
+	text := fmt.Sprintf("a rollback is possible for about %d more commits, and the journal would be %d%% full: roll back before that, or give up the rollback",
 		h.Rollback.Commits, h.Rollback.Full)
 	if x.Manifest.Source.Format == authority.FormatFileV0 {
 		text += " (rollback --upgrade-journal needs much less)"

@@ -77,7 +77,7 @@ func (f *Flow) knownLoopXReport(ctx context.Context, seen Seen, head authority.C
 	case !c.Release.Known():
 		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx asks it")
 	default:
-		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+", as far as its release tells; no check is on record")
+		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+", judging by its release; no check is on record")
 	}
 	report.CheckedAt = last.At
 	return report

@@ -293,7 +293,7 @@ func isOriginalSelector(v fence.SelectorView, m *manifest.Manifest) bool {
 // LoopX may be writing to the store that it names.
 func selectorChangedError(v fence.SelectorView) error {
 	return hold.Refuse(hold.KindUnproved, "selector_changed",
-		"the selector is neither this migration's nor what it was before (%s): somebody changed it", v.State)
+		"the selector is neither this migration's nor what it was before (%s): another program changed it", v.State)
 }
 
 // checkStillFrozen refuses a command that needs a frozen Goal if migration m's freeze is gone.
@@ -302,5 +302,5 @@ func checkStillFrozen(seen Seen, m *manifest.Manifest) error {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "fence_lost",
-		"the goal is not frozen by migration %s any more (%s)", m.MigrationID, seen.Verdict.Row)
+		"the Goal is no longer frozen by migration %s (%s)", m.MigrationID, seen.Verdict.Row)
 }

@@ -86,7 +86,7 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 	}
 	if m := pl.seen.Snapshot.Manifest; m != nil && m.MigrationID == p.MigrationID && m.Target.Identity != found {
 		return hold.Refuse(hold.KindConflict, "target_identity_changed",
-			"the store identity at the target's place has changed since this migration began; abort it first")
+			"the store identity at the target's location has changed since this migration began; abort it first")
 	}
 	p.Target.Identity = found
 	return nil
@@ -266,7 +266,7 @@ func (pl planner) verifyRetainedHistory(ctx context.Context, m *manifest.Manifes
 	}
 	if err != nil || seal.SHA256 != archive.SHA256 {
 		return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "retained_history_damaged", Err: err,
-			Sentence: "the archive " + archive.Where + " is not what was written when the goal came back to its files; its receipts would be lost"}
+			Sentence: "the archive " + archive.Where + " from the last rollback is missing or damaged; a migration would lose its receipts"}
 	}
 	return archive, nil
 }

@@ -89,7 +89,7 @@ func renderStateFile(ctx context.Context, f *Flow) (d rendering, err error) {
 // supplies the head.
 func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, load func(context.Context, side.Ref) (authority.Head, error)) (d rendering, err error) {
 	if !f.InStore(seen) {
-		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "only a goal in a store has a display: %s", seen.Verdict.Row)
+		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "project needs a Goal in a journal or a database: %s", seen.Verdict.Row)
 	}
 	if f.Registration.Outside() {
 		return d, hold.Refuse(hold.KindRefused, hold.StateOutside, "the state file is outside the project's folder")
@@ -234,7 +234,7 @@ func renderError(err error) error {
 	case errors.As(err, &render) && render.Reason == validationMissing:
 		return hold.Refuse(hold.KindRefused, render.Reason, "this host lacks the validation command of %s", render.TodoID)
 	case errors.As(err, &render):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: "the head cannot be shown in this file", Err: err}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: "the store's Todos cannot be written to this state file", Err: err}
 	case errors.As(err, &syntax):
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: legacy.CodeStateUnreadable, Sentence: "the state file cannot be read", Err: err}
 	}
@@ -310,7 +310,7 @@ func writeDisplay(ctx context.Context, f *Flow, r Request, d rendering) (_ Resul
 		return Result{}, err
 	}
 	if string(again.before.State) != string(d.before.State) || again.head.Revision != d.head.Revision {
-		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "head or state file changed meanwhile")
+		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "the store or the state file has changed since the preview")
 	}
 	if err := replaceDisplay(f, r, d); err != nil {
 		return Result{begunOperation: r.OperationID}, err

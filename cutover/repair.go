@@ -38,7 +38,7 @@ func (r *run) performRepair(ctx context.Context) error {
 }
 
 func nothingToResumeError() error {
-	return hold.Refuse(hold.KindRefused, "nothing_to_resume", "no step of this goal is unfinished")
+	return hold.Refuse(hold.KindRefused, "nothing_to_resume", "the Goal has no unfinished command")
 }
 
 // closeOutdatedManifest closes a manifest that was restored from a backup taken before a rollback
@@ -173,7 +173,7 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 		return nil, manifest.Binding{}, err
 	}
 	source, _ := position.Record{}.Stores(o)
-	refusal := hold.Refuse(hold.KindRefused, "record_missing", "--without-record gives a frozen goal back to the store "+
+	refusal := hold.Refuse(hold.KindRefused, "record_missing", "--without-record returns a frozen Goal to its store "+
 		"from before the freeze, and that store is not at its default location, or is in PostgreSQL")
 	if o.Selector.State != fence.SelectorFrozen || source.Kind == "" || source.Tenant != "" {
 		return nil, source, refusal

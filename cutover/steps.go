@@ -205,7 +205,7 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 			return err
 		} else if len(trip) > 0 {
 			return hold.Refuse(hold.KindUnproved, hold.RetiredWritten,
-				"%s (operation %q); it has to be accepted by name", trip[0].Detail, trip[0].OperationID)
+				"%s (operation %q); the rollback needs this hold to be accepted", trip[0].Detail, trip[0].OperationID)
 		}
 	}
 	if d.to.Traits().Files {
@@ -279,7 +279,7 @@ func (d direction) compareForRollback(ctx context.Context) error {
 }
 
 func exportDiffersError() error {
-	return hold.Refuse(hold.KindUnproved, "export_differs", "the returning store and the target differ; the target has everything")
+	return hold.Refuse(hold.KindUnproved, "export_differs", "the rollback's copy differs from the target, which still has every commit")
 }
 
 // installNewStore is step 7. It moves the new store to its default location while the selector is
@@ -362,7 +362,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 		return err
 	} else if err != nil {
 		return hold.Refuse(hold.KindUnproved, "read_back_differs",
-			"the %s store at its final place is not the one that was verified", inPlace.Kind)
+			"the %s store at its default location is not the one that was verified", inPlace.Kind)
 	}
 	return nil
 }
