@@ -30,15 +30,15 @@ type GoalHold struct {
 // its preview lists, with exactly the holds that are accepted.
 func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover.Flow, error), r cutover.Request) (*Adoptions, error) {
 	var all Adoptions
-	var each []func() error
+	var executions []func() error
 	var digests []string
-	again := cutover.Request{Command: r.Command, OperationID: r.OperationID, Accept: r.Accept}
+	next := cutover.Request{Command: r.Command, OperationID: r.OperationID, Accept: r.Accept}
 	for _, id := range ids {
 		flow, err := flows(id)
 		if err != nil {
 			return nil, err
 		}
-		one, plan, err := adoptionOf(ctx, flow, r)
+		request, plan, err := previewAdoption(ctx, flow, r)
 		if err != nil {
 			return nil, fmt.Errorf("goal %s: %w", id, err)
 		}
@@ -47,14 +47,14 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		}
 		for _, h := range plan.Holds {
 			all.Holds = append(all.Holds, GoalHold{id, h})
-			if !h.Accepted && !accepts(again.Accept, h) {
-				again.Accept = append(again.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record})
+			if !h.Accepted && !isAccepted(next.Accept, h) {
+				next.Accept = append(next.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record})
 			}
 		}
-		digests = append(digests, id, one.PlanDigest)
-		each = append(each, func() error { _, err := Adopt(ctx, flow, one); return err })
+		digests = append(digests, id, request.PlanDigest)
+		executions = append(executions, func() error { _, err := Adopt(ctx, flow, request); return err })
 	}
-	if len(each) == 0 {
+	if len(executions) == 0 {
 		return nil, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no goal of the registry has anything to adopt")
 	}
 	sum, err := manifest.DigestOf(digests)
@@ -62,22 +62,22 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		return nil, err
 	}
 	all.Digest = "sha256:" + sum.String()
-	return all.decide(r, again, each)
+	return all.previewOrExecute(r, next, executions)
 }
 
-// decide ends with the next request, or adopts what was previewed.
-func (all *Adoptions) decide(r, again cutover.Request, each []func() error) (*Adoptions, error) {
+// previewOrExecute ends with the next request, or adopts what was previewed.
+func (all *Adoptions) previewOrExecute(r, next cutover.Request, executions []func() error) (*Adoptions, error) {
 	switch {
-	case len(again.Accept) > len(r.Accept):
-		again.OperationID, all.Next = "", &again
-		return all, hold.Refuse(hold.KindRefused, again.Accept[len(r.Accept)].Hold, "each hold must be accepted, with your name and a reason")
+	case len(next.Accept) > len(r.Accept):
+		next.OperationID, all.Next = "", &next
+		return all, hold.Refuse(hold.KindRefused, next.Accept[len(r.Accept)].Hold, "each hold must be accepted, with your name and a reason")
 	case !r.Execute:
-		again.Execute, again.PlanDigest, all.Next = true, all.Digest, &again
+		next.Execute, next.PlanDigest, all.Next = true, all.Digest, &next
 		return all, nil
 	case r.PlanDigest != all.Digest:
 		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the goals are not as they were previewed")
 	}
-	for _, adopt := range each {
+	for _, adopt := range executions {
 		if err := adopt(); err != nil {
 			return all, err
 		}
@@ -86,8 +86,8 @@ func (all *Adoptions) decide(r, again cutover.Request, each []func() error) (*Ad
 	return all, nil
 }
 
-// adoptionOf is the adoption of one Goal with what was accepted of its holds, nil where there is nothing.
-func adoptionOf(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Request, *cutover.Plan, error) {
+// previewAdoption is the adoption of one Goal with what was accepted of its holds, nil where there is nothing.
+func previewAdoption(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Request, *cutover.Plan, error) {
 	r.Execute, r.PlanDigest = false, ""
 	wanted := r.Accept
 	r.Accept = nil
@@ -113,7 +113,7 @@ func adoptionOf(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cut
 	return r, result.Plan, nil
 }
 
-func accepts(accepted []manifest.Accepted, h hold.Hold) bool {
+func isAccepted(accepted []manifest.Accepted, h hold.Hold) bool {
 	for _, a := range accepted {
 		if a.Hold == h.Code && a.Record == h.Record {
 			return true

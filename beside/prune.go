@@ -21,7 +21,7 @@ const holdRollbackGivenUp = "rollback_given_up"
 // pruning is one run of the command.
 type pruning struct {
 	*survey
-	r      cutover.Request
+	req    cutover.Request
 	chosen []Leftover
 	plan   cutover.Plan
 }
@@ -31,20 +31,20 @@ type pruning struct {
 // Naming the original Markdown files gives up the rollback to them, and keeps them.
 func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []string) (cutover.Result, error) {
 	r.Command, r.Free = CommandPrune, slices.Compact(slices.Sorted(slices.Values(names)))
-	p := &pruning{survey: &survey{f: f}, r: r}
-	return f.Once(ctx, r, cutover.Deed{Plan: p.makePlan, Found: p.finish, Do: p.remove})
+	p := &pruning{survey: &survey{flow: f}, req: r}
+	return f.Once(ctx, r, cutover.Deed{Plan: p.makePlan, Found: p.resumeAfterKill, Do: p.execute})
 }
 
 func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
-	plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: p.r.Command, GoalID: p.f.Place.GoalID(), OperationID: p.r.OperationID,
-		Source: cutover.PlanSide{Place: cutover.Target{Path: p.f.Place.Root()}.Place()}} // and not of what it is a copy of
-	if err := p.choose(ctx); err != nil {
+	plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: p.req.Command, GoalID: p.flow.Place.GoalID(), OperationID: p.req.OperationID,
+		Source: cutover.PlanSide{Place: cutover.Target{Path: p.flow.Place.Root()}.Place()}} // and not of what it is a copy of
+	if err := p.selectLeftovers(ctx); err != nil {
 		return plan, err
 	}
-	for _, name := range p.r.Free {
+	for _, name := range p.req.Free {
 		switch {
 		case slices.ContainsFunc(p.chosen, func(l Leftover) bool { return l.Name == name }):
-		case strings.HasPrefix(name, frozen+"/"):
+		case strings.HasPrefix(name, frozenDir+"/"):
 			return plan, hold.Refuse(hold.KindRefused, "leftover_needed", "%s cannot be removed: Markdown files have text that no store has, and are always kept", name)
 		default:
 			return plan, hold.Refuse(hold.KindRefused, "leftover_unknown", "there is no %s", name)
@@ -52,28 +52,28 @@ func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 	}
 	for _, l := range p.chosen {
 		effect := "remove " + l.Name + ", " + strconv.FormatInt(l.Bytes, 10) + " bytes, permanently"
-		if l.folder == frozen {
+		if l.folder == frozenDir {
 			effect = "give up the rollback; the original Markdown files stay in " + l.Name
 		}
 		plan.Effects = append(plan.Effects, effect)
 		if l.Hold != "" {
 			plan.Holds = []hold.Hold{{Code: l.Hold, Record: l.id, Acceptable: true,
-				Detail: "the migration from " + l.of.Source.Kind.Called() + " can never be rolled back; the authority has all its commits"}}
+				Detail: "the migration from " + l.migration.Source.Kind.Called() + " can never be rolled back; the authority has all its commits"}}
 		}
 	}
-	plan.Accepted, err = hold.Accept(plan.Holds, p.r.Accept)
+	plan.Accepted, err = hold.Accept(plan.Holds, p.req.Accept)
 	p.plan = plan
 	return plan, err
 }
 
-// choose judges the named leftovers, and refuses those that are needed.
-func (p *pruning) choose(ctx context.Context) error {
-	s, err := newSurvey(ctx, p.f)
+// selectLeftovers judges the named leftovers, and refuses those that are needed.
+func (p *pruning) selectLeftovers(ctx context.Context) error {
+	s, err := newSurvey(ctx, p.flow)
 	if err != nil {
 		return err
 	}
 	p.survey = s
-	if p.chosen, err = s.list(ctx, func(name string) bool { return slices.Contains(p.r.Free, name) }); err != nil {
+	if p.chosen, err = s.listLeftovers(ctx, func(name string) bool { return slices.Contains(p.req.Free, name) }); err != nil {
 		return err
 	}
 	for _, l := range p.chosen {
@@ -84,9 +84,9 @@ func (p *pruning) choose(ctx context.Context) error {
 	return nil
 }
 
-// finish continues a run that was killed after its record. What is left is verified again.
-func (p *pruning) finish(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
-	snap, err := p.f.Folder.Load()
+// resumeAfterKill continues a run that was killed after its record. What is left is verified again.
+func (p *pruning) resumeAfterKill(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
+	snap, err := p.flow.Folder.Load()
 	if err != nil || snap.Manifest == nil {
 		return nil, err
 	}
@@ -97,46 +97,46 @@ func (p *pruning) finish(ctx context.Context, op cutover.Operation) (*cutover.Re
 	if step.Fingerprint != op.Fingerprint {
 		return nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "operation %s was a %s with other content", op.OperationID, step.Command)
 	}
-	p.r.Free = strings.Fields(step.Facts["removed"])
-	if err := p.choose(ctx); err != nil {
+	p.req.Free = strings.Fields(step.Facts["removed"])
+	if err := p.selectLeftovers(ctx); err != nil {
 		return nil, err
 	}
-	return &cutover.Result{Facts: step.Facts}, p.unlink()
+	return &cutover.Result{Facts: step.Facts}, p.removeFiles()
 }
 
-func (p *pruning) remove(_ context.Context, op cutover.Operation) (cutover.Result, error) {
+func (p *pruning) execute(_ context.Context, op cutover.Operation) (cutover.Result, error) {
 	var freed int64
 	for _, l := range p.chosen {
 		freed += l.Bytes
 	}
-	facts := map[string]string{"freed_bytes": strconv.FormatInt(freed, 10), "removed": strings.Join(p.r.Free, " ")}
+	facts := map[string]string{"freed_bytes": strconv.FormatInt(freed, 10), "removed": strings.Join(p.req.Free, " ")}
 	if len(p.plan.Holds) > 0 {
 		facts["rollback"] = "given up"
 	}
-	if p.current != nil && slices.ContainsFunc(p.chosen, func(l Leftover) bool { return l.of == p.current }) {
-		if err := p.record(op, facts); err != nil {
+	if p.current != nil && slices.ContainsFunc(p.chosen, func(l Leftover) bool { return l.migration == p.current }) {
+		if err := p.recordStep(op, facts); err != nil {
 			return cutover.Result{}, err
 		}
 	}
-	return cutover.Result{Facts: facts}, p.unlink()
+	return cutover.Result{Facts: facts}, p.removeFiles()
 }
 
-func (p *pruning) record(op cutover.Operation, facts map[string]string) error {
-	m, now := p.current, p.f.Now()
+func (p *pruning) recordStep(op cutover.Operation, facts map[string]string) error {
+	m, now := p.current, p.flow.Now()
 	for _, accepted := range p.plan.Accepted {
 		accepted.OperationID = op.OperationID
 		m.Accepted, m.Tripwires = append(m.Accepted, accepted), nil
 	}
 	err := m.AddStep(manifest.Step{Command: CommandPrune, OperationID: op.OperationID, Fingerprint: op.Fingerprint, Principal: op.Principal,
-		Actor: p.f.Actor, Phase: m.Phase, StartedAt: now, FinishedAt: now, Facts: facts,
-		Evidence: map[string]string{"plan": strings.TrimPrefix(p.r.PlanDigest, "sha256:")}})
+		Actor: p.flow.Actor, Phase: m.Phase, StartedAt: now, FinishedAt: now, Facts: facts,
+		Evidence: map[string]string{"plan": strings.TrimPrefix(p.req.PlanDigest, "sha256:")}})
 	if err == nil {
-		_, err = p.f.Folder.Save(p.now.Snapshot, m)
+		_, err = p.flow.Folder.Save(p.observed.Snapshot, m)
 	}
 	return err
 }
 
-func (p *pruning) unlink() error {
+func (p *pruning) removeFiles() error {
 	for _, l := range p.chosen {
 		for _, path := range l.files {
 			if err := atomicfile.Remove(path); err != nil {

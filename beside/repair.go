@@ -16,20 +16,20 @@ import (
 func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (err error) {
 	if a.chosen.Unfenced { // no row follows from files that writers can change
 		for _, c := range damaged {
-			if c.Ref.Tenant != "" || reconcile.InPlace(a.f.Goal(), c.Ref) {
-				a.found(storeDamaged, string(c.Ref.Kind), a.name(c)+" is damaged, and may have commits that the Markdown files lack", "stop using the damaged store")
+			if c.Ref.Tenant != "" || reconcile.InPlace(a.flow.Goal(), c.Ref) {
+				a.addHold(storeDamaged, string(c.Ref.Kind), a.describeCopy(c)+" is damaged, and may have commits that the Markdown files lack", "stop using the damaged store")
 			}
 		}
 		return nil
 	}
-	if a.repair, err = reconcile.Plan(ctx, a.f.Goal(), a.chosen, damaged); err != nil {
+	if a.repair, err = reconcile.Plan(ctx, a.flow.Goal(), a.chosen, damaged); err != nil {
 		return err
 	}
 	r := &a.repair
-	name, kind := a.name(r.Store), string(r.Store.Ref.Kind)
-	is := " is damaged"
+	name, kind := a.describeCopy(r.Store), string(r.Store.Ref.Kind)
+	isDamaged := " is damaged"
 	if r.Store.Endless {
-		is = " is damaged, and may have had newer commits than can be read"
+		isDamaged = " is damaged, and may have had newer commits than can be read"
 	}
 	// Agents may go on committing, so a plan that saves every commit names no cursor: it would be outdated at once.
 	saved := "all its known commits"
@@ -41,7 +41,7 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 		r.Rebuilds, a.chosen = false, r.Store
 		// No digest is known from the damaged commit on.
 		a.chosen.History = append(slices.Clone(r.History), make(reconcile.History, r.Store.Claimed-min(r.Store.Claimed, r.End()))...)
-		a.found(storeDamaged, kind, fmt.Sprintf("%s is damaged after cursor %s, and no other copy has that commit; "+
+		a.addHold(storeDamaged, kind, fmt.Sprintf("%s is damaged after cursor %s, and no other copy has that commit; "+
 			"agents can work on it, but it cannot be verified or migrated until it is restored", name, r.End()), "keep the damaged store, with all its commits")
 		return nil
 	case r.End() == 0:
@@ -49,16 +49,16 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 	case r.Rebuilds:
 		a.chosen = r.Copy
 		a.chosen.Ref = r.Home(a.snap.Manifest)
-		a.chosen.Selected = !a.now.Verdict.Blocked && a.now.Verdict.Kind == a.chosen.Ref.Kind
-		a.found(storeDamaged, kind, name+is+"; "+saved+" verify in the copies of the Goal",
+		a.chosen.Selected = !a.observed.Verdict.Blocked && a.observed.Verdict.Kind == a.chosen.Ref.Kind
+		a.addHold(storeDamaged, kind, name+isDamaged+"; "+saved+" verify in the copies of the Goal",
 			"keep writers out, rebuild "+a.chosen.Ref.Kind.Called()+" from those commits, and quarantine the damaged store")
-	case r.Missing > 0 || r.Store.Ref.Tenant != "" || reconcile.InPlace(a.f.Goal(), r.Store.Ref):
-		a.found(storeDamaged, kind, name+is+"; "+a.name(a.chosen)+" has "+saved, "stop using the damaged store")
+	case r.Missing > 0 || r.Store.Ref.Tenant != "" || reconcile.InPlace(a.flow.Goal(), r.Store.Ref):
+		a.addHold(storeDamaged, kind, name+isDamaged+"; "+a.describeCopy(a.chosen)+" has "+saved, "stop using the damaged store")
 	}
 	if r.Missing > 0 {
-		a.lose(a.seen.Operations, a.seen.Epochs)
-		a.lose(nil, r.Store.Epochs)
-		a.found(hold.CommitsLost, r.Store.Claimed.String(), fmt.Sprintf("%s commit(s) of %s cannot be recovered: "+
+		a.noteLost(a.lastSeen.Operations, a.lastSeen.Epochs)
+		a.noteLost(nil, r.Store.Epochs)
+		a.addHold(hold.CommitsLost, r.Store.Claimed.String(), fmt.Sprintf("%s commit(s) of %s cannot be recovered: "+
 			"the first verifies in no copy, and the others follow it; agents may hold receipts for them", r.Missing, name), "continue without those commits")
 	}
 	return nil
@@ -66,43 +66,43 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 
 const storeDamaged = "store_damaged"
 
-// rebuild puts the repaired store in its place, where it is then a sound copy like any other.
-func (a *adoption) rebuild(ctx context.Context) error {
+// rebuildStore puts the repaired store in its place, where it is then a sound copy like any other.
+func (a *adoption) rebuildStore(ctx context.Context) error {
 	if !a.repair.Rebuilds {
 		return nil
 	}
 	rebuild := func() error {
-		return a.locked(ctx, func() error { return a.repair.Rebuild(ctx, a.chosen.Ref, a.f.Folder.Quarantine(a.episode())) })
+		return a.withWriterLocks(ctx, func() error { return a.repair.Rebuild(ctx, a.chosen.Ref, a.flow.Folder.Quarantine(a.adoptionID())) })
 	}
-	if a.repair.Store.Ref.Tenant == "" || !a.standing.Open {
+	if a.repair.Store.Ref.Tenant == "" || !a.serverState.Open {
 		return rebuild()
 	}
 	// LoopX's locks do not keep out the writers of a server.
-	id := "loopx-migrate:" + a.episode()
+	id := "loopx-migrate:" + a.adoptionID()
 	if err := a.fenceServerAtHead(ctx, id); err != nil {
 		return err
 	}
 	if err := rebuild(); err != nil {
 		lift := func(ctx context.Context, server side.Standing) error { return server.LiftFence(ctx, id) }
-		return errors.Join(err, a.inServer(context.WithoutCancel(ctx), lift))
+		return errors.Join(err, a.withServer(context.WithoutCancel(ctx), lift))
 	}
 	return nil
 }
 
 // fenceServerAtHead closes the Goal in the server whatever was committed since the plan, and reads where it ends.
 func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
-	err := a.inServer(ctx, func(ctx context.Context, server side.Standing) error {
-		if able, is := server.(interface {
+	err := a.withServer(ctx, func(ctx context.Context, server side.Standing) error {
+		if fencer, ok := server.(interface {
 			EngageFenceAtHead(ctx context.Context, fenceID string) error
-		}); is {
-			return able.EngageFenceAtHead(ctx, id)
+		}); ok {
+			return fencer.EngageFenceAtHead(ctx, id)
 		}
-		return server.EngageFence(ctx, id, a.standing.End)
+		return server.EngageFence(ctx, id, a.serverState.End)
 	})
 	if err == nil {
-		a.leads = true // the server now has a step that no manifest knows
+		a.mustClaim = true // the server now has a step that no manifest knows
 		// The fence can be lifted only with the new epoch, so an interruption must not prevent this read.
-		a.standing, err = a.f.Stores.Glance(context.WithoutCancel(ctx), a.ref)
+		a.serverState, err = a.flow.Stores.Glance(context.WithoutCancel(ctx), a.serverRef)
 	}
 	return err
 }

@@ -12,40 +12,40 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-// lookAgain is the shortest time between two looks at the leases. Each reads the whole Goal.
-const lookAgain = time.Second
+// leasePollInterval is the shortest time between two looks at the leases. Each reads the whole Goal.
+const leasePollInterval = time.Second
 
 // AwaitQuiet returns when no lease alone holds the command any more, or when its time to wait is
 // over: the command itself says what stands then. Nobody is locked out meanwhile.
 // say hears who has which lease, whenever that changes.
-func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, say func(string)) error {
-	look, shown := r, []hold.Hold(nil)
-	look.Execute, look.PlanDigest, look.Through = false, "", 0
+func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, report func(string)) error {
+	preview, shown := r, []hold.Hold(nil)
+	preview.Execute, preview.PlanDigest, preview.Through = false, "", 0
 	for until := flow.Clock().Add(r.Wait); flow.Clock().Before(until); {
 		began := flow.Clock()
-		_, err := flow.Run(ctx, look)
+		_, err := flow.Run(ctx, preview)
 		holds := hold.AsRefusal(err).Holds
-		holders := holdersAlone(holds)
+		holders := describeBlockingLeases(holds)
 		if holders == "" {
 			return nil
 		}
 		now := flow.Clock()
 		if !slices.EqualFunc(holds, shown, func(a, b hold.Hold) bool { return a.Record == b.Record }) {
-			say(fmt.Sprintf("waiting for leases to end, until %s:\n%s", until.UTC().Format(time.RFC3339), holders))
+			report(fmt.Sprintf("waiting for leases to end, until %s:\n%s", until.UTC().Format(time.RFC3339), holders))
 			shown = holds
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(min(until.Sub(now), max(lookAgain, now.Sub(began)))):
+		case <-time.After(min(until.Sub(now), max(leasePollInterval, now.Sub(began)))):
 		}
 	}
 	return nil
 }
 
-// holdersAlone says who has which Todo, a line each, and nothing where something else has to be
+// describeBlockingLeases says who has which Todo, a line each, and nothing where something else has to be
 // cleared as well: to wait would not lead on.
-func holdersAlone(holds []hold.Hold) string {
+func describeBlockingLeases(holds []hold.Hold) string {
 	if slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
 		return ""
 	}
