@@ -20,8 +20,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Adopt previews or executes that this runtime root goes on from what stands in the server, although
-// its record expects something else. Each difference is a hold that is accepted by name.
+// Adopt previews or executes the adopt command, which lets a runtime root continue when its
+// manifest and the Goal's stores disagree: after a restore, a failover, damage or a change of
+// owner. Each difference is a hold that the operator must accept. Adopt also joins this host to a
+// Goal in PostgreSQL, and takes the host off a Goal that its owner has moved out of the server.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	return f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
@@ -57,7 +59,7 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 	})
 }
 
-// adoption is what was found of a Goal in a server, and what becomes of it.
+// adoption is one run of adopt: what planning found, and what execute has to do about it.
 type adoption struct {
 	flow      *cutover.Flow
 	req       cutover.Request
@@ -66,33 +68,37 @@ type adoption struct {
 	host      manifest.Host
 	serverRef side.Ref
 	plan      cutover.Plan
-	// operation is the adoption as the server keeps it.
+	// operation identifies this command in the server, which records it with each change that the
+	// command makes.
 	operation authority.Operation
-	sealsRows bool // some have no seal
-	// mustClaim says that this root is to lead the Goal from now on.
+	sealsRows bool // some commits in the server have no checksum yet
+	// mustClaim is set if this runtime root has to claim ownership of the Goal in the server.
 	mustClaim bool
-	takesOver bool // from another root
-	// suspect says that the heads of the Goal's copies do not fit together, and conflict that root and server do not.
+	takesOver bool // the claim takes ownership from another runtime root
+	// suspect is set if the Goal's copies may disagree and have to be compared. conflict is set if
+	// the Goal's state refuses every command until it is adopted: this runtime root and the server
+	// disagree, or an adoption is unfinished.
 	suspect, conflict bool
-	damaged           bool // one of the migration's stores
-	resuming          bool // an adoption that was interrupted
-	// knownIdentity is the identity by which this root knows the database, and renamed its present one.
+	damaged           bool // the migration's source or target is damaged
+	resuming          bool // an earlier adoption was interrupted
+	// knownIdentity is the database's identity according to the selector or the manifest.
+	// newIdentity is its present identity if that was rotated, and otherwise empty.
 	knownIdentity, newIdentity authority.Identity
-	lastSeen                   manifest.Seen    // the newest commit that this host saw
-	resetSeen                  bool             // seen no longer applies
-	lostOperations             []string         // operations that the authority may lack
-	reserved                   int              // of these
-	lostEpochs                 map[string]int64 // of the leases that lost commits gave out
+	lastSeen                   manifest.Seen    // the newest commit that this host saw, from seen.json
+	resetSeen                  bool             // seen.json no longer applies and must be cleared
+	lostOperations             []string         // ids of operations that the authority may lack
+	reserved                   int              // how many of lostOperations the server newly refuses
+	lostEpochs                 map[string]int64 // by Todo, the highest lease epoch that lost commits issued
 
 	action         adoptAction
-	serverState    authority.Glance // of the Goal in the server
+	serverState    authority.Glance // the Goal's head, fence and owner in the server
 	copies         []reconcile.Copy
 	chosen         reconcile.Copy
 	repair         reconcile.Repair // the zero value unless a copy is damaged
-	closesManifest bool             // the manifest
+	closesManifest bool             // the manifest will no longer describe the Goal
 }
 
-// planAdoption looks at the Goal in the server that this root uses, or that its record names.
+// planAdoption examines the Goal and returns an adoption with its plan. It changes nothing.
 func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a adoption, err error) {
 	observed, err := f.Look(ctx)
 	if err != nil {
@@ -107,11 +113,11 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 		binding = observed.Authority()
 	}
 	a.serverRef, a.knownIdentity = f.Goal().Live(binding, side.AccessUntouched), binding.Identity
-	a.serverRef.Identity = "" // any is an answer
+	a.serverRef.Identity = "" // open the database under any identity, which may have been rotated
 	a.plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Phase: observed.Snapshot.Phase(), Manifest: observed.Snapshot.Digest,
 		Source: cutover.PlanSide{Kind: binding.Kind, Identity: binding.Identity, Tenant: binding.Tenant,
-			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // a copy of the root would take the lead as well
+			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // the plan must not run in a copy of this root
 	findHolds := a.examineGoal
 	if r.To.Tenant != "" {
 		findHolds = a.planJoin
@@ -126,7 +132,8 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	return a, err
 }
 
-// nothingToAdopt refuses an adoption without findings, and says what was not checked.
+// nothingToAdopt refuses an adoption that found no difference, and says so if PostgreSQL was not
+// checked.
 func (a *adoption) nothingToAdopt() error {
 	if a.serverState.Identity == "" && !a.req.Detach {
 		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "this runtime root shows no sign of a restore. PostgreSQL was not checked: "+
@@ -135,7 +142,8 @@ func (a *adoption) nothingToAdopt() error {
 	return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "there is nothing to adopt for this Goal")
 }
 
-// examineGoal finds what differs from the expectations of this runtime root.
+// examineGoal adds a hold for each difference between the Goal's stores and what this runtime root
+// has recorded.
 func (a *adoption) examineGoal(ctx context.Context) error {
 	here, err := a.flow.Folder.Here(a.host)
 	if err != nil {
@@ -164,7 +172,7 @@ func (a *adoption) examineGoal(ctx context.Context) error {
 	if err := a.loadSeen(); err != nil {
 		return err
 	}
-	if a.resetSeen { // a damaged seen.json alone says nothing against a store
+	if a.resetSeen { // a damaged seen.json alone is no reason to suspect a store
 		a.suspect = a.conflict || a.suspect && a.damaged
 	}
 	if a.serverRef.Tenant != "" && (a.knownIdentity != "" || a.conflict && !a.resuming || a.req.TakeLead || a.host.Place != nil && a.suspect) {
@@ -173,7 +181,8 @@ func (a *adoption) examineGoal(ctx context.Context) error {
 	return a.examineLocal(ctx)
 }
 
-// examineLocal is for a Goal whose server, if there is one, is not this root's to change.
+// examineLocal plans with the local stores only, because the Goal has no server or this runtime
+// root may not change it.
 func (a *adoption) examineLocal(ctx context.Context) error {
 	a.serverRef, a.serverState = side.Ref{}, authority.Glance{}
 	if !a.suspect {
@@ -191,14 +200,15 @@ func (a *adoption) planDetach() {
 		"give this runtime root a name of its own; the server is not contacted, and nothing changes there")
 }
 
-// isStaleClone reports whether the server knows a later step of this root than its record does, as it does of a
-// clone of a machine whose original went on.
+// isStaleClone reports whether the server records a step by this runtime root that the manifest
+// lacks. That happens in a clone of a machine whose original kept running.
 func (a *adoption) isStaleClone(ctx context.Context) bool {
 	state, err := a.flow.Stores.Glance(ctx, a.serverRef)
 	return err == nil && a.host.Place != nil && state.Lead == a.host.Place.ID && !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)
 }
 
-// examineServer settles who owns the Goal. Only its owner reconciles it.
+// examineServer plans the adoption of a Goal that is or was in PostgreSQL. It decides ownership
+// first, because only the owner may choose between the server's copy and the others.
 func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 	if a.serverState, err = a.flow.Stores.Glance(ctx, a.serverRef); err != nil {
 		return err
@@ -246,7 +256,9 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 	return a.planSealing(ctx)
 }
 
-// examineAsNonOwner is for a host that uses a Goal which another one owns.
+// examineAsNonOwner plans for a host that uses a Goal which another host owns. Such a host may
+// accept missing commits, unsealed rows or a new identity, but cannot change which store is the
+// authority.
 func (a *adoption) examineAsNonOwner(ctx context.Context) error {
 	if err := a.checkSeenCommits(ctx, a.serverRef); err != nil {
 		return err
@@ -257,7 +269,8 @@ func (a *adoption) examineAsNonOwner(ctx context.Context) error {
 	return a.planSealing(ctx)
 }
 
-// planTakeover plans to take ownership. The manifest is trusted only if it has the server's last step.
+// planTakeover plans to take ownership from another runtime root. The manifest is trusted only if
+// it records the last step that the owner made in the server.
 func (a *adoption) planTakeover(ctx context.Context) error {
 	state, known := a.serverState, a.snap.Lead()
 	a.mustClaim, a.takesOver = true, true
@@ -274,18 +287,21 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 	if a.suspect || state.Candidate == "" || a.selectsServer() || !a.flow.InStore(a.observed) {
 		return nil
 	}
-	// An import adds rows without a step, and may have copied commits that came after the backup.
+	// The server does not count an import as a step, so even with a current manifest the candidate
+	// may have commits that are newer than the backup from which this runtime root was restored.
 	contained, err := side.Begins(ctx, a.flow.Goal(), a.serverRef, a.flow.Goal().Live(a.observed.Authority(), side.AccessUntouched))
 	a.suspect = !contained
 	return err
 }
 
-// serverFenceID is the forward fence of the migration that closed the Goal in the server.
+// serverFenceID returns the id under which a migration fenced the Goal in the server or built its
+// candidate there, without the suffix that a rollback adds. It is empty if there is neither.
 func (a *adoption) serverFenceID() string {
 	return strings.TrimSuffix(cmp.Or(a.serverState.Fence, a.serverState.Candidate), ":rollback")
 }
 
-// planIdentityRotation compares the identity that this root knows with the database's, which may have had it.
+// planIdentityRotation adds a hold if the database has a new identity. It refuses a database that
+// never had the identity which this runtime root knows.
 func (a *adoption) planIdentityRotation(ctx context.Context, current authority.Identity) error {
 	if a.knownIdentity == "" || a.knownIdentity == current {
 		return nil
@@ -313,7 +329,8 @@ func (a *adoption) planIdentityRotation(ctx context.Context, current authority.I
 	return nil
 }
 
-// updateSelectorIdentity has the selector name the database by its present identity.
+// updateSelectorIdentity writes the database's new identity to the selector, if the selector still
+// has the old one.
 func (a *adoption) updateSelectorIdentity(ctx context.Context) error {
 	selected := fence.ReadSelector(a.flow.Place).Selection
 	if a.newIdentity == "" || selected == nil || selected.StoreIdentity != a.knownIdentity {
@@ -327,10 +344,12 @@ func (a *adoption) updateSelectorIdentity(ctx context.Context) error {
 	return errors.Join(fence.Select(a.flow.Place, *selected), lock.Release())
 }
 
-// planSealing audits the Goal: rows that LoopX wrote where no trigger of this tool stood have no seal.
+// planSealing verifies the Goal in the server and adds a hold if some commits have no checksum
+// (seal). LoopX writes such commits where this program's triggers are not installed, or do not know
+// the commit's form.
 func (a *adoption) planSealing(ctx context.Context) error {
 	if a.action == actionReconcile || a.serverState.End.Cursor == 0 || a.serverRef.Tenant == storename.ServiceTenant {
-		return nil // it was audited, has no row, or is the serving host's to audit
+		return nil // already verified, empty, or verified by the host that runs the service
 	}
 	_, err := side.Ask(ctx, a.flow.Stores, a.serverRef, func(store side.History, ctx context.Context) (authority.Lineage, error) {
 		return a.flow.Goal().Audit(ctx, store, nil, nil)
@@ -345,18 +364,21 @@ func (a *adoption) planSealing(ctx context.Context) error {
 	return nil
 }
 
+// addHold adds a hold and the effect of accepting it to the plan. Both texts are part of the plan
+// digest, so rewording them invalidates plans that an earlier release previewed.
 func (a *adoption) addHold(code, record, detail, effect string) {
 	a.plan.Holds = append(a.plan.Holds, hold.Hold{Code: code, Record: record, Detail: detail, Acceptable: true})
 	a.plan.Effects = append(a.plan.Effects, effect)
 }
 
-// execute does what was planned. What was accepted lands in the manifest.
+// execute carries out the plan and records the accepted holds in the manifest.
 func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	if err := a.ensureRootID(); err != nil {
 		return err
 	}
-	// The order lets an interrupted run be repeated: a copy stays a copy until the server has accepted its claim,
-	// and the selector keeps a rotated identity until the end.
+	// The order lets an interrupted run be repeated. If the Goal has an owner, a copied runtime
+	// root saves its new id only after the server has accepted its claim, and the selector keeps
+	// the database's old identity until the end.
 	markFinished := func(context.Context) error { return a.flow.Folder.EndAdoption() }
 	steps := []func(context.Context) error{a.claimAndSeal, a.reserveLostOperations, a.skipLostEpochs, a.updateManifest, a.saveHost, a.updateSelectorIdentity}
 	switch a.action {
@@ -372,7 +394,7 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 			steps = steps[1:]
 		}
 	}
-	if a.mustClaim && a.serverState.Lead == "" { // an operator's role could not take back a claim whose id was never saved
+	if a.mustClaim && a.serverState.Lead == "" { // save the id first: if a crash lost it, an operator's role could not claim again
 		steps = append([]func(context.Context) error{a.saveHost}, steps...)
 	}
 	for _, do := range append(steps, markFinished) {
@@ -383,10 +405,12 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	return nil
 }
 
-// ensureRootID gives this root an id for the server. A copy that only accepts a loss or a new identity stays a copy.
+// ensureRootID gives this runtime root its own id, by which the server recognizes it. A copied root
+// that only accepts lost commits or a new database identity gets none, and is still treated as a
+// copy.
 func (a *adoption) ensureRootID() error {
 	if a.req.Detach {
-		a.host.Place = nil // a clone of the machine has all that the place is known by
+		a.host.Place = nil // force a new id: a cloned machine looks exactly like the original
 	} else if a.serverRef.Tenant == "" || a.action == actionKeep && !a.mustClaim && a.serverState.Lead != "" && a.host.Place != nil {
 		return nil
 	}
@@ -405,7 +429,7 @@ func (a *adoption) saveHost(context.Context) error {
 	return a.flow.Folder.SaveHost(a.host)
 }
 
-// survivingStore is the store that agents use afterwards.
+// survivingStore returns the store that agents use after the adoption.
 func (a *adoption) survivingStore() side.Ref {
 	if a.action == actionReconcile && a.chosen.Ref.Tenant == "" {
 		return a.flow.Goal().Ref(a.chosen.Ref.Kind, side.AccessWrite)
@@ -413,15 +437,18 @@ func (a *adoption) survivingStore() side.Ref {
 	return a.serverRef
 }
 
-// reserveLostOperations has a server refuse a retry of what it lacks.
+// reserveLostOperations makes PostgreSQL refuse the ids of lost operations, so that a retry is not
+// applied twice.
 func (a *adoption) reserveLostOperations(ctx context.Context) (err error) {
-	// The server does not see the operations of a quarantined copy that is about to come back.
+	// The chosen copy may be in quarantine, where the server does not see its operations. Those are
+	// not lost.
 	a.lostOperations = slices.DeleteFunc(a.lostOperations, func(id string) bool { return slices.Contains(a.chosen.Operations, id) })
 	a.reserved, err = side.Reserve(ctx, a.flow.Goal(), a.survivingStore(), a.lostOperations)
 	return err
 }
 
-// skipLostEpochs keeps the authority from issuing a lease epoch a second time.
+// skipLostEpochs raises the lease epochs in the authority above those of lost commits, so that none
+// is issued twice.
 func (a *adoption) skipLostEpochs(ctx context.Context) error {
 	unwritable := a.action == actionKeep && (!a.serverState.Open || a.serverState.End.Cursor == 0)
 	if len(a.lostEpochs) == 0 || unwritable || a.storeTraits(a.survivingStore().Kind).Files {
@@ -430,7 +457,9 @@ func (a *adoption) skipLostEpochs(ctx context.Context) error {
 	return side.PassOver(ctx, a.flow.Goal(), a.survivingStore(), a.req.OperationID, a.lostEpochs)
 }
 
-// updateManifest puts what was accepted into the manifest. The new head is remembered when the command ends.
+// updateManifest clears an obsolete seen.json, records the accepted holds and any new identity in
+// the manifest, and closes the manifest if it no longer applies. The new head goes into seen.json
+// when the command ends.
 func (a *adoption) updateManifest(context.Context) error {
 	if a.resetSeen {
 		if err := a.flow.Folder.Forget(manifest.Seen{}); err != nil {
@@ -439,7 +468,7 @@ func (a *adoption) updateManifest(context.Context) error {
 	}
 	m := a.snap.Manifest
 	if m == nil {
-		return nil // what was accepted stands in the outcome
+		return nil // the stored outcome records what was accepted
 	}
 	if a.newIdentity != "" {
 		renamed, err := m.Renamed(a.knownIdentity, a.newIdentity)
@@ -453,7 +482,7 @@ func (a *adoption) updateManifest(context.Context) error {
 		m.Accepted = append(m.Accepted, accepted)
 	}
 	if a.mustClaim && a.serverIsOlder() {
-		m.Lead = manifest.NewLead() // its epoch is from a history that the server no longer has
+		m.Lead = manifest.NewLead() // the manifest counts steps that the restored server has lost
 	}
 	saved, err := a.flow.Folder.Save(a.snap, m)
 	if err != nil || !a.closesManifest && a.action != actionLeave {
@@ -468,7 +497,7 @@ func (a *adoption) claimAndSeal(ctx context.Context) error {
 	}
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name, Doing: a.operation}
-	ref.Lead.Step = a.serverFenceID() // this root ends the step that is open under it
+	ref.Lead.Step = a.serverFenceID() // so that this root may finish the migration that fenced the Goal
 	return a.withOwnedStore(ctx, ref, func(owned side.Led) (err error) {
 		if a.mustClaim {
 			err = owned.Claim(ctx, a.takesOver)

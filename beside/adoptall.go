@@ -10,11 +10,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Adoptions are what every Goal of a registry has to adopt.
+// Adoptions is the preview or the result of adopt --all for the Goals of a registry.
 type Adoptions struct {
 	Holds  []GoalHold
-	Digest string // of the whole preview
-	// Next is the request that leads on, nil when all was done.
+	Digest string // covers the plans of all Goals
+	// Next is the request to run next, or nil after an execution.
 	Next *cutover.Request
 	// Adopted is how many Goals were adopted.
 	Adopted int
@@ -26,8 +26,9 @@ type GoalHold struct {
 	hold.Hold
 }
 
-// AdoptAll previews or executes the adoption of every Goal that has something to adopt: exactly those that
-// its preview lists, with exactly the holds that are accepted.
+// AdoptAll previews or executes adopt for each of the Goals that has something to adopt. An
+// execution covers exactly the Goals that the preview listed, and each of their holds must be
+// accepted.
 func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover.Flow, error), r cutover.Request) (*Adoptions, error) {
 	var all Adoptions
 	var executions []func() error
@@ -65,7 +66,8 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 	return all.previewOrExecute(r, next, executions)
 }
 
-// previewOrExecute ends with the next request, or adopts what was previewed.
+// previewOrExecute runs the executions if r accepts every hold and has the digest of the preview.
+// For a preview, or while a hold is not accepted, it sets Next instead.
 func (all *Adoptions) previewOrExecute(r, next cutover.Request, executions []func() error) (*Adoptions, error) {
 	switch {
 	case len(next.Accept) > len(r.Accept):
@@ -86,7 +88,9 @@ func (all *Adoptions) previewOrExecute(r, next cutover.Request, executions []fun
 	return all, nil
 }
 
-// previewAdoption is the adoption of one Goal with what was accepted of its holds, nil where there is nothing.
+// previewAdoption previews adopt for one Goal. It returns the plan and the request that executes
+// it, which keeps only the acceptances that match this Goal's holds. The plan is nil if there is
+// nothing to adopt.
 func previewAdoption(ctx context.Context, flow *cutover.Flow, r cutover.Request) (cutover.Request, *cutover.Plan, error) {
 	r.Execute, r.PlanDigest = false, ""
 	wanted := r.Accept

@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// GrantList is who may run the commands that change a Goal.
+// GrantList lists who may run the commands that change a Goal.
 type GrantList cutover.GrantList
 
 // Grants calls [cutover.Flow.Grants].
@@ -44,7 +44,7 @@ func ChangeHead(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutove
 // CommandProject is the command that Project runs.
 const CommandProject = cutover.CommandProject
 
-// Displayed says how much of the authority the state file shows.
+// Displayed describes how far the state file is behind the authority.
 type Displayed cutover.Displayed
 
 // Pending reports whether the state file lacks commits.

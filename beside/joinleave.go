@@ -22,8 +22,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planJoin has the agents of this host work on a Goal that another one brought to a server. No store here may
-// hold work on the Goal: two hosts would have one each.
+// planJoin plans to point this host's agents at a Goal that another host migrated to PostgreSQL. It
+// refuses if a local store has work on the Goal, because the two hosts would then have separate
+// histories.
 func (a *adoption) planJoin(ctx context.Context) error {
 	to, o, m := a.req.To, a.observed.Observation, a.snap.Manifest
 	a.serverRef = a.flow.Goal().Live(manifest.Binding{Kind: to.Kind, Tenant: to.Tenant}, side.AccessUntouched)
@@ -52,7 +53,8 @@ func (a *adoption) planJoin(ctx context.Context) error {
 		a.addEffect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.flow.Place.Rel(a.flow.Folder.Quarantine(joinQuarantine)))
 	}
 	const effect = "this host's selector names the server; what its Markdown files say of the goal counts no more"
-	// Earlier releases always raised the hold, and the commands that they printed keep their digest.
+	// Earlier releases always raised this hold. It is still raised when it is accepted, so that the
+	// commands which they printed keep their plan digest.
 	if a.hasLegacyWork() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
 		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+state.LeadName+"; this host uses it, and can never move it", effect)
 	} else {
@@ -67,8 +69,9 @@ func refuseJoin(why string) error {
 	return hold.Refuse(hold.KindRefused, "goal_is_here", "%s; adopt --to is for a host that has not worked on it", why)
 }
 
-// unusedStores returns the local stores if none has a Todo or a lease, as after loopx bootstrap.
-// It also admits what an interrupted join leaves: the new selector, with a store or without a fence.
+// unusedStores returns the local stores, and refuses unless all of them are without Todos and
+// leases, as after loopx bootstrap. It allows what an interrupted join leaves behind: a selector
+// that names the server while a local store remains or the writer fence is missing.
 func (a *adoption) unusedStores(ctx context.Context, o fence.Observation) (unused []side.Ref, err error) {
 	switch s := o.Selector.Selection; {
 	case o.Selector.State == fence.SelectorAbsent:
@@ -95,12 +98,14 @@ func (a *adoption) unusedStores(ctx context.Context, o fence.Observation) (unuse
 	return unused, nil
 }
 
-// isEmptyState is false for a state of any other shape than LoopX's lists of Todos and leases.
+// isEmptyState reports whether a head has empty lists of Todos and leases. It is false for a head
+// of any other form.
 func isEmptyState(state authority.Canonical) bool {
 	return string(canonical.Member(state, "todos")) == "[]" && string(canonical.Member(state, "leases")) == "[]"
 }
 
-// hasLegacyWork reports whether the state file is the authority here and has Todos, or may have.
+// hasLegacyWork reports whether the state file is not fenced and has Todos. If that cannot be
+// determined, it is true.
 func (a *adoption) hasLegacyWork() bool {
 	if a.observed.Observation.WriterFence.State == fence.WriterFenceEngaged {
 		return false
@@ -116,8 +121,8 @@ func (a *adoption) hasLegacyWork() bool {
 	return err != nil || len(listing.Rows) > 0
 }
 
-// replaceUnusedStores selects the server and quarantines the unused stores. It examines them again
-// under the writers' lock, so that a Todo added since the plan is not lost.
+// replaceUnusedStores points the selector at the server and quarantines the unused local stores. It
+// examines them again under LoopX's locks, so that a Todo added since the plan is not lost.
 func (a *adoption) replaceUnusedStores(ctx context.Context) (err error) {
 	held, err := fence.Lock(ctx, a.flow.Place, fence.LockRequest{StateFile: a.flow.Registration.StateFile, Wait: a.flow.LockWait, Operation: "loopx-migrate adopt"})
 	if err != nil {
@@ -153,7 +158,9 @@ func (a *adoption) replaceUnusedStores(ctx context.Context) (err error) {
 	return nil
 }
 
-// joinServer comes onto the server's list first: a host that is named there and does not use the Goal harms nobody.
+// joinServer registers this host in the server as a user of the Goal, and then points LoopX at the
+// server. After a crash between the two, a host is listed that does not use the Goal, which is
+// harmless.
 func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
@@ -173,8 +180,10 @@ func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 	return a.publishServerSelector(ctx, op)
 }
 
-// planLeave ends what join began. The root that leads the Goal closed it in the server, and this host's agents would try
-// there for ever. Without a selector LoopX refuses them at once, as long as no store stands here that it would take.
+// planLeave plans to undo a join if the owner has fenced the Goal in the server, and reports
+// whether that is the case. This host's agents would otherwise retry there forever. Without a
+// selector LoopX refuses them at once, provided that there is no local store for it to fall back
+// to.
 func (a *adoption) planLeave(state authority.Glance) (leaving bool, err error) {
 	o, m := a.observed.Observation, a.snap.Manifest
 	s, ownedElsewhere := o.Selector.Selection, state.Lead != "" && (a.host.Place == nil || state.Lead != a.host.Place.ID)
@@ -196,7 +205,9 @@ func (a *adoption) planLeave(state authority.Glance) (leaving bool, err error) {
 	return true, nil
 }
 
-// leaveServer goes off the server's list first: a run that died is told by the selector.
+// leaveServer removes this host from the server's list of the Goal's users, and removes the
+// selector. The selector goes last, because it is how a repeated run detects that an interrupted
+// one has not finished.
 func (a *adoption) leaveServer(ctx context.Context) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}

@@ -12,12 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-// leasePollInterval is the shortest time between two looks at the leases. Each reads the whole Goal.
+// leasePollInterval is the shortest time between two checks of the leases. Each check reads the
+// whole Goal.
 const leasePollInterval = time.Second
 
-// AwaitQuiet returns when no lease alone holds the command any more, or when its time to wait is
-// over: the command itself says what stands then. Nobody is locked out meanwhile.
-// say hears who has which lease, whenever that changes.
+// AwaitQuiet waits, for at most r.Wait, while running leases are all that blocks the command. It
+// does not block agents, and a timeout is not an error: the command itself then reports its holds.
+// Whenever the set of leases changes, report receives a message that names their holders.
 func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, report func(string)) error {
 	preview, shown := r, []hold.Hold(nil)
 	preview.Execute, preview.PlanDigest, preview.Through = false, "", 0
@@ -43,8 +44,8 @@ func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, repo
 	return nil
 }
 
-// describeBlockingLeases says who has which Todo, a line each, and nothing where something else has to be
-// cleared as well: to wait would not lead on.
+// describeBlockingLeases returns one line for each running lease, with its Todo and holder. It
+// returns "" if any hold would outlast the leases, because waiting would not help.
 func describeBlockingLeases(holds []hold.Hold) string {
 	if slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
 		return ""
@@ -52,7 +53,7 @@ func describeBlockingLeases(holds []hold.Hold) string {
 	var lines []string
 	for _, h := range holds {
 		if h.Code == hold.LeaseActive {
-			lines = append(lines, "  "+h.Record+": "+strings.Join(strings.Fields(h.Detail), " ")) // a line feed in a name makes no line
+			lines = append(lines, "  "+h.Record+": "+strings.Join(strings.Fields(h.Detail), " ")) // a newline in a name must not start a new line
 		}
 	}
 	return strings.Join(lines, "\n")

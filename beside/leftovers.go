@@ -20,22 +20,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Leftover is what one migration, restore or adoption has left in one folder of this tool.
+// Leftover is the set of files that one migration, restore or adoption left in a subfolder of the
+// migration folder. The prune command removes leftovers.
 type Leftover struct {
-	Name  string    `json:"name"`  // quarantine/mig-...
-	Bytes int64     `json:"bytes"` // that removing it frees
+	Name  string    `json:"name"`  // such as quarantine/mig-...
+	Bytes int64     `json:"bytes"` // the space that removing it frees
 	Since time.Time `json:"since"`
 	What  string    `json:"what"`
-	// Needed says why it has to stay, and is empty when it can be removed.
+	// Needed says why the leftover must be kept. It is empty if the leftover can be removed.
 	Needed string `json:"needed,omitempty"`
-	// Hold is set if only a rollback needs it: the code to accept in order to remove it.
+	// Hold is set if only a rollback needs the leftover. Accepting the hold with this code allows
+	// the removal.
 	Hold string `json:"hold,omitempty"`
 
 	folder, id string
 	dir        string
 	files      []string
-	dirs       []string // the deepest first
-	// migration is the migration that left it, or nil.
+	dirs       []string // deepest first, which is the order of removal
+	// migration is the manifest of the migration that left these files, or nil.
 	migration *manifest.Manifest
 }
 
@@ -48,7 +50,8 @@ const (
 	restorePrefix = "restore-"
 )
 
-// survey is what decides about all leftovers of a Goal.
+// survey holds the Goal's status and all its manifests, which decide whether a leftover is still
+// needed.
 type survey struct {
 	flow      *cutover.Flow
 	observed  cutover.Seen
@@ -57,7 +60,8 @@ type survey struct {
 	manifests map[string]*manifest.Manifest
 }
 
-// Leftovers lists what migrations of the Goal have left in files. It changes nothing.
+// Leftovers lists the files that the Goal's migrations, restores and adoptions left behind. It
+// changes nothing.
 func Leftovers(ctx context.Context, f *cutover.Flow) ([]Leftover, error) {
 	s, err := newSurvey(ctx, f)
 	if err != nil {
@@ -87,7 +91,8 @@ func newSurvey(ctx context.Context, f *cutover.Flow) (s *survey, err error) {
 	return s, err
 }
 
-// listLeftovers measures and judges the wanted leftovers.
+// listLeftovers returns the leftovers with the wanted names, each with its size and any reason to
+// keep it.
 func (s *survey) listLeftovers(ctx context.Context, wanted func(name string) bool) (all []Leftover, err error) {
 	for _, folder := range []string{frozenDir, quarantineDir, retiredDir, stagingDir} {
 		ids, err := s.leftoverIDs(folder)
@@ -117,7 +122,9 @@ func (s *survey) listLeftovers(ctx context.Context, wanted func(name string) boo
 	return all, nil
 }
 
-// leftoverIDs include the source of the current migration even if it was deleted by hand, so that the migration can still be finished.
+// leftoverIDs lists the entries of one subfolder of the migration folder. It includes the source of
+// the current migration even if that was deleted by hand, so that prune can still give up the
+// rollback.
 func (s *survey) leftoverIDs(folder string) (ids []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(s.flow.Folder.Dir(), folder))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -140,13 +147,14 @@ func (s *survey) servesRollback(l *Leftover) bool {
 	return s.canRollBack() && l.migration == s.current && (l.folder == retiredDir || l.folder == frozenDir)
 }
 
-// hasHealthProblem reports a problem for which a rollback may be the remedy.
+// hasHealthProblem reports whether status found a problem that a rollback may solve.
 func (s *survey) hasHealthProblem() bool {
 	h := s.status.Health
 	return h.Answer == "no" || slices.ContainsFunc(h.Warnings, func(w cutover.Warning) bool { return w.Reason == side.WorkOutside })
 }
 
-// rollbackSourceName names the leftover that a rollback would start from, if that is a file.
+// rollbackSourceName returns the name of the leftover that a rollback would start from. It is empty
+// if no rollback is possible or the source is in PostgreSQL.
 func (s *survey) rollbackSourceName() string {
 	switch {
 	case !s.canRollBack() || s.current.Source.Tenant != "":
@@ -157,8 +165,9 @@ func (s *survey) rollbackSourceName() string {
 	return retiredDir + "/" + s.current.MigrationID
 }
 
-// collectFiles finds the files that removing a leftover deletes. Those in frozen are never among them: they have
-// prose and rows that no store has. Such a leftover stands only for the rollback, which can be given up.
+// collectFiles fills in the files and folders that removing l deletes, with their size and age. The
+// Markdown files saved in frozen/ are never deleted, because they have prose and rows that no store
+// has. Pruning such a leftover only gives up the rollback.
 func (s *survey) collectFiles(l *Leftover) error {
 	if _, err := os.Lstat(l.dir); errors.Is(err, fs.ErrNotExist) || l.folder == frozenDir {
 		return nil
@@ -187,8 +196,9 @@ func (s *survey) collectFiles(l *Leftover) error {
 	return err
 }
 
-// mayRemove is false for the user's own files that a restore replaced or a rollback wrote. No store has their prose.
-// The identity file of a staged journal stays too: the journal is read with it wherever it is moved.
+// mayRemove reports whether prune may delete a file of l. The user's own files that a restore
+// replaced or a rollback wrote are kept, because no store has their prose. So is the identity file
+// of a candidate journal, which is needed to read that journal wherever it is moved.
 func (s *survey) mayRemove(l *Leftover, path string) bool {
 	name, place := path[len(l.dir)+1:], s.flow.Place
 	switch {
@@ -218,7 +228,8 @@ func (l *Leftover) description() string {
 	return "store taken out of use"
 }
 
-// reasonToKeep says why a leftover has to stay, apart from a rollback. What is not proved to be superfluous is needed.
+// reasonToKeep says why a leftover must be kept even if the rollback is given up, or returns "".
+// Anything that cannot be verified to be redundant is kept.
 func (s *survey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) {
 	needsNoManifest := strings.HasPrefix(l.id, restorePrefix) || strings.HasPrefix(l.id, "adopt-") || l.id == joinQuarantine
 	switch m := s.current; {
@@ -253,8 +264,9 @@ func (s *survey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) 
 	return "", nil
 }
 
-// mayBecomeCurrent reports whether a closed migration may become current again, and with it its rollback. An abort that
-// was killed has not reinstated it yet, and a manifest that was restored may be older than it.
+// mayBecomeCurrent reports whether a closed migration may become the current one again, so that it
+// could be rolled back. That happens if an abort of its successor was killed before reinstating it,
+// or if an older manifest was restored.
 func (s *survey) mayBecomeCurrent(closed *manifest.Manifest) bool {
 	if closed.Final() {
 		return false
@@ -272,9 +284,11 @@ func (s *survey) mayBecomeCurrent(closed *manifest.Manifest) bool {
 
 func (s *survey) authorityRef() side.Ref { return side.Beside(s.flow.Goal(), s.observed.Authority()) }
 
-// keepIfLinked finds links out of the folder. They come along when a runtime root is copied, and the original may need what is there.
+// keepIfLinked returns a reason to keep l if it contains a symbolic link or the authority's own
+// file. Links are copied along with a runtime root, and the original root may still need their
+// targets.
 func (s *survey) keepIfLinked(l *Leftover) (string, error) {
-	authorityFile, _ := os.Stat(s.authorityRef().Path) // a server has no file
+	authorityFile, _ := os.Stat(s.authorityRef().Path) // nil for PostgreSQL, which has no file
 	for _, path := range append([]string{filepath.Dir(l.dir)}, l.files...) {
 		switch info, err := os.Lstat(path); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -289,7 +303,8 @@ func (s *survey) keepIfLinked(l *Leftover) (string, error) {
 	return "", nil
 }
 
-// authorityHasHistory verifies the authority from its first commit, and reports whether it begins with a history.
+// authorityHasHistory verifies the authority from its first commit, and reports whether its commits
+// through the cursor end have the given digest.
 func (s *survey) authorityHasHistory(ctx context.Context, end authority.Cursor, history authority.Digest) (bool, error) {
 	if !s.flow.InStore(s.observed) {
 		return false, nil
@@ -298,7 +313,8 @@ func (s *survey) authorityHasHistory(ctx context.Context, end authority.Cursor, 
 	return err == nil && digest == history, err
 }
 
-// keepIfOnlyCopy says why a file may hold something that the Goal has nowhere else.
+// keepIfOnlyCopy returns a reason to keep a file that may hold data which the authority lacks, or
+// "".
 func (s *survey) keepIfOnlyCopy(ctx context.Context, l *Leftover, path string) (string, error) {
 	g := s.flow.Goal()
 	ref := side.Ref{Goal: s.flow.Place.GoalID(), Path: path, Access: side.AccessUntouched}
@@ -336,7 +352,8 @@ func (s *survey) keepIfOnlyCopy(ctx context.Context, l *Leftover, path string) (
 	return "", nil
 }
 
-// isTransient reports a lock, or a write that never finished. Nobody was told of a commit in one.
+// isTransient reports whether a file is a lock or an unfinished write. Neither can hold an
+// acknowledged commit.
 func isTransient(path string) bool {
 	return parts.Transient(filepath.Base(path), func() []byte {
 		text, err := system.ReadFile(path)
@@ -347,7 +364,8 @@ func isTransient(path string) bool {
 	})
 }
 
-// keepIfOrphanedLog keeps a SQLite log whose database is gone. Any other is verified together with its database.
+// keepIfOrphanedLog returns a reason to keep a non-empty SQLite log whose database is missing. Any
+// other log is verified together with its database.
 func keepIfOrphanedLog(path string) (string, error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() == 0 || pathname.Exists(path[:strings.LastIndexByte(path, '-')]) {
@@ -356,8 +374,9 @@ func keepIfOrphanedLog(path string) (string, error) {
 	return filepath.Base(path) + " cannot be read without its database, and may have commits that the authority lacks", nil
 }
 
-// isAbortedImport reports whether a store has only the import of Markdown files that stayed the authority, after
-// the commits of the retained history. No later history contains that import, and no agent has a receipt of it.
+// isAbortedImport reports whether a store holds only an aborted import of Markdown files, possibly
+// preceded by commits that the archive of an earlier rollback also has. The authority never
+// contains that import, but no agent has a receipt for it, so the store can be removed.
 func (s *survey) isAbortedImport(ctx context.Context, m *manifest.Manifest, store side.Proof) bool {
 	if m == nil || m.Kept == nil || m.Phase != manifest.PhaseAborted || m.Promotion != nil {
 		return false

@@ -13,12 +13,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// CommandPrune removes stores that migrations took out of use.
+// CommandPrune is the command that removes stores which migrations took out of use.
 const CommandPrune = "prune"
 
 const holdRollbackGivenUp = "rollback_given_up"
 
-// pruning is one run of the command.
+// pruning is one run of the prune command.
 type pruning struct {
 	*survey
 	req    cutover.Request
@@ -26,9 +26,10 @@ type pruning struct {
 	plan   cutover.Plan
 }
 
-// Prune previews or executes the removal of leftovers by their names. Files of the current migration go on
-// its record before the first one is removed. After a kill, a new preview names what is left.
-// Naming the original Markdown files gives up the rollback to them, and keeps them.
+// Prune previews or executes the removal of the named leftovers. If any belongs to the current
+// migration, the removal is recorded in the manifest before the first file is deleted. After a
+// crash, a new preview lists what remains. Naming the original Markdown files gives up the rollback
+// to them, but does not delete them.
 func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []string) (cutover.Result, error) {
 	r.Command, r.Free = CommandPrune, slices.Compact(slices.Sorted(slices.Values(names)))
 	p := &pruning{survey: &survey{flow: f}, req: r}
@@ -37,7 +38,7 @@ func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []stri
 
 func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 	plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: p.req.Command, GoalID: p.flow.Place.GoalID(), OperationID: p.req.OperationID,
-		Source: cutover.PlanSide{Place: cutover.Target{Path: p.flow.Place.Root()}.Place()}} // and not of what it is a copy of
+		Source: cutover.PlanSide{Place: cutover.Target{Path: p.flow.Place.Root()}.Place()}} // a copy's plan must not run in the original
 	if err := p.selectLeftovers(ctx); err != nil {
 		return plan, err
 	}
@@ -66,7 +67,8 @@ func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 	return plan, err
 }
 
-// selectLeftovers judges the named leftovers, and refuses those that are needed.
+// selectLeftovers examines the named leftovers, and refuses if one is needed for anything but a
+// rollback.
 func (p *pruning) selectLeftovers(ctx context.Context) error {
 	s, err := newSurvey(ctx, p.flow)
 	if err != nil {
@@ -84,7 +86,9 @@ func (p *pruning) selectLeftovers(ctx context.Context) error {
 	return nil
 }
 
-// resumeAfterKill continues a run that was killed after its record. What is left is verified again.
+// resumeAfterKill finishes a prune that was killed after it recorded its step in the manifest, and
+// verifies the remaining files again first. It returns nil if the manifest has no step for the
+// operation.
 func (p *pruning) resumeAfterKill(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
 	snap, err := p.flow.Folder.Load()
 	if err != nil || snap.Manifest == nil {

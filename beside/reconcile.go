@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planReconciliation compares every copy of the Goal and plans to continue with the one that has all commits.
-// Whatever that copy lacks becomes a hold.
+// planReconciliation compares every copy of the Goal and plans to continue with the one that has
+// all commits. Commits that the chosen copy lacks become holds.
 func (a *adoption) planReconciliation(ctx context.Context) (err error) {
 	if a.resuming {
 		a.noteLost(nil, a.lastSeen.Epochs)
@@ -55,7 +55,8 @@ func (a *adoption) planReconciliation(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseCopy chooses among the sound copies, and returns those that have commits which the chosen one lacks.
+// chooseCopy picks the undamaged copy to continue with, and returns the indexes of the copies that
+// have commits which it lacks.
 func (a *adoption) chooseCopy() (diverged []int) {
 	if len(a.copies) == 0 {
 		return nil
@@ -75,7 +76,8 @@ func (a *adoption) chooseCopy() (diverged []int) {
 
 const undetectableLossDetail = "commits that only a lost store had cannot be detected unless this host saw them"
 
-// isSimpleFailover is the usual failover: the server is the authority and nothing else can be ahead of it.
+// isSimpleFailover reports whether the server is the authority and no other copy can have newer
+// commits, as after an ordinary failover. The copies then need no comparison.
 func (a *adoption) isSimpleFailover() bool {
 	m := a.snap.Manifest
 	return a.selectsServer() && a.serverState.Open && a.serverState.End.Cursor > 0 && (m == nil ||
@@ -87,13 +89,18 @@ func (a *adoption) selectsServer() bool {
 	return s != nil && s.TenantID != "" && !a.storeTraits(a.observed.Verdict.Kind).Files
 }
 
+// serverIsOlder reports whether the server lacks steps that the manifest records, as after a
+// restore of the database.
 func (a *adoption) serverIsOlder() bool {
 	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
 }
 
+// rootIsOlder reports whether the server's copy is trusted over the local ones: this runtime root
+// has to claim the Goal, and the server shows no sign of a restore.
 func (a *adoption) rootIsOlder() bool { return a.mustClaim && !a.serverIsOlder() }
 
-// readCopies reads the copies. Of two that are equal the earlier one disturbs fewer agents.
+// readCopies reads and verifies every copy of the Goal. The first of several equal copies is
+// chosen, so they are sorted with the one that disturbs the fewest agents first.
 func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	g := a.flow.Goal()
 	copies, err := reconcile.Local(ctx, g, a.snap.Manifest, a.observed.Observation)
@@ -129,7 +136,8 @@ func (a *adoption) describeCopy(c reconcile.Copy) string {
 	return "the copy at " + a.flow.Goal().Where(c.Ref)
 }
 
-// addDivergenceHold raises the hold for a copy with commits that the chosen one lacks.
+// addDivergenceHold adds the hold for a copy that has, or may have, commits which the chosen copy
+// lacks.
 func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 	if c.Unfenced {
 		a.addHold(hold.OtherCommits, string(c.Ref.Kind), "the Markdown files accept writes and keep no history: "+
@@ -142,7 +150,8 @@ func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 		a.describeCopy(c), c.End()-shared, shared, a.describeCopy(a.chosen)), "leave those commits in the closed copy; nothing is merged")
 }
 
-// noteLost notes operations that must not run again, and lease epochs that must not be issued again.
+// noteLost collects operations that must not run again, and lease epochs that must not be issued
+// again.
 func (a *adoption) noteLost(operations []string, epochs map[string]int64) {
 	a.lostOperations = append(a.lostOperations, operations...)
 	for todo, epoch := range epochs {
@@ -150,7 +159,8 @@ func (a *adoption) noteLost(operations []string, epochs map[string]int64) {
 	}
 }
 
-// lastRecordedHead is the newest head that the manifest has.
+// lastRecordedHead returns the newest commit that the manifest records, or the zero value without a
+// manifest.
 func (a *adoption) lastRecordedHead() manifest.Binding {
 	switch m := a.snap.Manifest; {
 	case m == nil:
@@ -162,19 +172,21 @@ func (a *adoption) lastRecordedHead() manifest.Binding {
 	}
 }
 
-// manifestStaysValid reports whether the manifest describes the Goal as it will be.
+// manifestStaysValid reports whether the manifest will still describe the Goal once the chosen copy
+// is the authority.
 func (a *adoption) manifestStaysValid() bool {
 	m, last := a.snap.Manifest, a.lastRecordedHead()
 	switch {
 	case m.Intent != nil, !a.chosen.Selected, !a.chosen.Unfenced && !a.chosen.Has(last.Cursor, last.LogicalDigest):
 		return false
-	case m.Phase == manifest.PhasePromoted: // a rollback needs the source as it was retired
+	case m.Phase == manifest.PhasePromoted: // a rollback needs the source exactly as it was retired
 		return a.chosen.Ref.Kind == m.Target.Kind && (m.Source.Tenant == "" || !a.mustClaim)
 	}
 	return m.Phase.Closed() && a.chosen.Ref.Kind == m.Source.Kind
 }
 
-// checkRecordedCommits raises the hold for commits that the manifest or seen.json knows and the chosen copy lacks.
+// checkRecordedCommits adds a hold if the manifest or seen.json records commits that the chosen
+// copy lacks.
 func (a *adoption) checkRecordedCommits(ctx context.Context) error {
 	if a.chosen.Unfenced {
 		return nil
@@ -201,7 +213,7 @@ func (a *adoption) checkRecordedCommits(ctx context.Context) error {
 	return nil
 }
 
-// checkSeenCommits raises the hold for commits that this host saw in a store and that it no longer has.
+// checkSeenCommits adds a hold if a store no longer has commits that this host saw in it.
 func (a *adoption) checkSeenCommits(ctx context.Context, ref side.Ref) error {
 	ref.Marked = a.lastSeen.Cursor
 	state, err := a.flow.Stores.Glance(ctx, ref)
@@ -215,8 +227,8 @@ func (a *adoption) checkSeenCommits(ctx context.Context, ref side.Ref) error {
 	a.noteLost(operations, a.lastSeen.Epochs)
 	detail := missingCommitsDetail(n, a.lastSeen.Cursor) + a.noteServiceLosses(ctx, ref, a.lastSeen.Cursor-min(n, a.lastSeen.Cursor))
 	a.resetSeen = true
-	record := min(state.End.Cursor, a.lastSeen.Cursor).String() // it stays valid while agents commit
-	if ref.Path != "" && !a.storeTraits(ref.Kind).Bare {        // for SQLite, scripts accept it by this name
+	record := min(state.End.Cursor, a.lastSeen.Cursor).String() // unchanged by later commits, so an acceptance stays valid
+	if ref.Path != "" && !a.storeTraits(ref.Kind).Bare {        // for SQLite, existing scripts accept this code
 		a.addHold(hold.OtherCommits, record, detail, skipMissingEffect)
 	} else {
 		a.addHold(hold.CommitsMissing, record, detail, skipMissingEffect)
@@ -234,7 +246,8 @@ func (a *adoption) storeTraits(kind authority.Kind) side.Traits {
 	return reconcile.Traits(a.flow.Goal(), kind)
 }
 
-// loadSeen reads seen.json. A damaged one is a hold.
+// loadSeen reads seen.json, which records the newest commit that this host saw. It adds a hold if
+// the file is damaged.
 func (a *adoption) loadSeen() (err error) {
 	a.lastSeen, err = a.flow.Folder.Seen()
 	if _, damaged := errors.AsType[*manifest.TamperedError](err); !damaged {

@@ -12,9 +12,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planRepair extends the chosen copy, if there is one, by what verifies of the damaged ones, and raises the holds for them.
+// planRepair plans to extend the chosen copy, if there is one, with the commits of damaged copies
+// that still verify. It adds holds for the damage and for commits that cannot be recovered.
 func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (err error) {
-	if a.chosen.Unfenced { // no row follows from files that writers can change
+	if a.chosen.Unfenced { // commits cannot be appended to Markdown files that still take writes
 		for _, c := range damaged {
 			if c.Ref.Tenant != "" || reconcile.InPlace(a.flow.Goal(), c.Ref) {
 				a.addHold(storeDamaged, string(c.Ref.Kind), a.describeCopy(c)+" is damaged, and may have commits that the Markdown files lack", "stop using the damaged store")
@@ -31,7 +32,8 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 	if r.Store.Endless {
 		isDamaged = " is damaged, and may have had newer commits than can be read"
 	}
-	// Agents may go on committing, so a plan that saves every commit names no cursor: it would be outdated at once.
+	// If no commit is lost, the plan names no cursor: agents may keep committing, which would
+	// change the plan's digest.
 	saved := "all its known commits"
 	if r.Missing > 0 || r.Store.Endless && !a.chosen.Selected {
 		saved = "the commits through cursor " + r.End().String()
@@ -39,7 +41,7 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 	switch {
 	case r.AsIs:
 		r.Rebuilds, a.chosen = false, r.Store
-		// No digest is known from the damaged commit on.
+		// The digests from the damaged commit on are unknown, so they are left zero.
 		a.chosen.History = append(slices.Clone(r.History), make(reconcile.History, r.Store.Claimed-min(r.Store.Claimed, r.End()))...)
 		a.addHold(storeDamaged, kind, fmt.Sprintf("%s is damaged after cursor %s, and no other copy has that commit; "+
 			"agents can work on it, but it cannot be verified or migrated until it is restored", name, r.End()), "keep the damaged store, with all its commits")
@@ -66,7 +68,8 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 
 const storeDamaged = "store_damaged"
 
-// rebuildStore puts the repaired store in its place, where it is then a sound copy like any other.
+// rebuildStore writes the repaired store to its default location. Later steps treat it like any
+// undamaged copy.
 func (a *adoption) rebuildStore(ctx context.Context) error {
 	if !a.repair.Rebuilds {
 		return nil
@@ -77,7 +80,7 @@ func (a *adoption) rebuildStore(ctx context.Context) error {
 	if a.repair.Store.Ref.Tenant == "" || !a.serverState.Open {
 		return rebuild()
 	}
-	// LoopX's locks do not keep out the writers of a server.
+	// LoopX's locks do not stop writers on other hosts, so the Goal is fenced in the server first.
 	id := "loopx-migrate:" + a.adoptionID()
 	if err := a.fenceServerAtHead(ctx, id); err != nil {
 		return err
@@ -89,7 +92,8 @@ func (a *adoption) rebuildStore(ctx context.Context) error {
 	return nil
 }
 
-// fenceServerAtHead closes the Goal in the server whatever was committed since the plan, and reads where it ends.
+// fenceServerAtHead fences the Goal in the server, even if agents have committed since the plan,
+// and reads its state again.
 func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
 	err := a.withServer(ctx, func(ctx context.Context, server side.Standing) error {
 		if fencer, ok := server.(interface {
@@ -100,14 +104,16 @@ func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
 		return server.EngageFence(ctx, id, a.serverState.End)
 	})
 	if err == nil {
-		a.mustClaim = true // the server now has a step that no manifest knows
-		// The fence can be lifted only with the new epoch, so an interruption must not prevent this read.
+		a.mustClaim = true // the fence is a step in the server that no manifest records
+		// The server lifts the fence only for a caller that knows its new state, so an interruption
+		// must not cancel this read.
 		a.serverState, err = a.flow.Stores.Glance(context.WithoutCancel(ctx), a.serverRef)
 	}
 	return err
 }
 
-// repairedThrough is the cursor up to which planRepair has accounted for every commit.
+// repairedThrough returns the cursor up to which planRepair has already reported lost commits, or 0
+// if it reported none.
 func (a *adoption) repairedThrough() authority.Cursor {
 	if a.repair.Missing == 0 {
 		return 0

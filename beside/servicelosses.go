@@ -8,8 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// noteServiceLosses notes the lease epochs that this host's service may have granted after the last commit
-// that a store still has. It returns the end of the hold's sentence, which names the hosts.
+// noteServiceLosses notes the lease epochs that joined hosts may have obtained through this host's
+// service after the cursor kept, the last commit that the store still has. It returns the end of
+// the hold's detail, which names those hosts, or "" if there are none.
 func (a *adoption) noteServiceLosses(ctx context.Context, ref side.Ref, kept authority.Cursor) (hosts string) {
 	loss := gateway.LossAfter(a.flow.Place, kept)
 	if loss.Hosts() == "" {

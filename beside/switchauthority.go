@@ -15,19 +15,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// adoptAction is where an adoption leads the agents of this host.
+// adoptAction is what an adoption does to the store that this host's agents use.
 type adoptAction int
 
 const (
-	actionKeep      adoptAction = iota // they work where they worked
-	actionReconcile                    // the chosen copy becomes the authority, and the others are closed
-	actionJoin                         // the selector names the server's Goal, for the first time
-	actionLeave                        // the Goal was taken out of the server: the selector goes, and they are refused at once
+	actionKeep      adoptAction = iota // agents keep their store
+	actionReconcile                    // the chosen copy becomes the authority, and the others take no more writes
+	actionJoin                         // the selector names the Goal in the server for the first time
+	actionLeave                        // the owner moved the Goal out of the server, so the selector is removed
 )
 
 func (a *adoption) addEffect(text string) { a.plan.Effects = append(a.plan.Effects, text) }
 
-// withOwnedStore asks a store in a server as one that is led.
+// withOwnedStore opens a store for calls that concern the Goal's owner. It refuses a kind of store
+// that has no owner.
 func (a *adoption) withOwnedStore(ctx context.Context, ref side.Ref, do func(side.Led) error) error {
 	return a.flow.Goal().With(ctx, ref, func(store side.History) error {
 		owned, ok := store.(side.Led)
@@ -38,8 +39,8 @@ func (a *adoption) withOwnedStore(ctx context.Context, ref side.Ref, do func(sid
 	})
 }
 
-// markStarted marks the adoption as open. It saves the lease epochs first: a repeated run no longer finds the
-// copies that this one quarantines.
+// markStarted records that an adoption is in progress. It saves the lost lease epochs in seen.json
+// first, because a repeated run would no longer find the copies that this run quarantines.
 func (a *adoption) markStarted(context.Context) error {
 	if len(a.lostEpochs) > 0 {
 		a.lastSeen.Epochs = a.lostEpochs
@@ -50,10 +51,12 @@ func (a *adoption) markStarted(context.Context) error {
 	return a.flow.Folder.BeginAdoption()
 }
 
-// switchAuthority makes the chosen copy the only one that accepts writes. It closes before it opens.
+// switchAuthority makes the chosen copy the only one that takes writes. It takes the other copies
+// out of use before it lifts the chosen copy's fence.
 func (a *adoption) switchAuthority(ctx context.Context, op cutover.Operation) error {
 	choseServer := a.chosen.Ref.Tenant != ""
-	// After any change there the server has a step that no manifest knows, until it is claimed.
+	// A change in the server is a step that no manifest records, so ownership must be claimed again
+	// afterwards.
 	a.mustClaim = a.mustClaim || a.serverState.Lead != "" && (a.closesManifest || choseServer != a.serverState.Open)
 	if !choseServer && a.mustClaim {
 		if err := a.withServer(ctx, a.quarantineServerCopy); err != nil {
@@ -79,7 +82,8 @@ func (a *adoption) withServer(ctx context.Context, do func(context.Context, side
 	})
 }
 
-// quarantineServerCopy fences the Goal at the head that was compared, and quarantines its rows. The fence stays.
+// quarantineServerCopy fences the Goal in the server at the head that was compared, and quarantines
+// its rows. The fence stays in place.
 func (a *adoption) quarantineServerCopy(ctx context.Context, server side.Standing) (err error) {
 	id := cmp.Or(a.serverState.Fence, a.serverState.Candidate, "loopx-migrate:"+a.adoptionID())
 	switch {
@@ -104,12 +108,14 @@ func (a *adoption) unfenceServer(ctx context.Context, server side.Standing) (err
 	return server.LiftFence(ctx, id)
 }
 
-// adoptionID names this adoption in fence ids and in the quarantine.
+// adoptionID returns the name of this adoption in fence ids and in the quarantine. A repeated run
+// gets the same name.
 func (a *adoption) adoptionID() string {
 	return "adopt-" + authority.DigestOf([]byte(a.req.OperationID)).String()[:16]
 }
 
-// selectChosenCopy points LoopX at the chosen copy and quarantines the other stores at its default locations.
+// selectChosenCopy points LoopX at the chosen copy, and quarantines other local stores that are at
+// their default locations.
 func (a *adoption) selectChosenCopy(ctx context.Context, op cutover.Operation) error {
 	to, m := a.chosen.Ref, a.snap.Manifest
 	if err := a.requireNoNewCommits(ctx); err != nil {
@@ -143,7 +149,8 @@ func (a *adoption) selectChosenCopy(ctx context.Context, op cutover.Operation) e
 	return a.flow.Goal().Store(m, side.Source).Open(ctx, "")
 }
 
-// requireNoNewCommits refuses to close a local store that took a commit after it was compared.
+// requireNoNewCommits refuses to take the selected local store out of use if it took a commit after
+// it was compared.
 func (a *adoption) requireNoNewCommits(ctx context.Context) error {
 	for _, c := range a.copies {
 		if !c.Selected || c.Ref.Path == "" || a.chosen.Selected {
@@ -160,7 +167,8 @@ func (a *adoption) requireNoNewCommits(ctx context.Context) error {
 	return nil
 }
 
-// installLocalStore brings the chosen file to its default location and lifts the fence inside it.
+// installLocalStore moves the chosen journal or SQLite database to its default location and lifts
+// its fence.
 func (a *adoption) installLocalStore(ctx context.Context) error {
 	g, from, m := a.flow.Goal(), a.chosen.Ref, a.snap.Manifest
 	home := g.Ref(from.Kind, side.AccessWrite)
@@ -176,7 +184,7 @@ func (a *adoption) installLocalStore(ctx context.Context) error {
 		}
 	}
 	if a.storeTraits(from.Kind).Bare && !a.chosen.Selected && m != nil && !m.Selector.Present {
-		return fence.Restore(a.flow.Place, m.Selector) // LoopX found the journal without one before
+		return fence.Restore(a.flow.Place, m.Selector) // LoopX used the journal without a selector before
 	}
 	state, err := a.flow.Stores.Glance(ctx, home)
 	if err != nil {
@@ -185,14 +193,15 @@ func (a *adoption) installLocalStore(ctx context.Context) error {
 	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: from.Kind}}, side.Source).Open(ctx, state.Fence)
 }
 
-// publishServerSelector has the selector name the server's Goal.
+// publishServerSelector points the selector at the Goal in the server.
 func (a *adoption) publishServerSelector(ctx context.Context, op cutover.Operation) error {
 	server := a.serverRef
 	server.Identity = a.serverState.Identity
 	return a.withWriterLocks(ctx, func() error { return a.selectStore(server, op) })
 }
 
-// selectStore writes the selector and then fences the legacy files: until then they count, whatever it says.
+// selectStore writes the selector and then engages the writer fence. Until the fence is engaged,
+// LoopX uses the Markdown files regardless of the selector.
 func (a *adoption) selectStore(ref side.Ref, op cutover.Operation) error {
 	err := fence.Select(a.flow.Place, fence.Selection{Provider: ref.Kind, GoalID: a.flow.Place.GoalID(), StoreIdentity: ref.Identity, TenantID: ref.Tenant})
 	if err != nil || fence.ReadWriterFence(a.flow.Place).State == fence.WriterFenceEngaged {
@@ -201,7 +210,7 @@ func (a *adoption) selectStore(ref side.Ref, op cutover.Operation) error {
 	return fence.ColdImport{OperationID: op.OperationID, Plan: op.Fingerprint}.EngageOldest(a.flow.Place)
 }
 
-// withWriterLocks runs do while LoopX's writers are kept out.
+// withWriterLocks runs do while holding LoopX's locks, which keep this host's writers out.
 func (a *adoption) withWriterLocks(ctx context.Context, do func() error) error {
 	request := fence.LockRequest{StateFile: a.flow.Registration.StateFile, Wait: a.flow.LockWait, Operation: "loopx-migrate adopt"}
 	if fence.ReadWriterFence(a.flow.Place).State != fence.WriterFenceEngaged {
