@@ -315,7 +315,7 @@ func (a *adoption) planIdentityRotation(ctx context.Context, current authority.I
 	})
 	if err == nil && !had {
 		err = hold.Refuse(hold.KindUnproved, "selected_store_mismatch",
-			"the selector names %s, and the database is %s and never was that one", a.knownIdentity, current)
+			"the selector names the identity %s, which the database never had; its identity is %s", a.knownIdentity, current)
 	}
 	if err != nil {
 		return err

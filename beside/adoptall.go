@@ -56,7 +56,7 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		executions = append(executions, func() error { _, err := Adopt(ctx, flow, request); return err })
 	}
 	if len(executions) == 0 {
-		return nil, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no goal of the registry has anything to adopt")
+		return nil, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal in the registry has anything to adopt")
 	}
 	sum, err := manifest.DigestOf(digests)
 	if err != nil {
@@ -77,7 +77,7 @@ func (all *Adoptions) previewOrExecute(r, next cutover.Request, executions []fun
 		next.Execute, next.PlanDigest, all.Next = true, all.Digest, &next
 		return all, nil
 	case r.PlanDigest != all.Digest:
-		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the goals are not as they were previewed")
+		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the Goals have changed since the preview")
 	}
 	for _, adopt := range executions {
 		if err := adopt(); err != nil {

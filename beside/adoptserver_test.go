@@ -76,7 +76,7 @@ func (s server) copied(g goal) goal {
 func TestJoinRefusesAHostWithWorkOfItsOwn(t *testing.T) {
 	t.Parallel()
 	s := newServer(t)
-	s.host(withoutTodos).refuses(join, "nothing_to_adopt", "has no goal bakery")
+	s.host(withoutTodos).refuses(join, "nothing_to_adopt", "has no writable Goal bakery")
 	s.owner().refuses(join, "goal_is_here", "migrated the Goal itself")
 	s.host(fixture.BakeryState).refuses(join, "led_elsewhere", "can never move it")
 	s.joined().refuses(join, "goal_is_here", "already uses the Goal")
@@ -114,7 +114,7 @@ func TestAdoptOnAHostThatDoesNotOwnTheGoal(t *testing.T) {
 	other := selected
 	other.StoreIdentity = pgstore.NewIdentity()
 	must(t, fence.Select(g.Flow.Place, other))
-	g.refuses(adopt, "selected_store_mismatch", "never was that one")
+	g.refuses(adopt, "selected_store_mismatch", "which the database never had")
 	must(t, fence.Select(g.Flow.Place, selected))
 
 	stale := s.copied(owner)

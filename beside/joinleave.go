@@ -45,7 +45,7 @@ func (a *adoption) planJoin(ctx context.Context) error {
 		if others != "" {
 			others = ", and there is one under " + others
 		}
-		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "tenant %s has no goal %s in that server which takes writes%s", to.Tenant, a.plan.GoalID, others)
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "tenant %s has no writable Goal %s in that server%s", to.Tenant, a.plan.GoalID, others)
 	}
 	a.serverState, a.action, a.host.Left = state, actionJoin, nil
 	a.plan.Target.Identity = state.Identity
@@ -192,7 +192,7 @@ func (a *adoption) planLeave(state authority.Glance) (leaving bool, err error) {
 		return false, nil
 	}
 	if o.Journal || o.Database {
-		return false, hold.Refuse(hold.KindRefused, "place_taken", "%s took the goal out of the server, and a store stands here that would be "+
+		return false, hold.Refuse(hold.KindRefused, "place_taken", "%s moved the Goal out of the server, and this host has a local store that would become "+
 			"the authority without a selector", state.LeadName)
 	}
 	destination := "it may still arrive there, or come back"

@@ -236,7 +236,7 @@ func (s *survey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) 
 	case s.status.State == "handed_over":
 		return "the Goal was handed over", nil
 	case l.migration == nil && (l.folder != quarantineDir || !needsNoManifest):
-		return "no manifest says what it is", nil
+		return "no manifest describes it", nil
 	case s.status.State == "unfinished":
 		return "a command is unfinished", nil
 	case m != nil && l.migration == m && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted:
@@ -295,7 +295,7 @@ func (s *survey) keepIfLinked(l *Leftover) (string, error) {
 		case err != nil:
 			return "", err
 		case !info.IsDir() && !info.Mode().IsRegular():
-			return filepath.Base(path) + " is a link: what is there may be needed elsewhere", nil
+			return filepath.Base(path) + " is a link whose target may be needed elsewhere", nil
 		case os.SameFile(authorityFile, info):
 			return "the authority is a link to it", nil
 		}

@@ -222,7 +222,7 @@ func TestPruneKeeps(t *testing.T) {
 			g.write(path, []byte("mine"))
 			return path
 		}},
-		"a folder of no migration": {journalGoal, "no manifest says", func(g goal) string {
+		"a folder of no migration": {journalGoal, "no manifest describes it", func(g goal) string {
 			path := filepath.Join(g.Flow.Folder.Quarantine("mig-unknown"), "copy.json")
 			g.write(path, g.journalWith())
 			return path
