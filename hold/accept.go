@@ -20,10 +20,10 @@ func ParseAccepted(text string) (manifest.Accepted, error) {
 		return manifest.Accepted{}, Refuse(KindUsage, "flag_value", "--accept is %q and must be CODE or CODE:RECORD", text)
 	}
 	a := manifest.Accepted{Hold: code, Record: record}
-	return a, oneByOne(a)
+	return a, requireRecord(a)
 }
 
-func oneByOne(a manifest.Accepted) error {
+func requireRecord(a manifest.Accepted) error {
 	if a.Record != "" || !ByRecord(a.Hold) {
 		return nil
 	}
@@ -34,31 +34,31 @@ func oneByOne(a manifest.Accepted) error {
 // Accept marks the holds that were accepted, and returns them as they go on record: one by one,
 // also where a whole kind was accepted. It refuses an acceptance that meets no hold, or none that
 // may be accepted.
-func Accept(holds []Hold, asked []manifest.Accepted) ([]manifest.Accepted, error) {
+func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, error) {
 	var accepted []manifest.Accepted
-	for _, a := range asked {
-		if err := oneByOne(a); err != nil {
+	for _, a := range requested {
+		if err := requireRecord(a); err != nil {
 			return nil, err
 		}
-		met, may := false, false
+		matched, acceptable := false, false
 		for i, h := range holds {
 			if h.Code != a.Hold || a.Record != "" && h.Record != a.Record {
 				continue
 			}
-			met, may = true, may || h.Acceptable
+			matched, acceptable = true, acceptable || h.Acceptable
 			if h.Acceptable && !h.Accepted {
 				holds[i].Accepted = true
 				accepted = append(accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.Owner, Reason: a.Reason, Detail: cmp.Or(reason.Of(h.Code).Summary, h.Detail)})
 			}
 		}
 		// Earlier releases raised some notes as holds, and scripts still accept them.
-		if entry := reason.Of(a.Hold); !met && (entry.Conditional || entry.Class == reason.Note) {
+		if entry := reason.Of(a.Hold); !matched && (entry.Conditional || entry.Class == reason.Note) {
 			continue
 		}
-		if !met {
+		if !matched {
 			return nil, Refuse(KindUsage, "acceptance_without_hold", "--accept names %s, and there is no such hold", Spelled(a))
 		}
-		if !may {
+		if !acceptable {
 			return nil, Refuse(KindUsage, "hold_not_acceptable", "the hold %s cannot be accepted", a.Hold)
 		}
 	}
@@ -77,13 +77,13 @@ func Spelled(a manifest.Accepted) string {
 // are of one kind, the kind.
 func Acceptances(holds []Hold) []manifest.Accepted {
 	var all []manifest.Accepted
-	for _, kind := range ByKind(Standing(holds)) {
+	for _, group := range ByKind(Standing(holds)) {
 		switch {
-		case !kind.Holds[0].Acceptable:
-		case len(kind.Holds) > 1 && !ByRecord(kind.Code):
-			all = append(all, manifest.Accepted{Hold: kind.Code})
+		case !group.Holds[0].Acceptable:
+		case len(group.Holds) > 1 && !ByRecord(group.Code):
+			all = append(all, manifest.Accepted{Hold: group.Code})
 		default:
-			for _, h := range kind.Holds {
+			for _, h := range group.Holds {
 				all = append(all, manifest.Accepted{Hold: h.Code, Record: h.Record})
 			}
 		}
@@ -98,12 +98,12 @@ func Standing(holds []Hold) []Hold {
 
 // Unaccepted returns the holds found later that were not accepted for this migration. Over
 // files the weight of a hold does not count: what was accepted of them stays so.
-func Unaccepted(holds []Hold, accepted []manifest.Accepted, whateverWeight bool) []Hold {
+func Unaccepted(holds []Hold, accepted []manifest.Accepted, evenUnacceptable bool) []Hold {
 	known := map[[2]string]bool{}
 	for _, a := range accepted {
 		known[[2]string{a.Hold, a.Record}] = true
 	}
 	return slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool {
-		return (h.Acceptable || whateverWeight) && known[[2]string{h.Code, h.Record}]
+		return (h.Acceptable || evenUnacceptable) && known[[2]string{h.Code, h.Record}]
 	})
 }

@@ -30,21 +30,21 @@ func Outside(registration fence.Registration, id string) []Hold {
 // Beside are the holds for what LoopX left beside legacy files that are the authority, each with the file to move: a
 // journal, a database, or a selector that names one. An import that was prepared and never applied leaves them.
 func Beside(findings []string, place authority.Place) (holds []Hold) {
-	left := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
+	paths := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
 		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "it would become the authority for a moment during a rollback: " +
-			"finish the import that LoopX prepared, or move " + place.Rel(left[finding]) + " away"})
+			"finish the import that LoopX prepared, or move " + place.Rel(paths[finding]) + " away"})
 	}
 	return holds
 }
 
 // Files is what stands against a migration of legacy files to the mode that it asks for.
 func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
-	holds := mode(goal, registered)
+	holds := handoffModeHolds(goal, registered)
 	for _, finding := range goal.Holds() {
 		holds = append(holds, OfFinding(finding, id))
 	}
-	if oldRelease(goal.Files) {
+	if lastLockedByOldRelease(goal.Files) {
 		holds = append(holds, Hold{Code: OldRelease, Record: id, Acceptable: true,
 			Detail: "the lock's last holder was LoopX 1.1.0 or earlier, and releases before 1.0.4 can write behind a fence: stop or upgrade every installation of those"})
 	}
@@ -76,10 +76,10 @@ func OfFinding(finding legacy.Finding, id string) Hold {
 	return h
 }
 
-// oldRelease reports whether LoopX 1.1.0 or earlier wrote last: only later lock records name a host.
-func oldRelease(files legacy.Files) bool {
+// lastLockedByOldRelease reports whether LoopX 1.1.0 or earlier wrote last: only later lock records name a host.
+func lastLockedByOldRelease(files legacy.Files) bool {
 	records := [][]byte{files.LockHolder}
-	if lock, there := files.Lease(".task-leases.lock"); there {
+	if lock, exists := files.Lease(".task-leases.lock"); exists {
 		records = append(records, ForeignHolder(lock.Bytes))
 	}
 	for _, record := range records {

@@ -18,20 +18,20 @@ type Group struct {
 // ByKind groups holds for people, who want to know what is the matter before where. Groups stand in
 // the order of their first holds.
 func ByKind(holds []Hold) []Group {
-	type alike struct {
+	type groupKey struct {
 		code                 string
 		acceptable, accepted bool
 	}
 	var groups []Group
-	places := map[alike]int{}
+	indexes := map[groupKey]int{}
 	for _, h := range holds {
-		key := alike{h.Code, h.Acceptable, h.Accepted}
-		place, known := places[key]
+		key := groupKey{h.Code, h.Acceptable, h.Accepted}
+		index, known := indexes[key]
 		if !known {
-			place = len(groups)
-			places[key], groups = place, append(groups, Group{Code: h.Code})
+			index = len(groups)
+			indexes[key], groups = index, append(groups, Group{Code: h.Code})
 		}
-		groups[place].Holds = append(groups[place].Holds, h)
+		groups[index].Holds = append(groups[index].Holds, h)
 	}
 	return groups
 }
@@ -62,8 +62,8 @@ func OncePerRecord(holds []Hold) []Hold {
 	seen := map[[2]string]bool{}
 	return slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool {
 		key := [2]string{h.Code, h.Record}
-		again := seen[key]
+		duplicate := seen[key]
 		seen[key] = true
-		return again
+		return duplicate
 	})
 }

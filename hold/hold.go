@@ -90,15 +90,15 @@ func Around(place authority.Place, registration fence.Registration) ([]Hold, err
 // only. Leases are no reason: between stores they go with the head, and their holders renew and
 // complete there.
 func Head(projection authority.Canonical, goal string, store authority.Identity) []Hold {
-	return ofHead(coordination.Findings(projection, goal, store))
+	return holdsFromFindings(coordination.Findings(projection, goal, store))
 }
 
 // OpenWork are the running leases of a head, which block a rollback to Markdown files. Expired ones go with it.
 func OpenWork(projection authority.Canonical, now time.Time) []Hold {
-	return slices.DeleteFunc(ofHead(coordination.OpenWork(projection, now)), func(h Hold) bool { return h.Code != LeaseActive })
+	return slices.DeleteFunc(holdsFromFindings(coordination.OpenWork(projection, now)), func(h Hold) bool { return h.Code != LeaseActive })
 }
 
-func ofHead(found []head.Finding) []Hold {
+func holdsFromFindings(found []head.Finding) []Hold {
 	var holds []Hold
 	for _, f := range found {
 		holds = append(holds, Hold{Code: f.Code, Record: f.Record, Detail: f.Detail, Acceptable: f.Acceptable})
@@ -106,21 +106,21 @@ func ofHead(found []head.Finding) []Hold {
 	return holds
 }
 
-// capacity is the largest commit LoopX's SQLite store takes, in bytes of its
+// sqliteCommitLimit is the largest commit LoopX's SQLite store takes, in bytes of its
 // canonical request (docs/formats.md, "Stores").
-const capacity = 16 << 20
+const sqliteCommitLimit = 16 << 20
 
 // UnholdableInSQLite names what LoopX's SQLite store cannot hold exactly of one transaction.
 func UnholdableInSQLite(row authority.Row) []Hold {
 	var holds []Hold
-	if bytes.ContainsAny([]byte(row.OperationID), "\xed") && loneSurrogate(row.OperationID) {
+	if bytes.ContainsAny([]byte(row.OperationID), "\xed") && hasLoneSurrogate(row.OperationID) {
 		holds = append(holds, Hold{Code: "operation_id_not_unicode", Record: fmt.Sprintf("%q", row.OperationID), Cursor: row.Cursor,
 			Detail: "a lone surrogate in an operation id cannot be stored in SQLite"})
 	}
 	const keys = len(`{"events":,"expected_provider_revision":"sqlite:00000000000000000000000000000000:18446744073709551615","next_projection":,"operation_id":"","receipts":}`)
-	if size := keys + len(row.Events) + len(row.Projection) + len(row.Receipts) + len(row.OperationID); size > capacity {
+	if size := keys + len(row.Events) + len(row.Projection) + len(row.Receipts) + len(row.OperationID); size > sqliteCommitLimit {
 		holds = append(holds, Hold{Code: "commit_too_large", Record: row.OperationID, Cursor: row.Cursor,
-			Detail: fmt.Sprintf("about %d bytes; LoopX's SQLite store takes %d", size, capacity)})
+			Detail: fmt.Sprintf("about %d bytes; LoopX's SQLite store takes %d", size, sqliteCommitLimit)})
 	}
 	return holds
 }
@@ -141,7 +141,7 @@ func UnholdableInNoKV(document authority.NoKVDocument) func(authority.Row) []Hol
 	}
 }
 
-func loneSurrogate(text string) bool {
+func hasLoneSurrogate(text string) bool {
 	for i := 0; i+1 < len(text); i++ {
 		if text[i] == 0xED && text[i+1] >= 0xA0 {
 			return true

@@ -44,10 +44,10 @@ func ChangeOfMode(goal *legacy.Goal) *manifest.Mode {
 	return nil
 }
 
-// mode is what stands against the mode that a Goal leaves its files with. The rules are those of LoopX's own
+// handoffModeHolds is what stands against the mode that a Goal leaves its files with. The rules are those of LoopX's own
 // import: claims of open Todos stay, so that their owners have to be agents of the Goal, and soft_claim knows
 // no leases.
-func mode(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
+func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
 	change := ChangeOfMode(goal)
 	if from, _ := goal.Document.HandoffMode(legacy.Later); from == modeLegacy && change == nil {
 		return []Hold{{Code: ModeUnsaid, Record: from,
@@ -65,12 +65,12 @@ func mode(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
 	if goal.Listing == nil || registered.Path == "" {
 		return holds
 	}
-	return append(holds, unregisteredOwners(goal, registered.Agents)...)
+	return append(holds, unregisteredOwnerHolds(goal, registered.Agents)...)
 }
 
-// unregisteredOwners holds the claims of agents that the Goal does not have. LoopX's command replaces
+// unregisteredOwnerHolds holds the claims of agents that the Goal does not have. LoopX's command replaces
 // the list of agents, so it has to name them all.
-func unregisteredOwners(goal *legacy.Goal, agents []string) (holds []Hold) {
+func unregisteredOwnerHolds(goal *legacy.Goal, agents []string) (holds []Hold) {
 	var claims []*legacy.Row
 	all := slices.Clone(agents)
 	for _, row := range goal.Listing.Rows {
@@ -103,9 +103,9 @@ func ModeMeans(m *manifest.Mode) []string {
 // SuggestMode is the mode to ask for when a Goal leaves these files, empty where it can keep its own: with
 // leases if agents took any, as they are used to.
 func SuggestMode(files legacy.Files) string {
-	now, known := legacy.Parse(files.State).HandoffMode(legacy.Later)
+	current, known := legacy.Parse(files.State).HandoffMode(legacy.Later)
 	switch {
-	case !known || now != modeLegacy:
+	case !known || current != modeLegacy:
 		return ""
 	case slices.ContainsFunc(files.Leases, func(e legacy.LeaseEntry) bool { return strings.HasPrefix(e.Name, "todo_") }):
 		return hardLease

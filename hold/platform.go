@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// ofPlatform classifies errors that depend on the operating system or on a container.
-func ofPlatform(err error) *Refusal {
+// classifyPlatformError classifies errors that depend on the operating system or on a container.
+func classifyPlatformError(err error) *Refusal {
 	var busy *lockfile.BusyError
 	var failed *trial.Error
 	switch {
@@ -31,15 +31,15 @@ func ofPlatform(err error) *Refusal {
 				"container with --pid=host. If all agents run in this container, set %s=1", busy.PID, lockfile.NamespaceVariable)}
 	case errors.Is(err, lockfile.ErrLost):
 		return &Refusal{Kind: KindUnreachable, Reason: "lock_lost", Sentence: "another process removed a lock that this command held", Err: err}
-	case system.InUse(err) && ofStore(err) == nil:
+	case system.InUse(err) && classifyStoreError(err) == nil:
 		return &Refusal{Kind: KindUnreachable, Reason: "file_in_use", Err: err,
 			Sentence: "a file of the Goal is open in another program, or is write-protected"}
 	}
 	return nil
 }
 
-// ofFileSystem classifies what the other classifiers have left of the errors that files cause.
-func ofFileSystem(err error) *Refusal {
+// classifyOtherFileError classifies what the other classifiers have left of the errors that files cause.
+func classifyOtherFileError(err error) *Refusal {
 	_, onPath := errors.AsType[*fs.PathError](err)
 	_, onRename := errors.AsType[*os.LinkError](err)
 	switch {

@@ -22,8 +22,8 @@ type Qualified struct {
 	Exceeded bool             // at least one budget is
 }
 
-// unqualified is what stands against a promotion for want of a qualification of the new store's kind.
-func (d Demand) unqualified(p Promotion) []Hold {
+// qualificationHolds is what stands against a promotion for want of a qualification of the new store's kind.
+func (d Demand) qualificationHolds(p Promotion) []Hold {
 	var why string
 	switch q := d.Qualified; {
 	case q == nil && p.Cursor < LongHistory:
@@ -42,11 +42,11 @@ func (d Demand) unqualified(p Promotion) []Hold {
 	default:
 		return nil
 	}
-	return []Hold{{Code: QualificationUnsuitable, Record: why, Acceptable: true, Detail: unsuitableWords[why]}}
+	return []Hold{{Code: QualificationUnsuitable, Record: why, Acceptable: true, Detail: unsuitableDetails[why]}}
 }
 
-// unsuitableWords say why a qualification does not count.
-var unsuitableWords = map[string]string{
+// unsuitableDetails say why a qualification does not count.
+var unsuitableDetails = map[string]string{
 	"another_store":    "the qualification is of another kind of store; run qualify for this kind",
 	"another_machine":  "the qualification was made on another machine or file system; run qualify here",
 	"budget_exceeded":  "the qualification has an exceeded budget: this machine is too slow",

@@ -70,14 +70,14 @@ func Unreachable(reason, sentence string, err error) *Refusal {
 // AsRefusal sorts any error of the flow into its kind, with a reason code. It is
 // the one place where errors of the layers below become exit statuses.
 func AsRefusal(err error) *Refusal {
-	if limit, is := errors.AsType[*system.LimitError](err); is {
+	if limit, ok := errors.AsType[*system.LimitError](err); ok {
 		return &Refusal{Kind: KindRefused, Reason: "file_too_large", Sentence: limit.Sentence(), Err: limit}
 	}
-	if refusal, is := errors.AsType[*Refusal](err); is {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		return refusal
 	}
-	if _, is := errors.AsType[*fence.ProbeError](err); is {
-		return ofManifest(err)
+	if _, ok := errors.AsType[*fence.ProbeError](err); ok {
+		return classifyMigrationError(err)
 	}
 	if errors.Is(err, context.Canceled) {
 		return &Refusal{Kind: KindInterrupted, Reason: "interrupted", Sentence: "stopped at a safe point; run the same command again to continue", Err: err}
@@ -85,33 +85,33 @@ func AsRefusal(err error) *Refusal {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return &Refusal{Kind: KindUnreachable, Reason: "timeout", Sentence: "the time limit set with --timeout was reached", Err: err}
 	}
-	for _, sort := range []func(error) *Refusal{ofPlatform, ofGoal, ofLock, ofManifest, ofStore, ofDisk, ofFileSystem} {
-		if r := sort(err); r != nil {
+	for _, classify := range []func(error) *Refusal{classifyPlatformError, classifyGoalError, classifyLockError, classifyMigrationError, classifyStoreError, classifyDiskError, classifyOtherFileError} {
+		if r := classify(err); r != nil {
 			return r
 		}
 	}
 	return &Refusal{Kind: KindOther, Reason: "internal_error", Sentence: "unexpected error", Err: err}
 }
 
-func ofGoal(err error) *Refusal {
-	if registry, is := errors.AsType[*fence.RegistryError](err); is {
+func classifyGoalError(err error) *Refusal {
+	if registry, ok := errors.AsType[*fence.RegistryError](err); ok {
 		return &Refusal{Kind: KindRefused, Reason: registry.Reason, Sentence: registry.Detail, Err: registry.Err}
 	}
-	if goal, is := errors.AsType[*authority.GoalIDError](err); is {
+	if goal, ok := errors.AsType[*authority.GoalIDError](err); ok {
 		return Refuse(KindUsage, "goal_id_not_one_segment", "%s", goal.Error())
 	}
 	return nil
 }
 
-func ofLock(err error) *Refusal {
-	if _, is := errors.AsType[*lockfile.BusyError](err); is {
+func classifyLockError(err error) *Refusal {
+	if _, ok := errors.AsType[*lockfile.BusyError](err); ok {
 		return &Refusal{Kind: KindUnreachable, Reason: "lock_timeout", Sentence: "another process holds a lock", Err: err}
 	}
 	return nil
 }
 
-func ofManifest(err error) *Refusal {
-	if newer, is := errors.AsType[*versioned.NewerError](err); is {
+func classifyMigrationError(err error) *Refusal {
+	if newer, ok := errors.AsType[*versioned.NewerError](err); ok {
 		return Refuse(KindRefused, "format_newer", "%s", newer.Error())
 	}
 	var tampered *versioned.TamperedError
@@ -137,9 +137,9 @@ func ofManifest(err error) *Refusal {
 	return nil
 }
 
-func ofStore(err error) *Refusal {
-	e, is := errors.AsType[*authority.Error](err)
-	if !is {
+func classifyStoreError(err error) *Refusal {
+	e, ok := errors.AsType[*authority.Error](err)
+	if !ok {
 		return nil
 	}
 	// LoopX's helper has no code for this case, and the store answers as LoopX's does.
@@ -165,7 +165,7 @@ func ofStore(err error) *Refusal {
 	return r
 }
 
-func ofDisk(err error) *Refusal {
+func classifyDiskError(err error) *Refusal {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return &Refusal{Kind: KindUnreachable, Reason: "no_space", Sentence: "the disk is full", Err: err}

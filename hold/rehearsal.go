@@ -75,20 +75,20 @@ func (d Demand) Limits(limits map[string]string) map[string]string {
 
 // Line is the demand as a command line names it.
 func (d Demand) Line() []string {
-	var line []string
+	var args []string
 	if d.File != "" {
-		line = append(line, "--rehearsal", d.File)
+		args = append(args, "--rehearsal", d.File)
 	}
 	if d.Required {
-		line = append(line, "--require-rehearsal")
+		args = append(args, "--require-rehearsal")
 	}
 	if d.MaxAge != 0 {
-		line = append(line, "--rehearsal-max-age", d.MaxAge.String())
+		args = append(args, "--rehearsal-max-age", d.MaxAge.String())
 	}
 	if d.Qualified != nil {
-		line = append(line, "--qualification", d.Qualified.File)
+		args = append(args, "--qualification", d.Qualified.File)
 	}
-	return line
+	return args
 }
 
 // OfPromotion reports whether no other command asks for what a kind of hold stands for.
@@ -106,12 +106,12 @@ type Promotion struct {
 
 // Holds are what stands against a promotion for want of a rehearsal of it, or of a qualification. Whether the
 // source has the revision that was rehearsed where it was is asked last: that reads a store.
-func (d Demand) Holds(p Promotion, passes func(*Rehearsed) (bool, error)) ([]Hold, error) {
-	holds, err := d.unrehearsed(p, passes)
-	return append(holds, d.unqualified(p)...), err
+func (d Demand) Holds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
+	holds, err := d.rehearsalHolds(p, inSourceHistory)
+	return append(holds, d.qualificationHolds(p)...), err
 }
 
-func (d Demand) unrehearsed(p Promotion, passes func(*Rehearsed) (bool, error)) ([]Hold, error) {
+func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
 	if d.Rehearsed == nil {
 		if !d.Required && p.To != authority.KindPostgreSQL {
 			return nil, nil
@@ -119,9 +119,9 @@ func (d Demand) unrehearsed(p Promotion, passes func(*Rehearsed) (bool, error)) 
 		return []Hold{{Code: RehearsalMissing, Record: string(p.To), Acceptable: !d.Required,
 			Detail: "this promotion has no rehearsal; run rehearse, then give its result with --rehearsal"}}, nil
 	}
-	outdated := d.outdated(p)
+	outdated := d.whyOutdated(p)
 	if outdated == "" {
-		same, err := passes(d.Rehearsed)
+		same, err := inSourceHistory(d.Rehearsed)
 		if err != nil {
 			return nil, err
 		}
@@ -130,11 +130,11 @@ func (d Demand) unrehearsed(p Promotion, passes func(*Rehearsed) (bool, error)) 
 		}
 		outdated = "another_history"
 	}
-	return []Hold{{Code: RehearsalOutdated, Record: outdated, Detail: outdatedWords[outdated] + "; rehearse again"}}, nil
+	return []Hold{{Code: RehearsalOutdated, Record: outdated, Detail: outdatedDetails[outdated] + "; rehearse again"}}, nil
 }
 
-// outdatedWords say what a rehearsal is not.
-var outdatedWords = map[string]string{
+// outdatedDetails say what a rehearsal is not.
+var outdatedDetails = map[string]string{
 	"not_passed":      "the rehearsal did not pass",
 	"another_goal":    "the rehearsal was of another goal",
 	"another_source":  "the rehearsal used another source store",
@@ -145,25 +145,25 @@ var outdatedWords = map[string]string{
 	"another_history": "the source's history does not contain the commit that was rehearsed",
 }
 
-// outdated says why a rehearsal is not one of this plan, as far as it can be told without
+// whyOutdated says why a rehearsal is not one of this plan, as far as it can be told without
 // reading the source; empty for one that is.
-func (d Demand) outdated(p Promotion) string {
-	g, age := d.Rehearsed, d.MaxAge
-	age = cmp.Or(age, RehearsalMaxAge)
+func (d Demand) whyOutdated(p Promotion) string {
+	rehearsal, maxAge := d.Rehearsed, d.MaxAge
+	maxAge = cmp.Or(maxAge, RehearsalMaxAge)
 	switch now := p.At; {
-	case !g.Passed:
+	case !rehearsal.Passed:
 		return "not_passed"
-	case g.GoalID != p.GoalID:
+	case rehearsal.GoalID != p.GoalID:
 		return "another_goal"
-	case g.Kind != p.From || g.Identity != p.Identity:
+	case rehearsal.Kind != p.From || rehearsal.Identity != p.Identity:
 		return "another_source"
-	case !slices.Contains(g.Targets, p.To):
+	case !slices.Contains(rehearsal.Targets, p.To):
 		return "another_target"
-	case g.Program != p.Program:
+	case rehearsal.Program != p.Program:
 		return "another_program"
-	case g.FinishedAt.After(now):
+	case rehearsal.FinishedAt.After(now):
 		return "not_yet"
-	case now.Sub(g.FinishedAt) > age:
+	case now.Sub(rehearsal.FinishedAt) > maxAge:
 		return "too_old"
 	}
 	return ""

@@ -18,9 +18,9 @@ const requestLimit = 2 << 20
 
 // What that request takes beside the records, as measured, in bytes. An open Todo is in it twice.
 const (
-	besideAll              = 10_000 // the first few open Todos go once more
-	besideOpen, besideDone = 790, 407
-	noteSent               = 280 // of a note, with an open Todo
+	requestOverhead                    = 10_000 // the first few open Todos go once more
+	openTodoOverhead, doneTodoOverhead = 790, 407
+	maxNoteBytes                       = 280 // of a note, with an open Todo
 )
 
 // PlanningLimit is what stands in the way of LoopX's planning over a head in a store.
@@ -28,9 +28,9 @@ func PlanningLimit(projection authority.Canonical, goal string) []Hold {
 	sizes := map[string]int{}
 	for _, todo := range head.Of(projection).Todos {
 		m := canonical.MapOf(todo.Text)
-		sizes[m.Text("role")] += inRequest(todo.Text, m)
+		sizes[m.Text("role")] += bytesInRequest(todo.Text, m)
 	}
-	if besideAll+max(sizes["agent"], sizes["user"]) <= requestLimit {
+	if requestOverhead+max(sizes["agent"], sizes["user"]) <= requestLimit {
 		return nil
 	}
 	return []Hold{{Code: RequestLimit, Record: goal, Acceptable: true,
@@ -38,20 +38,20 @@ func PlanningLimit(projection authority.Canonical, goal string) []Hold {
 			"they need a request of more than 2 MiB; complete and archive some"}}
 }
 
-func inRequest(record authority.Canonical, m canonical.Map) int {
+func bytesInRequest(record authority.Canonical, m canonical.Map) int {
 	if m.Text("archive_state") == "archive" {
 		return 0
 	}
-	note := escaped(m["note"])
-	size := escaped(record) - escaped(m["evidence"]) - note
+	note := escapedLength(m["note"])
+	size := escapedLength(record) - escapedLength(m["evidence"]) - note
 	if m.Text("status") == "done" {
-		return size + besideDone
+		return size + doneTodoOverhead
 	}
-	return 2*size + min(note, noteSent) + besideOpen
+	return 2*size + min(note, maxNoteBytes) + openTodoOverhead
 }
 
-// escaped is the length of JSON text in which all but ASCII is escaped, as LoopX sends it.
-func escaped(text []byte) (size int) {
+// escapedLength is the length of JSON text in which all but ASCII is escaped, as LoopX sends it.
+func escapedLength(text []byte) (size int) {
 	for _, r := range string(text) {
 		if r < utf8.RuneSelf {
 			size++
