@@ -9,11 +9,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// ByRecord reports whether holds of a kind are accepted one by one only.
+// ByRecord reports whether holds with this code must be accepted one at a time, as CODE:RECORD.
 func ByRecord(code string) bool { return reason.Of(code).ByRecord }
 
-// ParseAccepted reads CODE:RECORD, which accepts one hold, or CODE, which accepts all holds of that
-// kind in one plan. A record may hold colons.
+// ParseAccepted parses a value of --accept: CODE:RECORD accepts one hold, and CODE accepts all
+// holds with that code in one plan. RECORD is the Todo, file or cursor that the hold concerns, and
+// may contain colons.
 func ParseAccepted(text string) (manifest.Accepted, error) {
 	code, record, named := strings.Cut(text, ":")
 	if code == "" || named && record == "" {
@@ -31,9 +32,12 @@ func requireRecord(a manifest.Accepted) error {
 		"a hold %s must be accepted together with its record, as --accept %s:RECORD", a.Hold, a.Hold)
 }
 
-// Accept marks the holds that were accepted, and returns them as they go on record: one by one,
-// also where a whole kind was accepted. It refuses an acceptance that meets no hold, or none that
-// may be accepted.
+// Accept marks the requested holds as accepted, and returns the acceptances to store in the plan
+// and the manifest: one for each hold, even if a whole code was accepted. It refuses a request that
+// matches no hold, or only holds that cannot be accepted.
+//
+// Each acceptance carries the code's summary from the error catalogue, or else the hold's detail.
+// That text is part of the plan digest.
 func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, error) {
 	var accepted []manifest.Accepted
 	for _, a := range requested {
@@ -51,7 +55,8 @@ func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, e
 				accepted = append(accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.Owner, Reason: a.Reason, Detail: cmp.Or(reason.Of(h.Code).Summary, h.Detail)})
 			}
 		}
-		// Earlier releases raised some notes as holds, and scripts still accept them.
+		// Scripts may accept a hold that only some hosts or releases raise, or one that has since
+		// become a note.
 		if entry := reason.Of(a.Hold); !matched && (entry.Conditional || entry.Class == reason.Note) {
 			continue
 		}
@@ -65,7 +70,7 @@ func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, e
 	return accepted, nil
 }
 
-// Spelled is what --accept takes.
+// Spelled formats an acceptance as a value of --accept.
 func Spelled(a manifest.Accepted) string {
 	if a.Record == "" {
 		return a.Hold
@@ -73,8 +78,8 @@ func Spelled(a manifest.Accepted) string {
 	return a.Hold + ":" + a.Record
 }
 
-// Acceptances are the fewest that accept all standing holds which may be accepted: where several
-// are of one kind, the kind.
+// Acceptances returns the shortest list of --accept values that covers every acceptable hold not
+// yet accepted. Several holds with one code are accepted by the code alone, where that is allowed.
 func Acceptances(holds []Hold) []manifest.Accepted {
 	var all []manifest.Accepted
 	for _, group := range ByKind(Standing(holds)) {
@@ -91,13 +96,14 @@ func Acceptances(holds []Hold) []manifest.Accepted {
 	return all
 }
 
-// Standing returns the holds that nobody accepted.
+// Standing returns the holds that have not been accepted.
 func Standing(holds []Hold) []Hold {
 	return slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool { return h.Accepted })
 }
 
-// Unaccepted returns the holds found later that were not accepted for this migration. Over
-// files the weight of a hold does not count: what was accepted of them stays so.
+// Unaccepted returns those holds, found during a migration, that its stored acceptances do not
+// cover. With evenUnacceptable, which is used for Markdown files, an acceptance still counts if its
+// hold can no longer be accepted.
 func Unaccepted(holds []Hold, accepted []manifest.Accepted, evenUnacceptable bool) []Hold {
 	known := map[[2]string]bool{}
 	for _, a := range accepted {

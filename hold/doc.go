@@ -1,4 +1,8 @@
-// Package hold says why a step may not run now, one file a subject: what stands in a head
-// or in legacy files, for want of a rehearsal, around a Goal. A [Hold] is one named reason,
-// and a [Refusal] is what an operator meets. It reads no store and changes nothing.
+// Package hold describes why a command cannot run. A [Hold] is one named condition that blocks it,
+// found in a Goal's head, Markdown files or surroundings, or in a missing rehearsal or
+// qualification. A [Refusal] is the error that the operator sees. The package opens no store and
+// changes nothing.
+//
+// The detail of a hold is part of the plan digest. Rewording one invalidates plans that an earlier
+// release previewed.
 package hold

@@ -9,14 +9,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-// Group is all holds of one kind that stand alike: all final, all acceptable, or all accepted.
+// Group is a set of holds with the same code and state: all unacceptable, all acceptable or all
+// accepted.
 type Group struct {
 	Code  string
 	Holds []Hold // at least one
 }
 
-// ByKind groups holds for people, who want to know what is the matter before where. Groups stand in
-// the order of their first holds.
+// ByKind groups holds by code and state, so that a report can name each problem once. The groups
+// are in the order of their first holds.
 func ByKind(holds []Hold) []Group {
 	type groupKey struct {
 		code                 string
@@ -36,7 +37,8 @@ func ByKind(holds []Hold) []Group {
 	return groups
 }
 
-// Examples are the records of a group: all of up to two, or how many there are and the first two.
+// Examples lists the Todos or files that a group's holds concern. For more than two it gives the
+// count and the first two.
 func (g Group) Examples() string {
 	var records []string
 	for _, h := range g.Holds[:min(len(g.Holds), 2)] {
@@ -48,7 +50,8 @@ func (g Group) Examples() string {
 	return fmt.Sprintf("%d: %s, …", len(g.Holds), strings.Join(records, ", "))
 }
 
-// Means is what the holds of a group say, without what only one of them says.
+// Means describes a group in one sentence: the detail that its holds share, or else the code's
+// summary, or else the first detail as an example.
 func (g Group) Means() string {
 	first := g.Holds[0].Detail
 	if !slices.ContainsFunc(g.Holds, func(h Hold) bool { return h.Detail != first }) {

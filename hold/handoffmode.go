@@ -10,20 +10,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// How agents hand work over, as LoopX spells it.
+// LoopX's handoff modes, which decide how agents hand over Todos.
 const (
-	modeLegacy = "legacy" // of files alone
+	modeLegacy = "legacy" // only in Markdown files
 	softClaim  = "soft_claim"
 	hardLease  = "hard_lease"
 )
 
-// ModeUnsaid stands until an operator says how agents of a Goal hand work over in a store.
+// ModeUnsaid is the code of the hold that blocks a migration until the operator chooses a handoff
+// mode for the store.
 const ModeUnsaid = "handoff_mode_unsaid"
 
-// TakesMode reports whether a Goal can leave its files for that mode.
+// TakesMode reports whether mode is a handoff mode that a Goal can have in a store.
 func TakesMode(mode string) bool { return mode == softClaim || mode == hardLease }
 
-// FilesAlone refuses what can be said of a Goal in the legacy files, and of no other; nil where nothing was.
+// FilesAlone returns a usage error if --writers-stopped or --handoff-mode was given. Call it for a
+// Goal that is not in Markdown files, where neither flag applies.
 func FilesAlone(writersStopped bool, mode string) error {
 	switch {
 	case writersStopped:
@@ -35,7 +37,8 @@ func FilesAlone(writersStopped bool, mode string) error {
 	return nil
 }
 
-// ChangeOfMode is the change that files were asked to go through with their Goal, nil for none.
+// ChangeOfMode returns the change of handoff mode that was requested for a migration of Markdown
+// files, or nil.
 func ChangeOfMode(goal *legacy.Goal) *manifest.Mode {
 	from, _ := goal.Document.HandoffMode(legacy.Later)
 	if to := goal.Files.Mode; to != "" && to != from {
@@ -44,9 +47,9 @@ func ChangeOfMode(goal *legacy.Goal) *manifest.Mode {
 	return nil
 }
 
-// handoffModeHolds is what stands against the mode that a Goal leaves its files with. The rules are those of LoopX's own
-// import: claims of open Todos stay, so that their owners have to be agents of the Goal, and soft_claim knows
-// no leases.
+// handoffModeHolds returns the holds against the handoff mode that the Goal would have in the
+// store. The rules are those of LoopX's own import: claims on open Todos are kept, so their owners
+// must be registered agents, and soft_claim allows no leases.
 func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
 	change := ChangeOfMode(goal)
 	if from, _ := goal.Document.HandoffMode(legacy.Later); from == modeLegacy && change == nil {
@@ -68,8 +71,8 @@ func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds [
 	return append(holds, unregisteredOwnerHolds(goal, registered.Agents)...)
 }
 
-// unregisteredOwnerHolds holds the claims of agents that the Goal does not have. LoopX's command replaces
-// the list of agents, so it has to name them all.
+// unregisteredOwnerHolds returns a hold for each open Todo that an unregistered agent has claimed.
+// The suggested command names all agents, because loopx configure-goal replaces the whole list.
 func unregisteredOwnerHolds(goal *legacy.Goal, agents []string) (holds []Hold) {
 	var claims []*legacy.Row
 	all := slices.Clone(agents)
@@ -88,7 +91,8 @@ func unregisteredOwnerHolds(goal *legacy.Goal, agents []string) (holds []Hold) {
 	return holds
 }
 
-// ModeMeans says what a change of mode is for the agents, nothing where there is none.
+// ModeMeans returns the plan's line about what a change of handoff mode means for agents, or nil if
+// m is nil.
 func ModeMeans(m *manifest.Mode) []string {
 	if m == nil {
 		return nil
@@ -100,8 +104,9 @@ func ModeMeans(m *manifest.Mode) []string {
 	return []string{"after the promotion agents hand over work in mode " + m.To + " and no longer in mode " + m.From + ": " + means[m.To]}
 }
 
-// SuggestMode is the mode to ask for when a Goal leaves these files, empty where it can keep its own: with
-// leases if agents took any, as they are used to.
+// SuggestMode returns the handoff mode to request when these Markdown files are migrated, or "" if
+// the Goal can keep its mode. It suggests hard_lease if agents have used leases, and soft_claim
+// otherwise.
 func SuggestMode(files legacy.Files) string {
 	current, known := legacy.Parse(files.State).HandoffMode(legacy.Later)
 	switch {

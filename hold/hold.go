@@ -15,43 +15,49 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Hold is a named reason why a step may not run now.
+// Hold is a named condition that blocks a command.
 type Hold = manifest.Hold
 
-// Codes of holds that are asked for by name.
+// Codes of the holds that other packages refer to.
 const (
-	// RetiredWritten names a commit on a store that a promotion had retired.
+	// RetiredWritten means that a retired store took a commit after the migration.
 	RetiredWritten = "retired_store_written"
-	// WritersRunning stands until an operator attests that no writer of the legacy files runs.
+	// WritersRunning blocks a migration until the operator confirms that no writer of the Markdown
+	// files is running.
 	WritersRunning = "writers_not_stopped"
-	// ConsumerBehind is somebody who follows the commits of a Goal, and would miss some once it has moved.
+	// ConsumerBehind means that a consumer which follows the Goal's commits would miss some after
+	// the migration.
 	ConsumerBehind = "consumer_behind"
-	// LeaseActive is an agent at work on a Todo, where its lease cannot go with the Goal.
+	// LeaseActive means that an agent has a running lease which cannot be carried over to the new
+	// store.
 	LeaseActive = "lease_active"
-	// Denied is a principal without a grant.
+	// Denied means that the user has no grant for commands that change the Goal.
 	Denied = "permission_denied"
-	// LedElsewhere, NotLed, Outdated and Unsealed are what a server says of a Goal that this runtime
-	// root cannot move: another root leads it, or none; the record is from before its last change; or
-	// rows have no seal. An adoption accepts them.
+	// LedElsewhere, NotLed, Outdated and Unsealed are the reasons why this runtime root cannot move
+	// a Goal in PostgreSQL: another root owns it; no root owns it; the manifest is older than the
+	// server's last change; or some commits have no checksum. The adopt command accepts them.
 	LedElsewhere = "led_elsewhere"
 	NotLed       = "not_led"
 	Outdated     = "record_outdated"
 	Unsealed     = "unsealed"
-	// CommitsMissing is a server that lacks commits which this host saw there.
+	// CommitsMissing means that a store lacks commits which this host saw in it.
 	CommitsMissing = "commits_missing"
-	// OtherCommits is a database that has other commits than this host saw there.
+	// OtherCommits means that a store has different commits than this host saw in it, or than
+	// another copy has.
 	OtherCommits = "other_commits"
-	// IdentityRotated is a server that was given another identity than the one this root knows.
+	// IdentityRotated means that the database has a new identity, and this runtime root still knows
+	// the old one.
 	IdentityRotated = "identity_rotated"
-	// TargetRewound and CommitsLost stand against giving up commits that no other store has. Their
-	// record is the cursor at which the store ends now, so that no later loss is accepted with them.
+	// TargetRewound and CommitsLost block a command that would give up commits which no other store
+	// has. They are accepted together with the store's last cursor, so that an acceptance never
+	// covers later commits.
 	TargetRewound = "target_rewound"
 	CommitsLost   = "commits_lost"
 )
 
-// Sort brings holds into one order, so that equal holds give equal plans. Those that nobody
-// may accept come first: a refusal is named after the first hold, and to accept another one
-// would not lead on.
+// Sort puts holds into a fixed order, so that equal holds give equal plan digests. Holds that
+// cannot be accepted come first, because a refusal takes its code from the first hold and accepting
+// another one would not help.
 func Sort(holds []Hold) {
 	slices.SortFunc(holds, func(a, b Hold) int {
 		if a.Acceptable != b.Acceptable {
@@ -61,7 +67,8 @@ func Sort(holds []Hold) {
 	})
 }
 
-// Gone says where the root that leads a Goal in a server took it, empty for a kind that nobody knows.
+// Gone says to which kind of store the owner moved a Goal from PostgreSQL. It returns "" if the
+// kind is unknown.
 func Gone(to authority.Kind) string {
 	switch to {
 	case "":
@@ -72,7 +79,8 @@ func Gone(to authority.Kind) string {
 	return "it went to the " + string(to) + " store of the host that owns it"
 }
 
-// Around turns what goes on around the Goal into holds.
+// Around returns holds for other activity that concerns the Goal, such as an unfinished migration
+// by LoopX itself or a second location of its state.
 func Around(place authority.Place, registration fence.Registration) ([]Hold, error) {
 	remarks, err := fence.Around(place, registration)
 	if err != nil {
@@ -86,14 +94,15 @@ func Around(place authority.Place, registration fence.Registration) ([]Hold, err
 	return holds, nil
 }
 
-// Head is what stands against a head: what breaks the record contract. Todos are named by id
-// only. Leases are no reason: between stores they go with the head, and their holders renew and
-// complete there.
+// Head returns a hold for each violation of LoopX's record contract in a head. Todos are named by
+// id only. Running leases raise no hold: they move to the new store with the head, and their
+// holders continue there.
 func Head(projection authority.Canonical, goal string, store authority.Identity) []Hold {
 	return holdsFromFindings(coordination.Findings(projection, goal, store))
 }
 
-// OpenWork are the running leases of a head, which block a rollback to Markdown files. Expired ones go with it.
+// OpenWork returns a hold for each running lease in a head. These block a rollback to Markdown
+// files; expired leases do not.
 func OpenWork(projection authority.Canonical, now time.Time) []Hold {
 	return slices.DeleteFunc(holdsFromFindings(coordination.OpenWork(projection, now)), func(h Hold) bool { return h.Code != LeaseActive })
 }
@@ -106,11 +115,11 @@ func holdsFromFindings(found []head.Finding) []Hold {
 	return holds
 }
 
-// sqliteCommitLimit is the largest commit LoopX's SQLite store takes, in bytes of its
+// sqliteCommitLimit is the largest commit that LoopX's SQLite store takes, in bytes of its
 // canonical request (docs/formats.md, "Stores").
 const sqliteCommitLimit = 16 << 20
 
-// UnholdableInSQLite names what LoopX's SQLite store cannot hold exactly of one transaction.
+// UnholdableInSQLite returns holds if LoopX's SQLite store cannot store a commit exactly.
 func UnholdableInSQLite(row authority.Row) []Hold {
 	var holds []Hold
 	if bytes.ContainsAny([]byte(row.OperationID), "\xed") && hasLoneSurrogate(row.OperationID) {
@@ -125,12 +134,12 @@ func UnholdableInSQLite(row authority.Row) []Hold {
 	return holds
 }
 
-// UnholdableInNoKV names the first transaction that has no room in a Goal's document. It is shown all
-// of them in their order.
+// UnholdableInNoKV returns a check that must be called with every commit in order. The check
+// returns a hold for the first commit that does not fit into the Goal's document in NoKV.
 func UnholdableInNoKV(document authority.NoKVDocument) func(authority.Row) []Hold {
 	return func(row authority.Row) []Hold {
 		if document.Full != 0 {
-			return nil // whatever follows has no room either
+			return nil // an earlier commit was already reported
 		}
 		if document.Add(row.Transaction); document.Full == 0 {
 			return nil
@@ -150,7 +159,7 @@ func hasLoneSurrogate(text string) bool {
 	return false
 }
 
-// FirstLine is an error in one line.
+// FirstLine returns the first line of an error's message.
 func FirstLine(err error) string {
 	line, _, _ := strings.Cut(err.Error(), "\n")
 	return line

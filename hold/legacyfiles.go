@@ -12,13 +12,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// OldRelease names a Goal whose files may be written by a LoopX that a fence does not stop.
+// OldRelease is the code of the hold for Markdown files that may be written by a LoopX which
+// ignores the writer fence.
 const OldRelease = "loopx_0_5_1_seen"
 
-// StateOutside is a state file outside the Goal's project, which is never written.
+// StateOutside is the code of the hold for a state file outside the Goal's project. Such a file is
+// never written.
 const StateOutside = "state_file_outside"
 
-// Outside is the hold of a Goal whose state file the way back could not write.
+// Outside returns a hold if the state file is outside the Goal's project, where a rollback could
+// not write it.
 func Outside(registration fence.Registration, id string) []Hold {
 	if !registration.Outside() {
 		return nil
@@ -27,8 +30,9 @@ func Outside(registration fence.Registration, id string) []Hold {
 		Detail: "the state file is outside the project's folder, and a rollback would write it: move it into the project"}}
 }
 
-// Beside are the holds for what LoopX left beside legacy files that are the authority, each with the file to move: a
-// journal, a database, or a selector that names one. An import that was prepared and never applied leaves them.
+// Beside returns a hold for each journal, database or selector that exists although the Markdown
+// files are the authority. LoopX leaves these after an import that was prepared but never applied.
+// Each hold names the file to move away.
 func Beside(findings []string, place authority.Place) (holds []Hold) {
 	paths := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
@@ -38,7 +42,8 @@ func Beside(findings []string, place authority.Place) (holds []Hold) {
 	return holds
 }
 
-// Files is what stands against a migration of legacy files to the mode that it asks for.
+// Files returns the holds that block the migration of a Goal's Markdown files with the requested
+// handoff mode.
 func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
 	holds := handoffModeHolds(goal, registered)
 	for _, finding := range goal.Holds() {
@@ -54,7 +59,8 @@ func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
 	return OncePerRecord(holds)
 }
 
-// OfFinding words a finding as it may be shared: without values of the file.
+// OfFinding converts a finding in the Markdown files to a hold. Its stored fields omit the
+// finding's value, so that the hold can be shared as evidence.
 func OfFinding(finding legacy.Finding, id string) Hold {
 	record := finding.TodoID
 	switch {
@@ -71,12 +77,13 @@ func OfFinding(finding legacy.Finding, id string) Hold {
 	}
 	h := Hold{Code: finding.Code, Record: record, Detail: finding.Detail, Acceptable: finding.Weight == legacy.Acceptable}
 	if finding.Code == legacy.CodeSectionMissing && finding.Value != "" {
-		h.Local = strconv.Quote(finding.Value) // the user's own heading
+		h.Local = strconv.Quote(finding.Value) // the user's own heading, shown only on the terminal
 	}
 	return h
 }
 
-// lastLockedByOldRelease reports whether LoopX 1.1.0 or earlier wrote last: only later lock records name a host.
+// lastLockedByOldRelease reports whether LoopX 1.1.0 or earlier last held one of the Goal's locks.
+// Only later releases write a host name into the lock file.
 func lastLockedByOldRelease(files legacy.Files) bool {
 	records := [][]byte{files.LockHolder}
 	if lock, exists := files.Lease(".task-leases.lock"); exists {
@@ -95,7 +102,7 @@ func lastLockedByOldRelease(files legacy.Files) bool {
 	return false
 }
 
-// Inexpressible words what package legacy refused.
+// Inexpressible converts an error from rendering a head as Markdown files to holds.
 func Inexpressible(err error, goal string) []Hold {
 	var held *legacy.HoldError
 	var render *legacy.RenderError
@@ -115,7 +122,8 @@ func Inexpressible(err error, goal string) []Hold {
 	return []Hold{{Code: legacy.CodeStateUnreadable, Record: goal, Detail: err.Error()}}
 }
 
-// ForeignHolder drops the holder record of a lock that this tool had.
+// ForeignHolder returns the holder record of a lock file, or nil if loopx-migrate itself wrote the
+// record.
 func ForeignHolder(record []byte) []byte {
 	var holder struct {
 		Operation string `json:"operation"`

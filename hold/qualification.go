@@ -2,27 +2,29 @@ package hold
 
 import "github.com/loopx-project/loopx-migrate/authority"
 
-// Holds about qualifications. Both may be accepted by name.
+// Codes of the holds for a missing or unsuitable qualification, the result of the qualify command.
+// Both can be accepted.
 const (
 	QualificationMissing    = "qualification_missing"
 	QualificationUnsuitable = "qualification_unsuitable"
 )
 
-// LongHistory is from how many transactions on a promotion asks for a qualification. On any usual machine a shorter
-// history is fast enough in any store.
+// LongHistory is the number of commits from which a promotion requires a qualification. On any
+// usual machine, a shorter history is fast enough in every store.
 const LongHistory = 10_000
 
-// Qualified is a result of qualify, as far as a promotion depends on it.
+// Qualified is the part of a qualify result that decides whether a promotion may run.
 type Qualified struct {
-	File     string           // as it was named
-	Digest   authority.Digest // of its text
-	Kind     authority.Kind   // of the stores that were measured
-	Here     bool             // on this machine, and on the file system that the new store will be on
-	Measured bool             // at least one budget was
-	Exceeded bool             // at least one budget is
+	File     string           // as given to --qualification
+	Digest   authority.Digest // of the file's content
+	Kind     authority.Kind   // the kind of store that was measured
+	Here     bool             // measured on this machine, on the new store's file system
+	Measured bool             // at least one performance budget was measured
+	Exceeded bool             // at least one performance budget was exceeded
 }
 
-// qualificationHolds is what stands against a promotion for want of a qualification of the new store's kind.
+// qualificationHolds returns a hold if the given qualification does not apply to the promotion, or
+// if a long history has none.
 func (d Demand) qualificationHolds(p Promotion) []Hold {
 	var why string
 	switch q := d.Qualified; {
@@ -45,7 +47,7 @@ func (d Demand) qualificationHolds(p Promotion) []Hold {
 	return []Hold{{Code: QualificationUnsuitable, Record: why, Acceptable: true, Detail: unsuitableDetails[why]}}
 }
 
-// unsuitableDetails say why a qualification does not count.
+// unsuitableDetails explains each reason why a qualification does not apply.
 var unsuitableDetails = map[string]string{
 	"another_store":    "the qualification is of another kind of store; run qualify for this kind",
 	"another_machine":  "the qualification was made on another machine or file system; run qualify here",

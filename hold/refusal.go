@@ -17,36 +17,37 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Kind is the closed set of ways a command can end, each with one exit status.
+// Kind classifies how a command ended. Each kind has one exit status.
 type Kind int
 
-// The kinds; the values are the exit statuses of the command line.
+// The value of each kind is its exit status.
 const (
 	KindDone        Kind = 0
 	KindOther       Kind = 1
 	KindUsage       Kind = 2
-	KindRefused     Kind = 3 // a hold or a precondition
-	KindDiffers     Kind = 4 // parity
-	KindConflict    Kind = 5 // operation id, plan digest, revision
-	KindUnproved    Kind = 6 // blocked, or an outcome that is not known
-	KindUnreachable Kind = 7 // a store or a lock
+	KindRefused     Kind = 3 // a hold or a failed precondition
+	KindDiffers     Kind = 4 // a comparison found differences
+	KindConflict    Kind = 5 // a conflict of operation id, plan digest or revision
+	KindUnproved    Kind = 6 // the Goal is blocked, or the outcome is unknown
+	KindUnreachable Kind = 7 // a store or a lock is unavailable
 	KindInterrupted Kind = 130
 )
 
-// Decided reports whether a refusal of this kind is an outcome, to be stored and
-// returned again, and not a passing trouble.
+// Decided reports whether a refusal of this kind is final. Such a refusal is stored as the
+// operation's outcome and returned again on a retry; after any other, a retry runs the command
+// again.
 func (k Kind) Decided() bool { return k == KindRefused || k == KindDiffers || k == KindConflict }
 
-// Refusal is what an operator meets when a command does not do what was asked.
+// Refusal is the error that an operator sees when a command does not do what was asked.
 type Refusal struct {
 	Kind     Kind
-	Reason   string // stable, snake case
-	Sentence string // what was found, where, and what was not changed
+	Reason   string // the reason code: stable, in snake case
+	Sentence string // for people: what was found, and where
 	Holds    []Hold
 	Err      error
 }
 
-// Error is the sentence and its cause.
+// Error returns the sentence, the reason code and the cause.
 func (r *Refusal) Error() string {
 	if r.Err != nil {
 		return fmt.Sprintf("%s (%s): %v", r.Sentence, r.Reason, r.Err)
@@ -57,18 +58,18 @@ func (r *Refusal) Error() string {
 // Unwrap returns the cause.
 func (r *Refusal) Unwrap() error { return r.Err }
 
-// Refuse words a refusal.
+// Refuse returns a Refusal with a formatted sentence.
 func Refuse(kind Kind, reason, format string, args ...any) *Refusal {
 	return &Refusal{Kind: kind, Reason: reason, Sentence: fmt.Sprintf(format, args...)}
 }
 
-// Unreachable words the refusal of a command that could not read what it was given.
+// Unreachable returns a Refusal for a file, program or server that the command could not use.
 func Unreachable(reason, sentence string, err error) *Refusal {
 	return &Refusal{Kind: KindUnreachable, Reason: reason, Sentence: sentence, Err: err}
 }
 
-// AsRefusal sorts any error of the flow into its kind, with a reason code. It is
-// the one place where errors of the layers below become exit statuses.
+// AsRefusal converts any error to a Refusal with a kind and a reason code. It is the only place
+// where errors of lower layers get their exit status.
 func AsRefusal(err error) *Refusal {
 	if limit, ok := errors.AsType[*system.LimitError](err); ok {
 		return &Refusal{Kind: KindRefused, Reason: "file_too_large", Sentence: limit.Sentence(), Err: limit}
@@ -142,7 +143,8 @@ func classifyStoreError(err error) *Refusal {
 	if !ok {
 		return nil
 	}
-	// LoopX's helper has no code for this case, and the store answers as LoopX's does.
+	// LoopX's NoKV helper has no code for this case and this store mirrors LoopX's answers, so the
+	// text is matched.
 	if e.Kind == authority.KindNoKV && e.Detail == "workbench did not resolve to one incarnation identity" {
 		return Refuse(KindRefused, "nokv_workbench_missing", "the workbench was not found in NoKV")
 	}

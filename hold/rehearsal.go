@@ -9,45 +9,47 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-// Holds about rehearsals. A missing rehearsal may be accepted by name; one that is named
-// and is not of this promotion may not.
+// Codes of the holds about rehearsals. A missing rehearsal can be accepted unless one is required;
+// a rehearsal that does not match the promotion cannot.
 const (
 	RehearsalMissing  = "rehearsal_missing"
 	RehearsalOutdated = "rehearsal_outdated"
 )
 
-// RehearsalMaxAge is how old a rehearsal may be where nobody says.
+// RehearsalMaxAge is the default limit on the age of a rehearsal.
 const RehearsalMaxAge = 24 * time.Hour
 
-// Rehearsed is the result of a rehearsal, as far as a promotion depends on it.
+// Rehearsed is the part of a rehearsal's result that decides whether a promotion may run.
 type Rehearsed struct {
-	Digest     authority.Digest // of the result's text
+	Digest     authority.Digest // of the result file's content
 	Passed     bool
 	FinishedAt time.Time
-	Program    string // program and version that rehearsed
+	Program    string // name and version of the program that ran it
 	GoalID     string
 	Kind       authority.Kind // of the source
 	Identity   authority.Identity
-	Cursor     authority.Cursor // where the source stood
+	Cursor     authority.Cursor // the source's last commit at the time
 	Revision   authority.Revision
 	Targets    []authority.Kind
 }
 
-// Demand is what a promotion asks to be tried beforehand.
+// Demand holds the rehearsal and the qualification that were given for a promotion, and the
+// requirements on them.
 type Demand struct {
-	// Rehearsed is the result of a rehearsal that was named, nil for none; File is how it was named.
+	// Rehearsed is the result given with --rehearsal, or nil. File is that flag's value.
 	Rehearsed *Rehearsed
 	File      string
-	// Required holds a promotion without one whatever its target, and nobody may accept
-	// that. Into a database server one is asked for anyway.
+	// Required makes a missing rehearsal a hold that cannot be accepted, for any target. Without
+	// it, only a promotion to PostgreSQL raises that hold, and it can be accepted.
 	Required bool
-	// MaxAge is how old the rehearsal may be; zero is RehearsalMaxAge.
+	// MaxAge is the limit on the rehearsal's age; zero means RehearsalMaxAge.
 	MaxAge time.Duration
-	// Qualified is the result of qualify that was named, nil for none.
+	// Qualified is the result given with --qualification, or nil.
 	Qualified *Qualified
 }
 
-// Arguments are what of the demand belongs to a command's content.
+// Arguments returns the values that enter the command's fingerprint, which a retry of the operation
+// must match.
 func (d Demand) Arguments() map[string]string {
 	a := d.Limits(map[string]string{})
 	if d.Required {
@@ -59,7 +61,8 @@ func (d Demand) Arguments() map[string]string {
 	return a
 }
 
-// Limits adds what was named to what a plan binds.
+// Limits adds the digests of the rehearsal and the qualification to a plan's limits, so that the
+// plan digest covers them. limits may be nil.
 func (d Demand) Limits(limits map[string]string) map[string]string {
 	if limits == nil && (d.Rehearsed != nil || d.Qualified != nil) {
 		limits = map[string]string{}
@@ -73,7 +76,7 @@ func (d Demand) Limits(limits map[string]string) map[string]string {
 	return limits
 }
 
-// Line is the demand as a command line names it.
+// Line returns the command-line flags that express d.
 func (d Demand) Line() []string {
 	var args []string
 	if d.File != "" {
@@ -91,21 +94,22 @@ func (d Demand) Line() []string {
 	return args
 }
 
-// OfPromotion reports whether no other command asks for what a kind of hold stands for.
+// OfPromotion reports whether only a promotion raises holds with this code.
 func OfPromotion(code string) bool { return reason.Of(code).OfPromotion }
 
-// Promotion is what is about to be done.
+// Promotion describes the promotion that a rehearsal and a qualification are checked against.
 type Promotion struct {
 	GoalID   string
 	From, To authority.Kind
 	Identity authority.Identity // of the source
-	Cursor   authority.Cursor   // where the source ends
+	Cursor   authority.Cursor   // the source's last commit
 	Program  string
 	At       time.Time
 }
 
-// Holds are what stands against a promotion for want of a rehearsal of it, or of a qualification. Whether the
-// source has the revision that was rehearsed where it was is asked last: that reads a store.
+// Holds returns the holds for a missing or unsuitable rehearsal or qualification. inSourceHistory
+// reports whether the source still has the rehearsed commit. It reads a store, so it is called only
+// if the rehearsal passes every other check.
 func (d Demand) Holds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
 	holds, err := d.rehearsalHolds(p, inSourceHistory)
 	return append(holds, d.qualificationHolds(p)...), err
@@ -133,7 +137,7 @@ func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bo
 	return []Hold{{Code: RehearsalOutdated, Record: outdated, Detail: outdatedDetails[outdated] + "; rehearse again"}}, nil
 }
 
-// outdatedDetails say what a rehearsal is not.
+// outdatedDetails explains each reason why a rehearsal does not apply.
 var outdatedDetails = map[string]string{
 	"not_passed":      "the rehearsal did not pass",
 	"another_goal":    "the rehearsal was of another goal",
@@ -145,8 +149,8 @@ var outdatedDetails = map[string]string{
 	"another_history": "the source's history does not contain the commit that was rehearsed",
 }
 
-// whyOutdated says why a rehearsal is not one of this plan, as far as it can be told without
-// reading the source; empty for one that is.
+// whyOutdated returns the key in outdatedDetails of the reason why the rehearsal does not apply to
+// p, or "". It makes only the checks that need no store.
 func (d Demand) whyOutdated(p Promotion) string {
 	rehearsal, maxAge := d.Rehearsed, d.MaxAge
 	maxAge = cmp.Or(maxAge, RehearsalMaxAge)

@@ -9,21 +9,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// RequestLimit names a Goal with more work than LoopX can plan with once a store has it.
+// RequestLimit is the code of the hold for a Goal with more Todos than LoopX can plan with in a
+// store.
 const RequestLimit = "loopx_request_limit"
 
 // requestLimit is the largest request that LoopX 2.1.1 sends to its own runtime, in bytes. For
-// `quota should-run` and `ready-score` all Todos of one role that are not archived go in one.
+// `quota should-run` and `ready-score`, one request contains all unarchived Todos of a role.
 const requestLimit = 2 << 20
 
-// What that request takes beside the records, as measured, in bytes. An open Todo is in it twice.
+// Measured bytes that LoopX's request takes in addition to the Todo records. The request contains
+// each open Todo twice.
 const (
-	requestOverhead                    = 10_000 // the first few open Todos go once more
+	requestOverhead                    = 10_000 // includes a third copy of the first few open Todos
 	openTodoOverhead, doneTodoOverhead = 790, 407
-	maxNoteBytes                       = 280 // of a note, with an open Todo
+	maxNoteBytes                       = 280 // how much of an open Todo's note is sent
 )
 
-// PlanningLimit is what stands in the way of LoopX's planning over a head in a store.
+// PlanningLimit returns a hold if a head has so many Todos that LoopX's planning request would
+// exceed its size limit.
 func PlanningLimit(projection authority.Canonical, goal string) []Hold {
 	sizes := map[string]int{}
 	for _, todo := range head.Of(projection).Todos {
@@ -50,7 +53,8 @@ func bytesInRequest(record authority.Canonical, m canonical.Map) int {
 	return 2*size + min(note, maxNoteBytes) + openTodoOverhead
 }
 
-// escapedLength is the length of JSON text in which all but ASCII is escaped, as LoopX sends it.
+// escapedLength returns the length of JSON text after non-ASCII characters are escaped, as LoopX
+// sends it.
 func escapedLength(text []byte) (size int) {
 	for _, r := range string(text) {
 		if r < utf8.RuneSelf {

@@ -38,7 +38,8 @@ func classifyPlatformError(err error) *Refusal {
 	return nil
 }
 
-// classifyOtherFileError classifies what the other classifiers have left of the errors that files cause.
+// classifyOtherFileError classifies the file errors that no other classifier matched. It must run
+// last.
 func classifyOtherFileError(err error) *Refusal {
 	_, onPath := errors.AsType[*fs.PathError](err)
 	_, onRename := errors.AsType[*os.LinkError](err)

@@ -5,7 +5,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 )
 
-// Selectable refuses a kind of target that LoopX cannot use as the authority. An empty kind passes.
+// Selectable returns an error for a kind of target that LoopX cannot use as the authority. It
+// allows an empty kind.
 func Selectable(kind authority.Kind) error {
 	switch {
 	case kind == "" || fence.Selects(kind):
