@@ -29,7 +29,7 @@ func requireRecord(a manifest.Accepted) error {
 		return nil
 	}
 	return Refuse(KindUsage, "hold_accepted_by_record",
-		"a hold %s must be accepted together with its record, as --accept %s:RECORD", a.Hold, a.Hold)
+		"the hold %s must be accepted together with its record, as --accept %s:RECORD", a.Hold, a.Hold)
 }
 
 // Accept marks the requested holds as accepted, and returns the acceptances to store in the plan

@@ -29,10 +29,10 @@ func TakesMode(mode string) bool { return mode == softClaim || mode == hardLease
 func FilesAlone(writersStopped bool, mode string) error {
 	switch {
 	case writersStopped:
-		return Refuse(KindUsage, "flag_without_effect", "--writers-stopped is only for a goal in the Markdown files; "+
-			"LoopX's own locks keep the writers of a store out")
+		return Refuse(KindUsage, "flag_without_effect", "--writers-stopped is only for a Goal in the Markdown files; "+
+			"in a store, LoopX's own locks stop the writers")
 	case mode != "":
-		return Refuse(KindUsage, "flag_without_effect", "--handoff-mode is only for a goal in the Markdown files; a store keeps its mode")
+		return Refuse(KindUsage, "flag_without_effect", "--handoff-mode is only for a Goal in the Markdown files; a store keeps its mode")
 	}
 	return nil
 }

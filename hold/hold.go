@@ -85,7 +85,7 @@ func Around(place authority.Place, registration fence.Registration) ([]Hold, err
 	remarks, err := fence.Around(place, registration)
 	if err != nil {
 		return nil, &Refusal{Kind: KindUnproved, Reason: "surroundings_unreadable",
-			Sentence: "the files around the goal cannot be read", Err: err}
+			Sentence: "LoopX's other files for this Goal cannot be read", Err: err}
 	}
 	var holds []Hold
 	for _, r := range remarks {

@@ -125,9 +125,9 @@ func classifyMigrationError(err error) *Refusal {
 	case errors.As(err, &principal):
 		return &Refusal{Kind: KindUsage, Reason: "principal_invalid", Sentence: principal.Error()}
 	case errors.As(err, &probe):
-		return &Refusal{Kind: KindUnproved, Reason: "probe_failed", Sentence: "the test write that must be refused could not be run: " + probe.Detail, Err: err}
+		return &Refusal{Kind: KindUnproved, Reason: "probe_failed", Sentence: "the fence could not be checked with a test write: " + probe.Detail, Err: err}
 	case errors.As(err, &tampered):
-		return &Refusal{Kind: KindUnproved, Reason: "record_tampered", Sentence: "a file of this tool cannot be trusted", Err: err}
+		return &Refusal{Kind: KindUnproved, Reason: "record_tampered", Sentence: "one of this program's own files is damaged or was edited", Err: err}
 	case errors.Is(err, manifest.ErrStale):
 		return &Refusal{Kind: KindConflict, Reason: "manifest_changed", Sentence: "another command changed the migration meanwhile", Err: err}
 	case errors.Is(err, manifest.ErrGrantsStale):
@@ -174,7 +174,7 @@ func classifyDiskError(err error) *Refusal {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		return &Refusal{Kind: KindUnreachable, Reason: "no_permission", Sentence: "this user cannot read or write this path", Err: err}
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.EISDIR), errors.Is(err, system.ErrNotRegular):
-		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Sentence: "something else is in the place of a file or folder of the goal", Err: err}
+		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Sentence: "something else occupies the path of one of the Goal's files or folders", Err: err}
 	case errors.Is(err, fs.ErrNotExist):
 		return &Refusal{Kind: KindRefused, Reason: "file_missing", Sentence: "a required file is missing", Err: err}
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.EFBIG), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.ENAMETOOLONG):

@@ -52,14 +52,14 @@ func classifyOtherFileError(err error) *Refusal {
 	case errors.Is(err, legacy.ErrKept):
 		return &Refusal{Kind: KindUnproved, Reason: "kept_files_damaged", Err: err, Sentence: "a copy of the Markdown and lease files is damaged"}
 	case errors.Is(err, legacy.ErrMoving):
-		return &Refusal{Kind: KindUnreachable, Reason: "source_busy", Err: err, Sentence: "the legacy files are being written"}
+		return &Refusal{Kind: KindUnreachable, Reason: "source_busy", Err: err, Sentence: "the Markdown files are being written"}
 	case errors.Is(err, syscall.ENOLCK), errors.Is(err, errors.ErrUnsupported):
 		return &Refusal{Kind: KindRefused, Reason: "platform_unsupported", Err: err,
 			Sentence: "the file system lacks an operation that this command needs"}
 	case !onPath && !onRename:
 		return nil
 	case errors.Is(err, fs.ErrExist):
-		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err, Sentence: "something else is in the place of a file or folder of the goal"}
+		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err, Sentence: "something else occupies the path of one of the Goal's files or folders"}
 	case errors.Is(err, syscall.EXDEV):
 		return &Refusal{Kind: KindRefused, Reason: "different_file_systems", Err: err, Sentence: "a file cannot be moved to another file system"}
 	}
