@@ -130,7 +130,7 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 		return err
 	}
 	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: hold.AsRefusal(found).Reason, Cursor: d.run.m.Source.Cursor,
-		Detail: "the goal was frozen again after publication", At: d.run.f.Now()})
+		Detail: "the Goal was frozen again after publication", At: d.run.f.Now()})
 	if err := d.run.saveManifest(); err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 		return err
 	}
 	if v := now.Authority(); v.Blocked || v.Kind != d.run.m.Source.Kind {
-		return hold.Refuse(hold.KindUnproved, "authority_not_restored", "after the rollback the authority reads as %q", v.Row)
+		return hold.Refuse(hold.KindUnproved, "authority_not_restored", "the rollback did not make the source the authority: the state is %q", v.Row)
 	}
 	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {

@@ -98,10 +98,10 @@ func planGrants(f *Flow, r Request) (Plan, error) {
 	case r.Command == CommandRevoke && standing == nil:
 		return p, hold.Refuse(hold.KindRefused, "no_such_grant", "%s holds no grant", r.Principal)
 	}
-	p.Effects = []string{"from then on " + r.Principal + " may run every changing command on this Goal, this one too"}
+	p.Effects = []string{"from then on " + r.Principal + " may run every command that changes this Goal, including grant and revoke"}
 	if r.Command == CommandRevoke {
-		p.Effects = []string{"from then on " + r.Principal + " may run no changing command on this Goal, not even one that succeeded before",
-			"a step that it began is finished by whoever holds a grant: resume, or abort"}
+		p.Effects = []string{"from then on " + r.Principal + " may run no command that changes this Goal, not even to repeat an earlier one",
+			"any user with a grant can resume or abort a command that this user left unfinished"}
 	}
 	return p, nil
 }

@@ -124,7 +124,7 @@ func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (hea
 	if _, err := coordination.UpgradeHead(head.Projection, request, f.Now()); err != nil {
 		return c, headChangeError(err)
 	}
-	c.plan.Effects = []string{"rebuild the history of claims from the receipts and hold it against the live claims",
+	c.plan.Effects = []string{"rebuild the history of claims from the receipts and compare it with the current claims",
 		"commit the head in schema v1, bound to " + string(r.Store) + ", as one transaction with its receipt"}
 	return c, nil
 }
@@ -137,7 +137,7 @@ func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChan
 		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "loopx-migrate has never migrated this Goal, so there is no manifest for the receipt to name")
 	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity, m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
 	default:
-		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "in phase %s migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)
+		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "the phase is %s, and migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)
 	}
 	request := coordination.RebindRequest{Actor: headChangeActor, GoalID: f.Place.GoalID(), Store: identity, MigrationID: m.MigrationID, ManifestDigest: seen.Snapshot.Digest}
 	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
@@ -150,7 +150,7 @@ func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChan
 	}
 	c.plan.MigrationID, c.plan.Manifest = m.MigrationID, seen.Snapshot.Digest
 	c.plan.Effects = []string{"commit the head bound to " + string(identity) + " as one transaction, with a receipt that names migration " + m.MigrationID + " and its manifest",
-		"from then on agents may work on this goal in this store"}
+		"from then on agents may work on this Goal in this store"}
 	return c, nil
 }
 
@@ -214,7 +214,7 @@ func headChangeError(err error) error {
 	var head *coordination.HeadError
 	switch {
 	case errors.As(err, &head):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: string(head.Reason), Sentence: "the head is refused", Err: err}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: string(head.Reason), Sentence: "the Goal's newest state (its head) does not allow this change", Err: err}
 	case !errors.As(err, &refusal):
 		return err
 	}

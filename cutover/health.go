@@ -275,7 +275,7 @@ func (x examination) checkRollbackRoom(ctx context.Context) {
 	h := &x.Health
 	var err error
 	if h.Rollback, err = side.BackRoom(ctx, x.f.Goal(), x.Manifest); err != nil {
-		h.warn(hold.AsRefusal(err).Reason, "the room for a rollback could not be measured: "+hold.AsRefusal(err).Sentence)
+		h.warn(hold.AsRefusal(err).Reason, "the journal size after a rollback could not be estimated: "+hold.AsRefusal(err).Sentence)
 	}
 	const nearlyFull = 75 // percent
 	if h.Rollback.Full < nearlyFull {

@@ -24,7 +24,7 @@ func (x examination) checkService() {
 	if x.seen.Observation.SelectedErr == nil {
 		if x.State == hold.CommitsMissing {
 			h.Summary = "the service has lost commits of " + h.goal + " that this host has seen; agents may hold receipts or leases from them"
-			x.setNextStep("have the newer store put back on the serving host", Request{Command: "status"})
+			x.setNextStep("restore the newer store on the serving host", Request{Command: "status"})
 			x.Next = append(x.Next, x.Position.Remedy("", Request{Command: CommandAdopt}))
 		}
 		return
@@ -52,7 +52,7 @@ func (x examination) checkService() {
 	h.Answer, h.Reason, h.Live, h.Agents = no, refusal.Reason, false, position.AgentsNothing
 	h.Summary = "agents cannot work on " + h.goal + ": " + cause
 	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
-	x.setNextStep(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow it"), Request{Command: "status"})
+	x.setNextStep(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow its advice"), Request{Command: "status"})
 	if refusal.Reason != "goal_frozen" {
 		x.Next = append(x.Next, x.Position.Remedy("", Request{Command: "leave"}))
 	}

@@ -56,7 +56,7 @@ func lockWarning(lock lockfile.Stuck) Warning {
 	case lock.Cause == lockfile.Suspended:
 		w.Summary, w.Path = fmt.Sprintf("process %d is stopped and holds a lock. Continue it with: kill -CONT %[1]d", lock.PID), ""
 	case lock.Cause == lockfile.Abandoned:
-		w.Summary = "a killed command left a lock that LoopX takes for a live one. It is safe to delete its file"
+		w.Summary = "a killed command left a lock that LoopX treats as still held. It is safe to delete its file"
 	case lock.Cause == lockfile.Invisible:
 		w.Summary = fmt.Sprintf("process %d holds a lock and is not visible from here. If it has ended, LoopX's next write removes the lock's file", lock.PID)
 	case lock.Family == lockfile.Kernel:

@@ -75,7 +75,7 @@ func (f *Flow) knownLoopXReport(ctx context.Context, seen Seen, head authority.C
 	case here && last.Passed:
 		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+"; it last checked on "+last.At.Format("2006-01-02 15:04 MST"))
 	case !c.Release.Known():
-		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx asks it")
+		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx tests it")
 	default:
 		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+", judging by its release; no check is on record")
 	}

@@ -345,7 +345,7 @@ func TestProject(t *testing.T) {
 	r.forward()
 	said := func(result cutover.Result, what string) {
 		t.Helper()
-		if result.Status != "done" || !strings.HasSuffix(result.Plan.Effects[0], "the display there is "+what) {
+		if result.Status != "done" || !strings.HasSuffix(result.Plan.Effects[0], "the sections are "+what) {
 			t.Errorf("%s, want %s: %+v", result.Status, what, result.Plan)
 		}
 	}

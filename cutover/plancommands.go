@@ -59,7 +59,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if taken != "" {
-		p.Holds = append(p.Holds, hold.Hold{Code: "target_in_the_way", Record: taken, Detail: "there is already a store at the target's place"})
+		p.Holds = append(p.Holds, hold.Hold{Code: "target_in_the_way", Record: taken, Detail: "there is already a store at the target's location"})
 	}
 	trips, err := g.Tripped(ctx, m, false)
 	if err != nil {
@@ -70,7 +70,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 			Detail: t.Detail + " (operation " + t.OperationID + "); abort keeps it, then migrate again"})
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
-		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "no writer was seen to be refused behind this fence"})
+		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "the manifest records no test write that this fence refused"})
 	}
 	p.Effects = pl.planEffects(m.Source.Kind, m.Target.Kind)
 	if m.Previous != "" {
@@ -126,11 +126,11 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 			return p, err
 		}
 		p.Holds = []hold.Hold{{Code: hold.CommitsLost, Record: ends, Acceptable: true,
-			Detail: "only the store that is given up has the commits after the publication; it is kept in the quarantine"}}
+			Detail: "only the abandoned store has the commits made after its publication; it is kept in quarantine"}}
 	}
 	source, v := pl.f.Goal().Store(m, side.Source).Traits(), pl.seen.Verdict
 	if m.Promotion != nil && !pl.f.promotionFrozenAgain(m) {
-		p.Effects = []string{"put the target back and lift the fence inside it", "set the export aside in quarantine (it is kept)",
+		p.Effects = []string{"move the target back and lift its fence", "move the rollback's copy to quarantine, where it is kept",
 			"publish the target's selector again", "the target stays the authority, with every commit it had"}
 		// A rollback to Markdown files is as good as published when only the writer fence is left
 		// to lift.
@@ -142,7 +142,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		restore = restoreSelectorEffect(m.Selector)
 	}
 	if source.Files {
-		back = "lift the writer fence that this migration engaged, last of all"
+		back = "lift this migration's writer fence, as the last step"
 	}
 	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
 	// The selector can name the target even if the target is missing.
@@ -218,10 +218,10 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 func (pl planner) planRewoundRollback(p Plan, ends authority.Cursor) Plan {
 	m := pl.seen.Snapshot.Manifest
 	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
-		Detail: "the target ends there and was promoted at cursor " + m.Target.Cursor.String() + ": it was restored, or its rows are gone"}}
+		Detail: "the target ends at this cursor, but was promoted at cursor " + m.Target.Cursor.String() + ": it was restored, or its rows are gone"}}
 	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
 		"set aside what is left of the target (it is kept)", restoreSelectorEffect(m.Selector),
-		"commits that only the target had are lost; leases continue above the epochs that were seen there"}
+		"commits that only the target had are lost; new leases get higher epochs than any seen in the target"}
 	return p
 }
 
@@ -239,7 +239,7 @@ func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found
 	}
 	for _, t := range trips {
 		holds = append(holds, hold.Hold{Code: hold.RetiredWritten, Record: t.Where, Cursor: t.Cursor, Acceptable: true,
-			Detail: t.Detail + " (operation " + t.OperationID + "); accepted, it goes to quarantine and the source is rebuilt from the target"})
+			Detail: t.Detail + " (operation " + t.OperationID + "); if you accept this, that store is quarantined and the source is rebuilt from the target"})
 	}
 	long, err := g.TooLong(ctx, g.Live(m.Target, side.AccessUntouched), onto, found.Longest)
 	if err != nil {
@@ -266,7 +266,7 @@ func (pl planner) checkSameTarget() error {
 		return nil
 	}
 	return hold.Refuse(hold.KindRefused, "target_differs",
-		"migration %s has another target than --to names; abort it first, or omit --to", m.MigrationID)
+		"--to differs from the target of migration %s; abort it first, or omit --to", m.MigrationID)
 }
 
 // frozenByMigration reports whether the selector is frozen by migration m.

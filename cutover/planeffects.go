@@ -19,7 +19,7 @@ func (pl planner) planEffects(from, to authority.Kind) []string {
 	preCopies := !traits(from).Files
 	if !preCopies {
 		copyAll = "import the Todos and leases into " + to.Called() + " and compare them with the files"
-		keep = "keep the Markdown file as a display of the Goal"
+		keep = "keep the Markdown file as a view of the Goal"
 	}
 	switch pl.r.Command {
 	case CommandFreeze:

@@ -115,7 +115,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	}
 	if taken != "" && !p.Target.Elsewhere {
 		holds = append(holds, hold.Hold{Code: "target_in_the_way", Record: taken,
-			Detail: "there is already a store at the target's place; nothing is ever overwritten"})
+			Detail: "there is already a store at the target's location; nothing is ever overwritten"})
 	}
 	room, err := g.Room(target, found.Lineage)
 	if err != nil {
@@ -246,7 +246,7 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	for _, m := range earlier {
 		if m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.OldRelease }) {
 			holds = append(holds, hold.Hold{Code: hold.OldRelease, Record: id, Acceptable: true,
-				Detail: "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write behind a fence: stop or upgrade every installation of those"})
+				Detail: "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write behind a fence: stop or upgrade every such installation"})
 		}
 	}
 	return hold.OncePerRecord(holds), nil

@@ -57,7 +57,7 @@ func (pl planner) planLiveMove(ctx context.Context) (Plan, error) {
 	layout := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}
 	if files && c.Release.NeedsOldestFormats() && projection != nil {
 		layout.Fence, projection = fence.WriterFenceSchema, head.WithOldestContract(projection)
-		p.Effects = []string{"write the writer fence and the list of Todo fields as LoopX reads them before 1.4"}
+		p.Effects = []string{"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads"}
 	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)
 	pl.addProblemHold(&p, c.Release, problem)

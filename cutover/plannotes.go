@@ -11,9 +11,9 @@ import (
 // findingNotes are the preview's notes for harmless findings in Markdown files. They name no Todo,
 // so that a preview of many Goals can show each note once; inspect lists the details.
 var findingNotes = map[string]Note{
-	legacy.CodeTextOver500:   {"Texts", "long ones move whole; LoopX shows 500 characters"},
-	legacy.CodeTodoIDMissing: {"Todo ids", "typed rows keep the ids that LoopX derives"},
-	legacy.CodeLeaseExpired:  {"Leases", "some expired unreleased; stop their agents too"},
+	legacy.CodeTextOver500:   {"Texts", "long texts move in full; LoopX shows 500 characters"},
+	legacy.CodeTodoIDMissing: {"Todo ids", "rows without an id keep the one that LoopX derives"},
+	legacy.CodeLeaseExpired:  {"Leases", "some expired without release; stop their agents too"},
 }
 
 // markdownNotes returns a preview's notes about Markdown files: findings that do not block the

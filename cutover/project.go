@@ -225,12 +225,12 @@ func renderError(err error) error {
 	var syntax *legacy.SyntaxError
 	switch {
 	case errors.As(err, &render) && render.Reason == "section_missing":
-		return hold.Refuse(hold.KindRefused, render.Reason, "LoopX updates no section of the state file")
+		return hold.Refuse(hold.KindRefused, render.Reason, "the state file has no section that LoopX updates")
 	case errors.As(err, &render) && render.Reason == legacy.CodeSectionRepeated:
 		return hold.Refuse(hold.KindRefused, legacy.CodeSectionRepeated, "the state file has two sections of %s Todos", render.Field)
 	case errors.As(err, &render) && render.Reason == "field_not_expressible":
 		return hold.Refuse(hold.KindRefused, render.Reason, "no state file can hold the %s of %s: change it with LoopX's todo update, "+
-			"which then shows all that is committed", render.Field, render.TodoID)
+			"which also brings the file up to date", render.Field, render.TodoID)
 	case errors.As(err, &render) && render.Reason == validationMissing:
 		return hold.Refuse(hold.KindRefused, render.Reason, "this host lacks the validation command of %s", render.TodoID)
 	case errors.As(err, &render):
@@ -255,7 +255,7 @@ func planProject(f *Flow, r Request, d rendering) Plan {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
 		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String()}}
-	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the display there is " + displayState(d)}
+	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + displayState(d)}
 	if d.rebuilt {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
 	}
@@ -271,7 +271,7 @@ func planProject(f *Flow, r Request, d rendering) Plan {
 // added by hand has no id, and a plan must not contain Todo text, so the line number identifies it.
 func droppedRowEffect(row *legacy.Row) string {
 	todo := cmp.Or(row.TodoID, "a Todo without an id")
-	return "drop " + todo + " from the file, which the head does not have (line " + strconv.Itoa(row.Line) + ")"
+	return "drop " + todo + " from the file, because the store does not have it (line " + strconv.Itoa(row.Line) + ")"
 }
 
 // displayState says whether the state file's Todo sections are missing, current, stale or edited by

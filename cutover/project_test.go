@@ -47,7 +47,7 @@ func TestProjectKeepsWhatItReplaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	effects := strings.Join(preview.Plan.Effects, "\n")
-	if want := fmt.Sprintf("drop a Todo without an id from the file, which the head does not have (line %d)\n", line); !strings.Contains(effects, want) {
+	if want := fmt.Sprintf("drop a Todo without an id from the file, because the store does not have it (line %d)\n", line); !strings.Contains(effects, want) {
 		t.Errorf("the preview says\n%s", effects)
 	}
 	_, where, _ := strings.Cut(effects, "keep the state file as it is now in ")

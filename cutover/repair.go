@@ -222,8 +222,8 @@ func (f *Flow) abortWithoutManifest(ctx context.Context, r Request) (*Deed, erro
 	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:
-		plan.Effects = []string{"prove the store that took writes before the freeze", "put back the selector that the frozen one holds",
-			"lift this tool's fence from it", "no other store is touched, and what the record knew stays unknown"}
+		plan.Effects = []string{"verify the store that took writes before the freeze", "restore the selector from before the freeze",
+			"lift the migration's fence from that store", "no other store is changed, and the manifest is not recovered"}
 		d.Plan = func(ctx context.Context) (Plan, error) {
 			_, _, err := f.verifyFrozenSource(ctx)
 			return plan, err

@@ -35,7 +35,7 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 	}
 	target := PlanSide{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Elsewhere: true, Place: Target{Path: to.Path, Tenant: to.Tenant}.Place()}
 	plan, err := planCopy(ctx, f, r, from, target, "copy every transaction into the store given by --to",
-		"audit it in full and compare the logical digests", "no authority, fence or record is touched")
+		"verify the copy in full and compare the logical digests", "the authority, its fences and the manifest are not changed")
 	if err != nil {
 		return Result{}, err
 	}
@@ -112,7 +112,7 @@ func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSid
 // authority. If path already holds an archive of the same history, it is only verified.
 func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path string) (Result, error) {
 	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.Place()}
-	plan, err := planCopy(ctx, f, r, from, target, "write every transaction as one line of an archive, and read all of it back", "no authority, fence or record is touched")
+	plan, err := planCopy(ctx, f, r, from, target, "write every transaction as one line of an archive, and read all of it back", "the authority, its fences and the manifest are not changed")
 	if err != nil {
 		return Result{}, err
 	}

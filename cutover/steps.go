@@ -407,7 +407,7 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 		return d.finishSupersededPromotion(v.Row)
 	}
 	if v.Blocked || v.Kind != d.run.m.Target.Kind || v.Identity != d.run.m.Target.Identity {
-		return hold.Refuse(hold.KindUnproved, "authority_not_published", "after publication the authority reads as %q", v.Row)
+		return hold.Refuse(hold.KindUnproved, "authority_not_published", "publishing the selector did not make the target the authority: the state is %q", v.Row)
 	}
 	if d.run.m.Promotion == nil { // otherwise an interrupted run has already done this
 		if err := d.to.Open(ctx, ""); err != nil {

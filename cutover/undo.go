@@ -166,7 +166,7 @@ func (d direction) restoreSourceSelector() error {
 	if taken, err := side.Exists(d.run.f.Place.Database()); err == nil && !taken {
 		return fence.Restore(d.run.f.Place, m.Selector)
 	}
-	d.run.facts["selector"] = "names the source: something else is at another store's place"
+	d.run.facts["selector"] = "names the source, because a file is at the SQLite store's location"
 	return fence.Select(d.run.f.Place, fence.Selection{Provider: d.run.m.Source.Kind, GoalID: d.run.m.GoalID,
 		StoreIdentity: d.run.m.Source.Identity, TenantID: d.run.m.Source.Tenant})
 }
@@ -280,7 +280,7 @@ func (r *run) performAbort(ctx context.Context) error {
 		old = r.m.Target.Kind
 	}
 	if v := now.Authority(); d.recordedFenceID() != "" && (v.Blocked || v.Kind != old) {
-		return hold.Refuse(hold.KindUnproved, "authority_not_restored", "after the abort the authority reads as %q", v.Row)
+		return hold.Refuse(hold.KindUnproved, "authority_not_restored", "the abort did not make the old store the authority: the state is %q", v.Row)
 	}
 	r.facts["authority"] = string(old)
 	if d.rollback {
