@@ -16,15 +16,15 @@ func (p Position) Agents() Agents {
 	switch {
 	case p.Live():
 		return AgentsWork
-	case p.away:
+	case p.unreachable:
 		return AgentsUnknown
-	case p.Authority.Blocked || p.Leads == EndNone || p.leading().taken():
+	case p.Authority.Blocked || p.Leads == EndNone || p.authorityStore().isRemoved():
 		return AgentsNothing
-	case p.closedElsewhere():
+	case p.fencedByOwner():
 		return AgentsNothing // the gateway serves no rows that may be outdated
 	case p.Fence == FenceOurs, p.Fence == FenceForeign:
 		return AgentsRead
-	case p.takes() && p.Fence == FenceNone:
+	case p.seemsWritable() && p.Fence == FenceNone:
 		return AgentsWork
 	}
 	return AgentsUnknown
@@ -33,6 +33,6 @@ func (p Position) Agents() Agents {
 // Complete reports whether nothing was lost although a migration, or its way back, keeps writers out: the store
 // that it leaves was verified and ends with the very commit that was bound, and the other one was never open.
 func (p Position) Complete() bool {
-	old, _ := p.leg()
-	return p.open() && p.nobody() && !p.Incident && !p.restored() && p.Reached < ReachedOpened && old.bound && old.sound && old.How == HowBound
+	oldStore, _ := p.oldAndNewStore()
+	return p.inProgress() && p.hasNoAuthority() && !p.Incident && !p.hasConflict() && p.Reached < ReachedOpened && oldStore.pinned && oldStore.verified && oldStore.How == HowBound
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// answer is what a command was told.
-type answer struct {
+// commandResult is what a command was told.
+type commandResult struct {
 	request Request
 	reason  string
 	holds   []manifest.Hold
@@ -22,7 +22,7 @@ type answer struct {
 // ways are those of the position, unless the answer itself says better.
 func (p Position) After(r Request, reason string, holds ...manifest.Hold) Position {
 	r.Execute, r.OperationID, r.PlanDigest, r.Through = false, "", "", 0 // a new preview
-	p.told = &answer{request: r, reason: reason, holds: holds}
+	p.lastResult = &commandResult{request: r, reason: reason, holds: holds}
 	return p
 }
 
@@ -36,88 +36,88 @@ const (
 	stallExceeded = "stall_exceeded"
 )
 
-// answered are the ways that follow from an answer, nil where the position says all.
-func (p Position) answered(a answer) []Way {
-	advice := reason.Advise(a.reason)
-	again := Way{Do: a.request, Ends: p.ends(a.request)}
-	if a.reason == hold.ModeUnsaid || slices.ContainsFunc(a.holds, func(h manifest.Hold) bool { return h.Code == hold.ModeUnsaid }) {
-		again.Do.HandoffMode = p.begin.HandoffMode
+// stepsAfterResult are the ways that follow from an answer, nil where the position says all.
+func (p Position) stepsAfterResult(result commandResult) []Way {
+	advice := reason.Advise(result.reason)
+	retry := Way{Do: result.request, Ends: p.writableAfter(result.request)}
+	if result.reason == hold.ModeUnsaid || slices.ContainsFunc(result.holds, func(h manifest.Hold) bool { return h.Code == hold.ModeUnsaid }) {
+		retry.Do.HandoffMode = p.newMigration.HandoffMode
 	}
-	if a.reason == stallTooLong || a.reason == stallExceeded { // the same limit would end it again
-		again.Do.MaxStall = max(4*again.Do.MaxStall, time.Second)
-		if a.request.Command == CommandRollback && a.request.MaxStall == 0 { // it had the default of 30 s without progress
-			again.Do.MaxStall = 10 * time.Minute
+	if result.reason == stallTooLong || result.reason == stallExceeded { // the same limit would end it again
+		retry.Do.MaxStall = max(4*retry.Do.MaxStall, time.Second)
+		if result.request.Command == CommandRollback && result.request.MaxStall == 0 { // it had the default of 30 s without progress
+			retry.Do.MaxStall = 10 * time.Minute
 		}
 	}
 	switch {
-	case p.died != "" && (p.died == CommandAbort || a.request.Command != CommandAbort):
-		again = p.resume() // the step stands in the record, and no new one can begin
-	case p.atRest() && a.request.Command == CommandResume && !undone(a):
-		again = way(commandStatus, p.leading().Kind)
-	case p.died == "" && a.request.Command == CommandResume: // it was taken back
-		again = p.Row().ways(p)[0]
+	case p.interrupted != "" && (p.interrupted == CommandAbort || result.request.Command != CommandAbort):
+		retry = p.resumeStep() // the step stands in the record, and no new one can begin
+	case p.atRest() && result.request.Command == CommandResume && !moveWasUndone(result):
+		retry = newStep(commandStatus, p.authorityStore().Kind)
+	case p.interrupted == "" && result.request.Command == CommandResume: // it was taken back
+		retry = p.Row().nextSteps(p)[0]
 	}
 	// The position knows what a damaged store leaves to do, and how commits can be kept.
-	recovers := a.request.Command == CommandAdopt || a.request.Command == commandRestore && len(a.holds) > 0
-	if !recovers && (a.reason == hold.CommitsLost || p.damaged().Damaged || p.open() && (p.A.Damaged || p.B.Damaged)) {
+	recovers := result.request.Command == CommandAdopt || result.request.Command == commandRestore && len(result.holds) > 0
+	if !recovers && (result.reason == hold.CommitsLost || p.damagedStore().Damaged || p.inProgress() && (p.A.Damaged || p.B.Damaged)) {
 		return nil
 	}
-	heads := []string{CommandUpgradeHead, CommandRebind} // they change the head, and no leg
+	headCommands := []string{CommandUpgradeHead, CommandRebind} // they change the head, and no leg
 	switch {
-	case advice.Command == commandGrants, a.reason == manifest.Done && a.request.Principal != "":
-		return []Way{way(commandGrants, p.leading().Kind)}
-	case a.reason == manifest.Done && slices.Contains(heads, a.request.Command), a.reason == "already_authority":
-		return []Way{way(commandStatus, p.leading().Kind)}
-	case slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, a.reason) && (p.A.served || p.B.served) && a.request.Command != CommandAdopt:
-		return []Way{way(CommandAdopt, p.leading().Kind)}
-	case len(a.holds) > 0 && recovers: // whatever died, it goes on from what is there
-		return []Way{Way{Do: a.request}.cleared(a.holds)}
-	case a.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
-		follows := way(CommandImport, p.A.Kind).cleared(p.holds)
-		follows.Do.Follow = true
-		return []Way{follows, again}
-	case a.reason == "source_not_frozen":
-		return p.begins(a.request.To)
-	case a.reason == "acceptance_without_hold":
-		again.Do.Accept = nil
-		return []Way{again}
-	case advice.Step == reason.Abort && p.open():
-		return []Way{p.out()}
-	case len(a.holds) > 0 && p.died != "":
-		return []Way{p.out()} // they came up since the plan was made, and resume would meet them again
-	case len(a.holds) > 0 && p.open():
-		return []Way{again.cleared(a.holds), p.abort()}
-	case slices.ContainsFunc(hold.Standing(a.holds), func(h manifest.Hold) bool { return h.Code == hold.ConsumerBehind }):
-		return []Way{again.cleared(a.holds), way(commandProject, p.leading().Kind)}
-	case len(a.holds) > 0:
-		return []Way{again.cleared(a.holds)}
+	case advice.Command == commandGrants, result.reason == manifest.Done && result.request.Principal != "":
+		return []Way{newStep(commandGrants, p.authorityStore().Kind)}
+	case result.reason == manifest.Done && slices.Contains(headCommands, result.request.Command), result.reason == "already_authority":
+		return []Way{newStep(commandStatus, p.authorityStore().Kind)}
+	case slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, result.reason) && (p.A.inServer || p.B.inServer) && result.request.Command != CommandAdopt:
+		return []Way{newStep(CommandAdopt, p.authorityStore().Kind)}
+	case len(result.holds) > 0 && recovers: // whatever died, it goes on from what is there
+		return []Way{Way{Do: result.request}.resolvingHolds(result.holds)}
+	case result.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
+		follow := newStep(CommandImport, p.A.Kind).resolvingHolds(p.holds)
+		follow.Do.Follow = true
+		return []Way{follow, retry}
+	case result.reason == "source_not_frozen":
+		return p.startSteps(result.request.To)
+	case result.reason == "acceptance_without_hold":
+		retry.Do.Accept = nil
+		return []Way{retry}
+	case advice.Step == reason.Abort && p.inProgress():
+		return []Way{p.undoStep()}
+	case len(result.holds) > 0 && p.interrupted != "":
+		return []Way{p.undoStep()} // they came up since the plan was made, and resume would meet them again
+	case len(result.holds) > 0 && p.inProgress():
+		return []Way{retry.resolvingHolds(result.holds), p.abortStep()}
+	case slices.ContainsFunc(hold.Standing(result.holds), func(h manifest.Hold) bool { return h.Code == hold.ConsumerBehind }):
+		return []Way{retry.resolvingHolds(result.holds), newStep(commandProject, p.authorityStore().Kind)}
+	case len(result.holds) > 0:
+		return []Way{retry.resolvingHolds(result.holds)}
 	case advice.Need != "":
-		return []Way{again.once(advice.Need)}
-	case advice.Step == reason.Retry, a.reason == ReasonReplayed:
-		return []Way{again}
-	case a.reason != manifest.Done && p.atRest():
-		return p.withoutMoves(a, advice)
+		return []Way{retry.withPrerequisite(advice.Need)}
+	case advice.Step == reason.Retry, result.reason == ReasonReplayed:
+		return []Way{retry}
+	case result.reason != manifest.Done && p.atRest():
+		return p.stepsWithoutMoves(result, advice)
 	}
 	return nil
 }
 
 // atRest reports whether agents can write and no move is under way.
-func (p Position) atRest() bool { return p.takes() && !p.open() && p.died == "" }
+func (p Position) atRest() bool { return p.seemsWritable() && !p.inProgress() && p.interrupted == "" }
 
-// undone reports whether a command undid the move that the operator asked for.
-func undone(a answer) bool {
-	return len(a.holds) > 0 || slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, a.reason)
+// moveWasUndone reports whether a command undid the move that the operator asked for.
+func moveWasUndone(result commandResult) bool {
+	return len(result.holds) > 0 || slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, result.reason)
 }
 
-// withoutMoves is the advice after a failure on a Goal at rest. Its state offers a migration or a
+// stepsWithoutMoves is the advice after a failure on a Goal at rest. Its state offers a migration or a
 // rollback to whoever wants one; a failure is no reason for either.
-func (p Position) withoutMoves(a answer, advice reason.Advice) []Way {
-	ways := slices.DeleteFunc(p.Row().ways(p), func(w Way) bool {
-		completes := a.reason == "target_required" && w.Do.Command == a.request.Command
+func (p Position) stepsWithoutMoves(result commandResult, advice reason.Advice) []Way {
+	steps := slices.DeleteFunc(p.Row().nextSteps(p), func(w Way) bool {
+		completes := result.reason == "target_required" && w.Do.Command == result.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
 	})
-	if len(ways) > 0 || advice.Step == reason.Help { // status could fail on the same argument
-		return ways
+	if len(steps) > 0 || advice.Step == reason.Help { // status could fail on the same argument
+		return steps
 	}
-	return []Way{way(cmp.Or(advice.Command, commandStatus), p.leading().Kind)}
+	return []Way{newStep(cmp.Or(advice.Command, commandStatus), p.authorityStore().Kind)}
 }

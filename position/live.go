@@ -2,57 +2,57 @@ package position
 
 import "github.com/loopx-project/loopx-migrate/hold"
 
-// recordRows: the record is missing, or not that of what stands here, or the authority itself
+// manifestRows: the record is missing, or not that of what stands here, or the authority itself
 // is out of reach.
-func recordRows() []Row {
+func manifestRows() []Row {
 	return []Row{
 		{ID: "frozen_without_manifest", Name: "frozen, record missing or unreadable",
-			Means: "the Goal is frozen, and its manifest is missing or damaged",
-			Ways:  "restore the migration folder, then `status`; or `abort` with --without-record",
-			when:  func(p Position) bool { return p.Selector == SelectorForeign },
-			ways:  withoutRecord},
+			Means:     "the Goal is frozen, and its manifest is missing or damaged",
+			Ways:      "restore the migration folder, then `status`; or `abort` with --without-record",
+			applies:   func(p Position) bool { return p.Selector == SelectorForeign },
+			nextSteps: stepsWithoutManifest},
 		{ID: "manifest_unreadable", Name: "record unreadable",
-			Means: "the manifest of the last migration is damaged; the selector still names the authority",
-			Ways:  "restore the migration folder, then `status`",
-			when:  func(p Position) bool { return p.Record == RecordUnreadable },
-			ways: func(p Position) []Way {
-				back := way(commandStatus, "")
-				if p.takes() {
-					back.Ends = p.leading().Kind
+			Means:   "the manifest of the last migration is damaged; the selector still names the authority",
+			Ways:    "restore the migration folder, then `status`",
+			applies: func(p Position) bool { return p.Record == RecordUnreadable },
+			nextSteps: func(p Position) []Way {
+				status := newStep(commandStatus, "")
+				if p.seemsWritable() {
+					status.Ends = p.authorityStore().Kind
 				}
-				return []Way{back.once("restore the migration folder from a backup")}
+				return []Way{status.withPrerequisite("restore the migration folder from a backup")}
 			}},
 		{ID: "authority_unreachable", Name: "the authority is away",
-			Means: "{unreachable}",
-			Ways:  "make it reachable, then `status` or `resume`",
-			when:  func(p Position) bool { return p.away },
-			ways: func(p Position) []Way {
-				next := way(commandStatus, p.selected().Kind)
-				if p.died != "" {
-					next = p.resume()
+			Means:   "{unreachable}",
+			Ways:    "make it reachable, then `status` or `resume`",
+			applies: func(p Position) bool { return p.unreachable },
+			nextSteps: func(p Position) []Way {
+				next := newStep(commandStatus, p.selectedStore().Kind)
+				if p.interrupted != "" {
+					next = p.resumeStep()
 				}
-				return []Way{next.once(Spot{Kind: p.selected().Kind, How: HowAway, why: p.why}.mended())}
+				return []Way{next.withPrerequisite(Spot{Kind: p.selectedStore().Kind, How: HowAway, cause: p.cause}.recoveryAdvice())}
 			}},
 		{ID: "third_store_selected", Name: "the selector names a third store, a step is open",
-			Means: "a third store was made the authority during the migration",
-			Ways:  "`abort` closes the manifest and changes no store",
-			when:  func(p Position) bool { return p.Leads == EndOther && p.open() },
-			ways:  func(p Position) []Way { return []Way{way(CommandAbort, p.A.Kind)} }},
+			Means:     "a third store was made the authority during the migration",
+			Ways:      "`abort` closes the manifest and changes no store",
+			applies:   func(p Position) bool { return p.Leads == EndOther && p.inProgress() },
+			nextSteps: func(p Position) []Way { return []Way{newStep(CommandAbort, p.A.Kind)} }},
 		{ID: "manifest_before_rollback", Name: "record from before a rollback, A live again",
-			Means: "an older manifest was restored: it names {target}, but the Goal is back in {source}",
-			Ways:  "`resume` closes the manifest",
-			when:  func(p Position) bool { return p.Record == RecordBehind && p.Leads == EndA },
-			ways:  func(p Position) []Way { return []Way{way(CommandResume, p.A.Kind)} }},
+			Means:     "an older manifest was restored: it names {target}, but the Goal is back in {source}",
+			Ways:      "`resume` closes the manifest",
+			applies:   func(p Position) bool { return p.Record == RecordBehind && p.Leads == EndA },
+			nextSteps: func(p Position) []Way { return []Way{newStep(CommandResume, p.A.Kind)} }},
 		{ID: "manifest_outdated", Name: "record older than selector or fence",
-			Means: "an older manifest was restored, and the migration has gone further than it records",
-			Ways:  "`resume` updates it from the stores; `abort` while frozen",
-			when:  func(p Position) bool { return p.Record == RecordBehind },
-			ways: func(p Position) []Way {
+			Means:   "an older manifest was restored, and the migration has gone further than it records",
+			Ways:    "`resume` updates it from the stores; `abort` while frozen",
+			applies: func(p Position) bool { return p.Record == RecordBehind },
+			nextSteps: func(p Position) []Way {
 				if p.Leads == EndB {
-					return []Way{way(CommandResume, p.B.Kind)}
+					return []Way{newStep(CommandResume, p.B.Kind)}
 				}
-				old, _ := p.leg()
-				return []Way{way(CommandResume, old.Kind), p.abort()}
+				oldStore, _ := p.oldAndNewStore()
+				return []Way{newStep(CommandResume, oldStore.Kind), p.abortStep()}
 			}},
 	}
 }
@@ -63,42 +63,42 @@ func fenceRows() []Row {
 		{ID: "fence_left_over", Name: "our fence in a store, no record",
 			Means: "a fence left over from an earlier migration makes the authority refuse writes",
 			Ways:  "`abort` lifts it",
-			when: func(p Position) bool {
+			applies: func(p Position) bool {
 				return p.Fence == FenceOurs && (p.Record == RecordNone || p.Leads == EndOther)
 			},
-			ways: func(p Position) []Way { return []Way{way(CommandAbort, p.leading().Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newStep(CommandAbort, p.authorityStore().Kind)} }},
 		{ID: "foreign_fence", Name: "somebody else's fence in the authority",
-			Means: "another program's fence makes the authority refuse writes",
-			Ways:  "have its owner lift it, then `status`",
-			when:  func(p Position) bool { return p.Fence == FenceForeign },
-			ways: func(p Position) []Way {
-				lifted := way(commandStatus, p.leading().Kind)
-				return []Way{lifted.once("have whoever made it lift the fence in " + lifted.Ends.Called())}
+			Means:   "another program's fence makes the authority refuse writes",
+			Ways:    "have its owner lift it, then `status`",
+			applies: func(p Position) bool { return p.Fence == FenceForeign },
+			nextSteps: func(p Position) []Way {
+				status := newStep(commandStatus, p.authorityStore().Kind)
+				return []Way{status.withPrerequisite("have whoever made it lift the fence in " + status.Ends.Called())}
 			}},
 	}
 }
 
-// withoutRecord: a frozen selector holds what stood there before. That is a way out without the
+// stepsWithoutManifest: a frozen selector holds what stood there before. That is a way out without the
 // record as long as the store that it names stands in place. A server waits for the lead.
-func withoutRecord(p Position) []Way {
-	ways := []Way{way(commandStatus, "").once("restore the whole migration folder")}
-	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.stands() && !p.A.served {
-		out := way(CommandAbort, p.A.Kind)
-		out.Do.WithoutRecord = true
-		ways = append(ways, out)
+func stepsWithoutManifest(p Position) []Way {
+	steps := []Way{newStep(commandStatus, "").withPrerequisite("restore the whole migration folder")}
+	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.seemsIntact() && !p.A.inServer {
+		abort := newStep(CommandAbort, p.A.Kind)
+		abort.Do.WithoutRecord = true
+		steps = append(steps, abort)
 	}
-	return ways
+	return steps
 }
 
 // liveRows: no leg is open and the Goal takes writes.
 func liveRows() []Row {
-	liveOnB := func(p Position) bool {
-		return p.Leg == LegForward && !p.open() && p.Leads == EndB && p.takes() && p.Selector == SelectsB
+	liveOnTarget := func(p Position) bool {
+		return p.Leg == LegForward && !p.inProgress() && p.Leads == EndB && p.seemsWritable() && p.Selector == SelectsB
 	}
-	back := func(p Position) Way {
-		w := way(CommandRollback, p.A.Kind).cleared(p.holds)
+	rollback := func(p Position) Way {
+		w := newStep(CommandRollback, p.A.Kind).resolvingHolds(p.holds)
 		if p.A.How == HowAway {
-			return w.once(p.A.mended())
+			return w.withPrerequisite(p.A.recoveryAdvice())
 		}
 		return w
 	}
@@ -106,117 +106,121 @@ func liveRows() []Row {
 		{ID: "not_migrated", Name: "live, never migrated",
 			Means: "no migration to or from this store is recorded",
 			Ways:  "`cutover` or `freeze`",
-			when: func(p Position) bool {
-				return p.takes() && !p.open() && (p.Record == RecordNone || p.Leads == EndOther)
+			applies: func(p Position) bool {
+				return p.seemsWritable() && !p.inProgress() && (p.Record == RecordNone || p.Leads == EndOther)
 			},
-			ways: func(p Position) []Way { return p.begins(p.begin.To) }},
+			nextSteps: func(p Position) []Way { return p.startSteps(p.newMigration.To) }},
 		{ID: "source_location_taken", Name: "B live, A also at LoopX's place",
-			Means: "a store appeared at the retired source's location; LoopX ignores it, but it blocks a rollback",
-			Ways:  "move it away or accept the hold, then `rollback`",
-			when:  func(p Position) bool { return liveOnB(p) && !p.final && p.A.Where == WhereTwo },
-			ways: func(p Position) []Way {
-				return []Way{p.free(back(p), p.A), back(p).accepting(hold.RetiredWritten, p.A.name)}
+			Means:   "a store appeared at the retired source's location; LoopX ignores it, but it blocks a rollback",
+			Ways:    "move it away or accept the hold, then `rollback`",
+			applies: func(p Position) bool { return liveOnTarget(p) && !p.rollbackPruned && p.A.Where == WhereTwo },
+			nextSteps: func(p Position) []Way {
+				return []Way{p.requireFreeLocations(rollback(p), p.A), rollback(p).accepting(hold.RetiredWritten, p.A.location)}
 			}},
 		{ID: "retired_source_damaged", Name: "B live, retired A damaged",
 			Means: "the retired source was changed or removed, so a rollback must rebuild {source}",
 			Ways:  "`rollback`, accepting the hold",
 			Idle:  true,
-			when:  func(p Position) bool { return liveOnB(p) && !p.final && (!p.A.unharmed() || p.A.Where == WhereNowhere) },
-			ways:  func(p Position) []Way { return []Way{back(p).accepting(hold.RetiredWritten, p.A.name)} }},
+			applies: func(p Position) bool {
+				return liveOnTarget(p) && !p.rollbackPruned && (!p.A.seemsUnchanged() || p.A.Where == WhereNowhere)
+			},
+			nextSteps: func(p Position) []Way { return []Way{rollback(p).accepting(hold.RetiredWritten, p.A.location)} }},
 		{ID: "migrated", Name: "live and settled on B",
-			Means: "the migration is complete, and {target} accepts writes",
-			Ways:  "`rollback` reverses it, until `prune` gives that up",
-			Idle:  true,
-			when:  liveOnB,
-			ways:  func(p Position) []Way { return []Way{back(p)} }},
+			Means:     "the migration is complete, and {target} accepts writes",
+			Ways:      "`rollback` reverses it, until `prune` gives that up",
+			Idle:      true,
+			applies:   liveOnTarget,
+			nextSteps: func(p Position) []Way { return []Way{rollback(p)} }},
 		{ID: "on_source", Name: "live and settled on A",
-			Means: "the migration was aborted or rolled back, and the Goal is in {source}",
-			Ways:  "`cutover` or `freeze` starts another",
-			Idle:  true,
-			when:  func(p Position) bool { return !p.open() && p.Leads == EndA && p.takes() },
-			ways:  func(p Position) []Way { return p.begins(p.begin.To) }},
+			Means:     "the migration was aborted or rolled back, and the Goal is in {source}",
+			Ways:      "`cutover` or `freeze` starts another",
+			Idle:      true,
+			applies:   func(p Position) bool { return !p.inProgress() && p.Leads == EndA && p.seemsWritable() },
+			nextSteps: func(p Position) []Way { return p.startSteps(p.newMigration.To) }},
 	}
 }
 
-// lostRows: no leg is open, and the store that the record knows to be the authority is not.
-func lostRows() []Row {
+// lostAuthorityRows: no leg is open, and the store that the record knows to be the authority is not.
+func lostAuthorityRows() []Row {
 	rows := []Row{
 		{ID: "stray_target", Name: "A live by record, something at B's place",
-			Means: "LoopX finds a store at the target's location, and no selector says whether to use it",
-			Ways:  "move it away, then `status`",
-			when:  func(p Position) bool { return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo },
-			ways: func(p Position) []Way {
-				return []Way{way(commandStatus, p.A.Kind).once("move away what is at " + p.B.name)}
+			Means:   "LoopX finds a store at the target's location, and no selector says whether to use it",
+			Ways:    "move it away, then `status`",
+			applies: func(p Position) bool { return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo },
+			nextSteps: func(p Position) []Way {
+				return []Way{newStep(commandStatus, p.A.Kind).withPrerequisite("move away what is at " + p.B.location)}
 			}},
 		{ID: "store_truncated", Name: "the selected store's rows are gone or short",
 			Means: "the selected store is missing, or lacks commits that it had",
 			Ways:  "`resume` or `adopt` recovers a quarantined copy; restore it, then `status`; or `rollback`, accepting the loss",
-			when:  func(p Position) bool { return p.settled().gone() || p.settled().How == HowShorter },
-			ways:  rowsGone},
+			applies: func(p Position) bool {
+				return p.recordedAuthority().isMissing() || p.recordedAuthority().How == HowShorter
+			},
+			nextSteps: stepsIfTruncated},
 		{ID: "store_replaced", Name: "the selected store's identity changed",
-			Means: "the selected store was restored, replaced by a copy, or given a new identity",
-			Ways:  "`adopt`; or restore the right store, then `status`",
-			when:  func(p Position) bool { return p.settled().How == HowAnother },
-			ways:  func(p Position) []Way { return p.settled().anothers() }},
+			Means:     "the selected store was restored, replaced by a copy, or given a new identity",
+			Ways:      "`adopt`; or restore the right store, then `status`",
+			applies:   func(p Position) bool { return p.recordedAuthority().How == HowAnother },
+			nextSteps: func(p Position) []Way { return p.recordedAuthority().stepsIfReplaced() }},
 		{ID: "selector_lost", Name: "live by record, selector gone or unreadable",
 			Means: "the migration has ended, but the selector is missing or unreadable",
 			Ways:  "`resume` verifies the store and rewrites the selector",
-			when: func(p Position) bool {
-				return p.Selector != SelectsThird && p.kept && p.settled().stands()
+			applies: func(p Position) bool {
+				return p.Selector != SelectsThird && p.freezeRecorded && p.recordedAuthority().seemsIntact()
 			},
-			ways: func(p Position) []Way { return []Way{way(CommandResume, p.settled().Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newStep(CommandResume, p.recordedAuthority().Kind)} }},
 	}
 	for i, row := range rows {
-		rows[i].when = func(p Position) bool { return !p.open() && p.Record != RecordNone && row.when(p) }
+		rows[i].applies = func(p Position) bool { return !p.inProgress() && p.Record != RecordNone && row.applies(p) }
 	}
 	return rows
 }
 
-// settled is the store that the record says to be the authority, where no leg is open.
-func (p Position) settled() Spot {
+// recordedAuthority is the store that the record says to be the authority, where no leg is open.
+func (p Position) recordedAuthority() Spot {
 	if p.Leg == LegForward {
 		return p.B
 	}
 	return p.A
 }
 
-// anothers are the ways where another store stands than the selector names. A database may have been
+// stepsIfReplaced are the ways where another store stands than the selector names. A database may have been
 // given another identity: it knows those it had.
-func (s Spot) anothers() []Way {
-	back := way(commandStatus, s.Kind).once("put back the store whose identity is " + string(s.id))
-	if s.served && s.other || s.strange {
-		return []Way{way(CommandAdopt, s.Kind), back}
+func (s Spot) stepsIfReplaced() []Way {
+	restore := newStep(commandStatus, s.Kind).withPrerequisite("put back the store whose identity is " + string(s.expectedID))
+	if s.inServer && s.otherIdentity || s.diverged {
+		return []Way{newStep(CommandAdopt, s.Kind), restore}
 	}
-	return []Way{back}
+	return []Way{restore}
 }
 
-func rowsGone(p Position) []Way {
-	s := p.settled()
-	backup := way(commandStatus, s.Kind).once(s.mended())
+func stepsIfTruncated(p Position) []Way {
+	s := p.recordedAuthority()
+	backup := newStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdvice())
 	switch {
 	case s.Where == WhereAside:
-		backup = way(CommandResume, s.Kind)
+		backup = newStep(CommandResume, s.Kind)
 	case p.Leg != LegForward:
-		return s.orAdopt(backup)
+		return s.withAdoptIfShorter(backup)
 	}
-	return []Way{backup, way(CommandRollback, p.A.Kind).accepting(hold.TargetRewound, s.endsAt())}
+	return []Way{backup, newStep(CommandRollback, p.A.Kind).accepting(hold.TargetRewound, s.lastCursorText())}
 }
 
 // blockedRows is what is left: LoopX itself has no authority, and no migration is the reason.
 func blockedRows() []Row {
 	return []Row{{ID: "loopx_blocked", Name: "blocked, and not by a migration",
-		Means: "LoopX finds no authority: its selector, writer fence or store is missing or damaged",
-		Ways:  "repair what is named, then `status`",
-		when:  func(Position) bool { return true },
-		ways: func(p Position) []Way {
-			s := p.selected()
-			mended := way(commandStatus, s.Kind)
-			if s.served && s.other || s.strange {
-				return s.anothers()
+		Means:   "LoopX finds no authority: its selector, writer fence or store is missing or damaged",
+		Ways:    "repair what is named, then `status`",
+		applies: func(Position) bool { return true },
+		nextSteps: func(p Position) []Way {
+			s := p.selectedStore()
+			status := newStep(commandStatus, s.Kind)
+			if s.inServer && s.otherIdentity || s.diverged {
+				return s.stepsIfReplaced()
 			}
-			if s.Kind != "" && s.lost() {
-				return []Way{mended.once(s.orRestored())}
+			if s.Kind != "" && s.isUnusable() {
+				return []Way{status.withPrerequisite(s.adviceWithRestore())}
 			}
-			return []Way{mended.once("repair what LoopX needs: " + p.Authority.Detail)}
+			return []Way{status.withPrerequisite("repair what LoopX needs: " + p.Authority.Detail)}
 		}}}
 }

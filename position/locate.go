@@ -77,26 +77,26 @@ func Locate(record Record, seen Sight) Position {
 	m := record.Manifest
 	p := Position{
 		Record: RecordGood, Lead: LeadHere, Leg: LegNone, Walk: WalkStanding, Phase: manifest.PhaseNone,
-		Authority: seen.Authority(), Leads: leads(m, seen.Observation), A: spot(a, seen.A), B: spot(b, seen.B),
-		Selector: record.selector(seen.Observation), Writers: record.gate(seen.WriterFence), Fence: FenceUnasked,
-		Holds: heldBy(seen), holds: seen.Holds, begin: seen.Begin, repair: seen.Repair,
+		Authority: seen.Authority(), Leads: identifyAuthority(m, seen.Observation), A: newSpot(a, seen.A), B: newSpot(b, seen.B),
+		Selector: record.classifySelector(seen.Observation), Writers: record.classifyWriterFence(seen.WriterFence), Fence: FenceUnasked,
+		Holds: classifyHolds(seen), holds: seen.Holds, newMigration: seen.Begin, repair: seen.Repair,
 	}
 	switch p.Leads {
 	case EndA, EndOther:
-		p.Fence = seen.A.fence()
+		p.Fence = seen.A.classifyFence()
 	case EndB:
-		p.Fence = seen.B.fence()
+		p.Fence = seen.B.classifyFence()
 	}
-	p.away = errors.Is(seen.SelectedErr, authority.ErrUnavailable) && !p.selected().Damaged || p.leading().How == HowAway
-	p.why = cmp.Or(diagnosis.Of(seen.SelectedErr), p.leading().why)
+	p.unreachable = errors.Is(seen.SelectedErr, authority.ErrUnavailable) && !p.selectedStore().Damaged || p.authorityStore().How == HowAway
+	p.cause = cmp.Or(diagnosis.Of(seen.SelectedErr), p.authorityStore().cause)
 	if m != nil {
-		p.Phase, p.kept, p.found, p.final = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
-		p.walked(m)
-		if p.Selector == SelectorFrozen && backUnknown(m, seen.Selector) {
+		p.Phase, p.freezeRecorded, p.hadNoSelector, p.rollbackPruned = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
+		p.setProgress(m)
+		if p.Selector == SelectorFrozen && isUnrecordedRollback(m, seen.Selector) {
 			p.Leg, p.Reached = LegBack, ReachedLive
 		}
-		p.given = p.mayLose(m, hold.CommitsLost)
-		p.Incident = p.Selector == SelectorFrozen && foundWrong(m)
+		p.lossAccepted = p.hasAcceptedLoss(m, hold.CommitsLost)
+		p.Incident = p.Selector == SelectorFrozen && publishedButUnverified(m)
 	}
 	switch {
 	case record.Err != nil:
@@ -105,17 +105,17 @@ func Locate(record Record, seen Sight) Position {
 		p.Record, p.Lead = RecordMissing, LeadUnknown
 	case m == nil:
 		p.Record, p.Lead = RecordNone, LeadUnknown
-	case p.behind(m, seen.Selector):
+	case p.manifestOutdated(m, seen.Selector):
 		p.Record = RecordBehind
 	}
-	p.reached()
-	p.conflict, p.join = p.compare(seen), seen.Join
-	p.Lead, p.root = p.lead(seen), seen.Root
+	p.correctProgress()
+	p.conflict, p.joinTarget = p.findConflict(seen), seen.Join
+	p.Lead, p.root = p.classifyOwner(seen), seen.Root
 	if p.Lead == LeadAnother {
-		p.root.Name, p.went = cmp.Or(seen.B.LeadName, seen.A.LeadName), cmp.Or(seen.B.Went, seen.A.Went)
+		p.root.Name, p.movedTo = cmp.Or(seen.B.LeadName, seen.A.LeadName), cmp.Or(seen.B.Went, seen.A.Went)
 	}
-	p.left, p.lacks = seen.Left, p.lacking(seen.Seen)
-	p.saw, p.blind = seen.Seen.Cursor, seen.SeenDamaged
+	p.leftServer, p.missingCommits = seen.Left, p.countMissingCommits(seen.Seen)
+	p.seenCursor, p.seenDamaged = seen.Seen.Cursor, seen.SeenDamaged
 	p.transfer = seen.Transfer
 	return p
 }
@@ -125,16 +125,16 @@ func Locate(record Record, seen Sight) Position {
 // is the authority, or the store that would be it if a frozen selector were lifted.
 func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
 	v, m, from := o.Authority(), r.Manifest, authority.Kind("")
-	if r.selector(o) == SelectorForeign {
+	if r.classifySelector(o) == SelectorForeign {
 		from = o.Selector.Frozen.From
-		o.Selector = beforeFreeze(o.Selector)
+		o.Selector = selectorBeforeFreeze(o.Selector)
 		if s := o.Selector.Selection; s != nil {
 			o.Selected, o.SelectedErr = s.StoreIdentity, nil // it is there or not; who it is, a glance says
 		}
 		v, m = o.Authority(), nil
 	}
-	if m != nil && leads(m, o) != EndOther {
-		return boundNow(m)
+	if m != nil && identifyAuthority(m, o) != EndOther {
+		return expectedStores(m)
 	}
 	a = manifest.Binding{Kind: v.Kind, Identity: v.Identity}
 	if s := o.Selector.Selection; s != nil && (v.Blocked || v.Identity != "") {
@@ -146,8 +146,8 @@ func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
 	return a, manifest.Binding{}
 }
 
-// beforeFreeze is the selector that a frozen one took the place of.
-func beforeFreeze(frozen fence.SelectorView) fence.SelectorView {
+// selectorBeforeFreeze is the selector that a frozen one took the place of.
+func selectorBeforeFreeze(frozen fence.SelectorView) fence.SelectorView {
 	original := frozen.Original()
 	if !original.Present {
 		return fence.SelectorView{State: fence.SelectorAbsent}
@@ -159,9 +159,9 @@ func beforeFreeze(frozen fence.SelectorView) fence.SelectorView {
 	return fence.SelectorView{State: fence.SelectorSelection, Selection: &s, Text: []byte(original.Text)}
 }
 
-// boundNow is what both stores have to hold at least, as far as the record has come. A source
+// expectedStores is what both stores have to hold at least, as far as the record has come. A source
 // that takes the rest on the way back has revisions of its own for it.
-func boundNow(m *manifest.Manifest) (a, b manifest.Binding) {
+func expectedStores(m *manifest.Manifest) (a, b manifest.Binding) {
 	a, b = m.Source, m.Target
 	if m.Rollback == nil || m.Rollback.RolledBackFrom.Cursor == 0 {
 		return a, b
@@ -173,12 +173,12 @@ func boundNow(m *manifest.Manifest) (a, b manifest.Binding) {
 	return a, b
 }
 
-// leads says which store of a record the authority is. Two stores of a record are never of one
+// identifyAuthority says which store of a record the authority is. Two stores of a record are never of one
 // kind, so that the kind tells them apart where no selector names an identity.
-func leads(m *manifest.Manifest, o fence.Observation) End {
+func identifyAuthority(m *manifest.Manifest, o fence.Observation) End {
 	v := o.Authority()
 	is := func(b manifest.Binding) bool {
-		return b.Kind == v.Kind && (v.Identity == "" || b.Identity == "" || names(o.Selector.Selection, b))
+		return b.Kind == v.Kind && (v.Identity == "" || b.Identity == "" || selectsStore(o.Selector.Selection, b))
 	}
 	switch {
 	case v.Blocked:
@@ -191,12 +191,12 @@ func leads(m *manifest.Manifest, o fence.Observation) End {
 	return EndOther
 }
 
-func names(s *fence.Selection, b manifest.Binding) bool {
+func selectsStore(s *fence.Selection, b manifest.Binding) bool {
 	return s != nil && s.Provider == b.Kind && s.StoreIdentity == b.Identity && s.TenantID == b.Tenant
 }
 
-// selector says whom the selector serves.
-func (r Record) selector(o fence.Observation) Selected {
+// classifySelector says whom the selector serves.
+func (r Record) classifySelector(o fence.Observation) Selected {
 	m, view := r.Manifest, o.Selector
 	switch {
 	case view.State == fence.SelectorUnreadable:
@@ -205,7 +205,7 @@ func (r Record) selector(o fence.Observation) Selected {
 		return SelectorFrozen
 	case view.State == fence.SelectorFrozen:
 		return SelectorForeign
-	case m != nil && names(view.Selection, m.Target):
+	case m != nil && selectsStore(view.Selection, m.Target):
 		return SelectsB
 	case m == nil || m.Fence == nil: // nobody has touched it
 		if view.State == fence.SelectorAbsent && o.Authority().Blocked {
@@ -214,15 +214,15 @@ func (r Record) selector(o fence.Observation) Selected {
 	case view.State == fence.SelectorAbsent && m.Selector.Present:
 		return SelectorGone
 	case view.State == fence.SelectorSelection && string(view.Text) != m.Selector.Text:
-		if !names(view.Selection, m.Source) {
+		if !selectsStore(view.Selection, m.Source) {
 			return SelectsThird
 		}
 	}
 	return SelectsA
 }
 
-// gate says whose the legacy writer fence is.
-func (r Record) gate(f fence.WriterFence) LegacyGate {
+// classifyWriterFence says whose the legacy writer fence is.
+func (r Record) classifyWriterFence(f fence.WriterFence) LegacyGate {
 	switch f.State {
 	case fence.WriterFenceAbsent:
 		return GateAbsent
@@ -237,7 +237,7 @@ func (r Record) gate(f fence.WriterFence) LegacyGate {
 	return GateLoopX
 }
 
-func heldBy(seen Sight) Held {
+func classifyHolds(seen Sight) Held {
 	final := func(h manifest.Hold) bool { return !h.Acceptable }
 	switch {
 	case slices.ContainsFunc(seen.Holds, final):
@@ -250,13 +250,13 @@ func heldBy(seen Sight) Held {
 	return HeldUnasked
 }
 
-func spot(b manifest.Binding, g Glance) Spot {
-	s := Spot{Kind: b.Kind, Where: g.Where, How: g.how(b), Damaged: g.Damaged, sound: g.Verified,
-		name: g.Name, lacks: g.Lacks, served: b.Tenant != "", joined: b.Tenant == storename.ServiceTenant,
-		other: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, open: g.fence() == FenceNone && g.End.Cursor > 0, id: b.Identity, bound: b.Cursor != 0, end: g.End.Cursor,
-		mark: g.Mark, strange: g.Other, has: g.Identity, missing: g.Missing}
+func newSpot(b manifest.Binding, g Glance) Spot {
+	s := Spot{Kind: b.Kind, Where: g.Where, How: g.compareWithManifest(b), Damaged: g.Damaged, verified: g.Verified,
+		location: g.Name, missingPrivilege: g.Lacks, inServer: b.Tenant != "", viaService: b.Tenant == storename.ServiceTenant,
+		otherIdentity: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, writable: g.classifyFence() == FenceNone && g.End.Cursor > 0, expectedID: b.Identity, pinned: b.Cursor != 0, lastCursor: g.End.Cursor,
+		lastDigest: g.Mark, diverged: g.Other, actualID: g.Identity, missingCommits: g.Missing}
 	if s.How == HowAway {
-		s.why = diagnosis.Of(g.Err)
+		s.cause = diagnosis.Of(g.Err)
 	}
 	if s.Where == "" {
 		s.Where = WhereUnasked
@@ -264,8 +264,8 @@ func spot(b manifest.Binding, g Glance) Spot {
 	return s
 }
 
-// how holds a store against what was bound of it.
-func (g Glance) how(bound manifest.Binding) How {
+// compareWithManifest holds a store against what was bound of it.
+func (g Glance) compareWithManifest(expected manifest.Binding) How {
 	switch {
 	case errors.Is(g.Err, authority.ErrUnavailable) && !g.Damaged:
 		return HowAway
@@ -275,22 +275,22 @@ func (g Glance) how(bound manifest.Binding) How {
 		return HowDamaged
 	case !g.Asked:
 		return HowUnasked
-	case g.Other, bound.Identity != "" && g.Identity != bound.Identity:
+	case g.Other, expected.Identity != "" && g.Identity != expected.Identity:
 		return HowAnother
-	case g.End.Cursor < bound.Cursor:
+	case g.End.Cursor < expected.Cursor:
 		return HowShorter
-	case bound.Cursor == 0: // nothing was bound yet
+	case expected.Cursor == 0: // nothing was bound yet
 		return HowBound
-	case g.End.Cursor > bound.Cursor:
+	case g.End.Cursor > expected.Cursor:
 		return HowLonger
-	case bound.Revision != "" && g.End.Revision != bound.Revision:
+	case expected.Revision != "" && g.End.Revision != expected.Revision:
 		return HowAnother
 	}
 	return HowBound
 }
 
-// fence says whose the fence inside a store is. Every fence of this tool begins with its name.
-func (g Glance) fence() OwnFence {
+// classifyFence says whose the fence inside a store is. Every fence of this tool begins with its name.
+func (g Glance) classifyFence() OwnFence {
 	switch {
 	case !g.Asked || g.Err != nil:
 		return FenceUnasked
@@ -302,97 +302,97 @@ func (g Glance) fence() OwnFence {
 	return FenceForeign
 }
 
-// walked takes from the record which way the line is walked, how far, and what died on it.
-func (p *Position) walked(m *manifest.Manifest) {
-	places := map[manifest.Phase]Reached{
+// setProgress takes from the record which way the line is walked, how far, and what died on it.
+func (p *Position) setProgress(m *manifest.Manifest) {
+	stages := map[manifest.Phase]Reached{
 		manifest.PhaseFrozen: ReachedClosed, manifest.PhaseImported: ReachedLoaded,
 		manifest.PhaseVerified: ReachedProved, manifest.PhasePromoted: ReachedOpened,
 		manifest.PhaseTargetFenced: ReachedClosed, manifest.PhaseExported: ReachedProved,
 		manifest.PhaseRolledBack: ReachedSettled,
 	}
-	p.Leg, p.Reached = LegForward, places[m.Phase]
+	p.Leg, p.Reached = LegForward, stages[m.Phase]
 	if m.Phase == manifest.PhasePlanned && m.Copied != nil {
 		p.Reached = ReachedAhead
 	}
 	if i := m.Intent; i != nil {
-		p.died, p.Walk = i.Command, WalkOnward
+		p.interrupted, p.Walk = i.Command, WalkOnward
 
 		if i.Command == CommandAbort {
 			p.Walk = WalkTurning
 		}
 	}
-	settled := m.Promotion != nil && m.Promotion.FullReread
+	verified := m.Promotion != nil && m.Promotion.FullReread
 	switch {
 	case m.Phase == manifest.PhaseAborted:
 		p.Leg = LegNone
-	case p.died == CommandRollback && p.mayLose(m, hold.TargetRewound): // that undoes the promotion, and exports nothing
+	case p.interrupted == CommandRollback && p.hasAcceptedLoss(m, hold.TargetRewound): // that undoes the promotion, and exports nothing
 		p.Reached, p.Walk = ReachedOpened, WalkTurning
-	case m.Phase == manifest.PhasePromoted && settled && p.died == "":
+	case m.Phase == manifest.PhasePromoted && verified && p.interrupted == "":
 		p.Reached = ReachedSettled
-	case m.Phase == manifest.PhasePromoted && settled: // all that can begin on a settled record is the way back
+	case m.Phase == manifest.PhasePromoted && verified: // all that can begin on a settled record is the way back
 		p.Leg, p.Reached = LegBack, ReachedLive
 	case m.Rollback != nil:
 		p.Leg = LegBack
 	}
 }
 
-// mayLose reports whether the step that died may lose the commits of the store that it takes out of
+// hasAcceptedLoss reports whether the step that died may lose the commits of the store that it takes out of
 // use. They were accepted up to a cursor, and one that came later was not.
-func (p Position) mayLose(m *manifest.Manifest, code string) bool {
-	_, leaving := p.leg()
+func (p Position) hasAcceptedLoss(m *manifest.Manifest, code string) bool {
+	_, newStore := p.oldAndNewStore()
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
-		return a.Hold == code && a.OperationID == m.Intent.OperationID && (code != hold.CommitsLost || a.Record == leaving.endsAt())
+		return a.Hold == code && a.OperationID == m.Intent.OperationID && (code != hold.CommitsLost || a.Record == newStore.lastCursorText())
 	})
 }
 
-// backUnknown reports whether a frozen selector is that of a way back which the record does not
+// isUnrecordedRollback reports whether a frozen selector is that of a way back which the record does not
 // know of: each leg has a fence id of its own.
-func backUnknown(m *manifest.Manifest, view fence.SelectorView) bool {
+func isUnrecordedRollback(m *manifest.Manifest, view fence.SelectorView) bool {
 	return m.Rollback == nil && view.Frozen.FenceID == "loopx-migrate:"+m.MigrationID+":rollback"
 }
 
-// foundWrong reports whether the record says of a store that was opened, and not yet that it was
+// publishedButUnverified reports whether the record says of a store that was opened, and not yet that it was
 // read in full. With a frozen selector that means: it was read, and is not what was verified.
-func foundWrong(m *manifest.Manifest) bool {
-	if back := m.Rollback; back != nil {
-		return !back.RestoredAt.IsZero() && m.Phase != manifest.PhaseRolledBack
+func publishedButUnverified(m *manifest.Manifest) bool {
+	if rollback := m.Rollback; rollback != nil {
+		return !rollback.RestoredAt.IsZero() && m.Phase != manifest.PhaseRolledBack
 	}
 	return m.Promotion != nil && !m.Promotion.FullReread
 }
 
-// behind reports whether selector or fence are further than the record says. The record is
+// manifestOutdated reports whether selector or fence are further than the record says. The record is
 // always written first: it was restored from an older copy, or is that of a copied root.
-func (p Position) behind(m *manifest.Manifest, view fence.SelectorView) bool {
+func (p Position) manifestOutdated(m *manifest.Manifest, view fence.SelectorView) bool {
 	fenced := p.Fence == FenceOurs
 	switch {
 	case p.Selector == SelectorFrozen:
-		return m.Fence == nil || backUnknown(m, view)
+		return m.Fence == nil || isUnrecordedRollback(m, view)
 	case p.Leg == LegForward && p.Reached == ReachedSettled:
 		return p.Leads == EndA && !fenced || p.Leads == EndB && fenced
-	case !p.open():
+	case !p.inProgress():
 		return p.Leads == EndB && !fenced || p.Leads == EndA && fenced
 	case p.Leg == LegForward && p.Reached < ReachedOpened && p.Selector == SelectsB:
-		return p.died != CommandPromote && p.died != CommandCutover && p.died != CommandAbort
+		return p.interrupted != CommandPromote && p.interrupted != CommandCutover && p.interrupted != CommandAbort
 	}
 	return false
 }
 
-// reached puts right what was done after the record was written last: a store that came home,
+// correctProgress puts right what was done after the record was written last: a store that came home,
 // a selector that was published.
-func (p *Position) reached() {
-	entered, published := p.B, p.Selector == SelectsB || p.Leads == EndB
+func (p *Position) correctProgress() {
+	newStore, published := p.B, p.Selector == SelectsB || p.Leads == EndB
 	if p.Leg == LegBack {
 		// An absent selector may be what A wants and may have been removed by hand: then B is still there.
-		entered = p.A
-		published = p.Selector == SelectsA && p.B.Where != WhereHome || p.Leads == EndA && !p.nobody()
+		newStore = p.A
+		published = p.Selector == SelectsA && p.B.Where != WhereHome || p.Leads == EndA && !p.hasNoAuthority()
 	}
 	switch {
-	case !p.open() || p.Incident || p.Walk == WalkTurning:
+	case !p.inProgress() || p.Incident || p.Walk == WalkTurning:
 	case published:
 		p.Reached = ReachedOpened
-	case p.nobody() && p.Reached == ReachedProved && entered.Where == WhereHome:
+	case p.hasNoAuthority() && p.Reached == ReachedProved && newStore.Where == WhereHome:
 		p.Reached = ReachedExchanged
-	case p.died == CommandCutover && p.closed() && p.Selector == SelectsA: // it takes itself back
+	case p.interrupted == CommandCutover && p.inDowntime() && p.Selector == SelectsA: // it takes itself back
 		p.Walk = WalkTurning
 	}
 }

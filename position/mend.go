@@ -18,19 +18,19 @@ const (
 
 // Mends says what there is to mend.
 func (p Position) Mends() Mend {
-	behind, lost := p.Record == RecordBehind, p.Leads == EndNone || p.Selector == SelectorGone
+	outdated, lost := p.Record == RecordBehind, p.Leads == EndNone || p.Selector == SelectorGone
 	switch {
-	case p.Fence == FenceOurs && !p.open():
+	case p.Fence == FenceOurs && !p.inProgress():
 		return MendFence
-	case behind && p.Leads == EndA:
+	case outdated && p.Leads == EndA:
 		return MendRecord
-	case p.Leads == EndB && (behind || p.Leg == LegForward && p.Reached == ReachedOpened && p.died == ""):
+	case p.Leads == EndB && (outdated || p.Leg == LegForward && p.Reached == ReachedOpened && p.interrupted == ""):
 		return MendPromotion // also one that died while it was brought up
-	case behind:
+	case outdated:
 		return MendFrozen
-	case p.open() || p.Record != RecordGood || p.Selector == SelectsThird || !lost:
+	case p.inProgress() || p.Record != RecordGood || p.Selector == SelectsThird || !lost:
 		return MendNothing
-	case p.settled().Where == WhereAside || p.settled().stands():
+	case p.recordedAuthority().Where == WhereAside || p.recordedAuthority().seemsIntact():
 		return MendSelector
 	}
 	return MendNothing
@@ -38,5 +38,5 @@ func (p Position) Mends() Mend {
 
 // Leading is the authority as far as it is known here, the zero value while nobody is.
 func (p Position) Leading() manifest.Binding {
-	return manifest.Binding{Kind: p.leading().Kind, Identity: p.leading().id}
+	return manifest.Binding{Kind: p.authorityStore().Kind, Identity: p.authorityStore().expectedID}
 }

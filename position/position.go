@@ -32,27 +32,27 @@ type Position struct {
 	// Phase is the record's own word for how far it came.
 	Phase manifest.Phase
 
-	died  string           // the command of the step that did not finish
-	begin Request          // what a migration that began now would ask for
-	holds []manifest.Hold  // the ones behind Holds
-	away  bool             // the authority did not answer
-	why   diagnosis.Cause  // it did not
-	given bool             // the step that died may lose commits
-	kept  bool             // the record knows what stood at the selector's place
-	final bool             // prune has given up the rollback
-	found bool             // A was the authority without a selector
-	lacks authority.Cursor // how many commits at least the authority lacks that were seen there
-	root  manifest.Place   // who leads, where this root does not
-	went  authority.Kind   // where that one took the Goal, as far as its server knows
-	left  manifest.Left    // the server that this host worked in until the Goal was taken out of it
-	told  *answer          // what a command was told here; see After
+	interrupted    string           // the command of the step that did not finish
+	newMigration   Request          // what a migration that began now would ask for
+	holds          []manifest.Hold  // the ones behind Holds
+	unreachable    bool             // the authority did not answer
+	cause          diagnosis.Cause  // it did not
+	lossAccepted   bool             // the step that died may lose commits
+	freezeRecorded bool             // the record knows what stood at the selector's place
+	rollbackPruned bool             // prune has given up the rollback
+	hadNoSelector  bool             // A was the authority without a selector
+	missingCommits authority.Cursor // how many commits at least the authority lacks that were seen there
+	root           manifest.Place   // who leads, where this root does not
+	movedTo        authority.Kind   // where that one took the Goal, as far as its server knows
+	leftServer     manifest.Left    // the server that this host worked in until the Goal was taken out of it
+	lastResult     *commandResult   // what a command was told here; see After
 
-	repair   Repair
-	transfer string // see Sight.Transfer
-	conflict conflict
-	join     Target           // the server of a conflict
-	saw      authority.Cursor // the newest commit that this host saw
-	blind    bool             // seen.json is damaged
+	repair      Repair
+	transfer    string // see Sight.Transfer
+	conflict    conflict
+	joinTarget  Target           // the server of a conflict
+	seenCursor  authority.Cursor // the newest commit that this host saw
+	seenDamaged bool             // seen.json is damaged
 }
 
 // Recorded is what became of the record of the migration.
@@ -186,21 +186,21 @@ type Spot struct {
 	// Damaged is set where all its rows were read, and do not verify or are not the recorded ones.
 	Damaged bool
 
-	sound   bool               // all its rows were read, and are as recorded
-	name    string             // where it is, as a hold names it
-	lacks   string             // a right that its server refused
-	served  bool               // it is in a server
-	joined  bool               // it is another host's service
-	open    bool               // no fence is inside it, and it has rows
-	other   bool               // it has another identity than the one that was bound
-	id      authority.Identity // as it was bound
-	bound   bool               // the record says where it has to end
-	end     authority.Cursor   // where it ends, if it was asked
-	mark    string             // digest of its newest commit
-	strange bool               // it has another commit than this host saw there
-	has     authority.Identity // as it answered
-	missing authority.Cursor   // see Glance.Missing
-	why     diagnosis.Cause    // it is away
+	verified         bool               // all its rows were read, and are as recorded
+	location         string             // where it is, as a hold names it
+	missingPrivilege string             // a right that its server refused
+	inServer         bool               // it is in a server
+	viaService       bool               // it is another host's service
+	writable         bool               // no fence is inside it, and it has rows
+	otherIdentity    bool               // it has another identity than the one that was bound
+	expectedID       authority.Identity // as it was bound
+	pinned           bool               // the record says where it has to end
+	lastCursor       authority.Cursor   // where it ends, if it was asked
+	lastDigest       string             // digest of its newest commit
+	diverged         bool               // it has another commit than this host saw there
+	actualID         authority.Identity // as it answered
+	missingCommits   authority.Cursor   // see Glance.Missing
+	cause            diagnosis.Cause    // it is away
 }
 
 // Where is where the files or rows of a store were found.
@@ -232,24 +232,24 @@ const (
 	HowAway    How = "away"          // it cannot be reached
 )
 
-// stands reports whether nothing is known against a store.
-func (s Spot) stands() bool {
+// seemsIntact reports whether nothing is known against a store.
+func (s Spot) seemsIntact() bool {
 	return !s.Damaged && (s.How == HowUnasked || s.How == HowBound || s.How == HowLonger)
 }
 
 // Live reports whether a write that follows LoopX's rules would succeed now: the authority was
 // asked, holds what was bound of it and has no fence.
-func (p Position) Live() bool { return p.takesWrites() && p.transfer != "handed_over" }
+func (p Position) Live() bool { return p.confirmedWritable() && p.transfer != "handed_over" }
 
-// takesWrites is Live, also for a Goal that should not be.
-func (p Position) takesWrites() bool {
-	s := p.leading()
+// confirmedWritable is Live, also for a Goal that should not be.
+func (p Position) confirmedWritable() bool {
+	s := p.authorityStore()
 	asked := s.How == HowBound || s.How == HowLonger
-	return asked && !s.Damaged && p.Fence == FenceNone && !p.nobody() && p.lacks == 0 && !p.restored() && !p.blind
+	return asked && !s.Damaged && p.Fence == FenceNone && !p.hasNoAuthority() && p.missingCommits == 0 && !p.hasConflict() && !p.seenDamaged
 }
 
-// leading is the authority, and the zero value while nobody is.
-func (p Position) leading() Spot {
+// authorityStore is the authority, and the zero value while nobody is.
+func (p Position) authorityStore() Spot {
 	switch p.Leads {
 	case EndNone:
 		return Spot{}
@@ -265,7 +265,7 @@ func (p Position) Exit() hold.Kind {
 	switch {
 	case p.Live():
 		return hold.KindDone
-	case p.away, p.Leads != EndNone && p.leading().How == HowUnasked && !p.leading().gone():
+	case p.unreachable, p.Leads != EndNone && p.authorityStore().How == HowUnasked && !p.authorityStore().isMissing():
 		return hold.KindUnreachable
 	}
 	return hold.KindUnproved
@@ -282,31 +282,31 @@ func (p Position) State() string {
 		return "record_" + string(p.Record)
 	case p.Walk != WalkStanding:
 		return "unfinished"
-	case p.Record == RecordBehind, p.restored():
+	case p.Record == RecordBehind, p.hasConflict():
 		return "record_outdated"
-	case p.closed() && p.Selector != SelectorFrozen:
+	case p.inDowntime() && p.Selector != SelectorFrozen:
 		return "fence_lost"
-	case p.lacks != 0:
+	case p.missingCommits != 0:
 		return "commits_missing"
-	case p.blind && p.takes():
+	case p.seenDamaged && p.seemsWritable():
 		return "record_" + string(RecordUnreadable)
-	case p.Live(), p.closed():
+	case p.Live(), p.inDowntime():
 		return string(p.Phase)
 	}
 	return "blocked"
 }
 
-// nobody reports whether no store can be the authority: none is named, or the one that is named
+// hasNoAuthority reports whether no store can be the authority: none is named, or the one that is named
 // has been fenced by this tool, or is not there. A server says who it is also without the Goal.
-func (p Position) nobody() bool {
-	return p.Leads == EndNone || p.Fence == FenceOurs || p.leading().taken()
+func (p Position) hasNoAuthority() bool {
+	return p.Leads == EndNone || p.Fence == FenceOurs || p.authorityStore().isRemoved()
 }
 
-// taken reports whether a store is out of its place, or nowhere.
-func (s Spot) taken() bool { return s.Where == WhereAside || s.Where == WhereNowhere }
+// isRemoved reports whether a store is out of its place, or nowhere.
+func (s Spot) isRemoved() bool { return s.Where == WhereAside || s.Where == WhereNowhere }
 
-// closed reports whether the line was left at a place where nobody may write.
-func (p Position) closed() bool { return p.Reached >= ReachedClosed && p.Reached < ReachedOpened }
+// inDowntime reports whether the line was left at a place where nobody may write.
+func (p Position) inDowntime() bool { return p.Reached >= ReachedClosed && p.Reached < ReachedOpened }
 
-// open reports whether a migration, or the way back of one, was begun and is not over.
-func (p Position) open() bool { return p.Leg != LegNone && p.Reached < ReachedSettled }
+// inProgress reports whether a migration, or the way back of one, was begun and is not over.
+func (p Position) inProgress() bool { return p.Leg != LegNone && p.Reached < ReachedSettled }
