@@ -10,59 +10,62 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// commandResult is what a command was told.
+// commandResult is a request together with the reason code and the holds that it ended with.
 type commandResult struct {
 	request Request
 	reason  string
 	holds   []manifest.Hold
 }
 
-// After is the position as it is for somebody who was just told something there: the request,
-// the reason code of the refusal (manifest.Done for none), and the holds that came with it. Its
-// ways are those of the position, unless the answer itself says better.
+// After returns the position with the result of a command attached: the request, the reason code of
+// its refusal (manifest.Done for a success), and the holds that were reported. [Position.Ways] then
+// prefers the next steps that follow from that result to those of the Goal's state.
 func (p Position) After(r Request, reason string, holds ...manifest.Hold) Position {
-	r.Execute, r.OperationID, r.PlanDigest, r.Through = false, "", "", 0 // a new preview
+	r.Execute, r.OperationID, r.PlanDigest, r.Through = false, "", "", 0 // a suggested retry starts with a new preview
 	p.lastResult = &commandResult{request: r, reason: reason, holds: holds}
 	return p
 }
 
-// ReasonReplayed is what a retry is told whose outcome was stored, whatever that was: it stays
-// decided, and a new preview says what holds today.
+// ReasonReplayed is the reason to pass to [Position.After] if a repeated command returned its
+// stored outcome, whether success or failure. A stored outcome never changes, so the next step is a
+// new preview.
 const ReasonReplayed = "replayed"
 
-// Answers of a command that kept writers waiting for longer than it may, or would have.
+// Reason codes of a command whose downtime would exceed, or did exceed, its limit.
 const (
 	stallTooLong  = "stall_too_long"
 	stallExceeded = "stall_exceeded"
 )
 
-// stepsAfterResult are the ways that follow from an answer, nil where the position says all.
+// stepsAfterResult returns the next steps that follow from a command's result, or nil if those of
+// the Goal's state apply.
 func (p Position) stepsAfterResult(result commandResult) []Way {
 	advice := reason.Advise(result.reason)
 	retry := Way{Do: result.request, Ends: p.writableAfter(result.request)}
 	if result.reason == hold.ModeUnsaid || slices.ContainsFunc(result.holds, func(h manifest.Hold) bool { return h.Code == hold.ModeUnsaid }) {
 		retry.Do.HandoffMode = p.newMigration.HandoffMode
 	}
-	if result.reason == stallTooLong || result.reason == stallExceeded { // the same limit would end it again
+	if result.reason == stallTooLong || result.reason == stallExceeded { // a retry with the same limit would fail again
 		retry.Do.MaxStall = max(4*retry.Do.MaxStall, time.Second)
-		if result.request.Command == CommandRollback && result.request.MaxStall == 0 { // it had the default of 30 s without progress
+		if result.request.Command == CommandRollback && result.request.MaxStall == 0 { // the default limit applied: 30 s without progress
 			retry.Do.MaxStall = 10 * time.Minute
 		}
 	}
 	switch {
 	case p.interrupted != "" && (p.interrupted == CommandAbort || result.request.Command != CommandAbort):
-		retry = p.resumeStep() // the step stands in the record, and no new one can begin
+		retry = p.resumeStep() // no new command can begin while the manifest records an unfinished one
 	case p.atRest() && result.request.Command == CommandResume && !moveWasUndone(result):
 		retry = newStep(commandStatus, p.authorityStore().Kind)
-	case p.interrupted == "" && result.request.Command == CommandResume: // it was taken back
+	case p.interrupted == "" && result.request.Command == CommandResume: // resume undid the command, so nothing is left to resume
 		retry = p.Row().nextSteps(p)[0]
 	}
-	// The position knows what a damaged store leaves to do, and how commits can be kept.
+	// If a store is damaged or commits could be lost, the state's own next steps say how to keep
+	// them. The exceptions are adopt and restore, which are themselves the recovery.
 	recovers := result.request.Command == CommandAdopt || result.request.Command == commandRestore && len(result.holds) > 0
 	if !recovers && (result.reason == hold.CommitsLost || p.damagedStore().Damaged || p.inProgress() && (p.A.Damaged || p.B.Damaged)) {
 		return nil
 	}
-	headCommands := []string{CommandUpgradeHead, CommandRebind} // they change the head, and no leg
+	headCommands := []string{CommandUpgradeHead, CommandRebind} // these change the head, but do not move the Goal
 	switch {
 	case advice.Command == commandGrants, result.reason == manifest.Done && result.request.Principal != "":
 		return []Way{newStep(commandGrants, p.authorityStore().Kind)}
@@ -70,7 +73,7 @@ func (p Position) stepsAfterResult(result commandResult) []Way {
 		return []Way{newStep(commandStatus, p.authorityStore().Kind)}
 	case slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, result.reason) && (p.A.inServer || p.B.inServer) && result.request.Command != CommandAdopt:
 		return []Way{newStep(CommandAdopt, p.authorityStore().Kind)}
-	case len(result.holds) > 0 && recovers: // whatever died, it goes on from what is there
+	case len(result.holds) > 0 && recovers: // adopt and restore can run even if another command is unfinished
 		return []Way{Way{Do: result.request}.resolvingHolds(result.holds)}
 	case result.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
 		follow := newStep(CommandImport, p.A.Kind).resolvingHolds(p.holds)
@@ -84,7 +87,7 @@ func (p Position) stepsAfterResult(result commandResult) []Way {
 	case advice.Step == reason.Abort && p.inProgress():
 		return []Way{p.undoStep()}
 	case len(result.holds) > 0 && p.interrupted != "":
-		return []Way{p.undoStep()} // they came up since the plan was made, and resume would meet them again
+		return []Way{p.undoStep()} // the holds appeared after the preview, and would block resume as well
 	case len(result.holds) > 0 && p.inProgress():
 		return []Way{retry.resolvingHolds(result.holds), p.abortStep()}
 	case slices.ContainsFunc(hold.Standing(result.holds), func(h manifest.Hold) bool { return h.Code == hold.ConsumerBehind }):
@@ -101,22 +104,25 @@ func (p Position) stepsAfterResult(result commandResult) []Way {
 	return nil
 }
 
-// atRest reports whether agents can write and no move is under way.
+// atRest reports whether agents can write and no migration, rollback or other command is
+// unfinished.
 func (p Position) atRest() bool { return p.seemsWritable() && !p.inProgress() && p.interrupted == "" }
 
-// moveWasUndone reports whether a command undid the move that the operator asked for.
+// moveWasUndone reports whether the result of resume means that it undid the interrupted migration
+// or rollback instead of finishing it.
 func moveWasUndone(result commandResult) bool {
 	return len(result.holds) > 0 || slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, result.reason)
 }
 
-// stepsWithoutMoves is the advice after a failure on a Goal at rest. Its state offers a migration or a
-// rollback to whoever wants one; a failure is no reason for either.
+// stepsWithoutMoves returns the next steps after a command failed on a writable Goal with no
+// migration in progress. The steps of such a state include starting a migration or a rollback. They
+// are left out here, because a failure is no reason to move the Goal.
 func (p Position) stepsWithoutMoves(result commandResult, advice reason.Advice) []Way {
 	steps := slices.DeleteFunc(p.Row().nextSteps(p), func(w Way) bool {
 		completes := result.reason == "target_required" && w.Do.Command == result.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
 	})
-	if len(steps) > 0 || advice.Step == reason.Help { // status could fail on the same argument
+	if len(steps) > 0 || advice.Step == reason.Help { // status could fail on the same bad argument
 		return steps
 	}
 	return []Way{newStep(cmp.Or(advice.Command, commandStatus), p.authorityStore().Kind)}

@@ -1,9 +1,10 @@
 package position
 
-// Agents is what agents can do with a Goal now.
+// Agents says what agents can currently do with a Goal.
 type Agents string
 
-// What agents can do. Behind a frozen selector LoopX refuses reads as well as writes.
+// The kinds of access that agents have. While the selector is frozen, LoopX refuses reads as well
+// as writes.
 const (
 	AgentsWork    Agents = "read and write"
 	AgentsRead    Agents = "read"
@@ -11,7 +12,8 @@ const (
 	AgentsUnknown Agents = "unknown"
 )
 
-// Agents says what agents can do with the Goal, whether or not they should.
+// Agents returns the access that agents have to the Goal, even in a state in which they should not
+// use it.
 func (p Position) Agents() Agents {
 	switch {
 	case p.Live():
@@ -21,7 +23,7 @@ func (p Position) Agents() Agents {
 	case p.Authority.Blocked || p.Leads == EndNone || p.authorityStore().isRemoved():
 		return AgentsNothing
 	case p.fencedByOwner():
-		return AgentsNothing // the gateway serves no rows that may be outdated
+		return AgentsNothing // LoopX is refused reads too, because the rows in the server may be outdated
 	case p.Fence == FenceOurs, p.Fence == FenceForeign:
 		return AgentsRead
 	case p.seemsWritable() && p.Fence == FenceNone:
@@ -30,8 +32,9 @@ func (p Position) Agents() Agents {
 	return AgentsUnknown
 }
 
-// Complete reports whether nothing was lost although a migration, or its way back, keeps writers out: the store
-// that it leaves was verified and ends with the very commit that was bound, and the other one was never open.
+// Complete reports whether a Goal that is frozen for a migration or a rollback is known to have
+// lost nothing: the store that the Goal is leaving was verified and ends with exactly the recorded
+// commit, and the other store was never published.
 func (p Position) Complete() bool {
 	oldStore, _ := p.oldAndNewStore()
 	return p.inProgress() && p.hasNoAuthority() && !p.Incident && !p.hasConflict() && p.Reached < ReachedOpened && oldStore.pinned && oldStore.verified && oldStore.How == HowBound

@@ -8,21 +8,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// A runtime root, a store and a server can each be restored from any moment. The functions here
-// compare their heads. Where these do not fit together the Goal is not healthy, and no command opens
-// or moves a store until adopt has compared the histories.
+// A runtime root, a store and a PostgreSQL server can each be restored from a backup of any age.
+// The functions in this file detect that by comparing their heads. If the heads disagree, the Goal
+// is not healthy, and no command lifts a fence or moves a store until adopt has compared the
+// histories.
 
-// conflict is how a runtime root disagrees with the server that has, or had, its Goal.
+// conflict says how a runtime root disagrees with the PostgreSQL server that has, or had, its Goal.
 type conflict int
 
 const (
 	noConflict       conflict = iota
-	outOfStep                 // one of the two is from an earlier time than the other
-	ownedByOtherRoot          // the server has the Goal from another root, and this one has a store too
-	adoptInterrupted          // adopt has begun to settle one
+	outOfStep                 // the root or the server was restored to an earlier time
+	ownedByOtherRoot          // another root put the Goal in the server, and this root has a store for it too
+	adoptInterrupted          // adopt began to resolve a conflict and did not finish
 )
 
-// serverStore is the Goal in PostgreSQL, whether or not the current migration involves it.
+// serverStore returns the Goal's store in PostgreSQL, whether or not the current migration involves
+// it.
 func (p Position) serverStore(seen Sight) (Spot, Glance) {
 	switch {
 	case p.A.inServer:
@@ -35,7 +37,7 @@ func (p Position) serverStore(seen Sight) (Spot, Glance) {
 
 func (p Position) findConflict(seen Sight) conflict {
 	found := p.findServerConflict(seen)
-	if seen.Adopting && found != ownedByOtherRoot { // ownership is taken first, also by a repeated run
+	if seen.Adopting && found != ownedByOtherRoot { // ownership must be taken first, even if adopt is being repeated
 		return adoptInterrupted
 	}
 	return found
@@ -49,19 +51,20 @@ func (p Position) findServerConflict(seen Sight) conflict {
 	oldStore, _ := p.oldAndNewStore()
 	twoWriters := s.writable && p.expectsServerFenced(s)
 	switch {
-	case g.Err != nil: // only an original root can prove that it never selected the server
+	case g.Err != nil: // without the server, a copied root cannot rule out that the Goal moved there
 		return outOfStep.onlyIf(seen.Copied && p.authorityIsLocal())
 	case g.Lead != "" && g.Lead == seen.Root.ID:
 		atRest := p.authorityStore().inServer && p.seemsWritable() && p.interrupted == ""
-		longer := p.authorityIsLocal() && p.Writers != GateAbsent && p.authorityStore().seemsIntact() && s.lastCursor > p.authorityStore().lastCursor // legacy files have no cursor
+		longer := p.authorityIsLocal() && p.Writers != GateAbsent && p.authorityStore().seemsIntact() && s.lastCursor > p.authorityStore().lastCursor // no writer fence means Markdown files, which have no cursor
 		return outOfStep.onlyIf(twoWriters || longer || g.Rewound || g.Ahead && !atRest)
 	case g.Lead == "" && s.inServer:
 		emptied := s.lastCursor == 0 && !s.otherIdentity && seen.Root.ID != "" && p.inProgress() && (oldStore.inServer || p.Reached >= ReachedOpened)
-		// The first release opened its target before it selected it; resume and abort handle that.
+		// The first release lifted the target's fence before it published the selector. That is no
+		// conflict: resume and abort handle it.
 		unfencedEarly := p.interrupted != "" && !p.authorityIsLocal() && s.How == HowBound
 		return outOfStep.onlyIf(twoWriters && !unfencedEarly || emptied)
 	case seen.Root.ID != "" && !seen.Copied && !g.Superseded:
-		return noConflict // a detached copy, or a host that shares the Goal
+		return noConflict // this root is a detached copy, or a host that shares the Goal
 	}
 	return ownedByOtherRoot.onlyIf(twoWriters || p.expectsServerFenced(s) && g.Lead != "" && g.Fence != "")
 }
@@ -73,10 +76,11 @@ func (c conflict) onlyIf(found bool) conflict {
 	return noConflict
 }
 
-// authorityIsLocal reports whether the authority is in the runtime root.
+// authorityIsLocal reports whether the authority is a store in the runtime root.
 func (p Position) authorityIsLocal() bool { return p.Leads != EndNone && !p.authorityStore().inServer }
 
-// expectsServerFenced reports whether the runtime root relies on the server refusing writes.
+// expectsServerFenced reports whether the state of this runtime root requires that the store in
+// PostgreSQL refuses writes.
 func (p Position) expectsServerFenced(server Spot) bool {
 	oldStore, _ := p.oldAndNewStore()
 	switch {
@@ -90,10 +94,12 @@ func (p Position) expectsServerFenced(server Spot) bool {
 	return p.inProgress() && p.Reached < ReachedOpened && !p.Incident
 }
 
-// hasConflict reports whether the heads do not say which store has every commit.
+// hasConflict reports whether adopt must compare the histories, because the heads alone do not show
+// which store has every commit.
 func (p Position) hasConflict() bool { return p.conflict != noConflict }
 
-// countMissingCommits is how many commits the authority lacks at least, of those that this host saw there.
+// countMissingCommits returns a lower bound on the commits that this host saw in the authority and
+// that the authority no longer has.
 func (p Position) countMissingCommits(seen manifest.Seen) authority.Cursor {
 	s := p.authorityStore()
 	if p.fencedByOwner() || s.How != HowBound && s.How != HowLonger || s.actualID != seen.Identity {
@@ -102,7 +108,8 @@ func (p Position) countMissingCommits(seen manifest.Seen) authority.Cursor {
 	return max(s.missingCommits, seen.Cursor-min(s.lastCursor, seen.Cursor))
 }
 
-// withAdoptIfShorter adds adopt to the ways on from a store that was restored: another copy may have what it lacks.
+// withAdoptIfShorter appends adopt to the steps if the store has lost commits, because another copy
+// may still have them.
 func (s Spot) withAdoptIfShorter(steps ...Way) []Way {
 	if s.How == HowShorter {
 		return append(steps, newStep(CommandAdopt, ""))
@@ -110,7 +117,7 @@ func (s Spot) withAdoptIfShorter(steps ...Way) []Way {
 	return steps
 }
 
-// describeGap says where the missing commits were.
+// describeGap says where in the history the missing commits were, for use in a message.
 func (p Position) describeGap() string {
 	if end := p.authorityStore().lastCursor; end+p.missingCommits == p.seenCursor {
 		return "after cursor " + end.String()
@@ -118,7 +125,9 @@ func (p Position) describeGap() string {
 	return "up to cursor " + p.seenCursor.String()
 }
 
-// Refusal is why a command may not run until adopt has reconciled the Goal, or nil.
+// Refusal returns the error that forbids the request in this state, or nil. It refuses a rollback
+// that prune gave up, and commands that must wait until adopt has resolved a conflict with
+// PostgreSQL or a possible loss of commits.
 func (p Position) Refusal(r Request) error {
 	s := p.authorityStore()
 	switch {
@@ -126,7 +135,7 @@ func (p Position) Refusal(r Request) error {
 		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has given up the rollback of this migration; only cutover can move the Goal")
 	case p.conflict == outOfStep, p.conflict == adoptInterrupted:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
-	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan for that server has a hold that says so
+	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan whose target is PostgreSQL reports this as a hold
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "%s", p.Means())
 	case r.Command != CommandFreeze && r.Command != CommandCutover && r.Command != CommandRollback, p.hasNoAuthority():
 		return nil
@@ -142,7 +151,7 @@ func (p Position) Refusal(r Request) error {
 		}
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "at least %s missing in %s, %s, and agents may hold receipts for them",
 			commitsAre(p.missingCommits), where, p.describeGap())
-	case s.How == HowShorter && !p.inProgress() && r.Command != CommandRollback: // which has the hold target_rewound
+	case s.How == HowShorter && !p.inProgress() && r.Command != CommandRollback: // a rollback reports this as the hold target_rewound
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "%s ends at cursor %s, and had more commits after the last migration",
 			s.Kind.Called(), s.lastCursor)
 	}

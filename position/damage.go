@@ -2,17 +2,19 @@ package position
 
 import "github.com/loopx-project/loopx-migrate/hold"
 
-// Repair is what adopt can make of the copies of a Goal. It is empty where they were not verified, or no commit verifies.
+// Repair says how much of a damaged Goal adopt can rebuild from its copies. It is empty if the
+// copies were not verified, or if no commit verifies.
 type Repair string
 
 // The results of a repair.
 const (
 	RepairWhole   Repair = "whole"   // every commit verifies in some copy
-	RepairPartial Repair = "partial" // the newest commits verify in none
-	RepairAsIs    Repair = "as is"   // a commit verifies in none, but LoopX can go on with the damaged database
+	RepairPartial Repair = "partial" // the newest commits verify in no copy
+	RepairAsIs    Repair = "as is"   // a commit verifies in no copy, but LoopX can continue with the damaged database
 )
 
-// damagedStore is the store whose damage neither abort nor resume gets past, or the zero value.
+// damagedStore returns the damaged store that prevents both abort and resume, or the zero value if
+// there is none.
 func (p Position) damagedStore() Spot {
 	oldStore, newStore := p.oldAndNewStore()
 	published := p.Reached >= ReachedOpened || p.Incident
@@ -21,7 +23,7 @@ func (p Position) damagedStore() Spot {
 		oldStore = p.A
 	case !p.inProgress():
 		oldStore = p.recordedAuthority()
-	case newStore.Damaged && newStore.How == HowDamaged && newStore.Where == WhereHome, // abort cannot tell whose it is
+	case newStore.Damaged && newStore.How == HowDamaged && newStore.Where == WhereHome, // abort cannot tell whether this migration made the file
 		newStore.Damaged && published && !p.Incident && p.Walk != WalkTurning:
 		return newStore
 	case published && !p.Incident && p.Walk != WalkTurning:
@@ -33,7 +35,8 @@ func (p Position) damagedStore() Spot {
 	return oldStore
 }
 
-// damageRows: a store that has, or has to take back, the Goal does not verify.
+// damageRows returns the state in which a store does not verify although it is the authority, or
+// would become the authority again after an abort.
 func damageRows() []Row {
 	return []Row{{ID: "store_damaged", Name: "a store does not verify",
 		Means:   "{damaged} is damaged: it does not verify, or is not the history that was recorded",
@@ -45,14 +48,15 @@ func damageRows() []Row {
 			switch {
 			case p.repair == "", p.Lead == LeadAnother, p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == "":
 				return []Way{restore}
-			case p.repair == RepairWhole && (s.How != HowDamaged || p.inDowntime() && !p.Incident): // else its end is unknown
+			case p.repair == RepairWhole && (s.How != HowDamaged || p.inDowntime() && !p.Incident): // otherwise the store may have had later commits
 				return []Way{adopt}
 			}
 			return []Way{restore, adopt}
 		}}}
 }
 
-// adoptOrAcceptLoss is the way out of a store that was found wrong after it had taken commits.
+// adoptOrAcceptLoss returns the next step for a store that took commits and then failed
+// verification: adopt if it can save any commit, and otherwise an abort that accepts their loss.
 func (p Position) adoptOrAcceptLoss(s Spot) []Way {
 	if p.repair != "" {
 		return []Way{newStep(CommandAdopt, "")}

@@ -15,63 +15,68 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Record is the record of a migration as it was loaded. Both fields are nil for a Goal that was
-// never migrated, and one of them is always nil.
+// Record is the result of loading the manifest. At most one field is set; both are nil for a Goal
+// that was never migrated.
 type Record struct {
 	Manifest *manifest.Manifest
-	Err      error // why there is none that can be trusted
+	Err      error // why the manifest is unreadable or cannot be trusted
 }
 
-// Sight is what was gathered of a Goal for Locate. Whoever gathers it asks Record.Stores which
-// two stores to look at. Everything but the observation may be left out and is then unasked: a
-// command asks for what it needs, and status for what is cheap.
+// Sight holds the facts that the caller gathers for [Locate]. [Record.Stores] says which two stores
+// to query for A and B. Only the Observation is required, and anything left out counts as not
+// checked, so that a command can gather only what it needs and status only what is cheap.
 type Sight struct {
 	fence.Observation
 	manifest.Known
 	A, B Glance
-	// Server is the Goal in PostgreSQL where neither store is there and a server is known all the same.
+	// Server describes the Goal in PostgreSQL if a server is known although neither source nor
+	// target is in one.
 	Server Glance
-	Join   Target // names that server
-	// Begin is what a migration that began now would ask for: To is a target that suits the live
-	// store, WritersStopped is set where nobody but the operator can stop its writers.
+	Join   Target // the address and tenant of that server, for adopt --to
+	// Begin holds the suggested arguments for a new migration. To is a target that suits the live
+	// store, and WritersStopped is set if only the operator can stop that store's writers.
 	Begin Request
-	// Holds stand against the next stop of the line. None is an answer only with HoldsAsked.
+	// Holds block the next command of the migration. An empty list means "no holds" only if
+	// HoldsAsked is set.
 	Holds      []manifest.Hold
 	HoldsAsked bool
-	// Transfer is the state of an open restore or hand-over, and empty for none.
+	// Transfer is the state of an open restore or hand-over, or empty if there is none.
 	Transfer string
 	Repair   Repair
 }
 
-// Glance is a short look at one store, and no audit. On the way back the copy that is to be the
-// store again counts, and not the retired one beside it, as soon as the record says exported.
-// Legacy files have no head: their end is the bound one while they say what was kept of them,
-// and one cursor more when they do not.
+// Glance is the result of a quick query of one store, which does not verify its history.
+//
+// During a rollback the source exists twice, as the retired store and as the copy that will replace
+// it. The Glance describes the copy once the manifest's phase is "exported".
+//
+// Markdown files have no cursor. Their End is the recorded one while they match the copy saved at
+// the freeze, and one cursor higher if they have changed.
 type Glance struct {
 	Where Where
-	Name  string // its place as a hold names it, relative to the runtime root
-	Asked bool   // a store that is nowhere is not asked
-	// Err is why it did not answer: authority.ErrUnavailable is "away", authority.ErrMissing a
-	// store without a row, and anything else is damage.
+	Name  string // the store's location as holds name it, relative to the runtime root
+	Asked bool   // the store was queried; false for one that was not found
+	// Err is why the query failed. authority.ErrUnavailable means that the store is unreachable,
+	// authority.ErrMissing that it has no commits, and any other error that it is damaged.
 	Err        error
 	Identity   authority.Identity
 	End        authority.Applied
-	Fence      string           // id of the fence inside it, empty for none
-	Lacks      string           // a right that its server refused, as it has to be granted
-	Mark       string           // digest of its newest commit, where it keeps one
-	Other      bool             // it has another commit than this host saw there
-	Lead       string           // id of the runtime root that leads the Goal in a server, empty for none
-	LeadName   string           // the same for people
-	Went       authority.Kind   // where that root took a Goal that is fenced there, empty for unknown
-	Ahead      bool             // the server's last step for this runtime root is not the manifest's
-	Missing    authority.Cursor // how many commits it lacks at least, of those that this host saw there
-	Rewound    bool             // Ahead, and the server is the older of the two
-	Superseded bool             // this runtime root took ownership from the one that Lead names
-	// One of these is set where all its rows were read after all.
+	Fence      string           // the id of the fence inside the store, if any
+	Lacks      string           // a privilege that PostgreSQL denied, in the form in which it is granted
+	Mark       string           // the digest of the newest commit, if the store keeps one
+	Other      bool             // a commit that this host saw in the store was replaced by another
+	Lead       string           // the id of the runtime root that owns the Goal in PostgreSQL, if any
+	LeadName   string           // the display name of that owner
+	Went       authority.Kind   // the kind of store to which the owner moved the Goal, if known
+	Ahead      bool             // PostgreSQL and the manifest disagree about this root's last migration step
+	Missing    authority.Cursor // at least this many commits that this host saw are gone from the store
+	Rewound    bool             // Ahead is set, and PostgreSQL has the older state
+	Superseded bool             // this runtime root took ownership from the root that Lead names
+	// If the caller also read the store in full, one of these gives the result.
 	Verified, Damaged bool
 }
 
-// Locate says where a Goal stands. It is pure and never fails.
+// Locate determines the state of a Goal. It is a pure function and never fails.
 func Locate(record Record, seen Sight) Position {
 	a, b := record.Stores(seen.Observation)
 	m := record.Manifest
@@ -120,16 +125,18 @@ func Locate(record Record, seen Sight) Position {
 	return p
 }
 
-// Stores are the two stores to look at, as they were bound: those of the record, while one of
-// them is the authority or nobody is. Where another store is, that one is a. Without a record a
-// is the authority, or the store that would be it if a frozen selector were lifted.
+// Stores returns the two stores to query, with the identity and last commit that each should have.
+//
+// Normally a is the manifest's source and b its target. If a third store is the authority, or there
+// is no manifest, a is the authority and b is empty. If the selector was frozen by a migration
+// whose manifest is not here, a is the store that was the authority before the freeze.
 func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
 	v, m, from := o.Authority(), r.Manifest, authority.Kind("")
 	if r.classifySelector(o) == SelectorForeign {
 		from = o.Selector.Frozen.From
 		o.Selector = selectorBeforeFreeze(o.Selector)
 		if s := o.Selector.Selection; s != nil {
-			o.Selected, o.SelectedErr = s.StoreIdentity, nil // it is there or not; who it is, a glance says
+			o.Selected, o.SelectedErr = s.StoreIdentity, nil // assume the selected identity; the query of the store checks it
 		}
 		v, m = o.Authority(), nil
 	}
@@ -141,12 +148,12 @@ func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
 		a = manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
 	}
 	if a.Kind == "" {
-		a.Kind = from // it is looked for, and may be elsewhere
+		a.Kind = from // the kind that the frozen selector records; the store may have been moved
 	}
 	return a, manifest.Binding{}
 }
 
-// selectorBeforeFreeze is the selector that a frozen one took the place of.
+// selectorBeforeFreeze returns the selector that a frozen selector replaced.
 func selectorBeforeFreeze(frozen fence.SelectorView) fence.SelectorView {
 	original := frozen.Original()
 	if !original.Present {
@@ -159,8 +166,10 @@ func selectorBeforeFreeze(frozen fence.SelectorView) fence.SelectorView {
 	return fence.SelectorView{State: fence.SelectorSelection, Selection: &s, Text: []byte(original.Text)}
 }
 
-// expectedStores is what both stores have to hold at least, as far as the record has come. A source
-// that takes the rest on the way back has revisions of its own for it.
+// expectedStores returns the source and the target with the last commit that each must have in the
+// manifest's current phase. After a rollback has copied the target's commits, the source must reach
+// the target's cursor. Its revision is not checked, because the source assigns its own revisions to
+// those commits.
 func expectedStores(m *manifest.Manifest) (a, b manifest.Binding) {
 	a, b = m.Source, m.Target
 	if m.Rollback == nil || m.Rollback.RolledBackFrom.Cursor == 0 {
@@ -173,8 +182,9 @@ func expectedStores(m *manifest.Manifest) (a, b manifest.Binding) {
 	return a, b
 }
 
-// identifyAuthority says which store of a record the authority is. Two stores of a record are never of one
-// kind, so that the kind tells them apart where no selector names an identity.
+// identifyAuthority says whether the authority is the manifest's source, its target or a third
+// store. Source and target always differ in kind, so the kind is enough if no selector names an
+// identity.
 func identifyAuthority(m *manifest.Manifest, o fence.Observation) End {
 	v := o.Authority()
 	is := func(b manifest.Binding) bool {
@@ -195,7 +205,7 @@ func selectsStore(s *fence.Selection, b manifest.Binding) bool {
 	return s != nil && s.Provider == b.Kind && s.StoreIdentity == b.Identity && s.TenantID == b.Tenant
 }
 
-// classifySelector says whom the selector serves.
+// classifySelector says which store the selector names, or why it names none.
 func (r Record) classifySelector(o fence.Observation) Selected {
 	m, view := r.Manifest, o.Selector
 	switch {
@@ -207,7 +217,7 @@ func (r Record) classifySelector(o fence.Observation) Selected {
 		return SelectorForeign
 	case m != nil && selectsStore(view.Selection, m.Target):
 		return SelectsB
-	case m == nil || m.Fence == nil: // nobody has touched it
+	case m == nil || m.Fence == nil: // no migration has changed the selector
 		if view.State == fence.SelectorAbsent && o.Authority().Blocked {
 			return SelectorGone
 		}
@@ -221,7 +231,8 @@ func (r Record) classifySelector(o fence.Observation) Selected {
 	return SelectsA
 }
 
-// classifyWriterFence says whose the legacy writer fence is.
+// classifyWriterFence says whether the writer fence is engaged, and whether this migration or LoopX
+// engaged it.
 func (r Record) classifyWriterFence(f fence.WriterFence) LegacyGate {
 	switch f.State {
 	case fence.WriterFenceAbsent:
@@ -264,7 +275,7 @@ func newSpot(b manifest.Binding, g Glance) Spot {
 	return s
 }
 
-// compareWithManifest holds a store against what was bound of it.
+// compareWithManifest compares the store with its expected identity and last commit.
 func (g Glance) compareWithManifest(expected manifest.Binding) How {
 	switch {
 	case errors.Is(g.Err, authority.ErrUnavailable) && !g.Damaged:
@@ -279,7 +290,7 @@ func (g Glance) compareWithManifest(expected manifest.Binding) How {
 		return HowAnother
 	case g.End.Cursor < expected.Cursor:
 		return HowShorter
-	case expected.Cursor == 0: // nothing was bound yet
+	case expected.Cursor == 0: // no last commit is recorded yet
 		return HowBound
 	case g.End.Cursor > expected.Cursor:
 		return HowLonger
@@ -289,7 +300,8 @@ func (g Glance) compareWithManifest(expected manifest.Binding) How {
 	return HowBound
 }
 
-// classifyFence says whose the fence inside a store is. Every fence of this tool begins with its name.
+// classifyFence says whether the store is fenced, and by which program. The id of every fence of
+// loopx-migrate begins with the program's name.
 func (g Glance) classifyFence() OwnFence {
 	switch {
 	case !g.Asked || g.Err != nil:
@@ -302,7 +314,7 @@ func (g Glance) classifyFence() OwnFence {
 	return FenceForeign
 }
 
-// setProgress takes from the record which way the line is walked, how far, and what died on it.
+// setProgress sets the direction, the stage and the interrupted command from the manifest.
 func (p *Position) setProgress(m *manifest.Manifest) {
 	stages := map[manifest.Phase]Reached{
 		manifest.PhaseFrozen: ReachedClosed, manifest.PhaseImported: ReachedLoaded,
@@ -325,19 +337,20 @@ func (p *Position) setProgress(m *manifest.Manifest) {
 	switch {
 	case m.Phase == manifest.PhaseAborted:
 		p.Leg = LegNone
-	case p.interrupted == CommandRollback && p.hasAcceptedLoss(m, hold.TargetRewound): // that undoes the promotion, and exports nothing
+	case p.interrupted == CommandRollback && p.hasAcceptedLoss(m, hold.TargetRewound): // this rollback only undoes the promotion, and copies no commits
 		p.Reached, p.Walk = ReachedOpened, WalkTurning
 	case m.Phase == manifest.PhasePromoted && verified && p.interrupted == "":
 		p.Reached = ReachedSettled
-	case m.Phase == manifest.PhasePromoted && verified: // all that can begin on a settled record is the way back
+	case m.Phase == manifest.PhasePromoted && verified: // only a rollback can begin after a finished migration
 		p.Leg, p.Reached = LegBack, ReachedLive
 	case m.Rollback != nil:
 		p.Leg = LegBack
 	}
 }
 
-// hasAcceptedLoss reports whether the step that died may lose the commits of the store that it takes out of
-// use. They were accepted up to a cursor, and one that came later was not.
+// hasAcceptedLoss reports whether the interrupted command accepted the hold code, which allows it
+// to lose the commits of the store that it takes out of use. An acceptance of commits_lost names a
+// cursor, and no longer counts if that store has taken a later commit.
 func (p Position) hasAcceptedLoss(m *manifest.Manifest, code string) bool {
 	_, newStore := p.oldAndNewStore()
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
@@ -345,14 +358,15 @@ func (p Position) hasAcceptedLoss(m *manifest.Manifest, code string) bool {
 	})
 }
 
-// isUnrecordedRollback reports whether a frozen selector is that of a way back which the record does not
-// know of: each leg has a fence id of its own.
+// isUnrecordedRollback reports whether the selector was frozen by a rollback that the manifest does
+// not record. A rollback freezes with a different fence id than its migration.
 func isUnrecordedRollback(m *manifest.Manifest, view fence.SelectorView) bool {
 	return m.Rollback == nil && view.Frozen.FenceID == "loopx-migrate:"+m.MigrationID+":rollback"
 }
 
-// publishedButUnverified reports whether the record says of a store that was opened, and not yet that it was
-// read in full. With a frozen selector that means: it was read, and is not what was verified.
+// publishedButUnverified reports whether the manifest records that the new store was published, but
+// not that it passed the final verification. If the selector is frozen as well, that verification
+// failed.
 func publishedButUnverified(m *manifest.Manifest) bool {
 	if rollback := m.Rollback; rollback != nil {
 		return !rollback.RestoredAt.IsZero() && m.Phase != manifest.PhaseRolledBack
@@ -360,8 +374,9 @@ func publishedButUnverified(m *manifest.Manifest) bool {
 	return m.Promotion != nil && !m.Promotion.FullReread
 }
 
-// manifestOutdated reports whether selector or fence are further than the record says. The record is
-// always written first: it was restored from an older copy, or is that of a copied root.
+// manifestOutdated reports whether the selector or a fence shows more progress than the manifest.
+// Commands always write the manifest first, so such a manifest was restored from an older backup or
+// belongs to a copy of the runtime root.
 func (p Position) manifestOutdated(m *manifest.Manifest, view fence.SelectorView) bool {
 	fenced := p.Fence == FenceOurs
 	switch {
@@ -377,12 +392,13 @@ func (p Position) manifestOutdated(m *manifest.Manifest, view fence.SelectorView
 	return false
 }
 
-// correctProgress puts right what was done after the record was written last: a store that came home,
-// a selector that was published.
+// correctProgress accounts for steps that ran after the manifest was last saved: the new store may
+// already be at its default location, or the selector may already name it.
 func (p *Position) correctProgress() {
 	newStore, published := p.B, p.Selector == SelectsB || p.Leads == EndB
 	if p.Leg == LegBack {
-		// An absent selector may be what A wants and may have been removed by hand: then B is still there.
+		// An absent selector may be the source's original state, or may have been removed by hand.
+		// In the second case the target is still at its default location.
 		newStore = p.A
 		published = p.Selector == SelectsA && p.B.Where != WhereHome || p.Leads == EndA && !p.hasNoAuthority()
 	}
@@ -392,7 +408,7 @@ func (p *Position) correctProgress() {
 		p.Reached = ReachedOpened
 	case p.hasNoAuthority() && p.Reached == ReachedProved && newStore.Where == WhereHome:
 		p.Reached = ReachedExchanged
-	case p.interrupted == CommandCutover && p.inDowntime() && p.Selector == SelectsA: // it takes itself back
+	case p.interrupted == CommandCutover && p.inDowntime() && p.Selector == SelectsA: // the selector is restored: the cutover was undoing itself
 		p.Walk = WalkTurning
 	}
 }

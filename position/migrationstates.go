@@ -6,9 +6,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// unpublishedRows: a leg forward that published nothing yet. A is live, or will be again.
+// unpublishedRows returns the states of a migration that has not published the target yet. The
+// source is live, or an abort would make it live again.
 func unpublishedRows() []Row {
-	// A selector that is lost before the record knew it is not this migration's to put back.
+	// If the selector was lost before the manifest recorded the freeze, this migration cannot
+	// restore it, and these states do not apply.
 	forward := func(p Position) bool {
 		return p.Leg == LegForward && p.Reached < ReachedOpened && (p.freezeRecorded || p.Leads != EndNone)
 	}
@@ -54,7 +56,8 @@ func unpublishedRows() []Row {
 	return rows
 }
 
-// targetProblemRows: A is well, and something is in the way of B.
+// targetProblemRows returns the states in which the source is intact, but a problem with the target
+// blocks the migration.
 func targetProblemRows() []Row {
 	return []Row{
 		{ID: "privilege_missing", Name: "the server refuses a right",
@@ -74,7 +77,9 @@ func targetProblemRows() []Row {
 		{ID: "target_foreign", Name: "the Goal at B's place is open and another's",
 			Means: "the Goal in {target} is not the copy that this migration made",
 			Ways:  "`abort` leaves it untouched",
-			// A candidate in a server is closed until the selector names it, and A has left by then.
+			// A candidate in PostgreSQL stays fenced until it is published, and by then the source
+			// is retired. An unfenced target is therefore not this migration's while the source is
+			// still in place.
 			applies: func(p Position) bool {
 				open := p.B.inServer && p.B.writable && p.A.Where == WhereHome
 				return p.B.Where == WhereHome && (open || !p.B.seemsIntact() && !p.B.Damaged)
@@ -90,7 +95,8 @@ func targetProblemRows() []Row {
 	}
 }
 
-// progressRows: nothing is wrong with the stores but, maybe, the candidate.
+// progressRows returns the states of a migration that waits for its next command or was
+// interrupted, and the state in which its candidate is lost.
 func progressRows() []Row {
 	return []Row{
 		{ID: "candidate_lost", Name: "candidate gone",
@@ -133,7 +139,8 @@ func progressRows() []Row {
 	}
 }
 
-// publishedRows: B was published, and the record is not closed yet.
+// publishedRows returns the states of a migration that has published the target but has not closed
+// the manifest.
 func publishedRows() []Row {
 	rows := []Row{
 		{ID: "revert_interrupted", Name: "B published, a step died while being undone",
@@ -157,7 +164,8 @@ func publishedRows() []Row {
 			Means:   "{target} was published and is now missing or lacks commits",
 			Ways:    "restore it, then `resume`; or `adopt`",
 			applies: func(p Position) bool { return p.Leads != EndA && p.B.isUnusable() },
-			// Abort cannot take back yet what the selector names.
+			// abort is not offered, because it cannot yet undo a migration while the selector names
+			// the target.
 			nextSteps: func(p Position) []Way {
 				return p.B.withAdoptIfShorter(newStep(CommandResume, p.B.Kind).withPrerequisite(p.B.recoveryAdvice()))
 			}},
@@ -175,7 +183,8 @@ func publishedRows() []Row {
 	return rows
 }
 
-// rollbackRows: a leg back that is not settled. B is live, or will be again, until A is published.
+// rollbackRows returns the states of an unfinished rollback. Until the source is published, the
+// target is live, or an abort would make it live again.
 func rollbackRows() []Row {
 	rows := []Row{
 		{ID: "rollback_failed_with_commits", Name: "way back: A selected, second reading differs, with commits",
@@ -196,7 +205,7 @@ func rollbackRows() []Row {
 			applies: func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning && p.A.isUnusable() },
 			nextSteps: func(p Position) []Way {
 				resume := newStep(CommandResume, p.A.Kind).withPrerequisite(p.A.recoveryAdvice())
-				if p.Leads == EndA && p.A.How == HowShorter { // abort does not take a Goal from the authority
+				if p.Leads == EndA && p.A.How == HowShorter { // abort never takes a Goal away from its authority
 					return p.A.withAdoptIfShorter(resume)
 				}
 				return []Way{resume, p.abortStep().accepting(hold.CommitsLost, p.A.lastCursorText())}
@@ -223,7 +232,8 @@ func rollbackRows() []Row {
 	return rows
 }
 
-// unpublishedRollbackRows: A was not published, and B is whole.
+// unpublishedRollbackRows returns the states of a rollback in which the target is intact, and the
+// source is not published yet or the rollback is being aborted.
 func unpublishedRollbackRows() []Row {
 	return []Row{
 		{ID: "rollback_abort_interrupted", Name: "way back: a step died while being undone",
@@ -263,18 +273,20 @@ func unpublishedRollbackRows() []Row {
 	}
 }
 
-// isMissing reports whether a store is nowhere.
+// isMissing reports whether the store was found at none of its possible locations.
 func (s Spot) isMissing() bool { return s.Where == WhereNowhere }
 
-// isUnusable reports whether a store cannot be read as it was bound.
+// isUnusable reports whether the store is missing, unreachable, damaged or replaced, or lacks
+// recorded commits.
 func (s Spot) isUnusable() bool { return s.isMissing() || !s.seemsIntact() }
 
-// seemsUnchanged reports whether nothing happened to a store that nobody may write to.
+// seemsUnchanged reports whether no change or damage is known in a store that must not be written
+// to, such as the retired source.
 func (s Spot) seemsUnchanged() bool {
 	return !s.Damaged && (s.How == HowUnasked || s.How == HowBound || s.How == HowAway)
 }
 
-// recoveryAdvice is what a person does about a store that is away, or is not what it was.
+// recoveryAdvice tells the operator how to recover a store that is unreachable, missing or damaged.
 func (s Spot) recoveryAdvice() string {
 	if s.How == HowAway {
 		return cmp.Or(s.cause.Remedy, "make "+s.Kind.Called()+" reachable")
@@ -282,5 +294,6 @@ func (s Spot) recoveryAdvice() string {
 	return "put " + s.Kind.Called() + " back as it was, from a backup"
 }
 
-// lastCursorText is where a store ends now, as the record of a hold.
+// lastCursorText returns the store's newest cursor as it appears in an acceptance such as
+// commits_lost:N.
 func (s Spot) lastCursorText() string { return s.lastCursor.String() }

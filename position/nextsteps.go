@@ -13,39 +13,40 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Way is one command that leads on from a position.
+// Way is a next step: a command that the operator can run in the Goal's current state.
 type Way struct {
-	// Do is the command with its arguments, to be previewed. Only the command line spells flags;
-	// owner and reason of what Do accepts are for the operator to say.
+	// Do is the command to preview, with its arguments. The caller formats them as flags. The
+	// operator supplies the owner and the reason of each hold that Do accepts.
 	Do Request
-	// Need is what only a person can do, and has to do before Do works; empty for nothing.
+	// Need is what the operator must do by hand before Do can succeed, if anything.
 	Need string
-	// Ends is which store accepts writes when the way was walked to its end, empty for none.
+	// Ends is the kind of store that takes writes after the command has finished, or empty if none
+	// does.
 	Ends authority.Kind
 }
 
-// Commands beside the line that a way can name.
+// Other commands that a next step can name.
 const (
 	commandStatus  = "status"
 	commandGrants  = "grants"
 	commandProject = "project"
 )
 
-// Row is one row of the table of positions.
+// Row is one state in the table of states that docs/states.md shows.
 type Row struct {
 	ID    string // stable identifier in snake case, for programs
-	Name  string // stable too: it is a value in JSON
-	Means string // what that is, for somebody who has met it
-	Ways  string // the ways on, with the commands in backquotes
-	Idle  bool   // nothing has to be done: the ways are there for whoever wants them
+	Name  string // the older name of the state; also stable, because it appears in JSON
+	Means string // the description of the state for the operator
+	Ways  string // the next steps for the manual, with the commands in backquotes
+	Idle  bool   // no action is needed, and the next steps are optional
 
-	template  string // Means, with {source}, {target} and {command} left open
+	template  string // Means with its placeholders, such as {source} and {command}, not yet filled in
 	applies   func(Position) bool
 	nextSteps func(Position) []Way
 }
 
-// PositionsTable is every position that a Goal can be in. The first row that applies counts, so
-// that what is wrong stands before what is as it should be.
+// PositionsTable returns every state that a Goal can be in. The first row that applies is the
+// Goal's state, so problems are listed before the normal states that they would otherwise match.
 func PositionsTable() []Row { return slices.Clone(stateTable()) }
 
 var stateTable = sync.OnceValue(func() []Row {
@@ -57,7 +58,8 @@ var stateTable = sync.OnceValue(func() []Row {
 	return rows
 })
 
-// fillTemplate names the stores and the interrupted command in a template, as far as they are known.
+// fillTemplate replaces the placeholders in a state's description with the names of the stores and
+// of the interrupted command. It uses general words for those that are unknown.
 func (p Position) fillTemplate(template string) string {
 	source, target, command := "the source", "the target", "a command"
 	if p.A.Kind != "" {
@@ -98,14 +100,14 @@ func (p Position) Means() string {
 	return means
 }
 
-// Row is the row of the table that speaks of this position.
+// Row returns the first row of the table of states that applies to the position.
 func (p Position) Row() Row {
 	rows := stateTable()
 	return rows[slices.IndexFunc(rows, func(r Row) bool { return r.applies(p) })]
 }
 
-// Ways are the commands that lead on, the best one first, three at most. It is pure, and there
-// is always one while nobody may write.
+// Ways returns up to three next steps, best first. It is a pure function, and returns at least one
+// step whenever no store takes writes.
 func (p Position) Ways() []Way {
 	var steps []Way
 	if p.lastResult != nil {
@@ -114,7 +116,7 @@ func (p Position) Ways() []Way {
 	if steps == nil {
 		steps = p.Row().nextSteps(p)
 	}
-	if p.A.viaService { // nothing can be moved or repaired from here, and status names what stands in the way
+	if p.A.viaService { // a joined host cannot move or repair the Goal; status reports the problem
 		if steps = slices.DeleteFunc(steps, func(w Way) bool { return len(w.Do.Accept) == 0 && (w.Do.Command != CommandAdopt || !p.seenDamaged) }); len(steps) == 0 {
 			return []Way{newStep(commandStatus, p.authorityStore().Kind)}
 		}
@@ -127,22 +129,23 @@ func (p Position) Ways() []Way {
 	return steps[:min(len(steps), 3)]
 }
 
-// Wanted reports whether somebody may want a way although nothing has to be done. Nobody has to be told then how to begin
-// another migration, or to look again.
+// Wanted reports whether the step is worth showing when no action is needed. Starting another
+// migration and running status again are not.
 func (w Way) Wanted() bool {
 	return !slices.Contains([]string{CommandFreeze, CommandCutover, commandStatus}, w.Do.Command)
 }
 
-// nextCommand is the command that leads on from each place on the way forward.
+// nextCommand maps each stage of a migration to the command that continues it.
 var nextCommand = map[Reached]string{ReachedLive: CommandFreeze, ReachedAhead: CommandFreeze, ReachedClosed: CommandImport,
 	ReachedLoaded: CommandCompare, ReachedProved: CommandPromote, ReachedExchanged: CommandPromote, ReachedOpened: CommandPromote}
 
-// newStep is a command without arguments.
+// newStep returns a next step that runs command without arguments. ends is the kind of store that
+// takes writes afterwards.
 func newStep(command string, ends authority.Kind) Way {
 	return Way{Do: Request{Command: command}, Ends: ends}
 }
 
-// withPrerequisite is the way as it works when somebody has done something first.
+// withPrerequisite returns the step with one more thing that the operator must do first.
 func (w Way) withPrerequisite(need string) Way {
 	switch w.Need {
 	case "", need:
@@ -153,7 +156,7 @@ func (w Way) withPrerequisite(need string) Way {
 	return w
 }
 
-// accepting is the way with one more hold accepted by name.
+// accepting returns the step with an added acceptance of the given hold.
 func (w Way) accepting(hold, record string) Way {
 	if one := (manifest.Accepted{Hold: hold, Record: record}); !slices.Contains(w.Do.Accept, one) {
 		w.Do.Accept = append(slices.Clone(w.Do.Accept), one)
@@ -161,11 +164,12 @@ func (w Way) accepting(hold, record string) Way {
 	return w
 }
 
-// leaseWait is how long a printed line waits for leases.
+// leaseWait is how long a suggested cutover or rollback waits for active leases to end.
 const leaseWait = 10 * time.Minute
 
-// resolvingHolds is the way as it works with these holds: what may be accepted is accepted, and what
-// nobody may accept has to be cleared first.
+// resolvingHolds returns the step adjusted so that the holds do not block it. The step accepts the
+// holds that can be accepted, waits for active leases, and asks the operator to clear any other
+// hold first.
 func (w Way) resolvingHolds(holds []manifest.Hold) Way {
 	if w.Do.Command != CommandCutover && w.Do.Command != CommandPromote {
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h manifest.Hold) bool { return hold.OfPromotion(h.Code) })
@@ -175,7 +179,7 @@ func (w Way) resolvingHolds(holds []manifest.Hold) Way {
 			w.Do.Wait = cmp.Or(w.Do.Wait, leaseWait)
 			continue
 		}
-		if kind.Code == hold.WritersRunning { // the line attests it, or it would be refused again
+		if kind.Code == hold.WritersRunning { // without --writers-stopped the command would be refused again
 			w = w.withPrerequisite("stop every writer of the files: LoopX 0.5, editors and scripts")
 			w.Do.WritersStopped = true
 			continue
@@ -188,7 +192,8 @@ func (w Way) resolvingHolds(holds []manifest.Hold) Way {
 	return w
 }
 
-// startSteps are the ways to begin a migration, and those to go on with a copy whose source is live.
+// startSteps returns cutover and freeze, which start a migration or continue one whose source is
+// still live.
 func (p Position) startSteps(target Target) []Way {
 	steps := []Way{newStep(CommandCutover, cmp.Or(target.Kind, p.B.Kind)), newStep(CommandFreeze, "")}
 	for i := range steps {
@@ -199,7 +204,8 @@ func (p Position) startSteps(target Target) []Way {
 	return steps
 }
 
-// continueStep is the next step of the line: what died is finished, otherwise it is the next stop.
+// continueStep returns the step that continues the migration: resume if a command was interrupted,
+// and otherwise the command for the next stage.
 func (p Position) continueStep() Way {
 	if p.interrupted != "" {
 		return p.resumeStep()
@@ -211,7 +217,8 @@ func (p Position) continueStep() Way {
 	return next.resolvingHolds(p.holds)
 }
 
-// oldAndNewStore is the store that the open leg leaves, and the one that it goes to.
+// oldAndNewStore returns the store that the Goal is leaving and the one that it is moving to. In a
+// rollback these are the target and the source.
 func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
 	if p.Leg == LegBack {
 		return p.B, p.A
@@ -219,8 +226,10 @@ func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
 	return p.A, p.B
 }
 
-// requireFreeLocations asks for the places that have to be free before a store is the authority. Nothing is ever
-// overwritten; and a store that was found without a selector is found only while no other is there.
+// requireFreeLocations makes the step ask the operator to move away unexpected files that would
+// keep destination from becoming the authority. A file at that store's location is never
+// overwritten. A source that had no selector also needs the target's location to be free, because
+// LoopX finds such a source only if no other store is present.
 func (p Position) requireFreeLocations(w Way, destination Spot) Way {
 	for _, s := range []Spot{p.A, p.B} {
 		if s.Where == WhereTwo && (s.Kind == destination.Kind || destination.Kind == p.A.Kind && p.hadNoSelector) {
@@ -230,7 +239,8 @@ func (p Position) requireFreeLocations(w Way, destination Spot) Way {
 	return w
 }
 
-// writableAfter is which store accepts writes when a command was walked to its end.
+// writableAfter returns the kind of store that takes writes after the request has finished, or ""
+// if none does.
 func (p Position) writableAfter(r Request) authority.Kind {
 	switch r.Command {
 	case CommandFreeze:
@@ -247,13 +257,14 @@ func (p Position) writableAfter(r Request) authority.Kind {
 	return p.authorityStore().Kind
 }
 
-// resumeStep finishes what died. Without such a step it brings record and selector in line with the
-// store that holds everything.
+// resumeStep returns the resume command, which finishes an interrupted command. If none was
+// interrupted, resume makes the manifest and the selector agree with the store that has every
+// commit.
 func (p Position) resumeStep() Way {
 	switch {
 	case p.Walk == WalkTurning:
 		return p.undoStep()
-	case p.Reached == ReachedOpened && !p.hasNoAuthority(): // whoever leads, leads
+	case p.Reached == ReachedOpened && !p.hasNoAuthority(): // the current authority remains the authority
 		return newStep(CommandResume, p.authorityStore().Kind)
 	}
 	step := newStep(CommandResume, p.writableAfter(Request{Command: p.interrupted}))
@@ -263,14 +274,14 @@ func (p Position) resumeStep() Way {
 	return step
 }
 
-// abortStep undoes the leg that was begun.
+// abortStep returns the abort command, which undoes the migration or rollback in progress.
 func (p Position) abortStep() Way {
 	oldStore, _ := p.oldAndNewStore()
 	return p.requireFreeLocations(newStep(CommandAbort, oldStore.Kind), oldStore)
 }
 
-// resumeOrAbort is to resume or to abort, after a step died. A leg is not undone if the store
-// that it left cannot be read, or if commits came onto the other.
+// resumeOrAbort returns the next steps after an interrupted command. It leaves out abort if the
+// store that the Goal was leaving is unusable, or if the other store has already taken new commits.
 func (p Position) resumeOrAbort() []Way {
 	oldStore, newStore := p.oldAndNewStore()
 	if oldStore.isUnusable() || newStore.How == HowLonger && p.Reached >= ReachedExchanged {
@@ -279,7 +290,7 @@ func (p Position) resumeOrAbort() []Way {
 	return []Way{p.resumeStep(), p.abortStep()}
 }
 
-// undoStep is abort, or its end where it died.
+// undoStep returns abort, or resume if an undo was interrupted and must be finished.
 func (p Position) undoStep() Way {
 	step := p.abortStep()
 	if p.Walk != WalkTurning {
@@ -289,15 +300,15 @@ func (p Position) undoStep() Way {
 	_, newStore := p.oldAndNewStore()
 	tookCommits := newStore.How == HowLonger && newStore.Where == WhereHome && p.Reached >= ReachedProved
 	switch {
-	case p.seemsWritable(): // whoever leads, leads
+	case p.seemsWritable(): // the current authority remains the authority
 		step.Ends = p.authorityStore().Kind
-	case tookCommits && !p.lossAccepted: // commits came before the store was closed: it is opened again
+	case tookCommits && !p.lossAccepted: // the new store took commits before it was fenced, so resume keeps it
 		step.Ends = newStore.Kind
 	}
 	return step
 }
 
-// selectedStore is the store that the selector means to be the authority, whether or not it is.
+// selectedStore returns the store that the selector designates, even if LoopX cannot use it.
 func (p Position) selectedStore() Spot {
 	if p.Selector == SelectsB || p.Leads == EndB {
 		return p.B
@@ -305,7 +316,8 @@ func (p Position) selectedStore() Spot {
 	return p.A
 }
 
-// seemsWritable reports whether the authority takes writes, as far as it was asked.
+// seemsWritable reports whether nothing is known to keep the authority from taking writes. Unlike
+// confirmedWritable, it is also true if the store was not queried.
 func (p Position) seemsWritable() bool {
 	return !p.hasNoAuthority() && p.Fence != FenceForeign && p.authorityStore().seemsIntact()
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// classifyOwner says who may move the Goal. Only a server has more than one runtime root to choose from.
+// classifyOwner says which runtime root owns the Goal and may move it. Only a Goal in PostgreSQL
+// can have an owner other than this root.
 func (p Position) classifyOwner(seen Sight) Lead {
 	store, glance := p.authorityStore(), seen.A
 	if p.Leads == EndB {
@@ -23,10 +24,13 @@ func (p Position) classifyOwner(seen Sight) Lead {
 	return LeadAnother
 }
 
-// fencedByOwner reports whether the root that leads the Goal closed it in its server: it takes it elsewhere.
+// fencedByOwner reports whether another runtime root owns the Goal and has fenced it in PostgreSQL
+// in order to move it to another store.
 func (p Position) fencedByOwner() bool { return p.Lead == LeadAnother && p.Fence == FenceOurs }
 
-// Newest is the newest commit of a Goal that is live in a store, the zero value for any other.
+// Newest returns the newest commit of a live Goal, which the caller records to detect a later loss
+// of commits. It returns the zero value if the Goal is not live, or is in Markdown files or another
+// local store that reports no digest.
 func (p Position) Newest() manifest.Seen {
 	if s := p.authorityStore(); (s.inServer || s.lastDigest != "") && p.Live() {
 		return manifest.Seen{Identity: s.actualID, Cursor: s.lastCursor, Mark: s.lastDigest}
@@ -34,10 +38,12 @@ func (p Position) Newest() manifest.Seen {
 	return manifest.Seen{}
 }
 
-// takeOwnershipHint points to the one command that is never printed, since it is safe only if that root never runs again.
+// takeOwnershipHint refers to the manual instead of printing the command, because taking ownership
+// is safe only if the previous owner never runs again.
 const takeOwnershipHint = "; if that runtime root is gone, take ownership as docs/backup.md describes"
 
-// ownershipRows: a Goal in a server that this runtime root cannot move.
+// ownershipRows returns the states in which this runtime root cannot move the Goal, because it is
+// not the owner, disagrees with PostgreSQL, or has an unfinished adopt.
 func ownershipRows() []Row {
 	return []Row{
 		{ID: "root_copied", Name: "this runtime root is a copy",
@@ -51,7 +57,7 @@ func ownershipRows() []Row {
 				}
 				steps := []Way{newStep(commandStatus, live).withPrerequisite("go to the host that owns the Goal: " + p.root.Name + takeOwnershipHint)}
 				if p.inProgress() && (p.A.inServer || p.Leg == LegBack || p.Reached >= ReachedOpened) {
-					return steps // what is begun can be ended there alone
+					return steps // only the owner can finish or abort this migration
 				}
 				detach := newStep(CommandAdopt, live).accepting(hold.LedElsewhere, p.root.ID)
 				detach.Do.Detach = true
@@ -105,7 +111,8 @@ func ownershipRows() []Row {
 	}
 }
 
-// missingCommitOrUnownedRows: a Goal in a server that agents work on, or could.
+// missingCommitOrUnownedRows returns the states in which the authority answers, but may have lost
+// commits that this host saw, or is in PostgreSQL and not owned by this runtime root.
 func missingCommitOrUnownedRows() []Row {
 	idle := func(p Position) bool { return p.seemsWritable() && !p.inProgress() }
 	return []Row{

@@ -8,10 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Position is where a Goal stands: all that decides what can be done next, as one value that
-// [Locate] makes. A is the store that a migration begins with, B the one it goes to. Every
-// fact is a word that can be printed; what was not looked at, or could not be read, is a
-// word too.
+// Position is the state of a Goal: every fact that decides which commands apply. [Locate] builds
+// it. A is the source of the migration and B its target. The enumerated fields are printable, and
+// have values for facts that were not checked or could not be read.
 type Position struct {
 	Record   Recorded
 	Lead     Lead
@@ -22,55 +21,55 @@ type Position struct {
 	Writers  LegacyGate
 	A, B     Spot
 	Fence    OwnFence
-	Incident bool // a store was opened, found wrong, and the Goal is frozen again
+	Incident bool // the new store failed verification after it was published, so the Goal is frozen again
 	Holds    Held
 
-	// Authority is what fence.Observation.Authority said, and nobody else decides it. Leads is
-	// which of the two stores that is.
+	// Authority is the result of fence.Observation.Authority, which alone decides which store is
+	// the authority. Leads says whether that store is the source or the target.
 	Authority fence.Verdict
 	Leads     End
-	// Phase is the record's own word for how far it came.
+	// Phase is the progress of the migration according to the manifest.
 	Phase manifest.Phase
 
-	interrupted    string           // the command of the step that did not finish
-	newMigration   Request          // what a migration that began now would ask for
-	holds          []manifest.Hold  // the ones behind Holds
+	interrupted    string           // the command that began and did not finish, if any
+	newMigration   Request          // the suggested arguments for a new migration
+	holds          []manifest.Hold  // the holds that Holds summarizes
 	unreachable    bool             // the authority did not answer
-	cause          diagnosis.Cause  // it did not
-	lossAccepted   bool             // the step that died may lose commits
-	freezeRecorded bool             // the record knows what stood at the selector's place
+	cause          diagnosis.Cause  // why the authority is unreachable
+	lossAccepted   bool             // the interrupted command accepted the hold commits_lost
+	freezeRecorded bool             // the manifest records the freeze, and so the original selector
 	rollbackPruned bool             // prune has given up the rollback
-	hadNoSelector  bool             // A was the authority without a selector
-	missingCommits authority.Cursor // how many commits at least the authority lacks that were seen there
-	root           manifest.Place   // who leads, where this root does not
-	movedTo        authority.Kind   // where that one took the Goal, as far as its server knows
-	leftServer     manifest.Left    // the server that this host worked in until the Goal was taken out of it
-	lastResult     *commandResult   // what a command was told here; see After
+	hadNoSelector  bool             // the source was the authority without a selector
+	missingCommits authority.Cursor // at least this many commits that this host saw are gone from the authority
+	root           manifest.Place   // this runtime root; Name is the owner's if another root owns the Goal
+	movedTo        authority.Kind   // the kind of store to which the owner moved the Goal, if PostgreSQL knows
+	leftServer     manifest.Left    // the server that this host used until the owner moved the Goal out of it
+	lastResult     *commandResult   // the result of the command that just ran; see After
 
 	repair      Repair
 	transfer    string // see Sight.Transfer
 	conflict    conflict
-	joinTarget  Target           // the server of a conflict
-	seenCursor  authority.Cursor // the newest commit that this host saw
-	seenDamaged bool             // seen.json is damaged
+	joinTarget  Target           // the server that adopt can join to resolve the conflict
+	seenCursor  authority.Cursor // the newest commit that this host saw in the authority
+	seenDamaged bool             // seen.json, which records that commit, is damaged
 }
 
-// Recorded is what became of the record of the migration.
+// Recorded is the condition of the manifest.
 type Recorded string
 
-// The states of a record.
+// The conditions of a manifest.
 const (
 	RecordNone       Recorded = "none"
 	RecordGood       Recorded = "good"
 	RecordUnreadable Recorded = "unreadable"
-	RecordMissing    Recorded = "missing" // a frozen selector names a migration that has none
-	RecordBehind     Recorded = "behind"  // selector or fence is further than it says
+	RecordMissing    Recorded = "missing" // a frozen selector names a migration that has no manifest here
+	RecordBehind     Recorded = "behind"  // the selector or a fence shows more progress than the manifest
 )
 
-// Lead is which runtime root leads the migration: the one whose commands can move the Goal.
+// Lead says which runtime root owns the Goal. Only the owner's commands can move the Goal.
 type Lead string
 
-// Who leads.
+// The possible owners.
 const (
 	LeadUnknown Lead = "unknown"
 	LeadHere    Lead = "this root"
@@ -79,51 +78,54 @@ const (
 	LeadNobody  Lead = "nobody yet"
 )
 
-// Leg is which way the line between the two stores is walked.
+// Leg is the direction in which the Goal is being moved, or was last moved.
 type Leg string
 
-// The ways to walk.
+// The directions. LegNone means that there is no migration, or that it was aborted.
 const (
 	LegNone    Leg = "none"
-	LegForward Leg = "forward" // from A to B
-	LegBack    Leg = "back"    // from B to A
+	LegForward Leg = "forward" // a migration, from the source to the target
+	LegBack    Leg = "back"    // a rollback, from the target to the source
 )
 
-// Reached is how far the line was walked. What comes later is greater.
+// Reached is the stage that a migration or a rollback has reached. Later stages compare greater.
 type Reached int
 
-// The places on the line. "New" and "old" are the ends of the leg.
+// The stages. The old store is the source and the new store the target; in a rollback they are
+// exchanged.
 const (
-	ReachedLive      Reached = iota // the old store is live
-	ReachedAhead                    // the same, and the new one has taken a part
-	ReachedClosed                   // nobody may write; the old store's end is bound
-	ReachedLoaded                   // the new store has taken all
-	ReachedProved                   // both were compared
-	ReachedExchanged                // the new store stands at its place
+	ReachedLive      Reached = iota // the old store takes writes
+	ReachedAhead                    // the old store takes writes, and part of its history is pre-copied
+	ReachedClosed                   // no store takes writes; the old store's last commit is recorded
+	ReachedLoaded                   // the new store has every commit
+	ReachedProved                   // the two stores were compared
+	ReachedExchanged                // the new store is at its default location
 	ReachedOpened                   // the selector names the new store
-	ReachedSettled                  // both were read in full and the record is closed
+	ReachedSettled                  // both stores were read in full and the manifest is closed
 )
 
-// String is the place in plain English.
+// String returns the name of the stage.
 func (r Reached) String() string {
 	words := [...]string{"live", "loaded ahead", "closed", "loaded", "proved", "exchanged", "opened", "settled"}
 	return words[r]
 }
 
-// Walk is whether a run died on the line.
+// Walk says whether the last command was interrupted, and what it was doing at the time.
 type Walk string
 
-// What the last run left.
+// WalkStanding means that no command was interrupted, WalkOnward that one was interrupted while it
+// ran its steps, and WalkTurning that one was interrupted while it undid them.
 const (
 	WalkStanding Walk = "standing"
 	WalkOnward   Walk = "died going on"
 	WalkTurning  Walk = "died while being undone"
 )
 
-// Selected is whom LoopX's selector serves.
+// Selected is the state of LoopX's selector: which store it names, or why it names none.
 type Selected string
 
-// The states of a selector. An absent one is as A wants it where it was absent before.
+// The states of a selector. An absent selector counts as SelectsA if the source was the authority
+// without one.
 const (
 	SelectsA           Selected = "as A wants it"
 	SelectsB           Selected = "as B wants it"
@@ -134,10 +136,10 @@ const (
 	SelectorUnreadable Selected = "unreadable"
 )
 
-// LegacyGate is LoopX's fence before the writers of the legacy files.
+// LegacyGate is the state of LoopX's writer fence, which stops writes to the Markdown files.
 type LegacyGate string
 
-// The states of that fence.
+// The states of the writer fence. GateOurs means that the migration in the manifest engaged it.
 const (
 	GateAbsent     LegacyGate = "absent"
 	GateOurs       LegacyGate = "ours"
@@ -145,10 +147,11 @@ const (
 	GateUnreadable LegacyGate = "unreadable"
 )
 
-// OwnFence is the fence inside the store that should take writes.
+// OwnFence is the state of the fence inside the store that is the authority.
 type OwnFence string
 
-// The states of a fence inside a store.
+// The states of a fence inside a store. FenceOurs is a fence of loopx-migrate, FenceForeign one of
+// another program.
 const (
 	FenceUnasked OwnFence = "unasked"
 	FenceNone    OwnFence = "none"
@@ -156,99 +159,106 @@ const (
 	FenceForeign OwnFence = "foreign"
 )
 
-// Held is what stands against the next stop of the line.
+// Held summarizes the holds that block the next command of the migration.
 type Held string
 
-// What holds come to.
+// The summaries of a list of holds. HeldUnasked means that the holds were not collected.
 const (
 	HeldUnasked    Held = "unasked"
 	HeldNone       Held = "none"
 	HeldAcceptable Held = "acceptable"
-	HeldFinal      Held = "final" // one of them nobody may accept
+	HeldFinal      Held = "final" // at least one hold cannot be accepted
 )
 
-// End is a store as an end of the line.
+// End identifies a store by its role in the migration: source (A) or target (B).
 type End string
 
-// The ends.
+// The roles. EndNone means that no store is the authority.
 const (
 	EndNone  End = "nobody"
 	EndA     End = "A"
 	EndB     End = "B"
-	EndOther End = "another store" // which Position.A then is
+	EndOther End = "another store" // neither source nor target; Position.A then describes this store
 )
 
-// Spot is one of the two stores: what it is, where it was found, and how.
+// Spot is the state of the source or the target: its kind, its location and its condition.
 type Spot struct {
-	Kind  authority.Kind // empty where there is no such store
+	Kind  authority.Kind // empty if there is no such store
 	Where Where
 	How   How
-	// Damaged is set where all its rows were read, and do not verify or are not the recorded ones.
+	// Damaged is set if the store was read in full, and its rows do not verify or are not the
+	// history that the manifest records.
 	Damaged bool
 
-	verified         bool               // all its rows were read, and are as recorded
-	location         string             // where it is, as a hold names it
-	missingPrivilege string             // a right that its server refused
-	inServer         bool               // it is in a server
-	viaService       bool               // it is another host's service
-	writable         bool               // no fence is inside it, and it has rows
-	otherIdentity    bool               // it has another identity than the one that was bound
-	expectedID       authority.Identity // as it was bound
-	pinned           bool               // the record says where it has to end
-	lastCursor       authority.Cursor   // where it ends, if it was asked
-	lastDigest       string             // digest of its newest commit
-	diverged         bool               // it has another commit than this host saw there
-	actualID         authority.Identity // as it answered
+	verified         bool               // the store was read in full and matches the manifest
+	location         string             // the store's location, as holds name it
+	missingPrivilege string             // a privilege that PostgreSQL denied
+	inServer         bool               // the store is in a server, not in the runtime root
+	viaService       bool               // the store is reached through the service of another host
+	writable         bool               // the store has commits and no fence
+	otherIdentity    bool               // actualID differs from expectedID
+	expectedID       authority.Identity // the identity in the manifest or the selector
+	pinned           bool               // the manifest records a last commit for the store
+	lastCursor       authority.Cursor   // the cursor of the newest commit, if the store was queried
+	lastDigest       string             // the digest of the newest commit
+	diverged         bool               // a commit that this host saw in the store was replaced by another
+	actualID         authority.Identity // the identity that the store reported
 	missingCommits   authority.Cursor   // see Glance.Missing
-	cause            diagnosis.Cause    // it is away
+	cause            diagnosis.Cause    // why the store is unreachable
 }
 
-// Where is where the files or rows of a store were found.
+// Where is the location at which a store's files or rows were found.
 type Where string
 
-// The places of a store. A file store is retired or set aside by being moved. One in a server
-// stays under the Goal's own name when it is retired, and is then at home and fenced.
+// The locations of a store. A journal or SQLite file is moved when it is retired or quarantined. A
+// store in PostgreSQL stays under the Goal's name when it is retired, so it is then WhereHome and
+// fenced.
 const (
 	WhereUnasked Where = "unasked"
-	WhereHome    Where = "home"       // at LoopX's place
-	WhereStaged  Where = "staged"     // where a candidate, or a copy for the way back, is built
+	WhereHome    Where = "home"       // at the default location, where LoopX looks for it
+	WhereStaged  Where = "staged"     // where a candidate, or the copy for a rollback, is built
 	WhereAside   Where = "aside"      // retired, or in quarantine
-	WhereTwo     Where = "two places" // something stands at LoopX's place that should not, too
+	WhereTwo     Where = "two places" // found twice: an unexpected file occupies the default location
 	WhereNowhere Where = "nowhere"
-	WhereOther   Where = "elsewhere" // where an operator wanted it; LoopX never looks there
+	WhereOther   Where = "elsewhere" // at a path that the operator chose; LoopX never looks there
 )
 
-// How is how a store stands, held against what was bound of it.
+// How is the condition of a store, compared with the identity and the last commit that the manifest
+// records for it.
 type How string
 
-// The states of a store.
+// The conditions of a store. HowUnasked means that it was not queried, HowBound that it matches the
+// manifest.
 const (
 	HowUnasked How = "unasked"
 	HowBound   How = "as bound"
-	HowLonger  How = "longer"        // commits came since
-	HowShorter How = "shorter"       // commits are gone, or all of them
-	HowDamaged How = "damaged"       // it is there and cannot be read as a store
-	HowAnother How = "another store" // another identity, or other commits
-	HowAway    How = "away"          // it cannot be reached
+	HowLonger  How = "longer"        // the store has commits after the recorded one
+	HowShorter How = "shorter"       // some or all of the recorded commits are gone
+	HowDamaged How = "damaged"       // the store exists but cannot be read
+	HowAnother How = "another store" // the identity or the history is not the recorded one
+	HowAway    How = "away"          // the store is unreachable
 )
 
-// seemsIntact reports whether nothing is known against a store.
+// seemsIntact reports whether no problem with the store is known. That includes a store that was
+// not queried.
 func (s Spot) seemsIntact() bool {
 	return !s.Damaged && (s.How == HowUnasked || s.How == HowBound || s.How == HowLonger)
 }
 
 // Live reports whether a write that follows LoopX's rules would succeed now: the authority was
-// asked, holds what was bound of it and has no fence.
+// queried, has every recorded commit and is not fenced, and the Goal was not handed over to another
+// machine.
 func (p Position) Live() bool { return p.confirmedWritable() && p.transfer != "handed_over" }
 
-// confirmedWritable is Live, also for a Goal that should not be.
+// confirmedWritable is like Live, but is also true for a writable Goal that was handed over to
+// another machine.
 func (p Position) confirmedWritable() bool {
 	s := p.authorityStore()
 	asked := s.How == HowBound || s.How == HowLonger
 	return asked && !s.Damaged && p.Fence == FenceNone && !p.hasNoAuthority() && p.missingCommits == 0 && !p.hasConflict() && !p.seenDamaged
 }
 
-// authorityStore is the authority, and the zero value while nobody is.
+// authorityStore returns the store that is the authority, or the zero value if there is none.
 func (p Position) authorityStore() Spot {
 	switch p.Leads {
 	case EndNone:
@@ -259,8 +269,9 @@ func (p Position) authorityStore() Spot {
 	return p.A
 }
 
-// Exit is how status ends: hold.KindDone while the Goal is live, hold.KindUnreachable while the authority
-// does not answer, hold.KindUnproved while nobody may write.
+// Exit returns the exit status of the status command: hold.KindDone if the Goal is live,
+// hold.KindUnreachable if the authority is unreachable or was not queried, and hold.KindUnproved
+// otherwise.
 func (p Position) Exit() hold.Kind {
 	switch {
 	case p.Live():
@@ -271,7 +282,8 @@ func (p Position) Exit() hold.Kind {
 	return hold.KindUnproved
 }
 
-// State is one word for where the Goal stands: the phase of the record, or what is the matter.
+// State returns one word for the state of the Goal: the phase of the manifest, or the name of a
+// problem.
 func (p Position) State() string {
 	switch {
 	case p.transfer == "handed_over":
@@ -296,17 +308,18 @@ func (p Position) State() string {
 	return "blocked"
 }
 
-// hasNoAuthority reports whether no store can be the authority: none is named, or the one that is named
-// has been fenced by this tool, or is not there. A server says who it is also without the Goal.
+// hasNoAuthority reports whether no store can act as the authority: none is selected, or the
+// selected store is fenced by loopx-migrate or is not at its location. The location is checked
+// because a server reports its identity even if it no longer has the Goal.
 func (p Position) hasNoAuthority() bool {
 	return p.Leads == EndNone || p.Fence == FenceOurs || p.authorityStore().isRemoved()
 }
 
-// isRemoved reports whether a store is out of its place, or nowhere.
+// isRemoved reports whether the store is retired, quarantined or missing.
 func (s Spot) isRemoved() bool { return s.Where == WhereAside || s.Where == WhereNowhere }
 
-// inDowntime reports whether the line was left at a place where nobody may write.
+// inDowntime reports whether the move stopped at a stage in which no store may take writes.
 func (p Position) inDowntime() bool { return p.Reached >= ReachedClosed && p.Reached < ReachedOpened }
 
-// inProgress reports whether a migration, or the way back of one, was begun and is not over.
+// inProgress reports whether a migration or a rollback has begun and is not finished.
 func (p Position) inProgress() bool { return p.Leg != LegNone && p.Reached < ReachedSettled }

@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Commands of the flow.
+// Commands that run or undo the steps of a migration.
 const (
 	CommandFreeze   = "freeze"
 	CommandImport   = "import"
@@ -22,7 +22,8 @@ const (
 	CommandResume   = "resume"
 )
 
-// Commands that change something beside the line: who may run the others, and the head.
+// Commands that change a Goal outside the steps of a migration: its grants, its head, or its store
+// and owner.
 const (
 	CommandGrant       = "grant"
 	CommandRevoke      = "revoke"
@@ -31,75 +32,84 @@ const (
 	CommandAdopt       = "adopt"
 )
 
-// Noun is what a run of a command is called in a sentence.
+// Noun returns the noun for a run of the command, such as "promotion" for promote, for use in
+// messages.
 func Noun(command string) string {
 	nouns := map[string]string{CommandPromote: "promotion", CommandCompare: "comparison", CommandResume: "resumed command"}
 	return cmp.Or(nouns[command], command)
 }
 
-// Request is what an operator asks for.
+// Request is a command with its arguments.
 type Request struct {
 	Command     string
 	OperationID string
 	Execute     bool
-	PlanDigest  string           // with Execute
-	Through     authority.Cursor // with Execute, over a live source: N of the plan
+	PlanDigest  string           // with Execute: the digest of the previewed plan
+	Through     authority.Cursor // with Execute and a live source: the last cursor that the plan covers
 	To          Target
-	// Accept are the holds that are accepted. One without a record means all of its kind that the
-	// plan has, which names each of them.
+	// Accept lists the holds that the operator accepts. An entry with an empty Record accepts every
+	// hold with that code in the plan; the plan lists them individually.
 	Accept []manifest.Accepted
 	Parity parity.Options
-	// Follow is an import that goes on with a live source until it is stopped, or for a time if For is not zero.
+	// Follow makes an import keep copying new commits from the live source until it is stopped, or
+	// for the duration For if that is not zero.
 	Follow bool
 	For    time.Duration
-	// WritersStopped attests that no writer of the legacy files runs.
+	// WritersStopped is the operator's statement that no program is writing the Markdown files.
 	WritersStopped bool
-	// HandoffMode is how agents hand work over once a Goal has left its files, empty for as they do now.
+	// HandoffMode is how agents hand work over after the Goal has left its Markdown files. Empty
+	// keeps the current mode.
 	HandoffMode string
-	// MaxStall is the longest write stall that a cutover or a rollback may cause; zero for a
-	// rollback without a limit.
+	// MaxStall is the longest downtime that a cutover or a rollback may cause. With zero, a cutover
+	// uses the default of its preview, and a rollback has no limit as long as it makes progress.
 	MaxStall time.Duration
-	// Wait is how long a cutover or a rollback waits for leases that cannot go with the Goal.
+	// Wait is how long a cutover or a rollback waits for the end of leases that cannot move with
+	// the Goal.
 	Wait time.Duration
-	// UpgradeJournal has a journal of format v0 come back in format v1.
+	// UpgradeJournal makes a rollback restore a journal of format v0 in format v1.
 	UpgradeJournal bool
-	// Demand is what a promotion asks to be tried beforehand.
+	// Demand names the evidence, such as a rehearsal, that must exist before a promotion.
 	Demand hold.Demand
-	// Principal is whose grant is given or withdrawn.
+	// Principal is the user to whom grant gives, or from whom revoke takes, the permission to run
+	// commands.
 	Principal string
-	// Store is the identity of the authority that the operator of upgrade-head verified, or of
-	// the store that an export reads.
+	// Store is a store identity: for upgrade-head, that of the authority which the operator
+	// verified; for export, that of the store to read.
 	Store authority.Identity
-	// Detach is an adoption that makes a copy of a runtime root one of its own, and TakeLead one that
-	// takes the lead of a Goal from another root.
+	// Detach makes adopt turn a copied runtime root into an independent one. TakeLead makes adopt
+	// take ownership of the Goal from another runtime root.
 	Detach, TakeLead bool
-	// WithoutRecord is an abort whose record is gone: it goes by what the frozen selector holds.
+	// WithoutRecord makes abort work without the manifest, from the information in the frozen
+	// selector.
 	WithoutRecord bool
-	// Backup is the path of the file that a restore reads or an export writes. With HandOver
-	// the export also retires the Goal here.
+	// Backup is the path of the file that a restore reads or an export writes. With HandOver, the
+	// export also retires the Goal on this machine.
 	Backup   string
 	HandOver bool
-	// Free names the leftovers that a prune removes.
+	// Free names the leftovers, such as retired and quarantined stores, that prune removes.
 	Free []string
-	// CheckLoopX marks a next step "status" that runs LoopX on the Goal.
+	// CheckLoopX adds --check-loopx to a suggested status command, which then runs LoopX on the
+	// Goal.
 	CheckLoopX bool
 }
 
-// Target is where a migration goes.
+// Target names the store to which a Goal is migrated.
 type Target struct {
 	Kind authority.Kind `json:"kind"`
-	// Path is a store elsewhere, absolute; empty for LoopX's own place. It is never part of a
-	// plan or a manifest.
+	// Path is the absolute path of a store at a custom location, or empty for the default location.
+	// It is never written to a plan or a manifest.
 	Path string `json:"-"`
-	// Server is a database server's URL without a password, and Tenant the tenant there.
+	// Server is the URL of a database server, without a password. Tenant is the tenant on that
+	// server.
 	Server string `json:"-"`
 	Tenant string `json:"tenant_id,omitempty"`
 }
 
-// Elsewhere reports whether the target is outside the places LoopX looks at.
+// Elsewhere reports whether the target is at a custom location, where LoopX does not look.
 func (t Target) Elsewhere() bool { return t.Path != "" }
 
-// Place names where a target is, without saying it: a path never leaves the host.
+// Place returns a digest of the target's path or server URL, or "" for the default location. The
+// digest identifies the location without revealing it, because paths must not leave the host.
 func (t Target) Place() string {
 	if t.Path+t.Server == "" {
 		return ""

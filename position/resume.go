@@ -2,11 +2,12 @@ package position
 
 import "github.com/loopx-project/loopx-migrate/manifest"
 
-// Mend is what resume does where no command died, and one of the things around a Goal was lost, or
-// was restored from an older copy: it brings record and selector in line with the stores.
+// Mend is the repair that resume makes if no command was interrupted, but the selector was lost, a
+// fence was left behind, or an older manifest was restored. It makes the manifest and the selector
+// agree with the stores.
 type Mend string
 
-// What is mended, as a preview says it.
+// The repairs. Each value is the text that the preview shows.
 const (
 	MendNothing   Mend = ""
 	MendFence     Mend = "lift the fence that was left inside the store which the selector names"
@@ -16,7 +17,7 @@ const (
 	MendSelector  Mend = "publish the selector again, if the store that it has to name holds what was bound"
 )
 
-// Mends says what there is to mend.
+// Mends returns the repair that resume would make, or MendNothing.
 func (p Position) Mends() Mend {
 	outdated, lost := p.Record == RecordBehind, p.Leads == EndNone || p.Selector == SelectorGone
 	switch {
@@ -25,7 +26,7 @@ func (p Position) Mends() Mend {
 	case outdated && p.Leads == EndA:
 		return MendRecord
 	case p.Leads == EndB && (outdated || p.Leg == LegForward && p.Reached == ReachedOpened && p.interrupted == ""):
-		return MendPromotion // also one that died while it was brought up
+		return MendPromotion // also if an earlier resume was interrupted during this repair
 	case outdated:
 		return MendFrozen
 	case p.inProgress() || p.Record != RecordGood || p.Selector == SelectsThird || !lost:
@@ -36,7 +37,8 @@ func (p Position) Mends() Mend {
 	return MendNothing
 }
 
-// Leading is the authority as far as it is known here, the zero value while nobody is.
+// Leading returns the kind and the expected identity of the authority, or the zero value if there
+// is no authority.
 func (p Position) Leading() manifest.Binding {
 	return manifest.Binding{Kind: p.authorityStore().Kind, Identity: p.authorityStore().expectedID}
 }

@@ -2,8 +2,8 @@ package position
 
 import "github.com/loopx-project/loopx-migrate/hold"
 
-// manifestRows: the record is missing, or not that of what stands here, or the authority itself
-// is out of reach.
+// manifestRows returns the states in which the manifest is missing, unreadable or does not match
+// the selector and the stores, and the state in which the authority is unreachable.
 func manifestRows() []Row {
 	return []Row{
 		{ID: "frozen_without_manifest", Name: "frozen, record missing or unreadable",
@@ -57,7 +57,8 @@ func manifestRows() []Row {
 	}
 }
 
-// fenceRows: the authority refuses writes although no leg is open.
+// fenceRows returns the states in which the authority has a fence that no recorded migration
+// explains.
 func fenceRows() []Row {
 	return []Row{
 		{ID: "fence_left_over", Name: "our fence in a store, no record",
@@ -78,8 +79,10 @@ func fenceRows() []Row {
 	}
 }
 
-// stepsWithoutManifest: a frozen selector holds what stood there before. That is a way out without the
-// record as long as the store that it names stands in place. A server waits for the lead.
+// stepsWithoutManifest returns the next steps for a frozen Goal whose manifest is lost. The frozen
+// selector contains the selector that it replaced, so abort can do without the manifest if the
+// previous authority is intact and at its default location. A Goal in PostgreSQL needs the
+// manifest, which records its ownership.
 func stepsWithoutManifest(p Position) []Way {
 	steps := []Way{newStep(commandStatus, "").withPrerequisite("restore the whole migration folder")}
 	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.seemsIntact() && !p.A.inServer {
@@ -90,7 +93,8 @@ func stepsWithoutManifest(p Position) []Way {
 	return steps
 }
 
-// liveRows: no leg is open and the Goal takes writes.
+// liveRows returns the states in which the Goal takes writes and no migration or rollback is in
+// progress.
 func liveRows() []Row {
 	liveOnTarget := func(p Position) bool {
 		return p.Leg == LegForward && !p.inProgress() && p.Leads == EndB && p.seemsWritable() && p.Selector == SelectsB
@@ -140,7 +144,8 @@ func liveRows() []Row {
 	}
 }
 
-// lostAuthorityRows: no leg is open, and the store that the record knows to be the authority is not.
+// lostAuthorityRows returns the states in which no migration or rollback is in progress, but LoopX
+// cannot use the store that the manifest names as the authority.
 func lostAuthorityRows() []Row {
 	rows := []Row{
 		{ID: "stray_target", Name: "A live by record, something at B's place",
@@ -176,7 +181,8 @@ func lostAuthorityRows() []Row {
 	return rows
 }
 
-// recordedAuthority is the store that the record says to be the authority, where no leg is open.
+// recordedAuthority returns the store that is the authority according to the manifest. It is
+// meaningful only if no migration or rollback is in progress.
 func (p Position) recordedAuthority() Spot {
 	if p.Leg == LegForward {
 		return p.B
@@ -184,8 +190,9 @@ func (p Position) recordedAuthority() Spot {
 	return p.A
 }
 
-// stepsIfReplaced are the ways where another store stands than the selector names. A database may have been
-// given another identity: it knows those it had.
+// stepsIfReplaced returns the next steps if the store is not the one that the selector names.
+// Besides restoring the right store, it offers adopt for a store whose history diverged, and for
+// PostgreSQL, which remembers its earlier identities.
 func (s Spot) stepsIfReplaced() []Way {
 	restore := newStep(commandStatus, s.Kind).withPrerequisite("put back the store whose identity is " + string(s.expectedID))
 	if s.inServer && s.otherIdentity || s.diverged {
@@ -206,7 +213,8 @@ func stepsIfTruncated(p Position) []Way {
 	return []Way{backup, newStep(CommandRollback, p.A.Kind).accepting(hold.TargetRewound, s.lastCursorText())}
 }
 
-// blockedRows is what is left: LoopX itself has no authority, and no migration is the reason.
+// blockedRows returns the state that applies if no other does: LoopX finds no authority, and no
+// migration is the cause.
 func blockedRows() []Row {
 	return []Row{{ID: "loopx_blocked", Name: "blocked, and not by a migration",
 		Means:   "LoopX finds no authority: its selector, writer fence or store is missing or damaged",

@@ -4,7 +4,8 @@ import "github.com/loopx-project/loopx-migrate/authority"
 
 const commandRestore = "restore"
 
-// transferRows: a restore or a hand-over is open. The states are those of internal/transfer/record.
+// transferRows returns the states of an open restore or hand-over. The values of Position.transfer
+// are defined in internal/transfer/record.
 func transferRows() []Row {
 	return []Row{
 		{ID: "restore_interrupted", Name: "restore interrupted",
@@ -39,7 +40,8 @@ func transferRows() []Row {
 	}
 }
 
-// adviceWithRestore is mended for a store that restore can replace.
+// adviceWithRestore is like recoveryAdvice, but also offers the restore command if that can replace
+// the store.
 func (s Spot) adviceWithRestore() string {
 	if s.inServer || s.How == HowAway {
 		return s.recoveryAdvice()
