@@ -65,7 +65,7 @@ func targetProblemRows() []Row {
 			Ways:    "grant it, then `import`, `compare`, `promote` or `resume`; or `abort`",
 			applies: func(p Position) bool { return p.B.missingPrivilege != "" },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.continueStep().withPrerequisite("grant it: " + p.B.missingPrivilege), p.abortStep()}
+				return []Way{p.continueStep().withPrerequisite("grant the privilege " + p.B.missingPrivilege), p.abortStep()}
 			}},
 		{ID: "target_unreachable", Name: "server away, B never selected",
 			Means:   "{target unreachable}, and the Goal has not moved",
@@ -101,7 +101,7 @@ func progressRows() []Row {
 	return []Row{
 		{ID: "candidate_lost", Name: "candidate gone",
 			Means:   "the copy in {target} is missing, damaged or changed",
-			Ways:    "`import` makes a missing one again; or `abort`",
+			Ways:    "`import` recreates a missing copy; or `abort`",
 			applies: func(p Position) bool { return p.Reached >= ReachedLoaded && p.B.isUnusable() || p.B.Damaged },
 			nextSteps: func(p Position) []Way {
 				if p.interrupted != "" || p.B.Damaged {

@@ -122,7 +122,7 @@ func missingCommitOrUnownedRows() []Row {
 			applies: func(p Position) bool { return p.missingCommits != 0 && p.authorityStore().inServer },
 			nextSteps: func(p Position) []Way {
 				kind := p.authorityStore().Kind
-				return []Way{newStep(CommandAdopt, kind), newStep(commandStatus, kind).withPrerequisite("bring back the server that has them")}
+				return []Way{newStep(CommandAdopt, kind), newStep(commandStatus, kind).withPrerequisite("bring back the server that has the missing commits")}
 			}},
 		{ID: "commits_missing", Name: "the store lacks commits that were seen",
 			Means:   "an older copy of the store was restored, and agents may hold receipts for missing commits",

@@ -74,7 +74,7 @@ func fenceRows() []Row {
 			applies: func(p Position) bool { return p.Fence == FenceForeign },
 			nextSteps: func(p Position) []Way {
 				status := newStep(commandStatus, p.authorityStore().Kind)
-				return []Way{status.withPrerequisite("have whoever made it lift the fence in " + status.Ends.Called())}
+				return []Way{status.withPrerequisite("have the program that fenced " + status.Ends.Called() + " lift its fence")}
 			}},
 	}
 }
@@ -137,7 +137,7 @@ func liveRows() []Row {
 			nextSteps: func(p Position) []Way { return []Way{rollback(p)} }},
 		{ID: "on_source", Name: "live and settled on A",
 			Means:     "the migration was aborted or rolled back, and the Goal is in {source}",
-			Ways:      "`cutover` or `freeze` starts another",
+			Ways:      "`cutover` or `freeze` starts a new migration",
 			Idle:      true,
 			applies:   func(p Position) bool { return !p.inProgress() && p.Leads == EndA && p.seemsWritable() },
 			nextSteps: func(p Position) []Way { return p.startSteps(p.newMigration.To) }},
@@ -218,7 +218,7 @@ func stepsIfTruncated(p Position) []Way {
 func blockedRows() []Row {
 	return []Row{{ID: "loopx_blocked", Name: "blocked, and not by a migration",
 		Means:   "LoopX finds no authority: its selector, writer fence or store is missing or damaged",
-		Ways:    "repair what is named, then `status`",
+		Ways:    "repair the reported problem, then `status`",
 		applies: func(Position) bool { return true },
 		nextSteps: func(p Position) []Way {
 			s := p.selectedStore()
