@@ -19,7 +19,7 @@ type Choice struct {
 	// LoopX says that LoopX's own program works on the Goal too. It finds the Goal through the registry.
 	LoopX bool
 
-	freshRoot bool // RuntimeRoot is LoopX's default, and may not exist yet
+	rootMayBeMissing bool // RuntimeRoot is LoopX's default, and may not exist yet
 }
 
 // Refusals by which a command says that the line names no Goal or no place of one.
@@ -44,15 +44,15 @@ func (c Choice) Home() (Home, error) {
 	if c.LoopX && c.Registry == "" {
 		return Home{}, hold.Refuse(hold.KindUsage, RegistryOpen, "--loopx needs --registry: LoopX finds the goal through it")
 	}
-	s, err := c.open()
+	s, err := c.resolveSet()
 	if err != nil {
 		return Home{}, err
 	}
 	return s.Home(c.GoalID)
 }
 
-// legacyState takes the state file of the line where the registry names none.
-func (h *Home) legacyState(path string) error {
+// setStateFile takes the state file of the line where the registry names none.
+func (h *Home) setStateFile(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -61,15 +61,15 @@ func (h *Home) legacyState(path string) error {
 		return hold.Unreachable("state_file_unreachable", "--state-file cannot be read", err)
 	}
 	if named := h.Registration.StateFile; named != "" && !pathname.Same(named, real) {
-		return twoPlaces("two_state_files", "--state-file is another file than the registry names for this goal", real, named)
+		return conflictingPathsError("two_state_files", "--state-file is another file than the registry names for this goal", real, named)
 	}
 	h.Registration.StateFile = real
 	return nil
 }
 
-// realFolder is the absolute path of a folder with every link followed, so that one
+// resolveFolder is the absolute path of a folder with every link followed, so that one
 // folder has one fence and one set of locks whatever it is called.
-func realFolder(path string) (string, error) {
+func resolveFolder(path string) (string, error) {
 	real := pathname.Resolve(path, "")
 	info, err := os.Stat(real)
 	if err == nil && !info.IsDir() {

@@ -15,7 +15,7 @@ func (c Choice) Registered() ([]string, error) {
 	case c.Registry != "":
 		return fence.RegisteredGoals(c.Registry)
 	case c.RuntimeRoot != "":
-		root, err := realFolder(c.RuntimeRoot)
+		root, err := resolveFolder(c.RuntimeRoot)
 		if err != nil {
 			return nil, err
 		}
@@ -48,11 +48,11 @@ type Taken struct {
 func (c Choice) Complete(reason string, refusal error, look Looking) (Taken, error) {
 	switch reason {
 	case GoalOpen:
-		found, place, err := c.only(refusal, look)
-		return Taken{found, place, fmt.Sprintf("goal %q, the only one of %q", found.GoalID, place)}, err
+		found, path, err := c.withOnlyGoal(refusal, look)
+		return Taken{found, path, fmt.Sprintf("goal %q, the only one of %q", found.GoalID, path)}, err
 	case RootOpen, RegistryOpen:
-		found, place, err := c.Default(refusal, look)
-		return Taken{found, place, fmt.Sprintf("taking the goals of %q", place)}, err
+		found, path, err := c.Default(refusal, look)
+		return Taken{found, path, fmt.Sprintf("taking the goals of %q", path)}, err
 	}
 	return Taken{Choice: c}, refusal
 }
@@ -60,21 +60,21 @@ func (c Choice) Complete(reason string, refusal error, look Looking) (Taken, err
 // Default adds the registry that LoopX would read, or where that names no runtime root LoopX's own one.
 // It returns the path that was taken, or the refusal where there is none.
 func (c Choice) Default(refusal error, look Looking) (Choice, string, error) {
-	around, err := look()
+	surroundings, err := look()
 	if err != nil {
 		return c, "", err
 	}
 	if c.Registry == "" && c.RuntimeRoot == "" {
-		if c.Registry, err = fence.DefaultRegistry(around); err != nil || c.Registry != "" {
+		if c.Registry, err = fence.DefaultRegistry(surroundings); err != nil || c.Registry != "" {
 			return c, c.Registry, err
 		}
 	}
 	if c.RuntimeRoot != "" {
 		return c, "", refusal
 	}
-	c.RuntimeRoot, err = fence.DefaultRoot(around)
-	if c.RuntimeRoot == "" && err == nil && c.Registry != "" && around.Home != "" {
-		c.RuntimeRoot, c.freshRoot = filepath.Join(around.Home, ".loopx"), true
+	c.RuntimeRoot, err = fence.DefaultRoot(surroundings)
+	if c.RuntimeRoot == "" && err == nil && c.Registry != "" && surroundings.Home != "" {
+		c.RuntimeRoot, c.rootMayBeMissing = filepath.Join(surroundings.Home, ".loopx"), true
 	}
 	if c.RuntimeRoot == "" && err == nil {
 		err = refusal
@@ -82,28 +82,28 @@ func (c Choice) Default(refusal error, look Looking) (Choice, string, error) {
 	return c, c.RuntimeRoot, err
 }
 
-// only adds the id of the one Goal that there is, and returns where it was found. Where the place
+// withOnlyGoal adds the id of the one Goal that there is, and returns where it was found. Where the place
 // is open too it stays so: a store that is named by its path needs none.
-func (c Choice) only(refusal error, look Looking) (Choice, string, error) {
-	placed, place := c, cmp.Or(c.Registry, c.RuntimeRoot)
-	if place == "" {
+func (c Choice) withOnlyGoal(refusal error, look Looking) (Choice, string, error) {
+	located, path := c, cmp.Or(c.Registry, c.RuntimeRoot)
+	if path == "" {
 		var err error
-		if placed, place, err = c.Default(refusal, look); err != nil {
+		if located, path, err = c.Default(refusal, look); err != nil {
 			return c, "", err
 		}
 	}
-	ids, err := placed.Registered()
+	ids, err := located.Registered()
 	if err == nil {
-		c.GoalID, err = placed.single(ids)
+		c.GoalID, err = located.onlyGoalID(ids)
 	}
 	if err != nil {
 		return c, "", err
 	}
-	return c, place, nil
+	return c, path, nil
 }
 
-// single picks the only one among the Goals of the choice's place.
-func (c Choice) single(ids []string) (string, error) {
+// onlyGoalID picks the only one among the Goals of the choice's place.
+func (c Choice) onlyGoalID(ids []string) (string, error) {
 	switch len(ids) {
 	case 0:
 		return "", hold.Refuse(hold.KindUsage, GoalOpen, "there is no goal in %q: give --registry or --runtime-root of LoopX, or --goal-id", cmp.Or(c.Registry, c.RuntimeRoot))

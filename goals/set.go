@@ -31,10 +31,10 @@ func Environment() (fence.Surroundings, error) {
 
 // Open finds the Goals that a choice means, taking LoopX's defaults for what it leaves open.
 func Open(c Choice, look Looking) (*Set, error) {
-	s, err := c.open()
+	s, err := c.resolveSet()
 	for err == nil && s.Root == "" { // at most twice: a registry, then a runtime root
-		if c, _, err = c.Default(c.unplaced(), look); err == nil {
-			s, err = c.open()
+		if c, _, err = c.Default(c.noRootError(), look); err == nil {
+			s, err = c.resolveSet()
 		}
 	}
 	if err == nil && s.registry == nil {
@@ -52,29 +52,29 @@ func OpenAll(c Choice, look Looking) (*Set, error) {
 	if c.Registry != "" || c.RuntimeRoot != "" {
 		return Open(c, look)
 	}
-	around, err := look()
+	surroundings, err := look()
 	if err != nil {
 		return nil, err
 	}
-	if around.Registry == "" {
-		around.Folder = os.DevNull // holds no project
+	if surroundings.Registry == "" {
+		surroundings.Folder = os.DevNull // holds no project
 	}
-	if c.Registry, err = fence.DefaultRegistry(around); err != nil {
+	if c.Registry, err = fence.DefaultRegistry(surroundings); err != nil {
 		return nil, err
 	}
 	return Open(c, look)
 }
 
-// open resolves what the choice itself names. Root is empty where nothing does.
-func (c Choice) open() (s *Set, err error) {
+// resolveSet resolves what the choice itself names. Root is empty where nothing does.
+func (c Choice) resolveSet() (s *Set, err error) {
 	s = &Set{Choice: c}
-	root, mayBeMissing := c.RuntimeRoot, c.freshRoot
+	root, mayBeMissing := c.RuntimeRoot, c.rootMayBeMissing
 	if c.Registry != "" {
 		if s.registry, err = fence.OpenRegistry(c.Registry); err != nil {
 			return nil, err
 		}
 		s.IDs = s.registry.IDs()
-		if root, err = rootWith(s.registry, c.RuntimeRoot); err != nil {
+		if root, err = chooseRuntimeRoot(s.registry, c.RuntimeRoot); err != nil {
 			return nil, err
 		}
 		mayBeMissing = mayBeMissing || s.registry.RuntimeRoot("") != ""
@@ -82,15 +82,15 @@ func (c Choice) open() (s *Set, err error) {
 	if root == "" {
 		return s, nil
 	}
-	if s.Root, err = realFolder(root); mayBeMissing && errors.Is(err, fs.ErrNotExist) {
+	if s.Root, err = resolveFolder(root); mayBeMissing && errors.Is(err, fs.ErrNotExist) {
 		s.Root, err = root, nil // LoopX makes its runtime root when it first needs it
 	}
 	return s, err
 }
 
-// rootWith chooses the runtime root of a registry. Two roots would be two fences, so a given one
+// chooseRuntimeRoot chooses the runtime root of a registry. Two roots would be two fences, so a given one
 // must be the registry's. A shell starts a relative one at the working directory, LoopX at the project.
-func rootWith(registry *fence.Registry, given string) (string, error) {
+func chooseRuntimeRoot(registry *fence.Registry, given string) (string, error) {
 	named := registry.RuntimeRoot("")
 	here, inProject := pathname.Resolve(given, ""), registry.RuntimeRoot(given)
 	switch {
@@ -99,21 +99,21 @@ func rootWith(registry *fence.Registry, given string) (string, error) {
 	case !pathname.Exists(here) && named == "":
 		return inProject, nil
 	case named != "":
-		_, err := realFolder(here)
-		return "", cmp.Or(err, twoPlaces("two_runtime_roots", "--runtime-root is another folder than the registry's common_runtime_root", here, named))
+		_, err := resolveFolder(here)
+		return "", cmp.Or(err, conflictingPathsError("two_runtime_roots", "--runtime-root is another folder than the registry's common_runtime_root", here, named))
 	case pathname.Exists(inProject) && !pathname.Same(here, inProject):
-		return "", twoPlaces("two_runtime_roots", "--runtime-root names one folder from here and another from the project: give an absolute path", here, inProject)
+		return "", conflictingPathsError("two_runtime_roots", "--runtime-root names one folder from here and another from the project: give an absolute path", here, inProject)
 	}
 	return here, nil
 }
 
 // Home resolves one Goal. An empty id means the only one; among several the error is *Several.
 func (s *Set) Home(id string) (h Home, err error) {
-	if h, found := s.unregistered(id); found {
+	if h, found := s.findUnregistered(id); found {
 		return h, nil
 	}
 	if id == "" {
-		if id, err = s.Choice.single(s.IDs); err != nil {
+		if id, err = s.Choice.onlyGoalID(s.IDs); err != nil {
 			return h, err
 		}
 	}
@@ -123,22 +123,22 @@ func (s *Set) Home(id string) (h Home, err error) {
 		}
 	}
 	if s.Root == "" {
-		return h, s.Choice.unplaced()
+		return h, s.Choice.noRootError()
 	}
 	if h.Place, err = authority.NewPlace(s.Root, id); err != nil {
 		return h, err
 	}
-	err = h.legacyState(s.Choice.StateFile)
+	err = h.setStateFile(s.Choice.StateFile)
 	return h, err
 }
 
-func (c Choice) unplaced() error {
+func (c Choice) noRootError() error {
 	if c.Registry != "" {
 		return hold.Refuse(hold.KindUsage, RootOpen, "the registry names no runtime root, and there is no default one: give --runtime-root")
 	}
 	return hold.Refuse(hold.KindUsage, RootOpen, "where is the goal? LoopX has no registry here: go to the folder of its project, or give --registry")
 }
 
-func twoPlaces(reason, sentence, first, second string) error {
+func conflictingPathsError(reason, sentence, first, second string) error {
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: reason, Sentence: sentence, Err: fmt.Errorf("%s\n%s", first, second)}
 }

@@ -34,21 +34,21 @@ func Look(ctx context.Context, ids []string, flows Flows) (found []State, err er
 	for _, id := range ids {
 		var s cutover.Status
 		flow, err := flows(id)
-		if _, entry := errors.AsType[*fence.RegistryError](err); err != nil && !entry {
+		if _, badEntry := errors.AsType[*fence.RegistryError](err); err != nil && !badEntry {
 			return nil, err
 		} else if err != nil {
 			s.Health = cutover.Unexamined(id, err)
 		} else if s, _ = flow.Status(ctx); ctx.Err() != nil { // its Health has any other error
 			return nil, ctx.Err()
 		}
-		one := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Health.Live, Health: &s.Health}
+		state := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Health.Live, Health: &s.Health}
 		switch {
 		case s.State == "":
-			one.State, one.Position, one.PositionID = s.Health.Reason, "unknown", "unknown"
+			state.State, state.Position, state.PositionID = s.Health.Reason, "unknown", "unknown"
 		case !s.Nothing:
-			one.Position, one.PositionID = s.Position.Row().Name, s.Position.Row().ID
+			state.Position, state.PositionID = s.Position.Row().Name, s.Position.Row().ID
 		}
-		found = append(found, one)
+		found = append(found, state)
 	}
 	slices.SortStableFunc(found, func(a, b State) int { return b.urgency() - a.urgency() })
 	return found, nil
