@@ -1,5 +1,5 @@
-// Package goals finds the Goal that a command line means: where LoopX keeps it, which others there
-// are, and what LoopX itself would take for whatever the line leaves open.
+// Package goals finds the Goals that a command refers to. It resolves their runtime root, registry
+// and state file, and uses LoopX's defaults for whatever the command's flags leave out.
 package goals
 
 import (
@@ -13,30 +13,32 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
-// Choice is what a line says of the Goal that it means. What the line leaves open is empty.
+// Choice holds the flags that select a Goal. A field is empty if its flag was not given.
 type Choice struct {
 	RuntimeRoot, GoalID, Registry, StateFile string
-	// LoopX says that LoopX's own program works on the Goal too. It finds the Goal through the registry.
+	// LoopX is set if the command also runs LoopX on the Goal. That requires a registry, through
+	// which LoopX finds the Goal.
 	LoopX bool
 
 	rootMayBeMissing bool // RuntimeRoot is LoopX's default, and may not exist yet
 }
 
-// Refusals by which a command says that the line names no Goal or no place of one.
+// Reason codes of a command whose flags do not identify the Goal, its runtime root or its registry.
 const (
 	GoalOpen     = "goal_id_required"
 	RootOpen     = "runtime_root_required"
 	RegistryOpen = "registry_required"
 )
 
-// Home is where a Goal lives, as the line and the registry say.
+// Home is the location of a Goal: its place in the runtime root and its entry in the registry.
 type Home struct {
 	Place        authority.Place
 	Registration fence.Registration
 }
 
-// Home resolves the Goal's place. With a registry, its common_runtime_root counts,
-// and a runtime root of the line that is another folder is refused: two roots would be two fences.
+// Home resolves the location of the chosen Goal. A registry's common_runtime_root takes precedence,
+// and a different RuntimeRoot is refused, because a fence in one root would not stop writers that
+// use the other.
 func (c Choice) Home() (Home, error) {
 	if c.GoalID == "" {
 		return Home{}, hold.Refuse(hold.KindUsage, GoalOpen, "which goal? LoopX has no registry here: go to the folder of its project, or give --registry")
@@ -51,7 +53,8 @@ func (c Choice) Home() (Home, error) {
 	return s.Home(c.GoalID)
 }
 
-// setStateFile takes the state file of the line where the registry names none.
+// setStateFile applies --state-file. It refuses a path that differs from the state file in the
+// registry.
 func (h *Home) setStateFile(path string) error {
 	if path == "" {
 		return nil
@@ -67,8 +70,8 @@ func (h *Home) setStateFile(path string) error {
 	return nil
 }
 
-// resolveFolder is the absolute path of a folder with every link followed, so that one
-// folder has one fence and one set of locks whatever it is called.
+// resolveFolder returns the absolute path of a folder with all symbolic links resolved, so that
+// every path to the folder leads to the same fence and the same locks.
 func resolveFolder(path string) (string, error) {
 	real := pathname.Resolve(path, "")
 	info, err := os.Stat(real)

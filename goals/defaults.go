@@ -9,7 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Registered are the Goals of the registry that the line names, or else of the runtime root.
+// Registered returns the ids of the Goals in the chosen registry or, without a registry, in the
+// runtime root.
 func (c Choice) Registered() ([]string, error) {
 	switch {
 	case c.Registry != "":
@@ -24,27 +25,28 @@ func (c Choice) Registered() ([]string, error) {
 	return nil, hold.Refuse(hold.KindUsage, RegistryOpen, "where are the goals? LoopX has no registry here: go to the folder of its project, or give --registry")
 }
 
-// Looking is how to find out what LoopX would look at; it is asked only where it matters.
+// Looking returns the environment from which LoopX derives its defaults. It is called only if a
+// default is needed.
 type Looking func() (fence.Surroundings, error)
 
-// Several is the error of a line that names no Goal where there is more than one.
+// Several is the error for a command that names no Goal when there is more than one to choose from.
 type Several struct {
-	Choice Choice // with the place of the Goals
+	Choice Choice // includes the registry or runtime root that has the Goals
 	IDs    []string
 }
 
-// Error counts them.
+// Error reports the number of Goals.
 func (s *Several) Error() string { return fmt.Sprintf("there are %d goals", len(s.IDs)) }
 
-// Taken is what was looked up for a line.
+// Taken is a Choice that was completed with a default, and where that default came from.
 type Taken struct {
 	Choice Choice
-	Place  string // the path where it was found; empty when nothing was
-	Said   string // to people
+	Place  string // the registry or runtime root that was used; empty if none was found
+	Said   string // a description of the default, for the operator
 }
 
-// Complete looks up what a command refused for: which Goal, or where. Where LoopX would take
-// nothing it returns the refusal.
+// Complete fills in the Goal id, runtime root or registry whose absence made a command fail with
+// the given reason code. If LoopX has no default for it, Complete returns refusal.
 func (c Choice) Complete(reason string, refusal error, look Looking) (Taken, error) {
 	switch reason {
 	case GoalOpen:
@@ -57,8 +59,9 @@ func (c Choice) Complete(reason string, refusal error, look Looking) (Taken, err
 	return Taken{Choice: c}, refusal
 }
 
-// Default adds the registry that LoopX would read, or where that names no runtime root LoopX's own one.
-// It returns the path that was taken, or the refusal where there is none.
+// Default adds the registry that LoopX would read or, if there is none or it is already chosen,
+// LoopX's default runtime root. It returns the path that it added, or refusal if there is no
+// default.
 func (c Choice) Default(refusal error, look Looking) (Choice, string, error) {
 	surroundings, err := look()
 	if err != nil {
@@ -82,8 +85,9 @@ func (c Choice) Default(refusal error, look Looking) (Choice, string, error) {
 	return c, c.RuntimeRoot, err
 }
 
-// withOnlyGoal adds the id of the one Goal that there is, and returns where it was found. Where the place
-// is open too it stays so: a store that is named by its path needs none.
+// withOnlyGoal sets GoalID to the only Goal there is, and returns the registry or runtime root in
+// which it was found. It does not add that location to the choice, because a command on a store
+// that is given by its path needs none.
 func (c Choice) withOnlyGoal(refusal error, look Looking) (Choice, string, error) {
 	located, path := c, cmp.Or(c.Registry, c.RuntimeRoot)
 	if path == "" {
@@ -102,7 +106,7 @@ func (c Choice) withOnlyGoal(refusal error, look Looking) (Choice, string, error
 	return c, path, nil
 }
 
-// onlyGoalID picks the only one among the Goals of the choice's place.
+// onlyGoalID returns the single element of ids. It fails if there is none or more than one.
 func (c Choice) onlyGoalID(ids []string) (string, error) {
 	switch len(ids) {
 	case 0:

@@ -7,8 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Served is the server of the Goal and its tenant there: those that are given, or else what its record
-// names. They are empty where nothing does.
+// Served returns the PostgreSQL URL and the tenant of the Goal. A given value takes precedence; an
+// empty one is filled in from the migration folder or the selector, if they have it.
 func (c Choice) Served(url, tenant string) (string, string) {
 	h, err := c.Home()
 	if err != nil {

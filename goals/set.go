@@ -13,26 +13,28 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
-// Set is the Goals of one registry or runtime root. The registry is read once for all of them.
+// Set holds the Goals of one registry or runtime root. The registry is read only once for all of
+// them.
 type Set struct {
 	Choice Choice   // completed with LoopX's defaults
 	Root   string   // the runtime root, resolved; it may not exist yet
-	IDs    []string // in the registry's order, or sorted where there is none
+	IDs    []string // in the registry's order, or sorted if there is no registry
 
 	registry *fence.Registry
 }
 
-// Environment is the Looking of this process: its working directory, home and LOOPX_REGISTRY.
+// Environment is the [Looking] for this process: it returns the working directory, the home
+// directory and LOOPX_REGISTRY.
 func Environment() (fence.Surroundings, error) {
 	folder, err := os.Getwd()
-	home, _ := os.UserHomeDir() // without a home there is no default runtime root
+	home, _ := os.UserHomeDir() // without a home directory there is no default runtime root
 	return fence.Surroundings{Registry: os.Getenv("LOOPX_REGISTRY"), Folder: folder, Home: home}, err
 }
 
-// Open finds the Goals that a choice means, taking LoopX's defaults for what it leaves open.
+// Open finds the Goals that c selects, using LoopX's defaults for the fields that are empty.
 func Open(c Choice, look Looking) (*Set, error) {
 	s, err := c.resolveSet()
-	for err == nil && s.Root == "" { // at most twice: a registry, then a runtime root
+	for err == nil && s.Root == "" { // runs at most twice: to add a registry, then a runtime root
 		if c, _, err = c.Default(c.noRootError(), look); err == nil {
 			s, err = c.resolveSet()
 		}
@@ -46,8 +48,9 @@ func Open(c Choice, look Looking) (*Set, error) {
 	return s, nil
 }
 
-// OpenAll is Open, except that a choice without a place means the Goals of the whole machine,
-// also inside a project. Where the machine has no registry it means those of the project.
+// OpenAll is like Open, but if c has neither a registry nor a runtime root, it selects the Goals of
+// the whole machine, even inside a project. If the machine has no registry, it selects those of the
+// project.
 func OpenAll(c Choice, look Looking) (*Set, error) {
 	if c.Registry != "" || c.RuntimeRoot != "" {
 		return Open(c, look)
@@ -57,7 +60,7 @@ func OpenAll(c Choice, look Looking) (*Set, error) {
 		return nil, err
 	}
 	if surroundings.Registry == "" {
-		surroundings.Folder = os.DevNull // holds no project
+		surroundings.Folder = os.DevNull // skip the registry of the project in the working directory
 	}
 	if c.Registry, err = fence.DefaultRegistry(surroundings); err != nil {
 		return nil, err
@@ -65,7 +68,8 @@ func OpenAll(c Choice, look Looking) (*Set, error) {
 	return Open(c, look)
 }
 
-// resolveSet resolves what the choice itself names. Root is empty where nothing does.
+// resolveSet reads the registry and resolves the runtime root that c names, without applying
+// defaults. Root is empty if neither c nor the registry names a runtime root.
 func (c Choice) resolveSet() (s *Set, err error) {
 	s = &Set{Choice: c}
 	root, mayBeMissing := c.RuntimeRoot, c.rootMayBeMissing
@@ -83,13 +87,15 @@ func (c Choice) resolveSet() (s *Set, err error) {
 		return s, nil
 	}
 	if s.Root, err = resolveFolder(root); mayBeMissing && errors.Is(err, fs.ErrNotExist) {
-		s.Root, err = root, nil // LoopX makes its runtime root when it first needs it
+		s.Root, err = root, nil // LoopX creates its runtime root on first use
 	}
 	return s, err
 }
 
-// chooseRuntimeRoot chooses the runtime root of a registry. Two roots would be two fences, so a given one
-// must be the registry's. A shell starts a relative one at the working directory, LoopX at the project.
+// chooseRuntimeRoot returns the runtime root to use with a registry. A given root must match the
+// one that the registry names, because a fence in one root would not stop writers that use the
+// other. A relative path is tried both ways: a shell resolves it from the working directory, and
+// LoopX from the project.
 func chooseRuntimeRoot(registry *fence.Registry, given string) (string, error) {
 	named := registry.RuntimeRoot("")
 	here, inProject := pathname.Resolve(given, ""), registry.RuntimeRoot(given)
@@ -107,7 +113,8 @@ func chooseRuntimeRoot(registry *fence.Registry, given string) (string, error) {
 	return here, nil
 }
 
-// Home resolves one Goal. An empty id means the only one; among several the error is *Several.
+// Home resolves the location of one Goal. An empty id selects the only Goal; if there are several,
+// the error is a *Several.
 func (s *Set) Home(id string) (h Home, err error) {
 	if h, found := s.findUnregistered(id); found {
 		return h, nil

@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 )
 
-// State is one Goal of a registry.
+// State summarizes the status of one Goal in a list of Goals.
 type State struct {
 	Goal      string `json:"goal_id"`
 	Authority string `json:"authority,omitempty"`
@@ -18,18 +18,19 @@ type State struct {
 	Position  string `json:"position,omitempty"`
 	// PositionID is the stable identifier of Position.
 	PositionID string `json:"position_id,omitempty"`
-	// Health says whether agents can work; Live only whether the store accepts writes.
+	// Health says whether agents can work. Live says only whether the store accepts writes.
 	Health *cutover.Health `json:"health"`
 }
 
-// Closed reports whether a Goal is there and takes no writes.
+// Closed reports whether the Goal exists but is not known to take writes.
 func (s State) Closed() bool { return !s.Live && s.Position != "" }
 
-// Flows gives the migration of the Goal with an id.
+// Flows returns the [cutover.Flow] that runs commands on the Goal with the given id.
 type Flows func(id string) (*cutover.Flow, error)
 
-// Look examines each Goal. One that cannot be examined hides no other. Those that take no writes
-// come first, and then those with another problem.
+// Look returns the status of each Goal. A Goal that cannot be examined is listed with its error and
+// does not hide the others. Goals that take no writes come first, followed by those with other
+// problems.
 func Look(ctx context.Context, ids []string, flows Flows) (found []State, err error) {
 	for _, id := range ids {
 		var s cutover.Status
@@ -38,7 +39,7 @@ func Look(ctx context.Context, ids []string, flows Flows) (found []State, err er
 			return nil, err
 		} else if err != nil {
 			s.Health = cutover.Unexamined(id, err)
-		} else if s, _ = flow.Status(ctx); ctx.Err() != nil { // its Health has any other error
+		} else if s, _ = flow.Status(ctx); ctx.Err() != nil { // any other error is reported in s.Health
 			return nil, ctx.Err()
 		}
 		state := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Health.Live, Health: &s.Health}
