@@ -41,10 +41,10 @@ type Home struct {
 // use the other.
 func (c Choice) Home() (Home, error) {
 	if c.GoalID == "" {
-		return Home{}, hold.Refuse(hold.KindUsage, GoalOpen, "which goal? LoopX has no registry here: go to the folder of its project, or give --registry")
+		return Home{}, hold.Refuse(hold.KindUsage, GoalOpen, "no Goal was named, and LoopX has no registry here: go to the project's folder, or give --registry")
 	}
 	if c.LoopX && c.Registry == "" {
-		return Home{}, hold.Refuse(hold.KindUsage, RegistryOpen, "--loopx needs --registry: LoopX finds the goal through it")
+		return Home{}, hold.Refuse(hold.KindUsage, RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
 	s, err := c.resolveSet()
 	if err != nil {
@@ -64,7 +64,7 @@ func (h *Home) setStateFile(path string) error {
 		return hold.Unreachable("state_file_unreachable", "--state-file cannot be read", err)
 	}
 	if named := h.Registration.StateFile; named != "" && !pathname.Same(named, real) {
-		return conflictingPathsError("two_state_files", "--state-file is another file than the registry names for this goal", real, named)
+		return conflictingPathsError("two_state_files", "--state-file differs from the file that the registry names for this Goal", real, named)
 	}
 	h.Registration.StateFile = real
 	return nil

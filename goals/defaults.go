@@ -22,7 +22,7 @@ func (c Choice) Registered() ([]string, error) {
 		}
 		return fence.GoalsUnder(root)
 	}
-	return nil, hold.Refuse(hold.KindUsage, RegistryOpen, "where are the goals? LoopX has no registry here: go to the folder of its project, or give --registry")
+	return nil, hold.Refuse(hold.KindUsage, RegistryOpen, "no runtime root was given, and LoopX has no registry here: go to the project's folder, or give --registry")
 }
 
 // Looking returns the environment from which LoopX derives its defaults. It is called only if a
@@ -36,7 +36,7 @@ type Several struct {
 }
 
 // Error reports the number of Goals.
-func (s *Several) Error() string { return fmt.Sprintf("there are %d goals", len(s.IDs)) }
+func (s *Several) Error() string { return fmt.Sprintf("there are %d Goals", len(s.IDs)) }
 
 // Taken is a Choice that was completed with a default, and where that default came from.
 type Taken struct {
@@ -51,10 +51,10 @@ func (c Choice) Complete(reason string, refusal error, look Looking) (Taken, err
 	switch reason {
 	case GoalOpen:
 		found, path, err := c.withOnlyGoal(refusal, look)
-		return Taken{found, path, fmt.Sprintf("goal %q, the only one of %q", found.GoalID, path)}, err
+		return Taken{found, path, fmt.Sprintf("Goal %q, the only one in %q", found.GoalID, path)}, err
 	case RootOpen, RegistryOpen:
 		found, path, err := c.Default(refusal, look)
-		return Taken{found, path, fmt.Sprintf("taking the goals of %q", path)}, err
+		return Taken{found, path, fmt.Sprintf("using the Goals of %q", path)}, err
 	}
 	return Taken{Choice: c}, refusal
 }
@@ -110,7 +110,7 @@ func (c Choice) withOnlyGoal(refusal error, look Looking) (Choice, string, error
 func (c Choice) onlyGoalID(ids []string) (string, error) {
 	switch len(ids) {
 	case 0:
-		return "", hold.Refuse(hold.KindUsage, GoalOpen, "there is no goal in %q: give --registry or --runtime-root of LoopX, or --goal-id", cmp.Or(c.Registry, c.RuntimeRoot))
+		return "", hold.Refuse(hold.KindUsage, GoalOpen, "there is no Goal in %q: give LoopX's --registry or --runtime-root, or --goal-id", cmp.Or(c.Registry, c.RuntimeRoot))
 	case 1:
 		return ids[0], nil
 	}

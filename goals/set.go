@@ -106,9 +106,9 @@ func chooseRuntimeRoot(registry *fence.Registry, given string) (string, error) {
 		return inProject, nil
 	case named != "":
 		_, err := resolveFolder(here)
-		return "", cmp.Or(err, conflictingPathsError("two_runtime_roots", "--runtime-root is another folder than the registry's common_runtime_root", here, named))
+		return "", cmp.Or(err, conflictingPathsError("two_runtime_roots", "--runtime-root differs from the registry's common_runtime_root", here, named))
 	case pathname.Exists(inProject) && !pathname.Same(here, inProject):
-		return "", conflictingPathsError("two_runtime_roots", "--runtime-root names one folder from here and another from the project: give an absolute path", here, inProject)
+		return "", conflictingPathsError("two_runtime_roots", "--runtime-root resolves to different folders from here and from the project: give an absolute path", here, inProject)
 	}
 	return here, nil
 }
@@ -143,7 +143,7 @@ func (c Choice) noRootError() error {
 	if c.Registry != "" {
 		return hold.Refuse(hold.KindUsage, RootOpen, "the registry names no runtime root, and there is no default one: give --runtime-root")
 	}
-	return hold.Refuse(hold.KindUsage, RootOpen, "where is the goal? LoopX has no registry here: go to the folder of its project, or give --registry")
+	return hold.Refuse(hold.KindUsage, RootOpen, "no runtime root was given, and LoopX has no registry here: go to the project's folder, or give --registry")
 }
 
 func conflictingPathsError(reason, sentence, first, second string) error {
