@@ -12,44 +12,44 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// follows refuses to go on where the migration or the authority is not what it was. A source that cannot be read now is
+// checkFollowable refuses to go on where the migration or the authority is not what it was. A source that cannot be read now is
 // an error to wait for.
-func (f *Follower) follows(now cutover.Seen) error {
+func (f *Follower) checkFollowable(now cutover.Seen) error {
 	m, v := now.Snapshot.Manifest, now.Verdict
 	switch {
 	case m == nil || m.MigrationID != f.Migration || m.Phase == manifest.PhaseAborted:
-		return refuse("migration_over", "migration %s was aborted, and its copy was quarantined", f.Migration)
+		return refuseToFollow("migration_over", "migration %s was aborted, and its copy was quarantined", f.Migration)
 	case m.Promotion != nil:
-		return refuse("already_authority", "the goal was promoted: the copy is the authority now")
+		return refuseToFollow("already_authority", "the goal was promoted: the copy is the authority now")
 	case m.Phase != manifest.PhasePlanned || v.Reason == "migration_frozen":
-		return refuse("source_frozen", "the source was frozen by another command")
+		return refuseToFollow("source_frozen", "the source was frozen by another command")
 	case m.Intent != nil:
 		return cutover.Unfinished(m)
 	case v.Reason == "selected_store_mismatch":
-		return changed(now.Observation.Selected)
+		return sourceReplacedError(now.Observation.Selected)
 	case v.Blocked:
 		return &authority.Error{Verb: "glance", Kind: m.Source.Kind, Goal: m.GoalID, Class: authority.ClassUnavailable,
 			Reason: authority.ReasonReadUnavailable, Detail: v.Detail}
 	case v.Kind != m.Source.Kind || v.Identity != "" && v.Identity != m.Source.Identity:
-		return refuse("authority_changed", "another store is the authority now: %s", v.Row)
+		return refuseToFollow("authority_changed", "another store is the authority now: %s", v.Row)
 	case m.Copied == nil:
-		return refuse("candidate_missing", "the copy was quarantined")
+		return refuseToFollow("candidate_missing", "the copy was quarantined")
 	}
 	return nil
 }
 
-func refuse(reason, format string, args ...any) *hold.Refusal {
+func refuseToFollow(reason, format string, args ...any) *hold.Refusal {
 	r := hold.Refuse(hold.KindRefused, reason, format, args...)
 	r.Sentence += "; there is nothing to follow any more"
 	return r
 }
 
-func changed(now authority.Identity) error {
-	return refuse("source_identity_changed", "another store is at the source's location: %s", now)
+func sourceReplacedError(now authority.Identity) error {
+	return refuseToFollow("source_identity_changed", "another store is at the source's location: %s", now)
 }
 
-// waits says what is waited for, empty for an error that ends the following.
-func (f *Follower) waits(err error) string {
+// waitReason says what is waited for, empty for an error that ends the following.
+func (f *Follower) waitReason(err error) string {
 	var busy *lockfile.BusyError
 	var store *authority.Error
 	switch {
@@ -58,7 +58,7 @@ func (f *Follower) waits(err error) string {
 	case errors.Is(err, manifest.ErrStale):
 		return "another command changed the manifest"
 	case errors.As(err, &store):
-		return f.waitsForStore(store)
+		return f.storeWaitReason(store)
 	}
 	if r := hold.AsRefusal(err); r.Kind == hold.KindUnreachable {
 		return r.Sentence
@@ -66,9 +66,9 @@ func (f *Follower) waits(err error) string {
 	return ""
 }
 
-// waitsForStore tells a store that is away from one that is broken. What cannot be read may be in the middle of being
+// storeWaitReason tells a store that is away from one that is broken. What cannot be read may be in the middle of being
 // replaced, for a moment.
-func (f *Follower) waitsForStore(e *authority.Error) string {
+func (f *Follower) storeWaitReason(e *authority.Error) string {
 	name := e.Kind.Called()
 	switch {
 	case e.Reason == authority.ReasonWriteUnavailable:
@@ -80,17 +80,17 @@ func (f *Follower) waitsForStore(e *authority.Error) string {
 	case e.Reason == authority.ReasonRewritten:
 		return ""
 	}
-	if f.trouble.IsZero() {
-		f.trouble = time.Now()
+	if f.unreadableSince.IsZero() {
+		f.unreadableSince = time.Now()
 	}
-	if time.Since(f.trouble) > unclear {
+	if time.Since(f.unreadableSince) > unreadableGrace {
 		return ""
 	}
 	return name + " cannot be read"
 }
 
-// ended is the refusal that an error comes to.
-func ended(err error) error {
+// finalError is the refusal that an error comes to.
+func finalError(err error) error {
 	var diverged *bootstrap.DivergedError
 	if !errors.As(err, &diverged) {
 		return err

@@ -14,10 +14,10 @@ import (
 
 // How often a source is looked at, and how much of the time that may take.
 const (
-	often     = time.Second
-	share     = 10              // a look takes at most one part in so many of the time
-	unclear   = 5 * time.Second // what cannot be read may be about to be replaced, for as long as this
-	lockPause = time.Second     // for another command of this program
+	defaultInterval = time.Second
+	pollTimeDivisor = 10              // a look takes at most one part in so many of the time
+	unreadableGrace = 5 * time.Second // what cannot be read may be about to be replaced, for as long as this
+	maxLockWait     = time.Second     // for another command of this program
 )
 
 // Stand is how far a candidate has come.
@@ -42,60 +42,60 @@ type Follower struct {
 	// For is how long to follow, zero for as long as nobody stops it. There is one look at least.
 	For time.Duration
 
-	stand   Stand
-	trouble time.Time // since when the source cannot be read, zero while it can
+	progress        Stand
+	unreadableSince time.Time // since when the source cannot be read, zero while it can
 }
 
 // Run follows until ctx ends or its time is over, which is its normal end and no error. A source that went back, that
 // is another store now, or that was frozen or promoted ends it with a refusal. One that does not answer is waited for.
 func (f *Follower) Run(ctx context.Context) (Stand, error) {
 	if f.Often == 0 {
-		f.Often = often
+		f.Often = defaultInterval
 	}
-	step, first := f.begin, time.Now()
+	step, first := f.compareAndPoll, time.Now()
 	for {
 		began := time.Now()
 		err := step(ctx)
 		if ctx.Err() != nil {
-			return f.stand, nil
+			return f.progress, nil
 		}
-		f.stand.Waits = ""
+		f.progress.Waits = ""
 		if err == nil {
-			step, f.trouble = f.look, time.Time{}
-		} else if f.stand.Waits = f.waits(err); f.stand.Waits == "" {
-			return f.stand, ended(err)
+			step, f.unreadableSince = f.pollSource, time.Time{}
+		} else if f.progress.Waits = f.waitReason(err); f.progress.Waits == "" {
+			return f.progress, finalError(err)
 		}
-		f.Show(f.stand)
-		pause := max(f.Often, (share-1)*time.Since(began))
+		f.Show(f.progress)
+		pause := max(f.Often, (pollTimeDivisor-1)*time.Since(began))
 		if f.For != 0 {
 			pause = min(pause, f.For-time.Since(first))
 		}
 		if pause <= 0 {
-			return f.stand, nil
+			return f.progress, nil
 		}
 		select {
 		case <-ctx.Done():
-			return f.stand, nil
+			return f.progress, nil
 		case <-time.After(pause):
 		}
 	}
 }
 
-// begin compares both sides in full, unless that was done. What comes later joins that comparison by equal digests.
-func (f *Follower) begin(ctx context.Context) error {
+// compareAndPoll compares both sides in full, unless that was done. What comes later joins that comparison by equal digests.
+func (f *Follower) compareAndPoll(ctx context.Context) error {
 	var m manifest.Manifest
-	err := f.change(ctx, func(now *manifest.Manifest) (bool, error) {
+	err := f.updateManifest(ctx, func(now *manifest.Manifest) (bool, error) {
 		m = *now
 		return false, nil
 	})
 	if err != nil {
 		return err
 	}
-	f.took(&m)
+	f.updateProgress(&m)
 	if side.FollowedCandidate(ctx, f.Flow.Goal(), &m) != nil {
-		return f.look(ctx)
+		return f.pollSource(ctx)
 	}
-	changed := side.Changed(ctx, f.Flow.Goal(), &m)
+	fingerprint := side.Changed(ctx, f.Flow.Goal(), &m)
 	report, err := side.Parity(ctx, f.Flow.Goal(), &m, cutover.ParityOptions{})
 	if err != nil {
 		return err
@@ -107,33 +107,33 @@ func (f *Follower) begin(ctx context.Context) error {
 	refusal := side.Unqualified(&report)
 	verdict := manifest.Verdict{Cursor: m.Target.Cursor, Revision: m.Copied.Bookmark.Revision, Logical: m.Target.LogicalDigest,
 		Report: digest, Passed: refusal == nil, At: f.Flow.Now()}
-	err = f.change(ctx, func(now *manifest.Manifest) (bool, error) {
+	err = f.updateManifest(ctx, func(now *manifest.Manifest) (bool, error) {
 		if last := len(now.Verdicts) - 1; last < 0 || now.Verdicts[last].Report != digest { // or it is started again and again
 			now.Verdicts = append(now.Verdicts, verdict)
 		}
-		now.Following.Candidate = changed
+		now.Following.Candidate = fingerprint
 		return true, nil
 	})
 	if refusal != nil || err != nil {
 		return errors.Join(refusal, err)
 	}
-	return f.look(ctx)
+	return f.pollSource(ctx)
 }
 
-// look asks the source where it ends, and takes what came since.
-func (f *Follower) look(ctx context.Context) error {
+// pollSource asks the source where it ends, and takes what came since.
+func (f *Follower) pollSource(ctx context.Context) error {
 	now, err := f.Flow.Look(ctx)
 	if err != nil {
 		return err
 	}
 	m := now.Snapshot.Manifest
-	if f.follows(now) != nil { // or another command is in the middle of its work: then the lock is not free
-		return f.change(ctx, func(*manifest.Manifest) (bool, error) { return false, nil })
+	if f.checkFollowable(now) != nil { // or another command is in the middle of its work: then the lock is not free
+		return f.updateManifest(ctx, func(*manifest.Manifest) (bool, error) { return false, nil })
 	}
 	if m.Following == nil { // the record was put back as it was before
-		return f.begin(ctx)
+		return f.compareAndPoll(ctx)
 	}
-	f.took(m)
+	f.updateProgress(m)
 	source, err := f.Flow.Goal().Store(m, side.Source).Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {
 		return err
@@ -143,40 +143,40 @@ func (f *Follower) look(ctx context.Context) error {
 		return err
 	}
 	if seen.Identity != m.Source.Identity {
-		return changed(seen.Identity)
+		return sourceReplacedError(seen.Identity)
 	}
-	f.stand.Source, f.stand.Waits = seen.End.Cursor, ""
+	f.progress.Source, f.progress.Waits = seen.End.Cursor, ""
 	if seen.EndsAt(m.Copied.Bookmark) {
 		return nil
 	}
-	f.Show(f.stand)
-	return f.change(ctx, func(m *manifest.Manifest) (bool, error) {
-		err := side.CatchUp(ctx, f.quiet(), m)
+	f.Show(f.progress)
+	return f.updateManifest(ctx, func(m *manifest.Manifest) (bool, error) {
+		err := side.CatchUp(ctx, f.goalWithoutProgress(), m)
 		if err == nil {
-			f.took(m)
+			f.updateProgress(m)
 		}
 		return err == nil, err
 	})
 }
 
-// took takes from the record how far the candidate has come.
-func (f *Follower) took(m *manifest.Manifest) {
-	f.stand.Since, f.stand.Proved = m.Following.Since, m.Copied.Bookmark.Cursor
-	f.stand.Source = max(f.stand.Source, f.stand.Proved)
+// updateProgress takes from the record how far the candidate has come.
+func (f *Follower) updateProgress(m *manifest.Manifest) {
+	f.progress.Since, f.progress.Proved = m.Following.Since, m.Copied.Bookmark.Cursor
+	f.progress.Source = max(f.progress.Source, f.progress.Proved)
 }
 
-// quiet is the Goal without signs of life of each look.
-func (f *Follower) quiet() *side.Goal {
+// goalWithoutProgress is the Goal without signs of life of each look.
+func (f *Follower) goalWithoutProgress() *side.Goal {
 	g := f.Flow.Goal()
 	g.Watch = nil
 	return g
 }
 
-// change changes the record while no other command of this program works on the Goal. It is saved if do says so, or
+// updateManifest changes the record while no other command of this program works on the Goal. It is saved if do says so, or
 // if the candidate follows only from now on.
-func (f *Follower) change(ctx context.Context, do func(*manifest.Manifest) (bool, error)) (err error) {
+func (f *Follower) updateManifest(ctx context.Context, edit func(*manifest.Manifest) (bool, error)) (err error) {
 	folder := f.Flow.Folder
-	lock, err := lockfile.AcquireKernel(ctx, folder.OperatorLock(), min(lockPause, f.Flow.LockWait), "loopx-migrate follow")
+	lock, err := lockfile.AcquireKernel(ctx, folder.OperatorLock(), min(maxLockWait, f.Flow.LockWait), "loopx-migrate follow")
 	if err != nil {
 		return err
 	}
@@ -191,16 +191,16 @@ func (f *Follower) change(ctx context.Context, do func(*manifest.Manifest) (bool
 	if err != nil {
 		return err
 	}
-	if err := f.follows(now); err != nil {
+	if err := f.checkFollowable(now); err != nil {
 		return err
 	}
 	m := now.Snapshot.Manifest
-	begins := m.Following == nil
-	if begins {
+	starting := m.Following == nil
+	if starting {
 		at := m.Copied.Bookmark
 		m.Following = &manifest.Following{Since: at.Cursor, Revision: at.Revision, At: f.Flow.Now()}
 	}
-	if save, err := do(m); err != nil || !save && !begins {
+	if save, err := edit(m); err != nil || !save && !starting {
 		return err
 	}
 	_, err = folder.Save(now.Snapshot, m)

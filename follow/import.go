@@ -12,30 +12,30 @@ import (
 // Import runs an import, and follows its source until ctx ends, or for as long as it says. The import itself is
 // done once: the same request again goes on from where the candidate stands.
 func Import(ctx context.Context, flow *cutover.Flow, r cutover.Request, show func(Stand)) (cutover.Result, error) {
-	once := r
+	initial := r
 	if r.Execute {
-		once.For = 0
+		initial.For = 0
 	}
-	result, err := flow.Run(ctx, once)
+	result, err := flow.Run(ctx, initial)
 	if err != nil || !r.Execute {
 		return result, err
 	}
 	f := &Follower{Flow: flow, Migration: result.MigrationID, Show: show, For: r.For}
-	stand, err := f.Run(ctx)
+	progress, err := f.Run(ctx)
 	result.Status, result.Observed = "done", nil
 	if err != nil {
 		result.Status = "ended"
 	}
-	result.Facts = map[string]string{"followed_since": stand.Since.String(), "copied_through": stand.Proved.String(),
-		"source_cursor": stand.Source.String(), "behind": strconv.FormatUint(stand.Behind(), 10)}
+	result.Facts = map[string]string{"followed_since": progress.Since.String(), "copied_through": progress.Proved.String(),
+		"source_cursor": progress.Source.String(), "behind": strconv.FormatUint(progress.Behind(), 10)}
 	if err == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = ctx.Err() // of the command, and not of the following
 	}
-	return leads(ctx, flow, r, result, err), err
+	return withNextSteps(ctx, flow, r, result, err), err
 }
 
-// leads says which ways lead on from where the following ended.
-func leads(ctx context.Context, flow *cutover.Flow, r cutover.Request, result cutover.Result, err error) cutover.Result {
+// withNextSteps says which ways lead on from where the following ended.
+func withNextSteps(ctx context.Context, flow *cutover.Flow, r cutover.Request, result cutover.Result, err error) cutover.Result {
 	s, failed := flow.Status(context.WithoutCancel(ctx))
 	if failed != nil {
 		return result // what cannot be seen now takes nothing from the answer

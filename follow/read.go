@@ -32,11 +32,11 @@ func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	if m == nil || m.Copied == nil || m.Promotion != nil {
 		return Todo{}, hold.Refuse(hold.KindRefused, "candidate_missing", "there is no copy to read from: import --follow makes one and keeps it up to date")
 	}
-	copied, err := newest(ctx, flow, flow.Goal().Store(m, side.Target), side.Staged)
+	copied, err := readHead(ctx, flow, flow.Goal().Store(m, side.Target), side.Staged)
 	if err != nil {
 		return Todo{}, err
 	}
-	source, err := newest(ctx, flow, flow.Goal().Store(m, side.Source), side.OwnPlace)
+	source, err := readHead(ctx, flow, flow.Goal().Store(m, side.Source), side.OwnPlace)
 	if err != nil {
 		return Todo{}, err
 	}
@@ -56,7 +56,7 @@ func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	return found, nil
 }
 
-func newest(ctx context.Context, flow *cutover.Flow, store side.Store, place side.Place) (authority.Head, error) {
+func readHead(ctx context.Context, flow *cutover.Flow, store side.Store, place side.Place) (authority.Head, error) {
 	ref, err := store.Ref(place, side.AccessUntouched)
 	if err != nil {
 		return authority.Head{}, err
