@@ -1,7 +1,8 @@
-// Package follow keeps a candidate close behind a live source, and reads from it. It goes one way, moves no authority
-// and locks no writer of LoopX out: the source is only read.
+// Package follow implements import --follow, which keeps a candidate up to date with a live source,
+// and reads Todos from that candidate. It only reads the source: it never changes the authority or
+// blocks LoopX's writers.
 //
-// Each look asks the source one cheap question. Only what was committed since is copied, read back and put on record,
-// so that whoever goes on from the record (the same line after a kill, or a cutover) begins there. Looks are paced by
-// what they cost.
+// Each poll makes one cheap query of the source. New commits are copied, read back and recorded in
+// the manifest, so that a cutover, or the same command after a crash, continues from there. The
+// slower a poll is, the longer the pause before the next one.
 package follow

@@ -12,8 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// checkFollowable refuses to go on where the migration or the authority is not what it was. A source that cannot be read now is
-// an error to wait for.
+// checkFollowable returns a refusal if the migration has ended or advanced, or if the source is no
+// longer the authority. If the source is only unreadable at the moment, it returns an error for
+// which the follower waits.
 func (f *Follower) checkFollowable(now cutover.Seen) error {
 	m, v := now.Snapshot.Manifest, now.Verdict
 	switch {
@@ -48,7 +49,8 @@ func sourceReplacedError(now authority.Identity) error {
 	return refuseToFollow("source_identity_changed", "another store is at the source's location: %s", now)
 }
 
-// waitReason says what is waited for, empty for an error that ends the following.
+// waitReason describes a temporary error that the follower waits out. It returns "" for an error
+// that must stop the follower.
 func (f *Follower) waitReason(err error) string {
 	var busy *lockfile.BusyError
 	var store *authority.Error
@@ -66,8 +68,9 @@ func (f *Follower) waitReason(err error) string {
 	return ""
 }
 
-// storeWaitReason tells a store that is away from one that is broken. What cannot be read may be in the middle of being
-// replaced, for a moment.
+// storeWaitReason is waitReason for the error of a store. An unreachable or missing store is waited
+// for indefinitely. An unreadable one may be in the middle of being replaced, so it counts as
+// broken only after unreadableGrace.
 func (f *Follower) storeWaitReason(e *authority.Error) string {
 	name := e.Kind.Called()
 	switch {
@@ -89,7 +92,8 @@ func (f *Follower) storeWaitReason(e *authority.Error) string {
 	return name + " cannot be read"
 }
 
-// finalError is the refusal that an error comes to.
+// finalError turns a divergence between source and candidate into the refusal history_rewritten. It
+// returns other errors unchanged.
 func finalError(err error) error {
 	var diverged *bootstrap.DivergedError
 	if !errors.As(err, &diverged) {

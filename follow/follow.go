@@ -12,42 +12,45 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// How often a source is looked at, and how much of the time that may take.
+// The timing of polls.
 const (
 	defaultInterval = time.Second
-	pollTimeDivisor = 10              // a look takes at most one part in so many of the time
-	unreadableGrace = 5 * time.Second // what cannot be read may be about to be replaced, for as long as this
-	maxLockWait     = time.Second     // for another command of this program
+	pollTimeDivisor = 10              // polling takes at most 1/pollTimeDivisor of the time
+	unreadableGrace = 5 * time.Second // how long to retry an unreadable store, which may be being replaced
+	maxLockWait     = time.Second     // how long one poll waits for the lock of another command
 )
 
-// Stand is how far a candidate has come.
+// Stand is the progress of a candidate that follows its source.
 type Stand struct {
-	Since  authority.Cursor // the last commit that was copied before the following began
+	Since  authority.Cursor // the last commit that was copied before following began
 	Proved authority.Cursor // the last commit that was copied and read back
-	Source authority.Cursor // the newest commit of the source, as it was last seen
-	Waits  string           // why the candidate does not go on, empty while it does
+	Source authority.Cursor // the newest commit of the source at the last poll
+	Waits  string           // why copying is paused; empty while it is not
 }
 
-// Behind is how many commits the candidate lacks.
+// Behind returns the number of commits that the candidate lacks.
 func (s Stand) Behind() uint64 { return uint64(max(s.Source, s.Proved) - s.Proved) }
 
-// Follower follows the source of one migration that was begun by an import.
+// Follower keeps copying new commits from the source to the candidate of a migration that an import
+// has started.
 type Follower struct {
 	Flow      *cutover.Flow
 	Migration string
-	// Show is told where the candidate stands, at least after each look.
+	// Show is called with the progress, at least once after each poll of the source.
 	Show func(Stand)
-	// Often is the shortest time between two looks, zero for a second.
+	// Often is the shortest pause between two polls. Zero means one second.
 	Often time.Duration
-	// For is how long to follow, zero for as long as nobody stops it. There is one look at least.
+	// For is how long to follow. Zero means until the context ends. The source is polled at least
+	// once.
 	For time.Duration
 
 	progress        Stand
-	unreadableSince time.Time // since when the source cannot be read, zero while it can
+	unreadableSince time.Time // when a store became unreadable; zero after a successful poll
 }
 
-// Run follows until ctx ends or its time is over, which is its normal end and no error. A source that went back, that
-// is another store now, or that was frozen or promoted ends it with a refusal. One that does not answer is waited for.
+// Run follows the source until ctx ends or the duration For has passed; neither is an error. It
+// stops with a refusal if the source was rewound, replaced or frozen, or if the candidate was
+// promoted. It waits for a source that is unreachable.
 func (f *Follower) Run(ctx context.Context) (Stand, error) {
 	if f.Often == 0 {
 		f.Often = defaultInterval
@@ -81,7 +84,9 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 	}
 }
 
-// compareAndPoll compares both sides in full, unless that was done. What comes later joins that comparison by equal digests.
+// compareAndPoll compares the source and the candidate in full, unless an earlier comparison still
+// holds, and then polls once. Commits that are copied later extend that comparison, because their
+// digests are checked to be equal.
 func (f *Follower) compareAndPoll(ctx context.Context) error {
 	var m manifest.Manifest
 	err := f.updateManifest(ctx, func(now *manifest.Manifest) (bool, error) {
@@ -108,7 +113,7 @@ func (f *Follower) compareAndPoll(ctx context.Context) error {
 	verdict := manifest.Verdict{Cursor: m.Target.Cursor, Revision: m.Copied.Bookmark.Revision, Logical: m.Target.LogicalDigest,
 		Report: digest, Passed: refusal == nil, At: f.Flow.Now()}
 	err = f.updateManifest(ctx, func(now *manifest.Manifest) (bool, error) {
-		if last := len(now.Verdicts) - 1; last < 0 || now.Verdicts[last].Report != digest { // or it is started again and again
+		if last := len(now.Verdicts) - 1; last < 0 || now.Verdicts[last].Report != digest { // repeated restarts must not add the same verdict again
 			now.Verdicts = append(now.Verdicts, verdict)
 		}
 		now.Following.Candidate = fingerprint
@@ -120,17 +125,17 @@ func (f *Follower) compareAndPoll(ctx context.Context) error {
 	return f.pollSource(ctx)
 }
 
-// pollSource asks the source where it ends, and takes what came since.
+// pollSource asks the source for its newest commit and copies any commits that the candidate lacks.
 func (f *Follower) pollSource(ctx context.Context) error {
 	now, err := f.Flow.Look(ctx)
 	if err != nil {
 		return err
 	}
 	m := now.Snapshot.Manifest
-	if f.checkFollowable(now) != nil { // or another command is in the middle of its work: then the lock is not free
+	if f.checkFollowable(now) != nil { // check again under the lock: another command may be halfway through a change
 		return f.updateManifest(ctx, func(*manifest.Manifest) (bool, error) { return false, nil })
 	}
-	if m.Following == nil { // the record was put back as it was before
+	if m.Following == nil { // an older manifest was restored
 		return f.compareAndPoll(ctx)
 	}
 	f.updateProgress(m)
@@ -159,21 +164,23 @@ func (f *Follower) pollSource(ctx context.Context) error {
 	})
 }
 
-// updateProgress takes from the record how far the candidate has come.
+// updateProgress reads the candidate's progress from the manifest.
 func (f *Follower) updateProgress(m *manifest.Manifest) {
 	f.progress.Since, f.progress.Proved = m.Following.Since, m.Copied.Bookmark.Cursor
 	f.progress.Source = max(f.progress.Source, f.progress.Proved)
 }
 
-// goalWithoutProgress is the Goal without signs of life of each look.
+// goalWithoutProgress returns the Goal with progress reporting turned off, so that the copy in each
+// poll prints nothing.
 func (f *Follower) goalWithoutProgress() *side.Goal {
 	g := f.Flow.Goal()
 	g.Watch = nil
 	return g
 }
 
-// updateManifest changes the record while no other command of this program works on the Goal. It is saved if do says so, or
-// if the candidate follows only from now on.
+// updateManifest calls edit on the manifest under the operator lock, which keeps other
+// loopx-migrate commands off the Goal. It saves the manifest if edit returns true, or if it had to
+// record that following has begun.
 func (f *Follower) updateManifest(ctx context.Context, edit func(*manifest.Manifest) (bool, error)) (err error) {
 	folder := f.Flow.Folder
 	lock, err := lockfile.AcquireKernel(ctx, folder.OperatorLock(), min(maxLockWait, f.Flow.LockWait), "loopx-migrate follow")
@@ -181,10 +188,10 @@ func (f *Follower) updateManifest(ctx context.Context, edit func(*manifest.Manif
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	if err := side.Authorize(f.Flow.Goal(), f.Flow.Principal); err != nil { // a grant may be withdrawn meanwhile
+	if err := side.Authorize(f.Flow.Goal(), f.Flow.Principal); err != nil { // the grant may have been revoked since the last poll
 		return err
 	}
-	if err := side.Leads(ctx, f.Flow.Goal(), side.Stays); err != nil { // a copy of the runtime root has the same record
+	if err := side.Leads(ctx, f.Flow.Goal(), side.Stays); err != nil { // a copy of the runtime root has the same manifest, but is not the owner
 		return err
 	}
 	now, err := f.Flow.Look(ctx)

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Import runs an import, and follows its source until ctx ends, or for as long as it says. The import itself is
-// done once: the same request again goes on from where the candidate stands.
+// Import runs an import and then follows the source until ctx ends or r.For has passed. The import
+// itself runs only once: repeating the request continues from the last commit that was copied.
 func Import(ctx context.Context, flow *cutover.Flow, r cutover.Request, show func(Stand)) (cutover.Result, error) {
 	initial := r
 	if r.Execute {
@@ -29,16 +29,16 @@ func Import(ctx context.Context, flow *cutover.Flow, r cutover.Request, show fun
 	result.Facts = map[string]string{"followed_since": progress.Since.String(), "copied_through": progress.Proved.String(),
 		"source_cursor": progress.Source.String(), "behind": strconv.FormatUint(progress.Behind(), 10)}
 	if err == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = ctx.Err() // of the command, and not of the following
+		err = ctx.Err() // the command's timeout expired, which unlike the end of r.For is an error
 	}
 	return withNextSteps(ctx, flow, r, result, err), err
 }
 
-// withNextSteps says which ways lead on from where the following ended.
+// withNextSteps adds the Goal's phase and next steps to the result after following has stopped.
 func withNextSteps(ctx context.Context, flow *cutover.Flow, r cutover.Request, result cutover.Result, err error) cutover.Result {
 	s, failed := flow.Status(context.WithoutCancel(ctx))
 	if failed != nil {
-		return result // what cannot be seen now takes nothing from the answer
+		return result // the result is still valid without next steps
 	}
 	result.Phase, result.Next, result.Idle = s.Manifest.Phase, s.Next, false
 	if err != nil {

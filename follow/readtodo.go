@@ -10,16 +10,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Todo is one Todo as a candidate has it. The candidate is no authority.
+// Todo is a Todo as read from the candidate, which is a copy and not the authority.
 type Todo struct {
-	Kind   authority.Kind   // of the candidate
-	Cursor authority.Cursor // of the head that both stores have
-	Head   authority.Digest // of its state
+	Kind   authority.Kind   // the kind of the candidate's store
+	Cursor authority.Cursor // the cursor of the head, which is the same in source and candidate
+	Head   authority.Digest // the digest of that head
 	Record authority.Canonical
-	Lease  authority.Canonical // empty for none
+	Lease  authority.Canonical // empty if the Todo has no lease
 }
 
-// Read returns a Todo from the candidate of the open migration, while its head is the source's.
+// Read returns a Todo from the candidate of the open migration. It refuses unless the candidate has
+// the same head as the source.
 func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	if id == "" {
 		return Todo{}, hold.Refuse(hold.KindUsage, "todo_id_required", "which Todo? Give --todo-id")
