@@ -21,7 +21,7 @@ func (f *Follower) checkFollowable(now cutover.Seen) error {
 	case m == nil || m.MigrationID != f.Migration || m.Phase == manifest.PhaseAborted:
 		return refuseToFollow("migration_over", "migration %s was aborted, and its copy was quarantined", f.Migration)
 	case m.Promotion != nil:
-		return refuseToFollow("already_authority", "the goal was promoted: the copy is the authority now")
+		return refuseToFollow("already_authority", "the Goal was promoted, so the copy is now the authority")
 	case m.Phase != manifest.PhasePlanned || v.Reason == "migration_frozen":
 		return refuseToFollow("source_frozen", "the source was frozen by another command")
 	case m.Intent != nil:
@@ -56,7 +56,7 @@ func (f *Follower) waitReason(err error) string {
 	var store *authority.Error
 	switch {
 	case errors.As(err, &busy):
-		return "another command works on the Goal"
+		return "another command is working on the Goal"
 	case errors.Is(err, manifest.ErrStale):
 		return "another command changed the manifest"
 	case errors.As(err, &store):
@@ -77,7 +77,7 @@ func (f *Follower) storeWaitReason(e *authority.Error) string {
 	case e.Reason == authority.ReasonWriteUnavailable:
 		return "another program has " + name + " open"
 	case errors.Is(e, authority.ErrMissing):
-		return name + " is not there"
+		return name + " is missing"
 	case errors.Is(e, authority.ErrUnavailable), e.Reason == authority.ReasonLockTimeout, e.Reason == authority.ReasonReadUnavailable:
 		return name + " does not answer"
 	case e.Reason == authority.ReasonRewritten:
@@ -100,7 +100,7 @@ func finalError(err error) error {
 		return err
 	}
 	r := hold.Refuse(hold.KindConflict, "history_rewritten",
-		"the source no longer holds what was copied: it was restored or rewritten before cursor %s", diverged.Cursor)
+		"the source no longer has the commits that were copied: it was restored or rewritten before cursor %s", diverged.Cursor)
 	r.Err = err
 	return r
 }

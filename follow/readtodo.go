@@ -23,7 +23,7 @@ type Todo struct {
 // the same head as the source.
 func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	if id == "" {
-		return Todo{}, hold.Refuse(hold.KindUsage, "todo_id_required", "which Todo? Give --todo-id")
+		return Todo{}, hold.Refuse(hold.KindUsage, "todo_id_required", "no Todo was named: give --todo-id")
 	}
 	now, err := flow.Look(ctx)
 	if err != nil {
@@ -44,7 +44,7 @@ func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	digest := authority.DigestOf(copied.Projection)
 	switch {
 	case copied.Cursor != source.Cursor:
-		return Todo{}, hold.Refuse(hold.KindRefused, "candidate_behind", "the copy ends at cursor %s and the source at cursor %s; nothing is shown that may be outdated",
+		return Todo{}, hold.Refuse(hold.KindRefused, "candidate_behind", "the copy ends at cursor %s and the source at cursor %s, so the Todo may be outdated and is not shown",
 			copied.Cursor, source.Cursor)
 	case digest != authority.DigestOf(source.Projection):
 		return Todo{}, hold.Refuse(hold.KindDiffers, "parity_differs", "the copy and the source differ at cursor %s", copied.Cursor)
