@@ -233,7 +233,7 @@ func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
 func (p Position) requireFreeLocations(w Way, destination Spot) Way {
 	for _, s := range []Spot{p.A, p.B} {
 		if s.Where == WhereTwo && (s.Kind == destination.Kind || destination.Kind == p.A.Kind && p.hadNoSelector) {
-			w = w.withPrerequisite("move away what is at " + s.location)
+			w = w.withPrerequisite("move away the file at " + s.location)
 		}
 	}
 	return w

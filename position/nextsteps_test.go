@@ -94,7 +94,7 @@ func TestWaysOfASettledGoal(t *testing.T) {
 		{"retired A written", onB.with(func(s *scene) { s.a = aside(home(idA, 6)) }),
 			"rollback accept retired_store_written:its/place -> file"},
 		{"A also at home", onB.with(func(s *scene) { s.a = two(a5) }),
-			"[move away what is at its/place] rollback -> file; " +
+			"[move away the file at its/place] rollback -> file; " +
 				"rollback accept retired_store_written:its/place -> file"},
 		{"selector gone", onB.with(func(s *scene) { s.selector = "absent" }), "resume -> sqlite"},
 		{"selector unreadable", onB.with(func(s *scene) { s.selector = "unreadable" }), "resume -> sqlite"},
@@ -161,8 +161,8 @@ func TestWaysForward(t *testing.T) {
 			died.with(func(s *scene) { s.died, s.selector = "cutover", "absent" }), "resume -> file"},
 		{"candidate gone, verified", verified.with(func(s *scene) { s.b = nowhere }), "import; abort -> file"},
 		{"something at B's place", died.with(func(s *scene) { s.b = two(b5) }),
-			"[move away what is at its/place] abort -> file; " +
-				"[move away what is at its/place] resume -> sqlite"},
+			"[move away the file at its/place] abort -> file; " +
+				"[move away the file at its/place] resume -> sqlite"},
 		{"another's at B's place", died.with(func(s *scene) { s.b = home(idB, 4) }), "abort -> file"},
 		{"a right is refused", verified.with(func(s *scene) { s.b.Lacks = "TEMPORARY on database loopx" }),
 			"[grant the privilege TEMPORARY on database loopx] promote -> sqlite; abort -> file"},
@@ -208,7 +208,7 @@ func TestWaysOpenedAndBack(t *testing.T) {
 			"resume -> file; abort -> sqlite"},
 		{"retired A written", back.with(func(s *scene) { s.a = aside(home(idA, 6)) }), "abort -> sqlite"},
 		{"something at A's place", back.with(func(s *scene) { s.a = two(a5) }),
-			"abort -> sqlite; [move away what is at its/place] resume -> file"},
+			"abort -> sqlite; [move away the file at its/place] resume -> file"},
 		{"A back, not selected", returned, "resume -> file; abort -> sqlite"},
 		{"A selected, not settled", returned.with(func(s *scene) { s.selector = "absent" }), "resume -> file"},
 		{"A found wrong", returned.with(func(s *scene) { s.opened = true }), "abort -> sqlite"},

@@ -153,7 +153,7 @@ func lostAuthorityRows() []Row {
 			Ways:    "move it away, then `status`",
 			applies: func(p Position) bool { return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo },
 			nextSteps: func(p Position) []Way {
-				return []Way{newStep(commandStatus, p.A.Kind).withPrerequisite("move away what is at " + p.B.location)}
+				return []Way{newStep(commandStatus, p.A.Kind).withPrerequisite("move away the file at " + p.B.location)}
 			}},
 		{ID: "store_truncated", Name: "the selected store's rows are gone or short",
 			Means: "the selected store is missing, or lacks commits that it had",

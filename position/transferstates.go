@@ -14,7 +14,7 @@ func transferRows() []Row {
 			applies:   func(p Position) bool { return p.transfer == "restoring" },
 			nextSteps: func(Position) []Way { return []Way{newStep(CommandResume, authority.KindSQLite)} }},
 		{ID: "hand_over_revived", Name: "handed over, and writable again",
-			Means:   "the Goal was handed over in a backup, but its store takes writes again; if the file was restored, there are two copies",
+			Means:   "the Goal was handed over in a backup, but its store takes writes again; if that backup was restored, there are two copies",
 			Ways:    "`abort`, accepting the hold",
 			applies: func(p Position) bool { return p.transfer == "handed_over" && p.confirmedWritable() },
 			nextSteps: func(p Position) []Way {
@@ -22,7 +22,7 @@ func transferRows() []Row {
 			}},
 		{ID: "handed_over", Name: "handed over",
 			Means:   "the Goal was handed over in a backup, and no longer runs here",
-			Ways:    "`restore` the file that hands it back; or `abort`, accepting the hold",
+			Ways:    "`restore` the backup that hands the Goal back; or `abort`, accepting the hold",
 			applies: func(p Position) bool { return p.transfer == "handed_over" },
 			nextSteps: func(p Position) []Way {
 				return []Way{newStep(CommandAbort, p.A.Kind).withPrerequisite("make sure that no other machine has the Goal; to move it back from one, use restore")}
