@@ -197,7 +197,7 @@ func (a *adoption) planDetach() {
 		owner = *a.host.Place
 	}
 	a.addHold(hold.LedElsewhere, owner.ID, owner.Name+" owns the Goal, and this copy can never move it in the server",
-		"give this runtime root a name of its own; the server is not contacted, and nothing changes there")
+		"give this runtime root its own id; nothing changes in the server")
 }
 
 // isStaleClone reports whether the server records a step by this runtime root that the manifest
@@ -224,17 +224,17 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 	switch {
 	case state.Lead == "" && state.Open && state.End.Cursor == 0:
 		if !here {
-			a.addHold(hold.NotLed, a.serverRef.Tenant, "this runtime root is a copy, and the server has nothing of the Goal; "+undetectableLossDetail,
-				"this runtime root replaces the original")
+			a.addHold(hold.NotLed, a.serverRef.Tenant, "this runtime root is a copy, and the server has no commits of the Goal; "+undetectableLossDetail,
+				"use this runtime root in place of the original")
 		}
 	case state.Lead == "":
 		a.mustClaim = true
-		a.addHold(hold.NotLed, a.serverRef.Tenant, "no host owns the Goal in the server: it was put there by LoopX, or by an earlier release of this program",
-			"this runtime root owns the Goal from now on; no other one can move it")
+		a.addHold(hold.NotLed, a.serverRef.Tenant, "no host owns the Goal in the server: LoopX or an earlier release of loopx-migrate created it",
+			"make this runtime root the Goal's owner; no other root can then move it")
 	case isOwner && (a.conflict || !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)):
 		a.mustClaim, a.suspect = true, true
 		a.addHold(hold.Outdated, a.serverRef.Tenant, "this runtime root or the server was restored; "+undetectableLossDetail+
-			". In a clone of a machine that still runs, use --detach", "compare every copy of the Goal")
+			". If this is a clone of a machine that is still running, use --detach", "compare every copy of the Goal")
 	case isOwner:
 	case a.req.TakeLead:
 		if err := a.planTakeover(ctx); err != nil {
@@ -274,14 +274,14 @@ func (a *adoption) examineAsNonOwner(ctx context.Context) error {
 func (a *adoption) planTakeover(ctx context.Context) error {
 	state, known := a.serverState, a.snap.Lead()
 	a.mustClaim, a.takesOver = true, true
-	a.addHold(hold.LedElsewhere, state.Lead, state.LeadName+" owns the Goal, and can never move it again",
-		"take ownership from it, which requires connecting as the owner of the tables")
+	a.addHold(hold.LedElsewhere, state.Lead, state.LeadName+" owns the Goal, and can never move it again after the takeover",
+		"take ownership of the Goal, which requires connecting as the owner of the tables")
 	if a.host.Place == nil || a.host.Place.ID != state.Lead || known == nil || known.Epoch != state.LeadEpoch {
 		a.suspect = true
 	}
 	m, id := a.snap.Manifest, a.serverFenceID()
 	if id != "" && (state.End.Cursor > 0 || state.Candidate != "") && (m == nil || id != "loopx-migrate:"+m.MigrationID) {
-		a.addHold("owner_step_unfinished", id, state.LeadName+" closed the Goal in the server for a migration that this runtime root does not know; "+
+		a.addHold("owner_step_unfinished", id, state.LeadName+" fenced the Goal in the server for a migration that this runtime root does not know; "+
 			undetectableLossDetail, "end that migration")
 	}
 	if a.suspect || state.Candidate == "" || a.selectsServer() || !a.flow.InStore(a.observed) {
@@ -359,8 +359,8 @@ func (a *adoption) planSealing(ctx context.Context) error {
 		return err
 	}
 	a.sealsRows = true
-	a.addHold(hold.Unsealed, defect.Cursor.String(), "from this cursor on rows have no seal: nothing proves that they are what was committed",
-		"seal these rows as they are, marked as adopted")
+	a.addHold(hold.Unsealed, defect.Cursor.String(), "the commits from this cursor on have no checksum, so changes to them cannot be detected",
+		"add checksums to these commits as they are, and mark them as adopted")
 	return nil
 }
 

@@ -41,7 +41,7 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		}
 		request, plan, err := previewAdoption(ctx, flow, r)
 		if err != nil {
-			return nil, fmt.Errorf("goal %s: %w", id, err)
+			return nil, fmt.Errorf("Goal %s: %w", id, err)
 		}
 		if plan == nil {
 			continue

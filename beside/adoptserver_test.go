@@ -78,7 +78,7 @@ func TestJoinRefusesAHostWithWorkOfItsOwn(t *testing.T) {
 	s := newServer(t)
 	s.host(withoutTodos).refuses(join, "nothing_to_adopt", "has no writable Goal bakery")
 	s.owner().refuses(join, "goal_is_here", "migrated the Goal itself")
-	s.host(fixture.BakeryState).refuses(join, "led_elsewhere", "can never move it")
+	s.host(fixture.BakeryState).refuses(join, "led_elsewhere", "can use it, but never move it")
 	s.joined().refuses(join, "goal_is_here", "already uses the Goal")
 	s.bootstrapped(fixture.BakeryState).refuses(join, "goal_is_here", "its own work")
 
@@ -120,7 +120,7 @@ func TestAdoptOnAHostThatDoesNotOwnTheGoal(t *testing.T) {
 	stale := s.copied(owner)
 	owner.run(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.SQLite}})
 	stale.refuses(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}, "owner_step_unfinished", "does not know")
-	g.refuses(adopt, "led_elsewhere", "closed it in the server")
+	g.refuses(adopt, "led_elsewhere", "fenced it in the server")
 	g.write(g.Flow.Place.Journal(), []byte("{}"))
 	g.refuses(adopt, "place_taken", "")
 }

@@ -52,11 +52,11 @@ func (a *adoption) planJoin(ctx context.Context) error {
 	for _, ref := range unused {
 		a.addEffect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.flow.Place.Rel(a.flow.Folder.Quarantine(joinQuarantine)))
 	}
-	const effect = "this host's selector names the server; what its Markdown files say of the goal counts no more"
-	// Earlier releases always raised this hold. It is still raised when it is accepted, so that the
-	// commands which they printed keep their plan digest.
+	const effect = "point this host's selector at the server; the Todos in its Markdown files are then ignored"
+	// Earlier releases always raised this hold. It is still raised when it is accepted, so that
+	// scripts which accept it keep working.
 	if a.hasLegacyWork() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
-		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+state.LeadName+"; this host uses it, and can never move it", effect)
+		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+state.LeadName+"; this host can use it, but never move it", effect)
 	} else {
 		a.addEffect(effect)
 	}
@@ -76,7 +76,7 @@ func (a *adoption) unusedStores(ctx context.Context, o fence.Observation) (unuse
 	switch s := o.Selector.Selection; {
 	case o.Selector.State == fence.SelectorAbsent:
 	case s == nil:
-		return nil, refuseJoin("this host's selector of the Goal is " + string(o.Selector.State))
+		return nil, refuseJoin("this host's selector for the Goal is " + string(o.Selector.State))
 	case s.TenantID == "":
 		if !slices.Contains(o.Stores(), s.Provider) {
 			return nil, refuseJoin("this host's selector names a local store that is missing")
@@ -195,13 +195,13 @@ func (a *adoption) planLeave(state authority.Glance) (leaving bool, err error) {
 		return false, hold.Refuse(hold.KindRefused, "place_taken", "%s moved the Goal out of the server, and this host has a local store that would become "+
 			"the authority without a selector", state.LeadName)
 	}
-	destination := "it may still arrive there, or come back"
+	destination := "a migration may be in progress, so the Goal may become writable there again"
 	if gone := hold.Gone(state.Went); gone != "" {
 		destination = gone
 	}
 	a.action, a.host.Left = actionLeave, &manifest.Left{Name: state.LeadName, Server: a.serverRef.Server, Tenant: a.serverRef.Tenant}
-	a.addHold(hold.LedElsewhere, a.serverRef.Tenant, state.LeadName+" owns the Goal and closed it in the server: "+destination,
-		"this host's selector is taken away: its agents are refused at once, and have to go where the goal is")
+	a.addHold(hold.LedElsewhere, a.serverRef.Tenant, state.LeadName+" owns the Goal and fenced it in the server: "+destination,
+		"remove this host's selector: its agents are then refused at once, and must move to the Goal's new host")
 	return true, nil
 }
 

@@ -39,7 +39,7 @@ func (a *adoption) planReconciliation(ctx context.Context) (err error) {
 		}
 	}
 	a.action, a.resetSeen = actionReconcile, true
-	a.addEffect("continue with " + a.describeCopy(a.chosen) + "; every other copy is closed to writes and kept")
+	a.addEffect("continue with " + a.describeCopy(a.chosen) + "; every other copy is taken out of use and kept")
 	for _, i := range diverged {
 		a.addDivergenceHold(a.copies[i])
 	}
@@ -50,7 +50,7 @@ func (a *adoption) planReconciliation(ctx context.Context) (err error) {
 		return err
 	}
 	if len(a.plan.Holds) == 0 {
-		a.addHold(hold.Outdated, string(a.chosen.Ref.Kind), "the selected store was restored or lost; "+undetectableLossDetail, "record the new head")
+		a.addHold(hold.Outdated, string(a.chosen.Ref.Kind), "the selected store was restored or lost; "+undetectableLossDetail, "record the store's newest commit")
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (a *adoption) chooseCopy() (diverged []int) {
 	return diverged
 }
 
-const undetectableLossDetail = "commits that only a lost store had cannot be detected unless this host saw them"
+const undetectableLossDetail = "lost commits can be detected only if this host saw them or another copy has them"
 
 // isSimpleFailover reports whether the server is the authority and no other copy can have newer
 // commits, as after an ordinary failover. The copies then need no comparison.
@@ -141,13 +141,13 @@ func (a *adoption) describeCopy(c reconcile.Copy) string {
 func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 	if c.Unfenced {
 		a.addHold(hold.OtherCommits, string(c.Ref.Kind), "the Markdown files accept writes and keep no history: "+
-			"whatever was written to them since the restore is not in "+a.describeCopy(a.chosen), "fence the Markdown files; copy out any new Todos first")
+			"anything written to them since the restore is missing from "+a.describeCopy(a.chosen), "fence the Markdown files; copy out any new Todos first")
 		return
 	}
 	shared := c.Shared(a.chosen.History)
 	a.noteLost(c.Operations[shared:], c.Epochs)
 	a.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %s commit(s) after cursor %s that are not in %s; agents may hold receipts for them",
-		a.describeCopy(c), c.End()-shared, shared, a.describeCopy(a.chosen)), "leave those commits in the closed copy; nothing is merged")
+		a.describeCopy(c), c.End()-shared, shared, a.describeCopy(a.chosen)), "leave those commits in the unused copy; nothing is merged")
 }
 
 // noteLost collects operations that must not run again, and lease epochs that must not be issued
@@ -255,6 +255,6 @@ func (a *adoption) loadSeen() (err error) {
 	}
 	a.resetSeen = true
 	a.addHold("seen_unreadable", "seen.json", "the file is damaged, so commits that went missing since it was written cannot be detected",
-		"replace seen.json with the current head")
+		"write seen.json again with the newest commit")
 	return nil
 }

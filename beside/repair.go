@@ -30,7 +30,7 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 	name, kind := a.describeCopy(r.Store), string(r.Store.Ref.Kind)
 	isDamaged := " is damaged"
 	if r.Store.Endless {
-		isDamaged = " is damaged, and may have had newer commits than can be read"
+		isDamaged = " is damaged, and may have newer commits that cannot be read"
 	}
 	// If no commit is lost, the plan names no cursor: agents may keep committing, which would
 	// change the plan's digest.
@@ -52,8 +52,8 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 		a.chosen = r.Copy
 		a.chosen.Ref = r.Home(a.snap.Manifest)
 		a.chosen.Selected = !a.observed.Verdict.Blocked && a.observed.Verdict.Kind == a.chosen.Ref.Kind
-		a.addHold(storeDamaged, kind, name+isDamaged+"; "+saved+" verify in the copies of the Goal",
-			"keep writers out, rebuild "+a.chosen.Ref.Kind.Called()+" from those commits, and quarantine the damaged store")
+		a.addHold(storeDamaged, kind, name+isDamaged+"; "+saved+" are intact in the Goal's copies",
+			"block writers, rebuild "+a.chosen.Ref.Kind.Called()+" from those commits, and quarantine the damaged store")
 	case r.Missing > 0 || r.Store.Ref.Tenant != "" || reconcile.InPlace(a.flow.Goal(), r.Store.Ref):
 		a.addHold(storeDamaged, kind, name+isDamaged+"; "+a.describeCopy(a.chosen)+" has "+saved, "stop using the damaged store")
 	}
@@ -61,7 +61,7 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 		a.noteLost(a.lastSeen.Operations, a.lastSeen.Epochs)
 		a.noteLost(nil, r.Store.Epochs)
 		a.addHold(hold.CommitsLost, r.Store.Claimed.String(), fmt.Sprintf("%s commit(s) of %s cannot be recovered: "+
-			"the first verifies in no copy, and the others follow it; agents may hold receipts for them", r.Missing, name), "continue without those commits")
+			"no copy has the first one intact, and the others depend on it; agents may hold receipts for them", r.Missing, name), "continue without those commits")
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds [
 	for _, lease := range goal.Leases {
 		if change.To == softClaim && lease.Status() == "active" {
 			holds = append(holds, Hold{Code: "lease_in_soft_claim", Record: lease.TodoID,
-				Detail: "the lease was never released, so under soft_claim nobody could update its Todo"})
+				Detail: "the lease was never released, so under soft_claim no agent could update its Todo"})
 		}
 	}
 	if goal.Listing == nil || registered.Path == "" {
@@ -85,7 +85,7 @@ func unregisteredOwnerHolds(goal *legacy.Goal, agents []string) (holds []Hold) {
 	flags := strings.Join(slices.Compact(all), " --registered-agent ")
 	for _, row := range claims {
 		holds = append(holds, Hold{Code: "claim_owner_not_registered", Record: row.TodoID,
-			Detail: fmt.Sprintf("%s claimed it and is not an agent of the Goal: loopx configure-goal --goal-id %s --registered-agent %s --execute",
+			Detail: fmt.Sprintf("%s claimed this Todo but is not an agent of the Goal: loopx configure-goal --goal-id %s --registered-agent %s --execute",
 				row.Fields.Text("claimed_by"), goal.Files.Goal, flags)})
 	}
 	return holds
@@ -98,10 +98,10 @@ func ModeMeans(m *manifest.Mode) []string {
 		return nil
 	}
 	means := map[string]string{
-		softClaim: "claims are kept, and nobody can take a lease any more",
+		softClaim: "claims are kept, and agents can no longer take leases",
 		hardLease: "claims are kept, and an agent must take the lease of a claimed Todo before it changes or completes it",
 	}
-	return []string{"after the promotion agents hand over work in mode " + m.To + " and no longer in mode " + m.From + ": " + means[m.To]}
+	return []string{"after the promotion agents hand over work in mode " + m.To + " instead of " + m.From + ": " + means[m.To]}
 }
 
 // SuggestMode returns the handoff mode to request when these Markdown files are migrated, or "" if

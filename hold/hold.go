@@ -129,7 +129,7 @@ func UnholdableInSQLite(row authority.Row) []Hold {
 	const keys = len(`{"events":,"expected_provider_revision":"sqlite:00000000000000000000000000000000:18446744073709551615","next_projection":,"operation_id":"","receipts":}`)
 	if size := keys + len(row.Events) + len(row.Projection) + len(row.Receipts) + len(row.OperationID); size > sqliteCommitLimit {
 		holds = append(holds, Hold{Code: "commit_too_large", Record: row.OperationID, Cursor: row.Cursor,
-			Detail: fmt.Sprintf("about %d bytes; LoopX's SQLite store takes %d", size, sqliteCommitLimit)})
+			Detail: fmt.Sprintf("the commit has about %d bytes; the limit of LoopX's SQLite store is %d", size, sqliteCommitLimit)})
 	}
 	return holds
 }
@@ -145,7 +145,7 @@ func UnholdableInNoKV(document authority.NoKVDocument) func(authority.Row) []Hol
 			return nil
 		}
 		return []Hold{{Code: string(authority.ReasonCapacity), Record: row.OperationID, Cursor: row.Cursor,
-			Detail: fmt.Sprintf("the Goal's document in NoKV is full at cursor %s: it would have %d bytes, and LoopX takes %d",
+			Detail: fmt.Sprintf("the Goal's document in NoKV is full at cursor %s: it would have %d bytes, and LoopX's limit is %d",
 				row.Cursor, document.Length(), authority.NoKVLimit)}}
 	}
 }

@@ -36,7 +36,7 @@ func Outside(registration fence.Registration, id string) []Hold {
 func Beside(findings []string, place authority.Place) (holds []Hold) {
 	paths := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
-		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "it would become the authority for a moment during a rollback: " +
+		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "a leftover store would briefly become the authority during a rollback: " +
 			"finish the import that LoopX prepared, or move " + place.Rel(paths[finding]) + " away"})
 	}
 	return holds
@@ -115,9 +115,9 @@ func Inexpressible(err error, goal string) []Hold {
 		}
 		return holds
 	case errors.As(err, &render):
-		return []Hold{{Code: render.Reason, Record: render.TodoID + "." + render.Field, Detail: "Markdown cannot hold it, and it would be lost"}}
+		return []Hold{{Code: render.Reason, Record: render.TodoID + "." + render.Field, Detail: "Markdown cannot hold this value, so it would be lost"}}
 	case errors.As(err, &record):
-		return []Hold{{Code: record.Reason, Record: record.TodoID + "." + record.Field, Detail: "the head breaks LoopX's record contract"}}
+		return []Hold{{Code: record.Reason, Record: record.TodoID + "." + record.Field, Detail: "the Goal's current state breaks LoopX's rules for Todo records"}}
 	}
 	return []Hold{{Code: legacy.CodeStateUnreadable, Record: goal, Detail: err.Error()}}
 }

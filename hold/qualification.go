@@ -32,7 +32,7 @@ func (d Demand) qualificationHolds(p Promotion) []Hold {
 		return nil
 	case q == nil:
 		return []Hold{{Code: QualificationMissing, Record: string(p.To), Acceptable: true,
-			Detail: "this Goal has a long history, and no result of qualify was named; run qualify, then give its ledger.json with --qualification"}}
+			Detail: "this Goal has a long history, and no qualification was given; run qualify, then give its ledger.json with --qualification"}}
 	case q.Kind != p.To:
 		why = "another_store"
 	case !q.Here:
@@ -49,8 +49,8 @@ func (d Demand) qualificationHolds(p Promotion) []Hold {
 
 // unsuitableDetails explains each reason why a qualification does not apply.
 var unsuitableDetails = map[string]string{
-	"another_store":    "the qualification is of another kind of store; run qualify for this kind",
+	"another_store":    "the qualification measured another kind of store; run qualify for this kind",
 	"another_machine":  "the qualification was made on another machine or file system; run qualify here",
-	"budget_exceeded":  "the qualification has an exceeded budget: this machine is too slow",
-	"nothing_measured": "the qualification has no budget that was measured; run qualify without --history",
+	"budget_exceeded":  "the qualification exceeded a budget: this machine is too slow",
+	"nothing_measured": "the qualification measured no budget; run qualify without --history",
 }

@@ -129,11 +129,11 @@ func classifyMigrationError(err error) *Refusal {
 	case errors.As(err, &tampered):
 		return &Refusal{Kind: KindUnproved, Reason: "record_tampered", Sentence: "one of this program's own files is damaged or was edited", Err: err}
 	case errors.Is(err, manifest.ErrStale):
-		return &Refusal{Kind: KindConflict, Reason: "manifest_changed", Sentence: "another command changed the migration meanwhile", Err: err}
+		return &Refusal{Kind: KindConflict, Reason: "manifest_changed", Sentence: "another command changed the manifest in the meantime", Err: err}
 	case errors.Is(err, manifest.ErrGrantsStale):
-		return &Refusal{Kind: KindConflict, Reason: "grants_changed", Sentence: "another command changed the grants meanwhile", Err: err}
+		return &Refusal{Kind: KindConflict, Reason: "grants_changed", Sentence: "another command changed the grants in the meantime", Err: err}
 	case errors.As(err, &diverged):
-		return &Refusal{Kind: KindConflict, Reason: "candidate_diverged", Sentence: "the target holds another history than the source", Err: err}
+		return &Refusal{Kind: KindConflict, Reason: "candidate_diverged", Sentence: "the target's history differs from the source's", Err: err}
 	}
 	return nil
 }

@@ -140,12 +140,12 @@ func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bo
 // outdatedDetails explains each reason why a rehearsal does not apply.
 var outdatedDetails = map[string]string{
 	"not_passed":      "the rehearsal did not pass",
-	"another_goal":    "the rehearsal was of another goal",
+	"another_goal":    "the rehearsal used another Goal",
 	"another_source":  "the rehearsal used another source store",
 	"another_target":  "the rehearsal used another kind of target",
 	"another_program": "the rehearsal was made by another build of this program",
 	"too_old":         "the rehearsal is too old",
-	"not_yet":         "the rehearsal ends in the future: a clock is wrong",
+	"not_yet":         "the rehearsal is dated in the future: a clock is wrong",
 	"another_history": "the source's history does not contain the commit that was rehearsed",
 }
 

@@ -37,8 +37,8 @@ func PlanningLimit(projection authority.Canonical, goal string) []Hold {
 		return nil
 	}
 	return []Hold{{Code: RequestLimit, Record: goal, Acceptable: true,
-		Detail: "in a store, LoopX 2.1.1 refuses `quota should-run` and `ready-score` for so many Todos: " +
-			"they need a request of more than 2 MiB; complete and archive some"}}
+		Detail: "in a store, LoopX 2.1.1 refuses `quota should-run` and `ready-score` with this many Todos: " +
+			"its request would exceed 2 MiB; complete and archive some Todos"}}
 }
 
 func bytesInRequest(record authority.Canonical, m canonical.Map) int {
