@@ -47,7 +47,13 @@ func BenchmarkServiceTraffic(b *testing.B) {
 			b.ReportMetric(median(1)/median(0), "add-joined/local")
 			count("add-kB", func() { laptop.asAgent(addTodo("counted")...).done(b) })
 			desk.plain(addTodo("foreign")...).done(b)
-			count("list-kB", func() { laptop.asAgent("todo", "list").done(b) })
+			// With 10,000 Todos LoopX reads the store and then refuses its own listing as oversized, on any host.
+			local := desk.plain("todo", "list")
+			count("list-kB", func() {
+				if joined := laptop.asAgent("todo", "list"); joined.exit != local.exit || joined.is("error") != local.is("error") {
+					b.Fatalf("the joined host answers %s", joined.text)
+				}
+			})
 			count("idle-20s-kB", func() { laptop.start(laptop.agent, []string{"sh", "-c", "sleep 20; echo {}"}).wait(b) })
 		})
 	}
