@@ -25,7 +25,7 @@ import (
 
 // Each schedule backs up a runtime root, a store or the server after one durable effect, stops everything
 // after a later one, and restores the backup. Agents of two hosts may write before anybody notices. Then an
-// operator follows docs/backup.md and the printed commands. A schedule's name is its seed.
+// operator follows docs/recovery.md and the printed commands. A schedule's name is its seed.
 func TestRestoreSchedules(t *testing.T) {
 	for _, life := range []struct {
 		name, commands string

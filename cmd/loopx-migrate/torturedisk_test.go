@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// disk knows what of a folder would still be there after a power cut. docs/architecture.md says by which rules.
+// disk knows what of a folder would still be there after a power cut. docs/testing.md says by which rules.
 type disk struct {
 	root      string
 	now, safe names
