@@ -54,7 +54,7 @@ func (m *model) meet(w world, need string) world {
 			slices.Contains([]harm{gone, damaged, short, copied}, s.store.harm) &&
 				strings.HasPrefix(need, "put "+s.kind.Called()+" back"),
 			strings.HasPrefix(need, "put back the store whose identity") && s.store.harm == copied,
-			strings.Contains(need, "move away what is at") && s.store.harm == doubled:
+			strings.Contains(need, "move away the file at") && s.store.harm == doubled:
 			s.store.harm = whole
 		}
 	}

@@ -22,7 +22,7 @@ func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
 	for want, replace := range map[string]func(r *rig, older func()){
 		"before the recorded cursor 5":        func(_ *rig, older func()) { older() },
 		"are not the ones that were recorded": func(r *rig, _ func()) { r.spoil(damagetest.Rewrite, r.home(authority.KindFile), 2) },
-		"another incarnation": func(r *rig, _ func()) {
+		"another identity": func(r *rig, _ func()) {
 			must(r.T, os.Remove(r.flow.Place.Journal()))
 			put(r.T, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
 			journal := r.open(authority.KindFile, side.AccessCreate)

@@ -62,7 +62,7 @@ func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
 	execute := regexp.MustCompile(`export --to .* --execute`).FindString(preview.stdout)
 	l.keepCommitting("g00")
 	l.says(0, execute, `cursor +1\n`)
-	l.says(0, execute, "had been done already")
+	l.says(0, execute, "was already executed")
 }
 
 // The first move gives the journals their identity, which changes the plans of the others.

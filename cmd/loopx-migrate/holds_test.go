@@ -27,7 +27,7 @@ func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
 	l.editState(0, "## Agent Todo\n\n", "## Agent Todo\n\n- [ ] Typed\n")
 	before := string(contentOf(t, l.stateFile(0)))
 	l.says(0, "inspect", "text_over_500", "todo_id_missing", "role_contradicts_section", "metadata_comment_is_text")
-	l.says(0, script, "long ones move whole", "typed rows keep the ids", "legacy -> soft_claim")
+	l.says(0, script, "long texts move in full", "rows without an id keep", "legacy -> soft_claim")
 	l.says(0, andBack)
 	if after := string(contentOf(t, l.stateFile(0))); after != before {
 		t.Errorf("the state file was\n%s\nand is\n%s", before, after)

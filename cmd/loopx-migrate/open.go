@@ -33,7 +33,7 @@ func (e *env) open(g globals) (goal *migrate.Goal, err error) {
 	o := e.locating(g)
 	goal, err = migrate.Open(o)
 	if err == nil && g.LoopX && goal.Found.Registry == "" {
-		return nil, usage(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the goal through it")
+		return nil, usage(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
 	if err != nil {
 		return nil, unplaced(g.Choice, err)

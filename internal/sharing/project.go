@@ -119,7 +119,7 @@ func (p *project) chooseRoot(goal, given string, around fence.Surroundings) (str
 	}
 	switch {
 	case named != "" && given != "" && !pathname.Same(named, given):
-		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root is another folder than the registry's common_runtime_root")
+		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root differs from the registry's common_runtime_root")
 	case named != "" || given != "":
 		return cmp.Or(named, given), nil
 	case around.Home == "":

@@ -94,7 +94,7 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 	}
 	switch {
 	case named != "" && given != "" && !pathname.Same(named, given):
-		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root is another folder than the registry's common_runtime_root")
+		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root differs from the registry's common_runtime_root")
 	case named != "":
 		return named, nil
 	case given != "":
