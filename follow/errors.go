@@ -92,9 +92,9 @@ func (f *Follower) storeWaitReason(e *authority.Error) string {
 	return name + " cannot be read"
 }
 
-// finalError turns a divergence between source and candidate into the refusal history_rewritten. It
+// refuseIfDiverged turns a divergence between source and candidate into the refusal history_rewritten. It
 // returns other errors unchanged.
-func finalError(err error) error {
+func refuseIfDiverged(err error) error {
 	var diverged *bootstrap.DivergedError
 	if !errors.As(err, &diverged) {
 		return err

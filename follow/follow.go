@@ -66,7 +66,7 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 		if err == nil {
 			step, f.unreadableSince = f.pollSource, time.Time{}
 		} else if f.progress.Waits = f.waitReason(err); f.progress.Waits == "" {
-			return f.progress, finalError(err)
+			return f.progress, refuseIfDiverged(err)
 		}
 		f.Show(f.progress)
 		pause := max(f.Often, (pollTimeDivisor-1)*time.Since(began))
@@ -156,7 +156,7 @@ func (f *Follower) pollSource(ctx context.Context) error {
 	}
 	f.Show(f.progress)
 	return f.updateManifest(ctx, func(m *manifest.Manifest) (bool, error) {
-		err := side.CatchUp(ctx, f.goalWithoutProgress(), m)
+		err := side.CatchUp(ctx, f.silentGoal(), m)
 		if err == nil {
 			f.updateProgress(m)
 		}
@@ -170,9 +170,9 @@ func (f *Follower) updateProgress(m *manifest.Manifest) {
 	f.progress.Source = max(f.progress.Source, f.progress.Proved)
 }
 
-// goalWithoutProgress returns the Goal with progress reporting turned off, so that the copy in each
+// silentGoal returns the Goal with progress reporting turned off, so that the copy in each
 // poll prints nothing.
-func (f *Follower) goalWithoutProgress() *side.Goal {
+func (f *Follower) silentGoal() *side.Goal {
 	g := f.Flow.Goal()
 	g.Watch = nil
 	return g
