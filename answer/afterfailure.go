@@ -10,11 +10,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// Final lists the reason codes after which there may be no next command.
+// Final lists the reason codes of the failures for which no next command is advised, unless the
+// failed command supplies one.
 var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == reason.None })
 
-// After chooses the next command for a failed answer that has none. It sets Answer.Alone if that
-// command needs no global flags, since one of them may have caused the failure.
+// After chooses the next command for a failed answer that has none. If that command needs no global
+// flags, After sets Answer.Alone to omit them, since one of them may have caused the failure.
 func (l Lines) After(a *Answer) {
 	l.dropOtherCommands(a)
 	if len(a.Next) > 0 {
@@ -50,9 +51,10 @@ func (l Lines) After(a *Answer) {
 	}
 }
 
-// diagnosticCommand returns the command that explains a failure which a retry would only repeat:
-// inspect for holds, status for the Goal's state, and otherwise explain or --help. alone reports
-// whether to omit the global flags.
+// diagnosticCommand returns the command that explains a failure which a retry would only repeat.
+// That is inspect after holds or a failed status or verify, and status otherwise. If neither can
+// help, as when no Goal is known, it is explain or --help, and alone is then true: the command
+// omits the global flags.
 func (l Lines) diagnosticCommand(a *Answer) (next []string, alone bool) {
 	command, _, _ := strings.Cut(a.Command, " ")
 	byURL := slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--left") })
@@ -68,8 +70,10 @@ func (l Lines) diagnosticCommand(a *Answer) (next []string, alone bool) {
 	return []string{"status"}, false
 }
 
-// dropOtherCommands removes from a usage error the next steps that name a different command. An
-// operator who forgot a flag of cutover is not helped by the advice to run freeze.
+// dropOtherCommands removes the next steps from a usage error: an operator who forgot a flag of
+// cutover is not helped by the advice to run freeze. If the target is missing, it keeps the steps
+// that complete the typed command, and if the plan is missing, it advises a preview. It changes
+// nothing if the error is that no Goal was named.
 func (l Lines) dropOtherCommands(a *Answer) {
 	if a.Refusal.Kind != hold.KindUsage || a.Refusal.Reason == goals.GoalOpen || len(a.Ways) == 0 {
 		return

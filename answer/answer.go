@@ -51,8 +51,8 @@ type Answer struct {
 	authorityChanged bool // the command made another store the authority
 }
 
-// Way is a next step. Argv is its command, Need is what the operator must do first, and Ends is the
-// kind of store that takes writes once the step and those that follow it are done.
+// Way is a next step. Argv is its command, and Need is what the operator must do first. Ends is the
+// kind of store that takes writes after the command has finished, or empty if none does.
 type Way struct {
 	Argv       []string
 	Need, Ends string

@@ -39,7 +39,7 @@ func (l Lines) Lead(a *Answer, ways []cutover.Way, idle bool) {
 // typed, and arguments.
 func (l Lines) Line(arguments []string) []string {
 	if i := slices.Index(arguments, "--"); i >= 0 && i+1 < len(arguments) && !strings.HasPrefix(arguments[i+1], "-") {
-		arguments = slices.Delete(slices.Clone(arguments), i, i+1) // only the flag parser needs this "--"
+		arguments = slices.Delete(slices.Clone(arguments), i, i+1) // the operator need not type "--" before an argument that does not look like a flag
 	}
 	return slices.Concat(l.Program, l.Globals, arguments)
 }

@@ -92,8 +92,8 @@ func (f *Follower) storeWaitReason(e *authority.Error) string {
 	return name + " cannot be read"
 }
 
-// refuseIfDiverged turns a divergence between source and candidate into the refusal history_rewritten. It
-// returns other errors unchanged.
+// refuseIfDiverged turns a divergence between source and candidate into the refusal
+// history_rewritten. It returns other errors unchanged.
 func refuseIfDiverged(err error) error {
 	var diverged *bootstrap.DivergedError
 	if !errors.As(err, &diverged) {

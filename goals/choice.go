@@ -30,7 +30,8 @@ const (
 	RegistryOpen = "registry_required"
 )
 
-// Home is the location of a Goal: its place in the runtime root and its entry in the registry.
+// Home is the location of a Goal: the paths of its files in the runtime root, and its entry in the
+// registry.
 type Home struct {
 	Place        authority.Place
 	Registration fence.Registration

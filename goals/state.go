@@ -16,7 +16,8 @@ type State struct {
 	State     string `json:"state"`
 	Live      bool   `json:"live"`
 	Position  string `json:"position,omitempty"`
-	// PositionID is the stable identifier of Position.
+	// PositionID is the id of the Goal's state in docs/states.md, and Position is its older name.
+	// Both are empty if the Goal does not exist, and "unknown" if it cannot be examined.
 	PositionID string `json:"position_id,omitempty"`
 	// Health says whether agents can work. Live says only whether the store accepts writes.
 	Health *cutover.Health `json:"health"`
@@ -28,9 +29,9 @@ func (s State) Closed() bool { return !s.Live && s.Position != "" }
 // Flows returns the [cutover.Flow] that runs commands on the Goal with the given id.
 type Flows func(id string) (*cutover.Flow, error)
 
-// Look returns the status of each Goal. A Goal that cannot be examined is listed with its error and
-// does not hide the others. Goals that take no writes come first, followed by those with other
-// problems.
+// Look returns the status of each Goal. A Goal whose registry entry is invalid or whose status
+// fails is listed with its error, and does not hide the others. Goals that take no writes come
+// first, followed by those with other problems.
 func Look(ctx context.Context, ids []string, flows Flows) (found []State, err error) {
 	for _, id := range ids {
 		var s cutover.Status

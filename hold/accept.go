@@ -9,7 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// ByRecord reports whether holds with this code must be accepted one at a time, as CODE:RECORD.
+// ByRecord reports whether holds with this code must be accepted one at a time, as CODE:RECORD,
+// where RECORD names what the hold concerns.
 func ByRecord(code string) bool { return reason.Of(code).ByRecord }
 
 // ParseAccepted parses a value of --accept: CODE:RECORD accepts one hold, and CODE accepts all

@@ -60,7 +60,8 @@ func (g Group) Means() string {
 	return cmp.Or(reason.Of(g.Code).Summary, "for example: "+first)
 }
 
-// OncePerRecord keeps the first hold of each code and record.
+// OncePerRecord removes duplicates: of the holds with the same code that concern the same Todo,
+// file or other record, it keeps the first.
 func OncePerRecord(holds []Hold) []Hold {
 	seen := map[[2]string]bool{}
 	return slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool {

@@ -15,12 +15,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Hold is a named condition that blocks a command.
+// Hold is a named condition that blocks a command. Its Record names what the hold concerns, such as
+// a Todo, a file or a cursor.
 type Hold = manifest.Hold
 
 // Codes of the holds that other packages refer to.
 const (
-	// RetiredWritten means that a retired store took a commit after the migration.
+	// RetiredWritten means that a fenced or retired source took a commit, or was damaged, removed
+	// or replaced.
 	RetiredWritten = "retired_store_written"
 	// WritersRunning blocks a migration until the operator confirms that no writer of the Markdown
 	// files is running.
@@ -67,8 +69,8 @@ func Sort(holds []Hold) {
 	})
 }
 
-// Gone says to which kind of store the owner moved a Goal from PostgreSQL. It returns "" if the
-// kind is unknown.
+// Gone returns a clause for a message, which says to which kind of store the owner moved a Goal
+// from PostgreSQL. It returns "" if the kind is unknown.
 func Gone(to authority.Kind) string {
 	switch to {
 	case "":
@@ -94,9 +96,9 @@ func Around(place authority.Place, registration fence.Registration) ([]Hold, err
 	return holds, nil
 }
 
-// Head returns a hold for each violation of LoopX's record contract in a head. Todos are named by
-// id only. Running leases raise no hold: they move to the new store with the head, and their
-// holders continue there.
+// Head returns a hold for each violation of LoopX's rules for Todo and lease records in a head.
+// Todos are named by id only. Running leases raise no hold: they move to the new store with the
+// head, and their holders continue there.
 func Head(projection authority.Canonical, goal string, store authority.Identity) []Hold {
 	return holdsFromFindings(coordination.Findings(projection, goal, store))
 }

@@ -68,8 +68,9 @@ func Unreachable(reason, sentence string, err error) *Refusal {
 	return &Refusal{Kind: KindUnreachable, Reason: reason, Sentence: sentence, Err: err}
 }
 
-// AsRefusal converts any error to a Refusal with a kind and a reason code. It is the only place
-// where errors of lower layers get their exit status.
+// AsRefusal converts any error to a Refusal with a kind and a reason code. Errors of lower layers
+// get their exit status here and nowhere else, except that view.Refusal classifies those of package
+// evidence.
 func AsRefusal(err error) *Refusal {
 	if limit, ok := errors.AsType[*system.LimitError](err); ok {
 		return &Refusal{Kind: KindRefused, Reason: "file_too_large", Sentence: limit.Sentence(), Err: limit}
@@ -143,8 +144,8 @@ func classifyStoreError(err error) *Refusal {
 	if !ok {
 		return nil
 	}
-	// LoopX's NoKV helper has no code for this case and this store mirrors LoopX's answers, so the
-	// text is matched.
+	// LoopX's NoKV helper has no reason code for a missing workbench, and the NoKV store answers as
+	// LoopX's does, so the error is recognized by its text.
 	if e.Kind == authority.KindNoKV && e.Detail == "workbench did not resolve to one incarnation identity" {
 		return Refuse(KindRefused, "nokv_workbench_missing", "the workbench was not found in NoKV")
 	}

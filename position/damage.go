@@ -13,8 +13,9 @@ const (
 	RepairAsIs    Repair = "as is"   // a commit verifies in no copy, but LoopX can continue with the damaged database
 )
 
-// damagedStore returns the damaged store that prevents both abort and resume, or the zero value if
-// there is none.
+// damagedStore returns the damaged store that the Goal depends on, or the zero value if there is
+// none. With no move in progress that is the authority. During a move it is the store whose damage
+// prevents both abort and resume.
 func (p Position) damagedStore() Spot {
 	oldStore, newStore := p.oldAndNewStore()
 	published := p.Reached >= ReachedOpened || p.Incident

@@ -22,9 +22,10 @@ type Record struct {
 	Err      error // why the manifest is unreadable or cannot be trusted
 }
 
-// Sight holds the facts that the caller gathers for [Locate]. [Record.Stores] says which two stores
-// to query for A and B. Only the Observation is required, and anything left out counts as not
-// checked, so that a command can gather only what it needs and status only what is cheap.
+// Sight holds the facts about a Goal that the caller gathers for [Locate]. [Record.Stores] says
+// which two stores to query for A and B, normally the source and the target. Only the Observation
+// is required, and anything left out counts as not checked, so that a command can gather only what
+// it needs and status only what is cheap.
 type Sight struct {
 	fence.Observation
 	manifest.Known
@@ -40,7 +41,8 @@ type Sight struct {
 	// HoldsAsked is set.
 	Holds      []manifest.Hold
 	HoldsAsked bool
-	// Transfer is the state of an open restore or hand-over, or empty if there is none.
+	// Transfer is the state of an unfinished restore or hand-over, "handed_over" after a finished
+	// hand-over, and otherwise empty.
 	Transfer string
 	Repair   Repair
 }
@@ -70,7 +72,7 @@ type Glance struct {
 	Went       authority.Kind   // the kind of store to which the owner moved the Goal, if known
 	Ahead      bool             // PostgreSQL and the manifest disagree about this root's last migration step
 	Missing    authority.Cursor // at least this many commits that this host saw are gone from the store
-	Rewound    bool             // Ahead is set, and PostgreSQL has the older state
+	Rewound    bool             // PostgreSQL has an older state than the manifest; implies Ahead
 	Superseded bool             // this runtime root took ownership from the root that Lead names
 	// If the caller also read the store in full, one of these gives the result.
 	Verified, Damaged bool

@@ -129,8 +129,8 @@ func (p Position) Ways() []Way {
 	return steps[:min(len(steps), 3)]
 }
 
-// Wanted reports whether the step is worth showing when no action is needed. Starting another
-// migration and running status again are not.
+// Wanted reports whether the step is worth showing when no action is needed. It is false for a step
+// that starts another migration or runs status again.
 func (w Way) Wanted() bool {
 	return !slices.Contains([]string{CommandFreeze, CommandCutover, commandStatus}, w.Do.Command)
 }
@@ -156,7 +156,8 @@ func (w Way) withPrerequisite(need string) Way {
 	return w
 }
 
-// accepting returns the step with an added acceptance of the given hold.
+// accepting returns the step with an added acceptance of the given hold. record names what the hold
+// concerns, as in --accept CODE:RECORD.
 func (w Way) accepting(hold, record string) Way {
 	if one := (manifest.Accepted{Hold: hold, Record: record}); !slices.Contains(w.Do.Accept, one) {
 		w.Do.Accept = append(slices.Clone(w.Do.Accept), one)
@@ -168,8 +169,9 @@ func (w Way) accepting(hold, record string) Way {
 const leaseWait = 10 * time.Minute
 
 // resolvingHolds returns the step adjusted so that the holds do not block it. The step accepts the
-// holds that can be accepted, waits for active leases, and asks the operator to clear any other
-// hold first.
+// holds that can be accepted, and a cutover or rollback waits for active leases. Other holds become
+// a prerequisite for the operator. Holds that block only a promotion are ignored unless the step is
+// promote or cutover.
 func (w Way) resolvingHolds(holds []manifest.Hold) Way {
 	if w.Do.Command != CommandCutover && w.Do.Command != CommandPromote {
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h manifest.Hold) bool { return hold.OfPromotion(h.Code) })

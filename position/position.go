@@ -69,7 +69,8 @@ const (
 // Lead says which runtime root owns the Goal. Only the owner's commands can move the Goal.
 type Lead string
 
-// The possible owners.
+// The possible owners. LeadHere is this runtime root. LeadCopy means that this root was copied from
+// the owner, and LeadNobody that no root owns the Goal in PostgreSQL yet.
 const (
 	LeadUnknown Lead = "unknown"
 	LeadHere    Lead = "this root"
@@ -124,8 +125,10 @@ const (
 // Selected is the state of LoopX's selector: which store it names, or why it names none.
 type Selected string
 
-// The states of a selector. An absent selector counts as SelectsA if the source was the authority
-// without one.
+// The states of a selector. SelectsA and SelectsB name the source and the target; an absent
+// selector counts as SelectsA if the source was the authority without one. SelectorFrozen means
+// that the migration in the manifest froze it, and SelectorForeign that a migration whose manifest
+// is not here did.
 const (
 	SelectsA           Selected = "as A wants it"
 	SelectsB           Selected = "as B wants it"
@@ -150,8 +153,8 @@ const (
 // OwnFence is the state of the fence inside the store that is the authority.
 type OwnFence string
 
-// The states of a fence inside a store. FenceOurs is a fence of loopx-migrate, FenceForeign one of
-// another program.
+// The states of a fence inside a store. FenceUnasked means that the store was not queried or did
+// not answer. FenceOurs is a fence of loopx-migrate, FenceForeign one of another program.
 const (
 	FenceUnasked OwnFence = "unasked"
 	FenceNone    OwnFence = "none"

@@ -4,8 +4,8 @@ import "github.com/loopx-project/loopx-migrate/authority"
 
 const commandRestore = "restore"
 
-// transferRows returns the states of an open restore or hand-over. The values of Position.transfer
-// are defined in internal/transfer/record.
+// transferRows returns the states of a Goal that was handed over, or whose restore or hand-over is
+// unfinished. The values of Position.transfer are defined in internal/transfer/record.
 func transferRows() []Row {
 	return []Row{
 		{ID: "restore_interrupted", Name: "restore interrupted",

@@ -96,8 +96,8 @@ func TripFacts(trips []side.Trip) []map[string]any {
 	return facts
 }
 
-// Tripped lists the writes that were found in a fenced or retired source, which should have
-// received none.
+// Tripped lists what happened to a fenced or retired source, which should not have changed: writes,
+// damage or its removal.
 func Tripped(trips []side.Trip) screen.Table {
 	table := screen.Table{Title: "UNEXPECTED WRITES", Head: []string{"where", "cursor", "operation", "detail"}}
 	for _, t := range trips {

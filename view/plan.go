@@ -64,7 +64,7 @@ func planOverview(p cutover.Plan) screen.Table {
 	}
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {
-		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // both only attest that old writers are stopped
+		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // accepting either one only confirms that old writers are stopped
 			accepted = append(accepted, codeWithMeaning(group.Code)+" ("+group.Examples()+")")
 		}
 	}

@@ -188,7 +188,7 @@ func (n Night) bodyLines(commands []string) []string {
 		situation = "The Goal is in " + n.pos.Leading().Kind.Called() + "."
 	}
 	if n.pos.Complete() {
-		situation += " The frozen store is intact." // not "complete": a restored runtime root cannot know of commits after its backup
+		situation += " The frozen store is intact." // not "complete": a runtime root restored from a backup cannot know of later commits
 	}
 	if n.idle {
 		situation += " Nothing has to be done."
