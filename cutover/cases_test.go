@@ -16,9 +16,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Case 69: a place that could not carry the way back is refused before the fence, and
-// a rollback that fails half-way leaves what a second attempt needs. The case's Goal
-// is a legacy one; here the journal's.
+// Case 69: a location that could not take a rollback is refused before the fence, and a rollback
+// that fails halfway leaves what a second attempt needs. The case describes a Goal in Markdown
+// files; this test uses a journal.
 func TestCase69WayBackProvenBeforeTheWayForth(t *testing.T) {
 	t.Run("nowhere to put it", func(t *testing.T) {
 		r := newRig(t, "goal-file-v1")

@@ -51,8 +51,9 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
 		}
 	}
-	// After a signal, report any error as an interruption, unless the Goal is left unwritable or
-	// with an unfinished command.
+	// A signal can cause other errors, so report those as an interruption too. Keep such an error
+	// if the Goal is left unwritable or with an unfinished command, or if LoopX cannot use the
+	// Goal.
 	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted || s.Position.Live() && s.Position.Walk == position.WalkStanding
 	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
 		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: errors.Join(err, ctx.Err()),

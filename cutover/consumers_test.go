@@ -30,8 +30,9 @@ func (r *rig) after(kind authority.Kind, cursor authority.Cursor) (operations []
 	return operations
 }
 
-// Whoever follows the commits of a Goal goes on at the same cursor in its next store, and the record says which one
-// that is. A state file that lacks some is no hold while LoopX can show them later, and one where it cannot.
+// A consumer of a Goal's commits continues at the same cursor in the next store, and the manifest
+// records that cursor. A state file that lacks commits causes a hold only if LoopX cannot show them
+// later.
 func TestConsumersGoOn(t *testing.T) {
 	r := newFilesRig(t)
 	r.forward()
@@ -92,7 +93,8 @@ func TestConsumersGoOn(t *testing.T) {
 	are(4, 2)
 }
 
-// A state file that nobody wrote since it was imported shows that import, also when the record of it is closed.
+// A state file that has not been written since its import shows that import, even after that
+// migration's manifest is closed.
 func TestFileOfAnEarlierImportStaysBehind(t *testing.T) {
 	r := newFilesRig(t)
 	r.forward()

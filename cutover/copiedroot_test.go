@@ -79,8 +79,8 @@ func (r *rig) refusesAll(kind hold.Kind, reason string, requests ...cutover.Requ
 	}
 }
 
-// A root is copied at each place of a migration into the server, and on the way back. Whatever is
-// run in the copy is told who leads, whether the original went on or not.
+// A runtime root is copied at each stage of a migration into the server, and of the rollback. Every
+// command in the copy is told which root is the owner, whether or not the original has continued.
 func TestACopiedRootChangesNothing(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -168,8 +168,8 @@ func TestADetachedCopyLivesAlone(t *testing.T) {
 	r.authority(authority.KindFile)
 }
 
-// LoopX put a Goal into the server itself, or an earlier release of this program did: nobody leads it,
-// and its rows have no seals. It is adopted, and then goes where any other goes.
+// A Goal that LoopX or an earlier release put into the server has no owner, and its rows have no
+// seals. Once adopted, it can be moved like any other.
 func TestAGoalThatNobodyLeads(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -209,8 +209,8 @@ func (r *rig) inServer(statements ...string) {
 	}
 }
 
-// A database is restored from a dump beside the one it was made of, and gets an identity of its own, as
-// the manual says. One command makes a host go on with it.
+// A dump is restored into a second database, which gets an identity of its own, as the manual says.
+// One command makes a host continue with that database.
 func TestARotatedIdentityIsAdopted(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -235,7 +235,8 @@ func TestARotatedIdentityIsAdopted(t *testing.T) {
 	}
 	before := fence.ReadSelector(r.flow.Place).Selection
 	r.do(preview.Next[0].Do)
-	// A run that died before its last write left the selector as it was: the same line ends it.
+	// A run that was killed before its last write left the selector unchanged; the same command
+	// finishes it.
 	if err := fence.Select(r.flow.Place, *before); err != nil {
 		t.Fatal(err)
 	}
@@ -250,7 +251,7 @@ func TestARotatedIdentityIsAdopted(t *testing.T) {
 	r.receipts(authority.KindFile, "goal-file-v1")
 }
 
-// A clone from before a promotion cannot take the Goal away, although nobody committed since.
+// A clone from before a promotion cannot take the Goal away, even if nothing was committed since.
 func TestACloneOfAnIdleGoalIsToldByTheServer(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -264,7 +265,8 @@ func TestACloneOfAnIdleGoalIsToldByTheServer(t *testing.T) {
 	r.commits(authority.KindPostgreSQL, "live", 1)
 }
 
-// An earlier release began a migration, which knew of no lead: whoever ends it leads the Goal.
+// An earlier release, which recorded no owner, began a migration. The runtime root that finishes it
+// owns the Goal.
 func TestAnEarlierReleasesMigrationIsLed(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -292,7 +294,8 @@ func TestAnEarlierReleasesMigrationIsLed(t *testing.T) {
 	r.do(onlyRollback())
 }
 
-// The leading root is gone after it rolled back. Its copy takes the lead, and goes to the server again.
+// The owning root is lost after a rollback. Its copy takes ownership, and migrates into the server
+// again.
 func TestTheLeadOfAClosedPlaceIsTaken(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -313,7 +316,7 @@ func TestTheLeadOfAClosedPlaceIsTaken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The line of that preview gives the lead to no other copy.
+	// The command that this preview printed gives ownership to no other copy.
 	if _, err := other.beside(beside.Adopt)(t.Context(), seen.Next[0].Do); hold.AsRefusal(err).Reason != "plan_changed" {
 		t.Fatalf("another copy: %v", err)
 	}
@@ -329,8 +332,8 @@ func TestTheLeadOfAClosedPlaceIsTaken(t *testing.T) {
 	c.commits(authority.KindPostgreSQL, "live", 1)
 }
 
-// The root that leads is lost for good in the middle of its way back, behind the fence in the server, or after
-// it. A backup of it takes the lead as the owner of the tables, and leads out.
+// The owning root is lost for good during a rollback, while the server is fenced or later. A backup
+// of that root takes ownership, connected as the owner of the tables, and recovers the Goal.
 func TestABackupTakesTheLeadOfARollback(t *testing.T) {
 	t.Run("died", func(t *testing.T) {
 		r, c := backupTakesTheLead(t, (*rig).dies)
@@ -338,7 +341,7 @@ func TestABackupTakesTheLeadOfARollback(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.leavesAlone(func() { // the root that led is there after all
+		c.leavesAlone(func() { // the former owner still exists after all
 			for _, command := range []string{cutover.CommandResume, cutover.CommandAbort, cutover.CommandRollback} {
 				told := r.refused(cutover.Request{Command: command}, hold.KindRefused, "led_elsewhere")
 				if !strings.Contains(told.Sentence, leads.Name+", whose last step there was on 2") {
@@ -430,7 +433,8 @@ func TestACopysDatabaseAtProductionsPlace(t *testing.T) {
 	r.authority(authority.KindFile)
 }
 
-// A rollback is tried on a copy, and the line of its preview is run on the original by mistake.
+// A rollback is tried on a copy, and the command that its preview printed is run on the original by
+// mistake.
 func TestTheLineOfACopyIsNotForTheOriginal(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.forward()

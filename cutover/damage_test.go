@@ -154,7 +154,7 @@ func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
 		if result, err := r.try(cutover.Request{Command: cutover.CommandPromote}); err == nil || words(result.Next) != words(r.status().Next) {
 			r.Errorf("promote: %v, and prints %s", err, words(result.Next))
 		}
-		_, _ = r.try(cutover.Request{Command: cutover.CommandAbort}) // it cannot finish, and must not be in the way
+		_, _ = r.try(cutover.Request{Command: cutover.CommandAbort}) // it cannot finish, and must not block the recovery
 		r.recovers("adopt store_damaged", from, commits)
 		after, err := r.flow.Goal().Prove(r.Context(), r.home(from), nil, before.End)
 		if err != nil || after.Format != before.Format || after.Identity != before.Identity {

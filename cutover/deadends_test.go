@@ -79,8 +79,8 @@ func (r *rig) backup(path string) func() {
 	}
 }
 
-// A freeze that died and is resumed over a journal that lost commits meanwhile refuses:
-// the plan bound a place that the history no longer passes through.
+// An interrupted freeze refuses to resume if the journal has lost commits meanwhile: the history no
+// longer contains the commit that the plan pinned.
 func TestResumedFreezeKeepsThePlansPlace(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	restore := r.backup(r.flow.Place.Journal())
@@ -90,7 +90,7 @@ func TestResumedFreezeKeepsThePlansPlace(t *testing.T) {
 	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "history_rewritten")
 }
 
-// Abort lifts no fence over a source that lost what was bound.
+// Abort lifts no fence if the source has lost the pinned history.
 func TestAbortProvesTheSource(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	restore := r.backup(r.flow.Place.Journal())
@@ -154,7 +154,7 @@ func TestOperationIDOfAnotherCommand(t *testing.T) {
 	}
 }
 
-// A selector that was removed by hand is said, and abort leads out.
+// A selector that was removed by hand is reported, and abort recovers the Goal.
 func TestSelectorRemovedByHand(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.do(freezeToSQLite())
@@ -170,7 +170,7 @@ func TestSelectorRemovedByHand(t *testing.T) {
 	r.authority(authority.KindFile)
 }
 
-// An abort of a rollback that died does not take the authority from whoever has it now.
+// An abort of an interrupted rollback does not take the authority from the store that has it now.
 func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -188,7 +188,7 @@ func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
 	}
 }
 
-// A pre-copy to another store that is given up leaves the way back open.
+// After a pre-copy to another store is aborted, the earlier migration can still be rolled back.
 func TestGivenUpPreCopyKeepsTheWayBack(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -221,7 +221,8 @@ func TestHoldDuringThePreCopy(t *testing.T) {
 	}
 }
 
-// bound commits a head onto the journal that another store's name stands in, which nobody may accept.
+// bound commits a head to the journal that names another store, which causes a hold that cannot be
+// accepted.
 func (r *rig) bound() {
 	r.rewritten("bound-elsewhere", `"todo_read_model":`, `"store_binding":"file:another","todo_read_model":`)
 }
@@ -306,7 +307,7 @@ func TestTargetLostAfterItsPublication(t *testing.T) {
 	r.authority(authority.KindSQLite)
 }
 
-// blind is a store of which nobody can say who it is, once it stands at its place.
+// blind is a store whose identity cannot be read once it is at its default location.
 type blind struct {
 	side.Stores
 	home string
@@ -319,7 +320,7 @@ func (s blind) Glance(ctx context.Context, ref side.Ref) (authority.Glance, erro
 	return s.Stores.Glance(ctx, ref)
 }
 
-// A record that is mended waits for LoopX's writers, and changes nothing while they hold a lock.
+// A repair of the manifest waits for LoopX's writers, and changes nothing while they hold a lock.
 func TestMendingWaitsForTheLocks(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.forward()

@@ -12,7 +12,8 @@
 // new store is the one that takes them at the end.
 //
 // A run is one process's execution of a command. A command that was killed and resumed has several
-// runs. A move is a command that changes which store is the authority.
+// runs. A move is a command that changes which store is the authority. The stall limit is the
+// longest downtime that a cutover or a rollback may cause before it is undone (--max-stall).
 //
 // To pin a commit is to record its cursor, its revision and the digest of the history up to it, in
 // a plan or in the manifest. Later checks compare the store with that record. The tail is the
@@ -62,13 +63,14 @@
 // restores the selector, and then lifts the old store's fence. The old store keeps every commit.
 // After step 9 the new store is the authority, so abort refuses and only resume remains.
 //
-// Freeze, cutover and rollback undo their own steps when they fail, so that agents do not wait for
-// an operator. Import, compare and promote leave the Goal as it is. Resume finishes an undo or an
-// abort that was killed.
+// Freeze, cutover and rollback undo their own steps when they fail before step 9 is done, so that
+// agents do not wait for an operator. Import, compare and promote leave the Goal as it is. Resume
+// finishes an undo or an abort that was killed.
 //
 // An undo must work while the fault that caused it lasts. It therefore makes the old store writable
 // even if the new store cannot be set aside or the manifest cannot be saved, and leaves the rest to
-// resume (undo.go, diskfaults.go).
+// resume or abort (undo.go, diskfaults.go). The exception is a new store that could take writes:
+// the old store then stays fenced until the new one is set aside.
 //
 // If step 11 finds that the new store has the wrong content, the Goal is frozen again, and abort
 // returns it to the old store.

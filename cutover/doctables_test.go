@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the tables of docs/states.md and docs/concepts.md")
 
-// lineTable is every step of the line, with the commands that end after it.
+// lineTable returns the table of steps, with the commands that end after each.
 func lineTable() string {
 	ends := map[string][]string{}
 	for _, stop := range stops {
@@ -42,7 +42,8 @@ func statesTable() string {
 	return b.String()
 }
 
-// withTable is a page with another table below a heading. What stands around it is written by hand.
+// withTable returns a page with the table below a heading replaced. The text around that table is
+// not generated.
 func withTable(t *testing.T, page, heading, table string) string {
 	t.Helper()
 	before, after, found := strings.Cut(page, "\n## "+heading+"\n")

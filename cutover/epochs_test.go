@@ -84,7 +84,7 @@ func (r *rig) gives(kind authority.Kind) map[string]float64 {
 	return map[string]float64{again: epoch, first: 1}
 }
 
-// above fails unless the next lease of each Todo gets an epoch that nobody had.
+// above fails unless the next lease of each Todo gets an epoch that no earlier lease had.
 func (r *rig) above(kind authority.Kind, given map[string]float64) {
 	r.Helper()
 	now := r.epochs(kind)
@@ -135,8 +135,8 @@ func TestEpochsAboveThoseOfARewoundTarget(t *testing.T) {
 	r.above(authority.KindFile, given)
 }
 
-// And here with a journal that came back, gave leases out, and turns out to be another one. The store that the Goal had
-// left is fenced inside, and nobody gets at it before its epochs are above those.
+// Here a journal is restored, grants leases, and then fails verification. The store that the Goal
+// had left is fenced, and takes no write until its epochs are above those of the journal.
 func TestEpochsAboveThoseThatWereGivenUp(t *testing.T) {
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
 		t.Run(string(kind), func(t *testing.T) {

@@ -132,9 +132,9 @@ func (seen Seen) Authority() manifest.Binding {
 	return live
 }
 
-// Recordless returns a refusal if the Goal is frozen by a migration other than m, whose manifest is
-// therefore missing. Only that manifest has what is needed to finish or undo the migration safely.
-// It returns nil otherwise; m may be nil.
+// Recordless returns a refusal if the Goal is frozen by a migration that the current manifest m
+// does not describe. That migration's manifest is then missing, and nothing else has what is needed
+// to finish or undo the migration safely. It returns nil otherwise; m may be nil.
 func (f *Flow) Recordless(m *manifest.Manifest) error {
 	v := fence.ReadSelector(f.Place)
 	if v.State != fence.SelectorFrozen || m != nil && m.MigrationID == v.Frozen.MigrationID {

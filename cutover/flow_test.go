@@ -124,7 +124,7 @@ func (r *rig) try(request cutover.Request) (cutover.Result, error) {
 	return run(context.Background(), preview.Next[0].Do)
 }
 
-// beside runs a command that works beside the line on this Goal.
+// beside runs a command that uses no migration steps on this Goal.
 func (r *rig) beside(command func(context.Context, *cutover.Flow, cutover.Request) (cutover.Result, error)) func(context.Context, cutover.Request) (cutover.Result, error) {
 	return func(ctx context.Context, request cutover.Request) (cutover.Result, error) {
 		return command(ctx, r.flow, request)

@@ -115,8 +115,8 @@ func (r *rig) inspectionHolds(code string) {
 
 func onlyRebind() cutover.Request { return cutover.Request{Command: cutover.CommandRebind} }
 
-// A head of schema v0 is upgraded in its store, migrated, and bound to its new store by
-// a transaction that names the migration; and all of that again on the way back.
+// A head of schema v0 is upgraded in its store, migrated, and bound to its new store by a
+// transaction that names the migration. All of that is repeated for the rollback.
 func TestHeadIsUpgradedMigratedAndRebound(t *testing.T) {
 	r := coordinated(t, claimedV0())
 	file := r.identity(authority.KindFile)
@@ -198,7 +198,7 @@ func TestHeadIsReboundOnAServer(t *testing.T) {
 	}
 }
 
-// digest is the digest of the manifest as it stands.
+// digest returns the digest of the current manifest.
 func (r *rig) digest() string {
 	r.Helper()
 	snap, err := r.flow.Folder.Load()
@@ -219,7 +219,7 @@ func TestHeadBoundElsewhereIsHeld(t *testing.T) {
 	r := coordinated(t, claimedV0())
 	r.do(upgradeTo(r.identity(authority.KindFile)))
 	text := string(r.head(authority.KindFile).Projection)
-	last := strings.LastIndex(text, string(r.identity(authority.KindFile))) // the one before stands in the receipt
+	last := strings.LastIndex(text, string(r.identity(authority.KindFile))) // the earlier occurrence is in the receipt
 	head := text[:last] + "sqlite:" + strings.Repeat("1", 32) + text[last+len("file:")+32:]
 	s := r.open(authority.KindFile, side.AccessWrite)
 	before, err := s.Load(context.Background())
@@ -237,8 +237,8 @@ func TestHeadBoundElsewhereIsHeld(t *testing.T) {
 	}
 }
 
-// Effect and outcome are one transaction: a command that died between the transaction
-// and the file beside it is answered from the receipt, and commits nothing again.
+// The change and its receipt are one transaction. A command that was killed after it, but before
+// storing its outcome, is answered from the receipt and commits nothing again.
 func TestHeadChangeThatDiedBeforeItsOutcome(t *testing.T) {
 	r := coordinated(t, claimedV0())
 	request := upgradeTo(r.identity(authority.KindFile))

@@ -135,7 +135,8 @@ func (h *Health) warn(reason, summary string) {
 	h.Warnings = append(h.Warnings, Warning{Reason: reason, Summary: summary})
 }
 
-// markUnexamined downgrades the answer to "unknown" because err prevented the examination of what.
+// markUnexamined downgrades the answer to "unknown" because err prevented an examination. what
+// names the thing that was not examined, such as "the store".
 func (h *Health) markUnexamined(what string, err error) {
 	r := hold.AsRefusal(err)
 	if h.downgrade(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
@@ -197,9 +198,9 @@ func (x examination) markBlocked(f writable.Finding) {
 	x.Next = append([]Way{x.Next[last]}, x.Next[:last]...)
 }
 
-// setNextStep advises the operator to do what need says and then run the command then. This
-// replaces the next steps of an idle Goal, and of one that takes no writes. Otherwise it follows
-// the first two existing steps.
+// setNextStep adds a next step: need is what the operator has to do first, and then is the command
+// to run afterwards. The step replaces all others if the Goal is idle or takes no writes. Otherwise
+// the first two existing steps are kept ahead of it.
 func (x examination) setNextStep(need string, then Request) {
 	step, row := x.Position.Remedy(need, then), x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {

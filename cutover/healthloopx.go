@@ -38,7 +38,7 @@ func (x examination) checkInstallation(ctx context.Context, head authority.Head,
 	case known.Status == loopx.Compatible || known.Status == loopx.Checked:
 		h.Evidence = append(h.Evidence, known.Summary)
 		return
-	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // this only follows from the missing store
+	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // LoopX's problem is only a symptom of the missing store
 		h.Answer = ""
 		h.downgrade(no, h.Reason, h.Cause)
 	case known.Status == loopx.NotChecked:

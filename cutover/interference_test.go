@@ -79,7 +79,8 @@ func (r *rig) diesAsSoonAs(ready func() bool, request cutover.Request) {
 		_, err := r.try(request)
 		r.Logf("%s ended with %v", request.Command, err)
 	})
-	// The marker locks name this process, which lives on, so nobody would take them over.
+	// The marker locks name this process, which keeps running, so no other process would take them
+	// over.
 	for _, target := range append(fence.LockTargets(r.flow.Place, r.flow.Registration.StateFile), r.flow.Registration.Path) {
 		must(r.T, os.RemoveAll(target+".ts-effect.lock"))
 	}

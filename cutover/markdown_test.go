@@ -170,8 +170,8 @@ func TestFilesForward(t *testing.T) {
 	}
 }
 
-// An abort from each phase gives the Goal back to its files, byte for byte, selector and
-// fence gone; a fence of somebody else is never lifted.
+// An abort from each phase returns the Goal to its files, byte for byte, and removes the selector
+// and the fence. Another program's fence is never lifted.
 func TestFilesAbort(t *testing.T) {
 	for steps := range 4 {
 		r := newFilesRig(t)
@@ -203,8 +203,8 @@ func TestFilesAbort(t *testing.T) {
 	}
 }
 
-// What stands against a freeze is named and nothing is changed; what has come up since
-// the preview is found under the locks.
+// Holds against a freeze are named and nothing is changed. Holds that have arisen since the preview
+// are found under the locks.
 func TestFilesHolds(t *testing.T) {
 	r := newFilesRig(t)
 	unattested := freezeFiles()

@@ -67,7 +67,7 @@ func TestFilesCutover(t *testing.T) {
 		}
 	}
 	request.MaxStall = time.Minute
-	for range 2 { // each time one that died is undone, and none is in the way of the next
+	for range 2 { // each interrupted attempt is undone, and does not block the next
 		r.flow.Probes = broken
 		if _, err := r.try(request); err == nil {
 			t.Fatal("a cutover without a probe went through")
@@ -117,8 +117,8 @@ func TestFilesOfAnOldRelease(t *testing.T) {
 	r.do(freezeFiles())
 }
 
-// What stands at a store's place beside legacy files would become the authority on the
-// way back, and holds.
+// A file at a store's default location would become the authority after a rollback to Markdown
+// files, so it causes a hold.
 func TestFilesBesideAStore(t *testing.T) {
 	r := newFilesRig(t)
 	if err := errors.Join(os.MkdirAll(r.flow.Place.FileDir(), 0o700), os.WriteFile(r.flow.Place.Journal(), []byte("{}"), 0o600)); err != nil {
@@ -318,9 +318,9 @@ func TestCase35Flow(t *testing.T) {
 	}
 }
 
-// The display is LoopX's: watermark, the head's Todos, prose untouched; a stale and an
-// edited one are told apart and repaired, and a current one is left alone. The way back goes
-// from a displayed file as well.
+// The state file is rendered as LoopX does it: with the watermark and the head's Todos, and the
+// prose untouched. A stale and an edited file are told apart and repaired, and a current one is
+// left alone. A rollback works from a rendered file too.
 func TestProject(t *testing.T) {
 	r := newFilesRig(t)
 	project := func() cutover.Result {

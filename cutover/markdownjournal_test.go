@@ -15,9 +15,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A Goal goes from its files into a journal and back, twice, with forty changes each
-// time. The journal stands at LoopX's place in format v1, a selector names it, and the
-// second one begins with every row of the first.
+// A Goal goes from its files into a journal and back, twice, with forty changes each time. The
+// journal is at its default location in format v1, a selector names it, and the second one begins
+// with every row of the first.
 func TestFilesToFileAndBack(t *testing.T) {
 	r := newFilesRig(t)
 	var operations []string
@@ -53,8 +53,8 @@ func TestFilesToFileAndBack(t *testing.T) {
 	}
 }
 
-// A cutover into a journal that fails behind its fence is undone altogether, and none that
-// was undone is in the way of the next; an abort leaves nothing at the journal's place.
+// A cutover into a journal that fails during the downtime is undone entirely, and does not block
+// the next. An abort leaves nothing at the journal's location.
 func TestFilesToFileUndone(t *testing.T) {
 	r := newFilesRig(t)
 	request := freezeFiles()
@@ -121,7 +121,7 @@ func TestFilesAndAWriteOnTheJournalBehindTheFence(t *testing.T) {
 	r.authority(authority.KindLegacy)
 }
 
-// withRogue is the journal as it stands with one commit more.
+// withRogue returns the current journal with one more commit.
 func (r *filesRig) withRogue() []byte {
 	r.Helper()
 	was := r.read(r.flow.Place.Journal())

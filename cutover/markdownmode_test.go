@@ -84,7 +84,8 @@ func TestFilesInModeLegacy(t *testing.T) {
 	}
 }
 
-// TestModeSetInTheStore: a mode that somebody set after the promotion does not come back, and is said.
+// A handoff mode that was set after the promotion is not rolled back into the files, and that is
+// reported.
 func TestModeSetInTheStore(t *testing.T) {
 	r := newFilesRig(t)
 	r.forward()

@@ -61,7 +61,8 @@ func (r *rig) accepting(request cutover.Request) (codes []string, err error) {
 	return codes, err
 }
 
-// adopts fails unless status is unhealthy and says so, and adopt with exactly these holds mends it.
+// adopts fails unless status is unhealthy and says so, and adopt with exactly these holds repairs
+// the Goal.
 func (r *rig) adopts(says string, holds ...string) {
 	r.Helper()
 	s := r.status()

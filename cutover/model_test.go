@@ -27,7 +27,7 @@ type model struct {
 	told   map[string]bool
 	most   int             // faults, after which it is enough
 	met    map[string]bool // rows of the table of positions
-	out    map[world]int   // how many printed lines lead out, as far as it is known
+	out    map[world]int   // how many printed commands recover the Goal, as far as is known
 }
 
 // crumb is how a world was reached first.
@@ -43,7 +43,7 @@ func newModel(p pair) *model {
 
 func (m *model) at(w world) cutover.Position { return m.locate(m.pair.record(w), m.pair.sight(w)) }
 
-// meet does what a way needs from a person.
+// meet does what a next step needs from a person.
 func (m *model) meet(w world, need string) world {
 	for _, s := range []struct {
 		store *shop
@@ -71,7 +71,7 @@ func (m *model) meet(w world, need string) world {
 	return w
 }
 
-// walk does what a printed line says, need and all.
+// walk carries out a printed next step, including what it needs from a person.
 func (m *model) walk(w world, way cutover.Way) (world, bool) {
 	if way.Need != "" {
 		w = m.meet(w, way.Need)
@@ -94,7 +94,8 @@ func (m *model) taking(w world) string {
 	return ""
 }
 
-// lines is how many printed lines lead to a store that takes writes, more than most for too many.
+// lines returns how many printed commands it takes to reach a store that takes writes, or a number
+// above most if it takes more.
 func (m *model) lines(w world, most int) int {
 	if m.taking(w) != "" {
 		return 0
@@ -153,7 +154,7 @@ func (m *model) check(w world) {
 	}
 }
 
-// promises holds every printed line against what it says: it can be run, and ends where it says.
+// promises checks that every printed command can be run, and ends where it says.
 func (m *model) promises(w world, p cutover.Position) {
 	row := p.Row()
 	m.met[row.Name] = true
@@ -285,8 +286,8 @@ func (m *model) bound(w world, end int) commits {
 	return []commits{w.book.boundA, w.book.boundB}[end]
 }
 
-// selectors are what can stand at the selector's place by somebody's hand: nothing, rubbish,
-// another store's, and what stood there before.
+// selectors returns what a person could put at the selector's location: nothing, rubbish, another
+// store's selector, and the earlier one.
 func (p pair) selectors(w world) []string {
 	all := []string{"torn", "third", "A"}
 	if p.selected {
@@ -359,8 +360,8 @@ func TestEveryPositionLeadsOut(t *testing.T) {
 	}
 }
 
-// Each of these is a small mistake in the line, in the ways or in what is seen. The model has to
-// find it, or it proves nothing.
+// Each of these is a small mistake in the steps, in the next commands or in the observations. The
+// model has to find it, or it proves nothing.
 func TestTheModelFindsMistakes(t *testing.T) {
 	swap := func(a, b string) func(*model) {
 		return func(m *model) {
@@ -428,7 +429,8 @@ func TestTheModelFindsMistakes(t *testing.T) {
 	}
 }
 
-// words spells ways: a need in brackets, the command, what it names and accepts, and where it ends.
+// words formats next steps: a need in brackets, the command, what it names and accepts, and where
+// it ends.
 func words(ways []position.Way) string {
 	var all []string
 	for _, w := range ways {

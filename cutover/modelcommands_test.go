@@ -8,7 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// run walks a command to its stop. Every world on the way is shown, since a process may die there.
+// run runs a command through its last step. It passes every intermediate world to show, since a
+// process may be killed there.
 func (m *model) run(w world, command string, show func(world)) (world, bool) {
 	stop := cutover.StepSettled
 	for _, s := range stops {
@@ -63,7 +64,7 @@ func (m *model) give(w world, r cutover.Request, show func(world)) (world, bool)
 		able := w.lead != "another" && r.Detach || w.lead == "nobody"
 		w.lead = map[bool]string{true: "another"}[r.Detach]
 		return w, able
-	case w.lead != "": // told who leads
+	case w.lead != "": // refused, and told which root is the owner
 		return w, false
 	}
 	switch r.Command {
@@ -115,7 +116,7 @@ func (m *model) give(w world, r cutover.Request, show func(world)) (world, bool)
 	return w, false
 }
 
-// rollback begins the way back. A loss has to be accepted by name.
+// rollback begins a rollback. A loss has to be accepted by name.
 func (m *model) rollback(w world, accepts func(string) bool, show func(world)) (world, bool) {
 	b := w.book
 	if w.bookHarm != whole || b.intent != "" || b.phase != manifest.PhasePromoted || !b.settled ||
@@ -140,7 +141,7 @@ func (m *model) rollback(w world, accepts func(string) bool, show func(world)) (
 	return m.run(w, cutover.CommandRollback, show)
 }
 
-// abort turns a leg round, or takes away what a migration left.
+// abort undoes a migration or a rollback, or removes what a migration left.
 func (m *model) abort(w world, withoutRecord, accepted bool, show func(world)) (world, bool) {
 	b := w.book
 	if w.selector == "back" && !b.back { // the record is from before that
@@ -160,7 +161,7 @@ func (m *model) abort(w world, withoutRecord, accepted bool, show func(world)) (
 		return w, false
 	case live == "B" && !b.back && b.intent != cutover.CommandRollback: // published already
 		return w, false
-	case !b.fenced && w.selector != "frozen": // nothing was frozen: whoever is the authority stays it
+	case !b.fenced && w.selector != "frozen": // nothing was frozen, so the authority does not change
 		w.book, w.b.where = book{phase: manifest.PhaseAborted}, position.WhereAside
 		show(w)
 		return w, true
@@ -187,8 +188,8 @@ func (m *model) openAndAway(w world) bool {
 		opened(w.b) && !w.book.back
 }
 
-// yields closes the record where the old store of a leg is the authority although it was closed:
-// somebody gave the Goal to it by hand, and whoever leads, leads.
+// yields closes the manifest if the old store is the authority although it was fenced: a person has
+// selected it by hand, and it stays the authority.
 func (m *model) yields(w *world) bool {
 	k := walker{model: m, w: w, command: w.book.intent}
 	old, entering, name := k.leg()
@@ -257,7 +258,8 @@ func (m *model) clear(w world, withoutRecord bool, show func(world)) (world, boo
 	return w, true
 }
 
-// mend is resume where no step died: record and selector follow the store that holds everything.
+// mend is resume without an interrupted command: the manifest and the selector follow the store
+// that has every commit.
 func (m *model) mend(w world, show func(world)) (world, bool) {
 	b := &w.book
 	onB := b.phase == manifest.PhasePromoted && b.settled
@@ -275,7 +277,7 @@ func (m *model) mend(w world, show func(world)) (world, bool) {
 		w.selector, w.b.fence = "B", false
 	case closed && b.fenced && w.a.harm == whole && w.a.where == position.WhereHome:
 		w.selector, w.a.fence = "A", false
-	case w.selector == "back" && w.b.harm == whole: // the way back was begun, and the record is from before it
+	case w.selector == "back" && w.b.harm == whole: // a rollback was begun, and the manifest predates it
 		w.selector, w.b.where, w.b.fence = "B", position.WhereHome, false
 		if w.a.where == position.WhereHome {
 			w.a.where, w.a.rows = position.WhereAside, b.boundA

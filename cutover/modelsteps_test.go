@@ -8,18 +8,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// walker runs one command in a world, step by step of the line.
+// walker runs one command in a world, step by step.
 type walker struct {
 	*model
 	w       *world
 	command string
 }
 
-// turning and back say which way the command walks; see walkedBack.
+// turning and back say in which direction the command runs; see walkedBack.
 func (k walker) turning() bool { return k.command == cutover.CommandAbort }
 func (k walker) back() bool    { return k.w.book.back || k.command == cutover.CommandRollback }
 
-// leg is the old store, the new one, and what the selector says when the new one is named.
+// leg returns the old store, the new one, and the selector's content when it names the new one.
 func (k walker) leg() (old, entering *shop, name string) {
 	if k.back() == k.turning() {
 		return &k.w.a, &k.w.b, "B"
@@ -27,7 +27,7 @@ func (k walker) leg() (old, entering *shop, name string) {
 	return &k.w.b, &k.w.a, "A"
 }
 
-// reached reports whether the record has come to a phase of the leg.
+// reached reports whether the manifest has reached the given phase of this direction.
 func (k walker) reached(forward, back manifest.Phase) bool {
 	order := []manifest.Phase{
 		manifest.PhasePlanned,
@@ -53,7 +53,7 @@ func (k walker) fenced(s *shop) bool {
 	return s.fence || s == &k.w.a && !k.pair.fenceA || s == &k.w.b && !k.pair.fenceB
 }
 
-// stays reports whether a store is retired where it stands.
+// stays reports whether a store is retired without being moved.
 func (k walker) stays(s *shop) bool {
 	return s == &k.w.a && (k.pair.servedA || k.pair.a == "legacy")
 }
@@ -63,7 +63,7 @@ func (k walker) done(step string) bool {
 	old, entering, name := k.leg()
 	b := k.w.book
 	kept := k.stays(old) && k.fenced(old) ||
-		k.turning() && old.harm == away && old.fence // it is closed where it stands
+		k.turning() && old.harm == away && old.fence // it is fenced, and stays where it is
 	live := k.taking(
 		*k.w,
 	) == name // a journal may be the authority without a selector
@@ -167,7 +167,7 @@ func (k walker) freeze() bool {
 	lost := k.reached(
 		manifest.PhaseFrozen,
 		manifest.PhaseTargetFenced,
-	) // then the end that was bound may not be the end
+	) // then the pinned commit may not be the last
 	switch {
 	case k.turning():
 		return before != "third"
@@ -182,7 +182,7 @@ func (k walker) bind(old *shop) bool {
 	b := &k.w.book
 	switch {
 	case k.turning():
-		return false // commits came that nobody has given up
+		return false // commits arrived whose loss was not accepted
 	case k.back():
 		b.boundBack, b.phase = old.rows, manifest.PhaseTargetFenced
 	default:
@@ -191,7 +191,7 @@ func (k walker) bind(old *shop) bool {
 	return k.sound(old)
 }
 
-// bound is what the old store held when its end was taken down.
+// bound returns the commits that the old store had when its last commit was recorded.
 func (k walker) bound() commits {
 	if k.back() {
 		return k.w.book.boundBack
@@ -199,7 +199,7 @@ func (k walker) bound() commits {
 	return k.w.book.boundA
 }
 
-// load gives the new store all that the old one holds, if that is what was bound.
+// load copies all commits of the old store to the new one, if they are those that were pinned.
 func (k walker) load(old, entering *shop) bool {
 	b := &k.w.book
 	if k.back() {
@@ -244,7 +244,7 @@ func (k walker) settle(old, entering *shop) bool {
 	b := &k.w.book
 	switch {
 	case k.turning() && k.back():
-		if k.pair.servedA { // rows are never taken out of a history: they are B's, and are bound now
+		if k.pair.servedA { // rows are never removed from a history: they are B's, and are pinned now
 			b.boundA = old.rows
 		}
 		old.rows = b.boundA
@@ -275,8 +275,8 @@ func (k walker) settle(old, entering *shop) bool {
 	return true
 }
 
-// walkedBack reports whether a step is part of turning a leg round: what was loaded and proved is
-// not made again, since the store that becomes the new one once more holds all there is.
+// walkedBack reports whether a step is part of an undo. Copying and comparing are not repeated,
+// since the store that becomes the authority again has every commit.
 func walkedBack(s cutover.Step) bool {
 	return s.Name != cutover.StepLoaded && s.Name != cutover.StepProved
 }

@@ -56,7 +56,7 @@ const (
 	damaged harm = "damaged"
 	short   harm = "short"   // restored from an older copy
 	copied  harm = "another" // a copied root acted, and its store was put here: same identity, other commits
-	doubled harm = "doubled" // something else stands at LoopX's place
+	doubled harm = "doubled" // something else is at the default location
 	away    harm = "away"
 )
 
@@ -88,13 +88,13 @@ type book struct {
 type world struct {
 	book     book
 	bookHarm harm
-	backup   book   // an older copy of the record, if somebody made one
+	backup   book   // an older copy of the manifest, if one was made
 	selector string // as A or B want it, "frozen", "back" (frozen for a rollback), "gone", "torn", "third"
 	a, b     shop
-	acked    commits // acknowledged to somebody
+	acked    commits // acknowledged to a writer
 	excused  commits // given up by name
 	harmed   bool    // one piece is harmed in a run
-	lead     string  // of the Goal in a server: "" for this root; "copy", "nobody", "another"
+	lead     string  // owner of the Goal in a server: "" for this root; "copy", "nobody", "another"
 }
 
 func (p pair) begin() world {
@@ -205,7 +205,7 @@ func (p pair) original() manifest.Selector {
 	return manifest.Selector{Present: true, Text: string(selects("A", p.a, p.servedA).Text)}
 }
 
-// record is the manifest that the book stands for.
+// record returns the manifest that the book represents.
 func (p pair) record(w world) position.Record {
 	b := w.book
 	switch {
@@ -249,7 +249,7 @@ func (p pair) record(w world) position.Record {
 	return position.Record{Manifest: m}
 }
 
-// glance is what a short look at a store finds.
+// glance returns what reading a store's newest commit finds.
 func (p pair) glance(w world, end string) position.Glance {
 	s, kind := w.a, p.a
 	if end == "B" {
@@ -286,7 +286,7 @@ func (p pair) glance(w world, end string) position.Glance {
 	return g
 }
 
-// look is a look at the store that was bound, whichever it is.
+// look observes the store that the binding names, whichever it is.
 func (p pair) look(w world, bound manifest.Binding) position.Glance {
 	switch bound.Identity {
 	case identityOf("A", p.a):

@@ -16,7 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// executed runs a command as a pasted line would, whatever its preview said.
+// executed runs a command as if it were pasted, whatever its preview said.
 func (r *rig) executed(request cutover.Request, operation, plan string) (cutover.Result, error) {
 	r.Helper()
 	request.OperationID, request.Execute, request.PlanDigest = operation, true, plan
@@ -62,8 +62,8 @@ func (r *rig) outcomes() []string {
 
 const otherPlan = "sha256:0000000000000000000000000000000000000000000000000000000000000000"
 
-// A decided refusal is an outcome: stored before it is answered, and the same again for
-// the same command, with what is seen today beside it and the way to a new preview.
+// A final refusal is an outcome. It is stored before it is returned, and a retry gets it again,
+// with the Goal's current state and the command for a new preview.
 func TestDecidedRefusalsAreStoredAndReplayed(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(r *rig)
@@ -161,7 +161,7 @@ func TestPassingTroubleIsNeverStored(t *testing.T) {
 	request.Through = authority.Cursor(r.rows)
 	r.killed(func() { _, _ = r.executed(request, "op-dies", plan) }) // it does not return
 
-	// Its intent stands: what refuses the step now is no outcome of it either.
+	// Its intent remains, so a refusal now is not stored as its outcome either.
 	put := r.backup(r.flow.Place.Journal())
 	if err := os.Remove(r.flow.Place.Journal()); err != nil {
 		t.Fatal(err)
@@ -242,7 +242,8 @@ func TestOperationFoundInAnEarlierRecord(t *testing.T) {
 	}
 }
 
-// Whoever holds a grant finishes a step that another began; it stays that one's step.
+// Any user with a grant can finish a command that another began; it stays recorded under the first
+// user.
 func TestAnotherPrincipalResumes(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	owner := r.flow.Principal
@@ -354,8 +355,8 @@ func TestGrantThatDiedBeforeItsOutcome(t *testing.T) {
 	}
 }
 
-// Without a grant nothing of what is stored is said, and not one byte is added; grants
-// that cannot be read or trusted are nobody's.
+// A user without a grant learns nothing of what is stored, and not one byte is added. Grants that
+// cannot be read or trusted count for no user.
 func TestDeniedWhateverIsStored(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	owner := r.flow.Principal
@@ -395,7 +396,7 @@ func TestDeniedWhateverIsStored(t *testing.T) {
 		t.Errorf("by grants that cannot be trusted: %v", err)
 	}
 	r.flow.Principal = owner
-	r.do(cutover.Request{Command: cutover.CommandAbort}) // the owner's grant stands in no document
+	r.do(cutover.Request{Command: cutover.CommandAbort}) // the owner's grant is not stored in any file
 	r.authority(authority.KindFile)
 }
 

@@ -25,7 +25,7 @@ type Plan struct {
 	OperationID   string              `json:"operation_id"`
 	MigrationID   string              `json:"migration_id"`
 	Phase         manifest.Phase      `json:"phase"`
-	Manifest      authority.Digest    `json:"manifest"` // zero while the source is live
+	Manifest      authority.Digest    `json:"manifest"` // digest of the manifest; zero if the plan pins a live store instead
 	Source        PlanSide            `json:"source"`
 	Target        PlanSide            `json:"target"`
 	Limits        map[string]string   `json:"limits,omitempty"`

@@ -33,7 +33,7 @@ func (pl planner) planLiveSource(ctx context.Context) (Plan, error) {
 	if traits.Files {
 		return pl.planMarkdownSource(ctx, p)
 	}
-	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // no cursor: check for the whole history, even if part is copied already
+	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // no cursor: the whole history must fit the target, even if part is copied already
 	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, g.Live(source, side.AccessUntouched), target, pl.r.Through)
 	if err != nil {
 		return p, err

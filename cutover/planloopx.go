@@ -65,8 +65,8 @@ func (pl planner) planLiveMove(ctx context.Context) (Plan, error) {
 }
 
 // startLoopXEarly starts LoopX's background process for the check after a move, so that it starts
-// up while the history is verified and copied. It skips moves from or to Markdown files, where
-// starting early saves no time.
+// up while the history is verified and copied. It skips moves from or to Markdown files, which have
+// no history and move too quickly for an early start to save time.
 func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to authority.Kind) {
 	whole := pl.r.Command == CommandCutover || pl.r.Command == CommandRollback
 	target := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
@@ -163,8 +163,8 @@ func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p 
 		return nil
 	}
 	pl.startLoopXEarly(ctx, c, onto.Kind)
-	// Remove the general hold, which is meant for an unknown LoopX release. The check below adds it
-	// again if it applies.
+	// The hold about read-only Markdown files was raised without knowing which LoopX is installed.
+	// Remove it; the check below adds it again if it applies to this release.
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
 	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: pl.seen.Snapshot.Manifest.Selector.Present,
 		Fence: pl.seen.Observation.WriterFence.Schema}, projection, false)

@@ -47,12 +47,12 @@ func toServer(r *rig, command string) cutover.Request {
 	return request
 }
 
-// unrehearsed accepts a promotion into a server that nobody rehearsed: it is a test.
+// unrehearsed accepts a promotion into a server without a rehearsal.
 func unrehearsed() []manifest.Accepted {
 	return []manifest.Accepted{{Hold: hold.RehearsalMissing, Record: "postgresql", Owner: "ops", Reason: "it is a test"}}
 }
 
-// verifiedOnServer leads the Goal to where its candidate on the server can be promoted.
+// verifiedOnServer advances the Goal until its candidate on the server can be promoted.
 func (r *rig) verifiedOnServer() {
 	r.Helper()
 	r.do(toServer(r, cutover.CommandFreeze))
@@ -87,8 +87,8 @@ func TestFileToPostgreSQLAndBack(t *testing.T) {
 	}
 }
 
-// What an import of a live source left in the server is this migration's own candidate,
-// and in nobody's way.
+// What an import of a live source left in the server is this migration's own candidate, and causes
+// no hold.
 func TestPreCopyToPostgreSQL(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -103,8 +103,8 @@ func TestPreCopyToPostgreSQL(t *testing.T) {
 	r.authority(authority.KindFile)
 }
 
-// A row of a candidate in a server that somebody edited since both were compared is found before the Goal is frozen, and
-// not after agents work there.
+// A row of a candidate in a server that was edited after the comparison is found before the Goal is
+// frozen, and not after agents work there.
 func TestEditedCandidateIsNotPromoted(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()

@@ -106,9 +106,10 @@ func (r *run) connectServer(ctx context.Context) error {
 	return err
 }
 
-// predictStall estimates the downtime and refuses the command if it exceeds the stall limit. sample
-// is the duration of similar work that included sampleTrips round trips. The estimate is the
-// sample's local part multiplied by times, plus a fixed number of round trips.
+// predictStall estimates the downtime and refuses the command if it exceeds the stall limit.
+// Otherwise it saves the manifest. sample is the duration of similar work that included sampleTrips
+// round trips to a server. The downtime is assumed to repeat the sample's local work the given
+// number of times, and to need a fixed number of round trips.
 func (r *run) predictStall(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
 	if err := r.connectServer(ctx); err != nil {
 		return err
@@ -132,7 +133,7 @@ func (r *run) predictStall(ctx context.Context, times int, sample time.Duration,
 // The result is not saved, so a resumed rollback compares both stores in full during the downtime.
 func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	if d.to.Traits().Files || d.isRollbackToServer() && (d.from.Traits().Fixed || r.request.Parity.Gated()) {
-		return nil // these are compared in full during the downtime
+		return nil // no pre-copy: the stores are compared in full during the downtime
 	}
 	live, err := d.from.Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {

@@ -180,7 +180,8 @@ func (r *rig) atExport(use exportUse, nth int, do func(path string) error) (stop
 	}
 }
 
-// What is committed between the proof of the live target and its export waits for the fence.
+// Commits made between the verification of the live target and its pre-copy are copied only after
+// the fence.
 func TestCommitsAfterTheProofOfALiveTarget(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -200,7 +201,7 @@ func TestExportThatDiffersStopsTheRollback(t *testing.T) {
 	for name, c := range map[string]struct {
 		use    exportUse
 		nth    int
-		late   int // commits between the proof and the fence, without which nothing is read behind it
+		late   int // commits between the verification and the fence, without which nothing is read during the downtime
 		spoil  func(r *rig, path string, older []byte)
 		reason string
 	}{
@@ -302,7 +303,8 @@ func TestRollbackThatGetsNoLocks(t *testing.T) {
 	}
 }
 
-// What is out of use is read when writers can go on. Nobody waits for it, and nothing stays unfinished if it cannot be read.
+// A store that went out of use is read after writers can continue. No writer waits for that, and
+// nothing stays unfinished if it cannot be read.
 func TestUnreadableStoreOutOfUse(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -346,7 +348,8 @@ func (s awayWhen) Open(ctx context.Context, ref side.Ref) (side.History, error) 
 	return s.Stores.Open(ctx, ref)
 }
 
-// A server that goes away when the source has come back keeps nobody from it, and the record says what it lacks.
+// A server that becomes unreachable after the source is restored keeps no agent from the source,
+// and the manifest records what it lacks.
 func TestServerAwayAfterTheWayBack(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()

@@ -20,9 +20,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A Todo that somebody added by hand to a displayed section is named by its line, and the
-// file that had it is kept before the display replaces it. Where that copy cannot be
-// written, the file stays.
+// A Todo that was added by hand to a rendered section is named by its line, and the file is saved
+// before it is replaced. If that copy cannot be written, the file stays.
 func TestProjectKeepsWhatItReplaces(t *testing.T) {
 	r := newFilesRig(t)
 	r.forward()
@@ -101,7 +100,7 @@ func TestDisplayAcrossStores(t *testing.T) {
 			t.Fatalf("%+v, %v, want pending %t", seen, err, pending)
 		}
 	}
-	shows(false) // nobody wrote since the file was imported
+	shows(false) // nothing was written since the file was imported
 	r.commits(authority.KindSQLite, "no-todo", 1)
 	shows(false) // and no Todo is changed
 	project()

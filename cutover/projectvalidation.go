@@ -23,8 +23,8 @@ const (
 func offerRecord(offer sharedgoal.Offer) string { return offer.Digest[:32] }
 
 // installCommands runs project on a host that lacks validation commands which other hosts offer.
-// Its plan pins only those commands, so that new commits do not invalidate it while a person
-// reviews them.
+// LoopX runs a Todo's validation command when an agent completes that Todo. The plan pins only
+// those commands, so that new commits do not invalidate it while a person reviews them.
 func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
 	plan, chosen, err := f.planCommands(r, offers)
 	if err != nil {

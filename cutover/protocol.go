@@ -206,7 +206,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		run.facts = step.Facts
 		return op.finishRun(ctx, run, step.Phase)
 	}
-	if run.m.Leads() { // true if an older release wrote the manifest without an owner
+	if run.m.Leads() { // assigns an owner if an older release wrote the manifest without one
 		err = errors.Join(run.saveHostRecord(), run.saveManifest())
 	}
 	if err == nil {

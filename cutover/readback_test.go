@@ -83,8 +83,8 @@ func TestLoopXGoesOnBeforeTheRollbackReadsBack(t *testing.T) {
 	}
 }
 
-// A rollback that died after the source was published has set aside two stores, and whoever finishes it
-// puts both on record.
+// A rollback that was killed after the source was published has set aside two stores. The run that
+// finishes it records both.
 func TestFinishedRollbackListsWhatWasSetAside(t *testing.T) {
 	for name, forward := range map[string]func(r *rig){
 		"from sqlite":     (*rig).forward,

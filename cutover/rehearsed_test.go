@@ -23,8 +23,8 @@ func rehearsed(r *rig, target authority.Kind) *hold.Rehearsed {
 		Targets: []authority.Kind{target}}
 }
 
-// Each way in which a rehearsal is not one of this promotion holds cutover and promote, by
-// a name that nobody may accept.
+// Each mismatch between the rehearsal and this promotion blocks cutover and promote, with a hold
+// that cannot be accepted.
 func TestOutdatedRehearsals(t *testing.T) {
 	ways := map[string]func(*hold.Rehearsed){
 		"not_passed":      func(g *hold.Rehearsed) { g.Passed = false },

@@ -26,8 +26,9 @@ var restores = []struct{ older, now string }{
 	{"planned", "rolled back"}, {"verified", "rolled back"}, {"promoted", "rolled back"}, {"fenced", "rolled back"},
 }
 
-// A backup of the record, or of the whole runtime root, is put back in place at every phase. Whoever follows
-// the printed lines comes to one store that takes writes, and it has every commit that is left anywhere.
+// A backup of the manifest, or of the whole runtime root, is restored at every phase. Following the
+// printed commands ends in one store that takes writes, and it has every commit that is left
+// anywhere.
 func TestOlderBackupPutBackOnAServer(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	db := pgtest.New(t)
@@ -110,8 +111,9 @@ func (r *rig) putBack(t *testing.T, db *pgtest.Database, backup, root string) *r
 	return o
 }
 
-// leadsOut follows the first line that needs nobody until the Goal takes writes, and fails unless that takes
-// at most three that change something, beside the stops of a migration, and one store has every commit.
+// leadsOut follows the first printed command that needs no action by a person, until the Goal takes
+// writes. It fails unless that takes at most three commands that change something, apart from those
+// that run a migration, and one store has every commit.
 func (r *rig) leadsOut(committed []string) {
 	r.Helper()
 	var walked []string
@@ -158,7 +160,7 @@ func (r *rig) livesAlone() {
 	}
 }
 
-// serverHas is the Goal in the server: who may write, who leads, and its last commit.
+// serverHas describes the Goal in the server: who may write, its owner, and its last commit.
 func (r *rig) serverHas() string {
 	r.Helper()
 	glance, err := r.flow.Stores.Glance(r.Context(), side.Ref{Kind: authority.KindPostgreSQL, Goal: r.flow.Place.GoalID(),
@@ -220,8 +222,8 @@ func (r *rig) everyCommit(committed []string) {
 	}
 }
 
-// A record from before both stores were compared, put back alone after the promotion, is brought up from the stores
-// themselves: the way back is open again.
+// A manifest from before the comparison, restored alone after the promotion, is brought up to date
+// from the stores, so that a rollback is possible again.
 func TestRecordFromBeforeTheComparison(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	record := filepath.Join(r.flow.Folder.Dir(), "manifest.json")
@@ -279,7 +281,8 @@ func TestRecordFromBeforeTheComparisonAlone(t *testing.T) {
 	r.holdsExactly(authority.KindFile, []string{"after-0", "after-1"})
 }
 
-// A server that is not known here, or another one, says nothing of the old store: the record stays, and so does the way back.
+// An unknown or different server says nothing of the old store: the manifest stays, and a rollback
+// remains possible.
 func TestRecordFromBeforeTheComparisonWithoutItsServer(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()

@@ -43,8 +43,8 @@ func (r *rig) manifest() *manifest.Manifest {
 	return snap.Manifest
 }
 
-// stranger commits one transaction onto a journal wherever it stands, as a program
-// would that looks at no fence and no selector.
+// stranger commits one transaction to a journal at any path, like a program that ignores fences and
+// the selector.
 func (r *rig) stranger(path string) {
 	r.Helper()
 	ref := side.Ref{Kind: authority.KindFile, Goal: r.flow.Place.GoalID(), Path: path, IdentityFile: r.flow.Place.StoreIdentity(), Access: side.AccessWrite}
@@ -98,8 +98,8 @@ func TestRogueCommitOnTheRetiredJournal(t *testing.T) {
 	r.quarantine()
 }
 
-// quarantine fails unless two files are listed and a changed byte in either, and its
-// absence, are named by the proof of the record.
+// quarantine fails unless two files are listed, and verifying the manifest reports a changed byte
+// in either, and a missing file.
 func (r *rig) quarantine() {
 	r.Helper()
 	listed := r.manifest().Quarantine
@@ -259,8 +259,8 @@ func TestResumeFinishesARollback(t *testing.T) {
 	r.authority(authority.KindFile)
 }
 
-// A plan over a live source stays valid while the history passes through (N, r): a
-// commit after the preview is bound too.
+// A plan for a live source stays valid while the history contains the pinned commit. A commit after
+// the preview is migrated too.
 func TestPlanSurvivesACommitAndNotARewrite(t *testing.T) {
 	r := rigAt(t, "goal-file-v1", 70)
 	freeze := cutover.Request{Command: cutover.CommandFreeze, OperationID: "op-freeze", To: cutover.Target{Kind: authority.KindSQLite}}

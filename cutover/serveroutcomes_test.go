@@ -31,7 +31,8 @@ func (r *rig) line(request cutover.Request) (cutover.Request, cutover.Result) {
 	return line, result
 }
 
-// replays pastes a line that was executed before: it gets the same answer, and nothing else happens.
+// replays repeats a command that was executed before: it gets the same answer, and nothing else
+// happens.
 func (r *rig) replays(line cutover.Request, was cutover.Result) {
 	r.Helper()
 	tree := r.tree()
@@ -65,8 +66,8 @@ func (r *rig) log() (said []string) {
 	return said
 }
 
-// A command into a server, and one out of it, are retried from a second host, and after the folder of the
-// record was lost. Each finds the outcome that stands in the server.
+// A command into a server, and one out of it, are retried from a second host, and after the
+// migration folder was lost. Each finds its outcome in the server.
 func TestARetryFindsItsOutcomeInTheServer(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -94,8 +95,9 @@ func TestARetryFindsItsOutcomeInTheServer(t *testing.T) {
 	}
 }
 
-// The process dies after its step is on record: before the server has the answer, and before the folder has
-// it. The same line finishes it. What a server that was away has not got, it gets with the next command.
+// The process is killed after the manifest records its command: before the server has the outcome,
+// and before the folder has it. The same command finishes it. A server that was unreachable gets
+// the outcome with the next command.
 func TestAnOutcomeReachesTheServerOnce(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.onServer()

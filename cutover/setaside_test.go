@@ -27,7 +27,7 @@ func (r *rig) onServerAsOperator() *pgtest.Database {
 	return db
 }
 
-// setAside is what the proof of the record says of the last store that was set aside.
+// setAside returns what verifying the manifest says of the last store that was set aside.
 func (r *rig) setAside() side.SideProof {
 	r.Helper()
 	proof, err := r.flow.Goal().ProveRecord(context.Background())

@@ -134,7 +134,8 @@ func TestRoundTripsInTheStall(t *testing.T) {
 	}
 }
 
-// Markdown has no history to copy ahead, so all of it is loaded and compared in the stall.
+// Markdown files have no history to pre-copy, so they are copied and compared entirely during the
+// downtime.
 func TestRoundTripsInTheStallFromMarkdown(t *testing.T) {
 	t.Parallel()
 	r := &remote{rig: newFilesRig(t).rig, db: pgtest.New(t)}

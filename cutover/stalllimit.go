@@ -92,8 +92,8 @@ func (t *stallTimer) noteProgress() {
 	}
 }
 
-// finishAnyway lets the remaining local steps run past the limit. It is called once an undo would
-// take longer than they do. It accepts a nil timer.
+// finishAnyway lets the remaining local steps run past the limit. A run calls it at the point where
+// an undo would take longer than those steps. It accepts a nil timer.
 func (t *stallTimer) finishAnyway() {
 	if t != nil {
 		t.unwatch()
@@ -103,7 +103,8 @@ func (t *stallTimer) finishAnyway() {
 // expired reports whether the stall limit was reached. It accepts a nil timer.
 func (t *stallTimer) expired() bool { return t != nil && errors.Is(context.Cause(t.ends), errStall) }
 
-// dueTime returns when the stall limit will be reached, or the current time if it has been.
+// dueTime returns when the stall limit will be reached, or the current time if it has been. Without
+// a limit, it returns noProgressLimit from now.
 func (t *stallTimer) dueTime() time.Time {
 	if t.expired() {
 		return time.Now()

@@ -100,7 +100,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		d.run.m.Fence.Consumers = side.Consumers(d.run.g, d.run.m, verified.Newest())
 	}
 	d.run.oldVerified = &verified
-	local := d.run.timer != nil && !d.to.Traits().Fixed // until step 6, such a run writes only in the migration folder
+	local := d.run.timer != nil && !d.to.Traits().Fixed // a cutover or rollback to a local store writes only in the migration folder until step 6
 	if d.run.pinUnsaved = local || d.run.preCompared && !d.isRollbackToServer(); d.run.pinUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
 	}
@@ -284,8 +284,8 @@ func exportDiffersError() error {
 
 // installNewStore is step 7. It moves the new store to its default location while the selector is
 // frozen. A writer may have read the selector before the freeze: a database's fence refuses it, and
-// for a journal or Markdown files LoopX's locks keep it out. If a rollback prepared Markdown files
-// from ones that have changed since, they are prepared again.
+// for a journal or Markdown files LoopX's locks keep it out. A rollback builds its Markdown files
+// on top of the existing ones, and builds them again if those have changed since.
 func (d direction) installNewStore(ctx context.Context) error {
 	if d.from.Traits().Bare || d.from.Traits().Files || d.to.Traits().Files {
 		if err := d.run.lock(ctx); err != nil {
@@ -389,7 +389,8 @@ func (d direction) publishSelector(ctx context.Context) error {
 }
 
 // unfenceNewStore is step 10. It lifts the new store's fence and releases LoopX's locks. In a
-// migration, it first checks that the selector makes the target the authority.
+// migration, it first checks that the selector makes the target the authority, and afterwards
+// records the promotion in the manifest.
 func (d direction) unfenceNewStore(ctx context.Context) error {
 	if d.rollback {
 		if err := d.to.Open(ctx, ""); err != nil {
@@ -437,10 +438,10 @@ func (d direction) observePublished(ctx context.Context) (fence.Observation, err
 // LoopX (docs/formats.md, "Answers").
 var fencedAnswers = []string{"migration_frozen", "local_authority_selector_invalid"}
 
-// verifyBehindFence verifies the frozen old store and tests the freeze with two writes. A test
-// writer reads the selector first, as LoopX does; the other write bypasses the selector and commits
-// directly to a fenced database. It always waits for the test writer, which could otherwise write
-// after an undo has unfrozen the Goal.
+// verifyBehindFence verifies the frozen old store and tests the freeze. A test writer reads the
+// selector and tries to write, as LoopX does. If the old store is a database, a second test
+// bypasses the selector and tries to commit directly. The function always waits for the test
+// writer, which could otherwise write after an undo has unfrozen the Goal.
 func (d direction) verifyBehindFence(ctx context.Context) (p side.Proof, err error) {
 	inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {

@@ -127,9 +127,9 @@ func TestCutoverToFileBringsAnIdentity(t *testing.T) {
 	r.forwardToFile() // under the identity that stays
 }
 
-// What LoopX's own migration leaves at the journal's place, the beginning of the same
-// history, is displaced while the target stands there, and comes back with an abort and
-// with a rollback. Any other journal there is a hold.
+// LoopX's own migration leaves the beginning of the same history at the journal's location. That
+// journal is moved away while the target is there, and returns after an abort or a rollback. Any
+// other journal there causes a hold.
 func TestJournalThatStandsThere(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	before := r.text(r.flow.Place.Journal())
@@ -140,7 +140,7 @@ func TestJournalThatStandsThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.do(freezeToFile())
-	r.do(cutover.Request{Command: cutover.CommandAbort}) // nothing was built: what stands there is not ours
+	r.do(cutover.Request{Command: cutover.CommandAbort}) // nothing was built, so the journal there is not this migration's
 	r.stands(home, before)
 	r.forwardToFile()
 	r.commits(authority.KindFile, "file", 2)
@@ -217,9 +217,9 @@ func (r *rig) stands(path, text string) {
 	}
 }
 
-// A writer that kept the journal open and heeds no selector writes between the proof behind
-// the fence and the move: the rollback sees it, publishes nothing, and gives the Goal back to the journal with
-// that commit in it.
+// A writer that kept the journal open and ignores the selector writes after the last commit was
+// recorded, and before the move. The rollback notices, publishes nothing, and returns the Goal to
+// the journal with that commit in it.
 func TestWriteOnTheTargetJournalBehindTheFence(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -313,8 +313,8 @@ func (l lastLook) Close() error {
 	return err
 }
 
-// A journal that could not be read back is named before anything is fenced, on the way
-// forward and on the way back, in format v1 too.
+// A journal that would be too long to read back is reported before anything is fenced, in a
+// migration and in a rollback, in format v1 too.
 func TestJournalThatWouldBeTooLong(t *testing.T) {
 	r := wholeRig(t, "goal-file-v1")
 	r.forward()
@@ -332,7 +332,8 @@ func TestJournalThatWouldBeTooLong(t *testing.T) {
 	r.do(onlyRollback())
 }
 
-// How many more commits a way back has is what a journal really grows by, once it has come back.
+// The estimate of how many more commits a rollback allows matches how the journal really grows
+// after one.
 func TestRoomOfTheWayBack(t *testing.T) {
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		r := newRig(t, name)

@@ -13,10 +13,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// undoSteps reverses the steps: it moves the old store back and verifies it, moves the new store to
-// the location to, restores the selector, and then lifts the old store's fence. The old store takes
-// no write before it is verified. If the new store cannot be set aside, the old one is normally
-// made writable anyway, and the returned error leaves the clean-up to resume.
+// undoSteps reverses the steps: it moves the old store back and verifies it, sets the new store
+// aside (the parameter to says where), restores the selector, and then lifts the old store's fence.
+// The old store takes no write before it is verified. If the new store cannot be set aside, the
+// returned error leaves the clean-up to resume, and the old store is made writable anyway unless
+// the new one could take writes.
 func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	d := r.direction()
 	defer func() {
@@ -34,7 +35,7 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	v := fence.ReadSelector(r.f.Place)
 	sourcePublished := d.rollback && d.newStoreSelected(ctx) // the rollback had published the source, which is now lost
 	if !frozenByMigration(v, r.m) && !d.selectsOldStore(v) && !sourcePublished && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
-		return selectorChangedError(v) // a missing or unreadable selector leads to no store, so it may be replaced
+		return selectorChangedError(v) // a missing or unreadable selector names no third store, so it may be replaced once the old store is verified
 	}
 	bounded := r.timer.undoContext(ctx)
 	if err := d.restoreOldStore(bounded); err != nil {

@@ -17,7 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
-// autoMode asks for the handoff mode that a preview suggests. A Goal that has chosen one keeps it.
+// autoMode asks for the handoff mode (soft claims or hard leases on Todos) that a preview suggests.
+// A Goal that has chosen one keeps it.
 const autoMode = "auto"
 
 // Validate refuses a request that no state of the Goal could make valid. It reads no file.

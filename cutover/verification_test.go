@@ -16,7 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// These tests give a proof a store that verifies by itself and is not the recorded one.
+// These tests verify a store that is consistent in itself but is not the recorded one.
 
 func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
 	for want, replace := range map[string]func(r *rig, older func()){

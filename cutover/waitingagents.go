@@ -25,9 +25,10 @@ type simulatedProbeSource interface{ Model() fence.Prober }
 // can do the test.
 func (d direction) chooseProber() (writer fence.Prober, agentsWait bool) {
 	writer = d.run.f.Probes(d.fromKind)
-	// Agents do not wait if a server is involved: it can delay a run for long, and the hook for
-	// plain LoopX does the waiting there. Nor do they in a rollback to Markdown files, since a
-	// reader that has seen the writer fence cannot be sent back to them.
+	// Agents do not wait if a server is involved: a server can delay a run for a long time, and the
+	// hook in LoopX's processes does the waiting instead. Nor do they wait in a rollback to
+	// Markdown files, since a reader that has seen the writer fence cannot be sent back to the
+	// files.
 	if to := d.to.Traits(); d.run.timer == nil || d.from.Traits().Fixed || to.Fixed || to.Files {
 		return writer, false
 	}
@@ -37,8 +38,8 @@ func (d direction) chooseProber() (writer fence.Prober, agentsWait bool) {
 	case fence.CommandProbe:
 		return writer, writer.By == "model"
 	case simulatedProbeSource:
-		// For any other release, only a test write by LoopX itself shows that it obeys the frozen
-		// selector.
+		// The simulated writer suffices for a LoopX release that is known to obey the frozen
+		// selector. For any other release, only a test write by LoopX itself can show that.
 		if r := d.run.f.projectLoopX().Found(); (r.Known() || r.Read()) && !r.IgnoresSelector() {
 			return writer.Model(), true
 		}

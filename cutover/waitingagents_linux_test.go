@@ -96,8 +96,8 @@ func TestWhatAReaderInTheStallGets(t *testing.T) {
 	}
 }
 
-// The shell stands for LoopX's background process. It has found no selector, is busy until after the freeze, and
-// only then opens the journal.
+// The shell represents LoopX's background process. It has found no selector, is busy until after
+// the freeze, and only then opens the journal.
 func TestAReadInFlightFindsTheOldStore(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	const read = `until [ -e "$2" ]; do :; done; i=0; while [ $i -lt 40000 ]; do i=$((i+1)); done; [ -e "$3" ] && [ ! -e "$4" ]`
