@@ -38,7 +38,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		}
 		return result, nil
 	}
-	if _, done := errors.AsType[checkStopped](err); done {
+	if _, done := errors.AsType[stoppedCheckError](err); done {
 		result.Next = []Way{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
 		return result, err
 	}

@@ -185,10 +185,10 @@ func (f *Flow) askLoopX(ctx context.Context, seen Seen) *loopx.Report {
 	return report
 }
 
-// checkStopped wraps the signal or timeout that ended the LoopX check after a move had succeeded.
-type checkStopped struct{ error }
+// stoppedCheckError wraps the signal or timeout that ended the LoopX check after a move had succeeded.
+type stoppedCheckError struct{ error }
 
-func (c checkStopped) Unwrap() error { return c.error }
+func (c stoppedCheckError) Unwrap() error { return c.error }
 
 // describeMove says in a clause what a finished migration or rollback did.
 func (f *Flow) describeMove(result Result) string {
@@ -218,9 +218,9 @@ func (f *Flow) addLoopXReport(ctx context.Context, r Request, result Result, err
 	switch {
 	case result.LoopX != nil:
 	case errors.Is(ctx.Err(), context.Canceled):
-		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: f.describeMove(result) + "; the LoopX check was interrupted", Err: checkStopped{ctx.Err()}}
+		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: f.describeMove(result) + "; the LoopX check was interrupted", Err: stoppedCheckError{ctx.Err()}}
 	case ctx.Err() != nil:
-		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: "timeout", Sentence: f.describeMove(result) + "; --timeout ended the LoopX check", Err: checkStopped{ctx.Err()}}
+		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: "timeout", Sentence: f.describeMove(result) + "; --timeout ended the LoopX check", Err: stoppedCheckError{ctx.Err()}}
 	default:
 		why := "the Goal cannot be read"
 		if err != nil {

@@ -14,13 +14,13 @@ import (
 func (f *Flow) otherCommand() string {
 	holder := lockfile.Running(f.Folder.OperatorLock())
 	name := strings.TrimPrefix(holder.Operation, "loopx-migrate ")
-	if holder.PID == os.Getpid() && !isMove(name) {
+	if holder.PID == os.Getpid() && !isStepCommand(name) {
 		return ""
 	}
 	return name
 }
 
-func isMove(command string) bool {
+func isStepCommand(command string) bool {
 	_, is := stepCommands()[command]
 	return is || command == CommandResume
 }

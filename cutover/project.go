@@ -52,7 +52,7 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 		if found, err := sharedgoal.FindValidations(ctx, f.Goal(), d.head.Projection); err != nil {
 			return Result{}, err
 		} else if len(found.Offered) > 0 {
-			return f.installCommands(ctx, r, found.Offered)
+			return f.installValidations(ctx, r, found.Offered)
 		}
 	}
 	if err != nil {

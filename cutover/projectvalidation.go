@@ -22,11 +22,11 @@ const (
 // It is long enough that no host can craft two commands with the same name.
 func offerRecord(offer sharedgoal.Offer) string { return offer.Digest[:32] }
 
-// installCommands runs project on a host that lacks validation commands which other hosts offer.
+// installValidations runs project on a host that lacks validation commands which other hosts offer.
 // LoopX runs a Todo's validation command when an agent completes that Todo. The plan pins only
 // those commands, so that new commits do not invalidate it while a person reviews them.
-func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
-	plan, chosen, err := f.planCommands(r, offers)
+func (f *Flow) installValidations(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
+	plan, chosen, err := f.planValidations(r, offers)
 	if err != nil {
 		return Result{}, err
 	}
@@ -62,9 +62,9 @@ func (f *Flow) installCommands(ctx context.Context, r Request, offers []sharedgo
 	return result, nil
 }
 
-// planCommands raises a hold for each offered validation command. If the request accepts some of
+// planValidations raises a hold for each offered validation command. If the request accepts some of
 // them, the plan omits the others.
-func (f *Flow) planCommands(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
+func (f *Flow) planValidations(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
 	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
 	for _, offer := range offers {
 		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: offerRecord(offer), Acceptable: true,

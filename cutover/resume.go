@@ -71,8 +71,8 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 		return Result{MigrationID: run.m.MigrationID, Phase: run.m.Phase, Facts: run.facts}, err
 	}
 	intent := *snap.Manifest.Intent
-	dead := Request{Command: intent.Command, OperationID: intent.OperationID, Execute: true, PlanDigest: "sha256:" + intent.PlanDigest.String(),
+	interrupted := Request{Command: intent.Command, OperationID: intent.OperationID, Execute: true, PlanDigest: "sha256:" + intent.PlanDigest.String(),
 		Parity: parityOf(intent.Parity), MaxStall: time.Duration(intent.MaxStallMillis) * time.Millisecond}
 	id := manifest.Command{Kind: intent.Command, OperationID: intent.OperationID, Principal: intent.Principal, GoalID: f.Place.GoalID()}
-	return Operation{f, id, intent.Fingerprint}.executeSteps(ctx, stepCommands()[intent.Command], dead)
+	return Operation{f, id, intent.Fingerprint}.executeSteps(ctx, stepCommands()[intent.Command], interrupted)
 }

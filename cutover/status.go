@@ -54,7 +54,7 @@ func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error
 	if err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
-	if running = cmp.Or(f.otherCommand(), running); isMove(running) {
+	if running = cmp.Or(f.otherCommand(), running); isStepCommand(running) {
 		ignoreStoresInTransit(record, &seen)
 	} else {
 		f.findDamage(ctx, record, &seen)
