@@ -65,7 +65,7 @@ func (a *adoption) chooseCopy() (diverged []int) {
 	trusted := 0
 	for i, c := range a.copies {
 		histories = append(histories, c.History)
-		if c.Ref.Tenant != "" && a.rootIsOlder() {
+		if c.Ref.Tenant != "" && a.trustsServerCopy() {
 			trusted = i
 		}
 	}
@@ -95,9 +95,9 @@ func (a *adoption) serverIsOlder() bool {
 	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
 }
 
-// rootIsOlder reports whether the server's copy is trusted over the local ones: this runtime root
+// trustsServerCopy reports whether the server's copy is trusted over the local ones: this runtime root
 // has to claim the Goal, and the server shows no sign of a restore.
-func (a *adoption) rootIsOlder() bool { return a.mustClaim && !a.serverIsOlder() }
+func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsOlder() }
 
 // readCopies reads and verifies every copy of the Goal. The first of several equal copies is
 // chosen, so they are sorted with the one that disturbs the fewest agents first.
@@ -120,7 +120,7 @@ func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	}
 	rank := func(c reconcile.Copy) int {
 		inServer := c.Ref.Tenant != ""
-		return slices.Index([]bool{inServer && a.serverState.Open && a.rootIsOlder(), c.Selected, reconcile.InPlace(g, c.Ref), inServer, true}, true)
+		return slices.Index([]bool{inServer && a.serverState.Open && a.trustsServerCopy(), c.Selected, reconcile.InPlace(g, c.Ref), inServer, true}, true)
 	}
 	slices.SortStableFunc(copies, func(x, y reconcile.Copy) int { return cmp.Compare(rank(x), rank(y)) })
 	return copies, err

@@ -211,7 +211,7 @@ func (s baseStore) Leave(ctx context.Context, to Place) error {
 	return s.moveTo(to, func() (bool, error) { return s.isInstalled(ctx) })
 }
 
-func (s baseStore) moveTo(to Place, entered func() (bool, error)) error {
+func (s baseStore) moveTo(to Place, installed func() (bool, error)) error {
 	path, err := s.pathAt(to)
 	if err != nil {
 		return err
@@ -227,7 +227,7 @@ func (s baseStore) moveTo(to Place, entered func() (bool, error)) error {
 	if built, err := Exists(from); err != nil {
 		return err
 	} else if !built {
-		there, err := entered()
+		there, err := installed()
 		if err != nil {
 			return err
 		}

@@ -134,20 +134,20 @@ func (s journalStore) Load(ctx context.Context, rows Rows) (lineage authority.Li
 		}
 		return s.g.CopyInto(ctx, rows, staged)
 	}
-	err = s.loadExport(ctx, rows)
-	if errors.Is(err, errTornExport) {
+	err = s.loadRollbackCopy(ctx, rows)
+	if errors.Is(err, errTornRollbackCopy) {
 		staged, failed := s.pathAt(Staged)
 		if err = failed; err == nil {
 			err = atomicfile.Remove(staged)
 		}
 		if err == nil {
-			err = s.loadExport(ctx, rows)
+			err = s.loadRollbackCopy(ctx, rows)
 		}
 	}
 	return lineage, err
 }
 
-func (s journalStore) loadExport(ctx context.Context, rows Rows) error {
+func (s journalStore) loadRollbackCopy(ctx context.Context, rows Rows) error {
 	export, err := s.stageRetiredCopy()
 	if err != nil {
 		return err
@@ -158,14 +158,14 @@ func (s journalStore) loadExport(ctx context.Context, rows Rows) error {
 	}
 	return s.g.With(ctx, export, func(journal History) error {
 		if extender, able := journal.(Extender); able && rows.Onto != nil {
-			return s.extendExport(ctx, extender, rows)
+			return s.extendRollbackCopy(ctx, extender, rows)
 		}
-		return s.appendToExport(ctx, journal, rows)
+		return s.appendToRollbackCopy(ctx, journal, rows)
 	})
 }
 
-// extendExport appends only the commits that came after the staged journal was last verified.
-func (s journalStore) extendExport(ctx context.Context, journal Extender, rows Rows) error {
+// extendRollbackCopy appends only the commits that came after the staged journal was last verified.
+func (s journalStore) extendRollbackCopy(ctx context.Context, journal Extender, rows Rows) error {
 	end := rows.Onto.End
 	revisions, err := journal.Extend(ctx, end, s.g.readRows(ctx, rows, end.Cursor))
 	if err != nil {
@@ -174,13 +174,13 @@ func (s journalStore) extendExport(ctx context.Context, journal Extender, rows R
 	return checkEndCursor(end.Cursor+authority.Cursor(len(revisions)), rows.Through)
 }
 
-// errTornExport means that the journal staged for a rollback fails verification.
-var errTornExport = errors.New("the staged journal was only partly written")
+// errTornRollbackCopy means that the journal staged for a rollback fails verification.
+var errTornRollbackCopy = errors.New("the staged journal was only partly written")
 
-func (s journalStore) appendToExport(ctx context.Context, journal History, rows Rows) error {
+func (s journalStore) appendToRollbackCopy(ctx context.Context, journal History, rows Rows) error {
 	head, err := journal.Load(ctx)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonProtocolViolation {
-		return errors.Join(errTornExport, err)
+		return errors.Join(errTornRollbackCopy, err)
 	}
 	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || rewritesJournal(s.m)) && class == authority.ClassMissing) {
 		return err

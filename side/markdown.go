@@ -135,10 +135,10 @@ func (s markdownStore) KeepAhead() error {
 		return err
 	}
 	live.Mode = targetHandoffMode(s.m)
-	return s.writeFrozenCopy(s.newCopy(live, fence.ColdImport{OperationID: s.m.Intent.OperationID, Plan: s.m.Intent.PlanDigest}))
+	return s.writeFrozenCopy(s.newSavedCopy(live, fence.ColdImport{OperationID: s.m.Intent.OperationID, Plan: s.m.Intent.PlanDigest}))
 }
 
-func (s markdownStore) newCopy(live legacy.Files, writerFence fence.ColdImport) legacy.Kept {
+func (s markdownStore) newSavedCopy(live legacy.Files, writerFence fence.ColdImport) legacy.Kept {
 	return legacy.Kept{Files: live, OperationID: writerFence.OperationID, Plan: writerFence.Plan, OldestContract: s.usesOldestFormats()}
 }
 
@@ -167,7 +167,7 @@ func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func
 	if err != nil {
 		return err
 	}
-	kept := s.newCopy(live, writerFence)
+	kept := s.newSavedCopy(live, writerFence)
 	if s.hasSavedCopy(kept) {
 		return nil
 	}

@@ -34,10 +34,10 @@ type Trail interface {
 	Reserve(ctx context.Context, operations []string) (int, error)
 }
 
-// sharedCommands lists the commands whose outcomes are sent to the server. The value is true if
+// commandsSentToServer lists the commands whose outcomes are sent to the server. The value is true if
 // another host may replay the outcome. It is false for adopt, which also changes its own host and
 // so must run on each.
-var sharedCommands = map[string]bool{"freeze": true, "import": true, "compare": true, "promote": true, "abort": true, "cutover": true,
+var commandsSentToServer = map[string]bool{"freeze": true, "import": true, "compare": true, "promote": true, "abort": true, "cutover": true,
 	"rollback": true, "resume": true, "upgrade-head": true, "rebind": true, "adopt": false}
 
 // Outcomes reads and writes the stored outcomes of a Goal's commands, in the migration folder and
@@ -48,7 +48,7 @@ type Outcomes struct{ *Goal }
 // host does not know the operation. It returns nil for a new or unfinished operation.
 func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.Digest) (*manifest.Outcome, error) {
 	stored, err := g.Folder.Outcome(c)
-	if err != nil || stored != nil || !sharedCommands[c.Kind] {
+	if err != nil || stored != nil || !commandsSentToServer[c.Kind] {
 		return stored, err
 	}
 	snap, err := g.Folder.Load()
@@ -84,7 +84,7 @@ func (g Outcomes) serverEntry(ctx context.Context, tenant string, c manifest.Com
 // Keep stores a command's outcome, first in the server and then in the migration folder.
 func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outcome) error {
 	snap, err := g.Folder.Load()
-	_, sendToServer := sharedCommands[c.Kind]
+	_, sendToServer := commandsSentToServer[c.Kind]
 	if err == nil && sendToServer && c.Arguments["detach"] == "" {
 		o.Tenant = g.tenantOf(snap.Manifest)
 	}
