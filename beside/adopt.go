@@ -60,6 +60,9 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 }
 
 // adoption is one run of adopt: what planning found, and what execute has to do about it.
+//
+// A step in the server is a change of the Goal's fence or owner. The server numbers these steps and
+// the manifest records the last one, so comparing the two shows whether either was restored.
 type adoption struct {
 	flow      *cutover.Flow
 	req       cutover.Request
@@ -117,7 +120,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	a.plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Phase: observed.Snapshot.Phase(), Manifest: observed.Snapshot.Digest,
 		Source: cutover.PlanSide{Kind: binding.Kind, Identity: binding.Identity, Tenant: binding.Tenant,
-			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // the plan must not run in a copy of this root
+			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // a copy of this root must not run the plan, or it would claim the Goal too
 	findHolds := a.examineGoal
 	if r.To.Tenant != "" {
 		findHolds = a.planJoin

@@ -166,8 +166,8 @@ func (s *survey) rollbackSourceName() string {
 }
 
 // collectFiles fills in the files and folders that removing l deletes, with their size and age. The
-// Markdown files saved in frozen/ are never deleted, because they have prose and rows that no store
-// has. Pruning such a leftover only gives up the rollback.
+// Markdown files saved in frozen/ are never deleted, because they have prose and Todo lines that no
+// store has. Pruning such a leftover only gives up the rollback.
 func (s *survey) collectFiles(l *Leftover) error {
 	if _, err := os.Lstat(l.dir); errors.Is(err, fs.ErrNotExist) || l.folder == frozenDir {
 		return nil
@@ -304,7 +304,7 @@ func (s *survey) keepIfLinked(l *Leftover) (string, error) {
 }
 
 // authorityHasHistory verifies the authority from its first commit, and reports whether its commits
-// through the cursor end have the given digest.
+// up to the given cursor have the given digest.
 func (s *survey) authorityHasHistory(ctx context.Context, end authority.Cursor, history authority.Digest) (bool, error) {
 	if !s.flow.InStore(s.observed) {
 		return false, nil

@@ -95,8 +95,8 @@ func (a *adoption) serverIsOlder() bool {
 	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
 }
 
-// trustsServerCopy reports whether the server's copy is trusted over the local ones: this runtime root
-// has to claim the Goal, and the server shows no sign of a restore.
+// trustsServerCopy reports whether the server's copy is trusted over the local ones: this runtime
+// root has to claim the Goal, and the server shows no sign of a restore.
 func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsOlder() }
 
 // readCopies reads and verifies every copy of the Goal. The first of several equal copies is

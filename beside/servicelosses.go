@@ -9,7 +9,7 @@ import (
 )
 
 // noteServiceLosses notes the lease epochs that joined hosts may have obtained through this host's
-// service after the cursor kept, the last commit that the store still has. It returns the end of
+// service in lost commits; kept is the last commit that the store still has. It returns the end of
 // the hold's detail, which names those hosts, or "" if there are none.
 func (a *adoption) noteServiceLosses(ctx context.Context, ref side.Ref, kept authority.Cursor) (hosts string) {
 	loss := gateway.LossAfter(a.flow.Place, kept)

@@ -114,8 +114,8 @@ func (a *adoption) adoptionID() string {
 	return "adopt-" + authority.DigestOf([]byte(a.req.OperationID)).String()[:16]
 }
 
-// selectChosenCopy points LoopX at the chosen copy, and quarantines other local stores that are at
-// their default locations.
+// selectChosenCopy points LoopX at the chosen copy. It quarantines the other local stores at their
+// default locations, unless the chosen copy was already selected and the manifest stays valid.
 func (a *adoption) selectChosenCopy(ctx context.Context, op cutover.Operation) error {
 	to, m := a.chosen.Ref, a.snap.Manifest
 	if err := a.requireNoNewCommits(ctx); err != nil {

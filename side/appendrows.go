@@ -43,8 +43,8 @@ func checkEndCursor(got, end authority.Cursor) error {
 	return hold.Refuse(hold.KindUnproved, "export_short", "the source ends at cursor %s, the target at %s", got, end)
 }
 
-// readRows yields the commits of rows.From from the cursor after, exclusive, up to rows.Through,
-// and verifies them as it reads. Reading starts at the nearest position that was verified before.
+// readRows yields the commits of rows.From that follow the given cursor, up to rows.Through, and
+// verifies them as it reads. Reading starts at the nearest position that was verified before.
 func (g *Goal) readRows(ctx context.Context, rows Rows, after authority.Cursor) iter.Seq2[authority.Transaction, error] {
 	var from *authority.Bookmark
 	for _, b := range rows.Proved {

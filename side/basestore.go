@@ -146,7 +146,7 @@ type batchingCandidate interface {
 	WatchPublishes(func(done, total uint64))
 }
 
-// CopyInto copies the commits that the candidate to lacks from rows.From, and returns the lineage
+// CopyInto copies into a candidate the commits of rows.From that it lacks, and returns the lineage
 // of rows.From. It reports "copy" progress as soon as the candidate may have changed.
 func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authority.Lineage, err error) {
 	if to.Path != "" {

@@ -97,8 +97,9 @@ type Arm struct {
 	store  History
 }
 
-// Open opens the store and takes a verified snapshot. Trial commits are checked against the
-// snapshot if it supports that, because the store would verify its whole history again for each.
+// Open opens the store and takes a verified snapshot. The parity checks ask, without writing,
+// whether a commit would be refused. The snapshot answers that if it can, because the store would
+// verify its whole history again for each question.
 func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 	if a.store, err = g.Stores.Open(ctx, ref); err != nil {
 		return err

@@ -36,9 +36,9 @@ func (s baseStore) findObstacle(ctx context.Context, inPlace Ref) (string, error
 	return where, err
 }
 
-// installFrom moves the target from the path from to the default location, after moving any old
-// store there aside. If from does not exist, an interrupted run has already moved it. An old
-// database that a process has open causes an error and is not moved.
+// installFrom moves the target from the given path to the default location, after moving any old
+// store there aside. If the path does not exist, an interrupted run has already moved the target.
+// An old database that a process has open causes an error and is not moved.
 func (s baseStore) installFrom(ctx context.Context, from string) error {
 	if there, err := Exists(from); err != nil || !there {
 		return err

@@ -1,6 +1,6 @@
 // Package side implements the steps of a migration for each kind of store: Markdown files, a JSON
-// journal, SQLite and PostgreSQL. Package cutover decides the order of the steps and never asks for
-// a store's kind.
+// journal, SQLite and PostgreSQL. Package cutover decides the order of the steps, and goes by a
+// store's [Traits] instead of its kind.
 //
 // A [Store] is one side of a migration, the source or the target. It can be copied into, fenced,
 // installed at its default location, retired and quarantined. A [Goal] knows the locations of one

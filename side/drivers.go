@@ -42,7 +42,7 @@ type Ref struct {
 	Workbench   string           // the workbench of a NoKV store
 	Lead        authority.Lead   // the runtime root on whose behalf the server is asked
 	Marked      authority.Cursor // the commit whose digest Stores.Glance returns as Marked
-	Proved      authority.Cursor // rows up to here were verified or seen before, and are not counted again
+	Proved      authority.Cursor // the last commit verified or seen before; SQLite's check for gaps skips older rows
 	Quarantine  string           // id of a quarantined Goal in a server, which is opened read-only
 	// Live locates the live Markdown files. It is used for KindLegacy unless Path names a saved
 	// copy.
@@ -63,8 +63,8 @@ type LegacyFiles struct {
 	Root       string // the runtime root
 	StateFile  string
 	EventLogs  map[string]string // by registry key
-	Mode       string            // as in legacy.Files
-	FirstRules bool              // as in legacy.Files; it also applies to a saved copy
+	Mode       string            // the handoff mode of the imported head, or "" for the one that the files name
+	FirstRules bool              // import by the rules of the first release; this also applies to a saved copy
 }
 
 // History is an open store whose history can be verified and read as a snapshot.
@@ -108,7 +108,7 @@ type Stores interface {
 
 // Progress is one progress report of a long operation.
 type Progress struct {
-	Act   string // "verify", "copy" or "compare"
+	Act   string // the activity, such as "verify" or "copy"
 	Arm   string
 	Done  uint64 // commits
 	Total uint64 // commits, or 0 if unknown

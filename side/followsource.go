@@ -140,8 +140,9 @@ func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, on
 }
 
 // Parity compares the source and the candidate of a migration. A live source is compared only as
-// far as it was copied. Required operations and events count only if they were committed after the
-// candidate began to follow the source.
+// far as it was copied. If options require operations or kinds of event, only those count that were
+// committed after the candidate began to follow the source or, if it does not follow, after its
+// recorded last commit.
 func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (parity.Report, error) {
 	return compareSourceAndTarget(ctx, g, m, options, nil)
 }
@@ -173,7 +174,7 @@ func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, 
 	}
 	names := []string{string(source.Kind), string(target.Kind)}
 	report, err := Patiently(ctx, source, func(source Ref) (parity.Report, error) {
-		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // a follower may be writing the candidate
+		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // the follow command may be writing the candidate
 			return g.compareStores(ctx, options, names, []Ref{source, target}, candidate)
 		})
 	})

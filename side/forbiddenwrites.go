@@ -42,14 +42,14 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 		return nil, err
 	}
 	var trips []Trip
-	if !m.Final() || ref.Path == "" { // prune removes no rows from a server
+	if !m.Final() || ref.Path == "" { // prune may have removed a retired file, but never rows in a server
 		trips, err = g.TripAt(ctx, m, ref, whole)
 	}
 	if err != nil || m.Phase != manifest.PhasePromoted || ref.Path == "" {
 		return trips, err
 	}
 	if v := fence.ReadSelector(g.Place).Selection; v != nil && v.Provider == m.Source.Kind && v.StoreIdentity != m.Target.Identity {
-		return trips, nil // LoopX's own migration has moved the Goal there
+		return trips, nil // LoopX's own migration has moved the Goal back to the source's kind of store
 	}
 	inPlace, err := source.Ref(OwnPlace, AccessUntouched)
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 // the folder has none.
 type journalStore struct{ baseStore }
 
-// Traits adds that a journal has no fence of its own.
+// Traits reports that a journal can be read and pre-copied while the Goal is live, and has no fence
+// of its own.
 func (s journalStore) Traits() Traits { return Traits{Follows: true, Ahead: true, Bare: true} }
 
 // Ref gives a target outside the default location its own identity file, in staging. A staged or
@@ -246,10 +247,10 @@ func LongestPrint(row authority.Row) int64 {
 	return int64(2*len(row.Projection) + len(row.Events) + len(row.Receipts) + escaped*len(row.OperationID) + keys)
 }
 
-// TooLong returns a hold if the journal onto would grow beyond what LoopX can read once it has
-// received the newer commits of rows. Other kinds of store have no such limit. longest is an upper
-// bound on the size of those commits; the exact size is measured only if the bound exceeds the
-// limit.
+// TooLong returns a hold if onto is a journal that would grow beyond what LoopX can read, once it
+// has received the newer commits of the store that rows names. Other kinds of store have no such
+// limit. longest is an upper bound on the size of those commits; the exact size is measured only if
+// the bound exceeds the limit.
 func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, longest int64) ([]hold.Hold, error) {
 	if onto.Kind != authority.KindFile || onto.Bytes+longest <= g.Stores.JournalLimit() {
 		return nil, nil

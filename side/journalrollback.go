@@ -71,7 +71,7 @@ func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, er
 
 // Beside returns a reference for a quick read of the authority while agents use it. A database with
 // a non-empty log is read with AccessLive, because AccessUntouched would copy all of it first.
-// Commits that this host has already seen are not counted again.
+// SQLite's check for gaps skips the commits that this host has already seen.
 func Beside(g *Goal, live manifest.Binding) Ref {
 	ref := g.Live(live, AccessUntouched)
 	if log, err := os.Stat(ref.Path + "-wal"); ref.Path != "" && err == nil && log.Size() != 0 {

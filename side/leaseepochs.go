@@ -125,8 +125,8 @@ func PassOver(ctx context.Context, g *Goal, live Ref, operation string, epochs m
 	return err
 }
 
-// buildTransaction returns the commit that follows the head now, and false if no epoch needs to be
-// skipped.
+// buildTransaction returns the commit that follows the given head, and false if no epoch needs to
+// be skipped.
 func (e epochSkip) buildTransaction(now authority.Head) (authority.Transaction, bool) {
 	next := head.Of(now.Projection)
 	if !next.PassOver(e.epochs, e.g.now()) {

@@ -92,8 +92,8 @@ func possiblePlaces(m *manifest.Manifest, end End) []Place {
 	return []Place{Retired, OwnPlace}
 }
 
-// queryStore fills in result from one cheap query of the store. For a server it also compares the
-// last ownership change there with the one in m.
+// queryStore fills in result from one cheap query of the store. For a server it also checks whether
+// m records the last change that this runtime root made to the Goal's fence or owner.
 func queryStore(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest.Manifest) Stand {
 	known, _ := g.Folder.Seen() // damage to this file is reported separately, and is not the store's fault
 	ref.Marked = known.Cursor
@@ -115,7 +115,7 @@ func queryStore(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest
 	own := err == nil && root.ID != "" && root.ID == glance.Lead
 	older := own && m.Lead != nil && glance.LeadEpoch < m.Lead.Epoch
 	result.Ahead = older || own && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
-	result.Rewound = older && glance.LeadStep != "" // after a claim, earlier releases kept the epoch of the lost server
+	result.Rewound = older && glance.LeadStep != "" // the step id is empty after a claim, when earlier releases kept the lost server's epoch
 	result.Superseded = !own && g.Folder.Supersedes(root, glance.Lead)
 	return result
 }

@@ -20,8 +20,8 @@ import (
 const rememberedOperations = 100
 
 // Remember saves the newest commit that this host has seen in the authority, so that a later loss
-// of commits is noticed. It adds the lease epochs, unless newest has them, and a server's newest
-// operation ids.
+// of commits is noticed. If the authority is a database, it adds the lease epochs, unless newest
+// has them, and a server's newest operation ids.
 func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 	before, err := g.Folder.Seen()
 	if err == nil && before.Covers(newest) {

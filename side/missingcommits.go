@@ -38,8 +38,9 @@ func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen m
 	return 1, nil, nil
 }
 
-// missingOperations returns those of the operations that the server lacks. They were its newest
-// before since further commits, so only the end of the history is searched.
+// missingOperations returns those of the operations that the server lacks. They were once its
+// newest, and since is the number of commits made after them, so only the end of the history is
+// searched.
 func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []string, since authority.Cursor) (lost []string, err error) {
 	const meanwhile = 1000 // commits that agents may add before the query runs
 	ref.Identity = ""

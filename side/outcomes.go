@@ -34,9 +34,9 @@ type Trail interface {
 	Reserve(ctx context.Context, operations []string) (int, error)
 }
 
-// commandsSentToServer lists the commands whose outcomes are sent to the server. The value is true if
-// another host may replay the outcome. It is false for adopt, which also changes its own host and
-// so must run on each.
+// commandsSentToServer lists the commands whose outcomes are sent to the server. The value is true
+// if another host may replay the outcome. It is false for adopt, which also changes its own host
+// and so must run on each.
 var commandsSentToServer = map[string]bool{"freeze": true, "import": true, "compare": true, "promote": true, "abort": true, "cutover": true,
 	"rollback": true, "resume": true, "upgrade-head": true, "rebind": true, "adopt": false}
 

@@ -34,8 +34,7 @@ type Moves int
 
 // Leaves moves the Goal out of the server that the selector names, and Enters moves it into the
 // manifest's target. Stays is for all other commands, such as those that repair or finish a
-// migration. Of the selected server's objections, only that another runtime root owns the Goal
-// stops them.
+// migration. The selected server stops those only if another runtime root owns the Goal.
 const (
 	Stays Moves = iota
 	Leaves

@@ -105,7 +105,7 @@ func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	if s.end == Target {
 		access := AccessUntouched
 		if len(rows.Proved) == 0 {
-			access = AccessCreate // there is probably no candidate to look for
+			access = AccessCreate // nothing was copied before, so try to create the candidate without looking for one first
 		}
 		return s.g.CopyInto(ctx, rows, s.defaultRef(access))
 	}
@@ -183,10 +183,10 @@ func (s postgresStore) Open(ctx context.Context, fence string) error {
 	})
 }
 
-// Leave takes the Goal out of use. A retired Goal stays in its tables, fenced, and a staged one
-// becomes a candidate again. The source of an aborted rollback is fenced again, and a target is
-// quarantined. Leave refuses a Goal that another migration has fenced, so that a copy of the
-// runtime root cannot take it away.
+// Leave takes the Goal out of use. For Retired the Goal stays in its tables, fenced, and for Staged
+// it becomes a candidate again. Otherwise the source of an aborted rollback is fenced again, and a
+// target is quarantined. Leave refuses a Goal that another migration has fenced, so that a copy of
+// the runtime root cannot take it away.
 func (s postgresStore) Leave(ctx context.Context, to Place) error {
 	switch {
 	case to == Retired:

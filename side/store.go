@@ -110,10 +110,12 @@ const (
 // Rows describes the commits to copy into a store.
 type Rows struct {
 	From Ref
-	// Through is the last commit to copy, or zero for all.
+	// Through is the last commit that a rollback copies. A copy into a candidate ignores it, and
+	// takes all commits.
 	Through authority.Cursor
-	// Proved lists positions in From that were verified earlier. Reading starts at the latest one
-	// that the receiving store already contains.
+	// Proved lists positions in From that were verified earlier, so that reading need not start at
+	// the first commit. A rollback starts at the latest one that the receiving store contains; a
+	// copy into a candidate uses only the first.
 	Proved []authority.Bookmark
 	// Onto is what this run has verified of the receiving store, or nil.
 	Onto *Proof

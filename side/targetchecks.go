@@ -96,7 +96,7 @@ func (g *Goal) CopyIdentity(ctx context.Context, to Ref, operation string) (auth
 	return MintIdentity(to.Kind, to.Goal, "standalone "+operation), nil
 }
 
-// TargetOf returns a kind of store to which a Goal in the kind live can be migrated. A migration
+// TargetOf returns a kind of store to which a Goal can be migrated from the given kind. A migration
 // always changes the kind.
 func TargetOf(live authority.Kind) authority.Kind {
 	if live == authority.KindSQLite {

@@ -54,9 +54,9 @@ func (g *Goal) Audit(ctx context.Context, store History, from *authority.Bookmar
 	})
 }
 
-// AuditAgain is Audit for a store that was verified up to from before. If the bookmark no longer
-// fits, it verifies the whole history instead, because LoopX's format upgrade rewrites a journal
-// without changing its content. The caller must compare the result with what it expects.
+// AuditAgain is Audit for a store that was already verified up to a bookmark. If the bookmark no
+// longer fits, it verifies the whole history instead, because LoopX's format upgrade rewrites a
+// journal without changing its content. The caller must compare the result with what it expects.
 func (g *Goal) AuditAgain(ctx context.Context, store History, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	lineage, err := g.Audit(ctx, store, from, visit)
@@ -66,9 +66,10 @@ func (g *Goal) AuditAgain(ctx context.Context, store History, from *authority.Bo
 	return lineage, err
 }
 
-// Prove opens a store and verifies it, continuing after earlier if that is not nil. If there is no
-// new commit, the result keeps the head of earlier. The history must reach through, the commit that
-// a plan recorded, and when it is read from the start it must be unchanged up to there.
+// Prove opens a store and verifies it. If earlier is not nil, only the commits after it are read,
+// and without a new commit the result keeps its head. The bookmark through is the commit that a
+// plan recorded: the history must reach that commit and, if read from the start, be unchanged up to
+// there.
 func (g *Goal) Prove(ctx context.Context, ref Ref, earlier *Proof, through authority.Bookmark) (Proof, error) {
 	return Ask(ctx, g.Stores, ref, func(store History, ctx context.Context) (Proof, error) {
 		return g.ProveOpen(ctx, store, earlier, through)
@@ -239,9 +240,9 @@ func DigestFile(path string) (d authority.Digest, size int64, err error) {
 	return d, size, err
 }
 
-// Carries verifies the whole source that a rollback has rebuilt. It must have the source's
-// identity, the original revision at the source's last commit, and the digest logical for its
-// commits up to cursor.
+// Carries verifies the whole source that a rollback has rebuilt. It must have the source's identity
+// and the original revision at the source's last commit, and the digest of its commits up to cursor
+// must equal logical.
 func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cursor authority.Cursor, logical authority.Digest) (p Proof, err error) {
 	g.Tell(Progress{Act: "verify", Arm: string(ref.Kind)})
 	if known, ok := g.cachedProof(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {
