@@ -239,6 +239,31 @@ func TestTrafficFollowsTheChange(t *testing.T) {
 	}
 }
 
+func TestFewPatchesExpandToALargeStateAtOnce(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	hosts, err := LoadHosts(r.place)
+	must(t, err)
+	s := newServer(Config{Root: r.root, Stores: store.Opener{}, Timeout: 4 * time.Second})
+	for range maxLargeCalls {
+		s.places("expanded", maxLargeCalls) <- struct{}{}
+	}
+	commit := func(added int) error {
+		head := r.head()
+		state := edited(t, rand.New(rand.NewPCG(1, 1)), head.Projection, added)
+		body, err := io.ReadAll(r.body("commit", fields{"expected_provider_revision": head.Revision, "next_projection": state}))
+		must(t, err)
+		_, err = s.served(r.place).commit(t.Context(), caller{name: "laptop", hosts: hosts, stated: time.Now()}, lastHead{}.asPatch(objectOf(body), authority.DigestOf(state).String()))
+		return err
+	}
+	if err := commit(3000); !errors.Is(err, errBusy) {
+		t.Errorf("a third large state: %v", err)
+	}
+	if err := commit(1); errors.Is(err, errBusy) {
+		t.Errorf("a small state: %v", err)
+	}
+}
+
 func TestAPageOfHistoryIsCompressed(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)

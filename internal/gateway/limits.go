@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"sync"
+
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
 // The service's limits, besides those of every gateway.
@@ -85,14 +87,34 @@ func (c *limitedConn) Close() error {
 // admit waits for a place among the host's calls and then among the gateway's. length is that of
 // the request, or negative if it is unknown.
 func (s *server) admit(ctx context.Context, host string, length int64) (release func(), err error) {
-	places := func(name string, n int) chan struct{} {
-		entry, _ := s.hostCalls.LoadOrStore(name, make(chan struct{}, n))
-		return entry.(chan struct{})
-	}
-	needed := []chan struct{}{places(host, maxHostCalls), s.calls}
+	needed := []chan struct{}{s.places(host, maxHostCalls), s.calls}
 	if length < 0 || length > largeRequest { // first, so that it keeps no small call waiting
-		needed = append([]chan struct{}{places("large "+host, 1), places("large", maxLargeCalls)}, needed...)
+		needed = append([]chan struct{}{s.places("large "+host, 1), s.places("large", maxLargeCalls)}, needed...)
 	}
+	return s.takePlaces(ctx, needed...)
+}
+
+// admitPatch waits for a place if a commit's patch expands to a large state, which the size of its
+// request did not show. These places are not those of large requests, which may be waiting for
+// the Goal's lock that the caller holds.
+func (s *server) admitPatch(ctx context.Context, head []byte, arguments canonical.Map) (release func(), err error) {
+	if arguments[fieldPatch] == nil {
+		return s.takePlaces(ctx)
+	}
+	if _, err := decodePatch(head, arguments, largeRequest); err == nil {
+		return s.takePlaces(ctx)
+	}
+	return s.takePlaces(ctx, s.places("expanded", maxLargeCalls))
+}
+
+// places returns the semaphore of that name, which has n places.
+func (s *server) places(name string, n int) chan struct{} {
+	entry, _ := s.hostCalls.LoadOrStore(name, make(chan struct{}, n))
+	return entry.(chan struct{})
+}
+
+// takePlaces takes one place of each semaphore in order, or none.
+func (s *server) takePlaces(ctx context.Context, needed ...chan struct{}) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout/2)
 	defer cancel()
 	taken := 0

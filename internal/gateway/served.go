@@ -198,6 +198,11 @@ func (g *served) apply(ctx context.Context, c caller, arguments canonical.Map, l
 		if err != nil {
 			return err
 		}
+		release, err := g.admitPatch(ctx, head.Projection, arguments)
+		if err != nil {
+			return err
+		}
+		defer release()
 		if request.Projection, err = g.checkCommit(c, head, arguments); err != nil {
 			return err
 		}
