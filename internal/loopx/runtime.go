@@ -64,20 +64,18 @@ effect_runtime_request("coordination.local_authority.todo_list", {})`
 // StartRuntime has LoopX start its background process. LoopX has no command for that, and any other command
 // first imports four times as much Python. A failure only leaves the start to the next command.
 func (s *Session) StartRuntime(ctx context.Context, p Program) {
+	interpreter := interpreterOf(beginning(p.Path))
+	if interpreter == "" {
+		return
+	}
 	apart := *s
-	apart.orderly = &atomic.Bool{} // nothing that it leaves undone matters
-	interpreter := p.interpreter
-	if p.python != nil { // a version manager's shim chose the interpreter, and may choose Node.js
-		interpreter, apart.Env = p.python.Command[0], slices.Clone(s.Env)
-		for name, value := range p.python.Env {
-			apart.Env = append(apart.Env, name+"="+value)
-		}
+	apart.command, apart.orderly = []string{interpreter}, &atomic.Bool{} // nothing that it leaves undone matters
+	if p.python != nil && p.python.Env["PATH"] != "" {                   // a version manager's shim may choose Node.js
+		apart.Env = append(slices.Clone(s.Env), "PATH="+p.python.Env["PATH"])
 	}
-	if interpreter != "" {
-		apart.command = []string{interpreter}
-		// -P imports nothing from the project's folder. The last arguments only mark the process for processesOf.
-		_, _ = apart.run(ctx, "-P", "-c", startScript, "--info", s.home)
-	}
+	// -E and -P import nothing from the project's folder or PYTHONPATH, which LoopX's script may ignore too.
+	// The last arguments only mark the process for processesOf.
+	_, _ = apart.run(ctx, "-E", "-P", "-B", "-c", startScript, "--info", s.home)
 }
 
 // locator is the file in which LoopX's background process says where it listens.

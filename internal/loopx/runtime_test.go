@@ -6,8 +6,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 // Node.js runs what the cache holds, so nobody else may be able to write to it.
@@ -49,5 +51,24 @@ func TestOnlyAPrivateCompileCacheIsBorrowed(t *testing.T) {
 				t.Errorf("%q, want %q", got, want)
 			}
 		})
+	}
+}
+
+func TestStartingTheRuntimeImportsNothingFromTheProject(t *testing.T) {
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip("needs Python 3")
+	}
+	project, script := t.TempDir(), filepath.Join(t.TempDir(), "loopx")
+	imported := filepath.Join(project, "imported")
+	for path, text := range map[string]string{script: "#!" + python + " -E\n", filepath.Join(project, "loopx.py"): "open('imported', 'w')\n"} {
+		if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := Session{workDir: project, timeout: time.Minute, Env: append(os.Environ(), "PYTHONPATH="+project)}
+	s.StartRuntime(t.Context(), Program{Path: script})
+	if _, err := os.Stat(imported); err == nil {
+		t.Error("the project's loopx.py was run")
 	}
 }
