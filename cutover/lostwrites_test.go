@@ -3,8 +3,10 @@
 package cutover_test
 
 import (
+	"errors"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -13,6 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // These tests cover the read-backs: a change is reported as done, and is not there afterwards.
@@ -110,4 +114,29 @@ func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
 		t.Errorf("got %v, want a failed read-back", err)
 	}
 	r.lacksFile(folder + "/newer")
+}
+
+func TestResumedRollbackNeedsTheSyncOfItsLeaseFiles(t *testing.T) {
+	r := movedAndChanged(t)
+	store := r.sqlite(side.AccessWrite)
+	r.mutate(store, "leases", 8)
+	must(t, store.Close())
+	var fault func() error
+	faultio.Interpose(func(e faultio.Effect) error {
+		if e.Kind == "syncdir" && e.Label == r.flow.Place.LeaseDir() {
+			return fault()
+		}
+		return e.Do()
+	})
+	defer faultio.Interpose(nil)
+	lost := false
+	fault = func() error { lost = true; return nil }
+	r.diesAsSoonAs(func() bool { return lost }, backToFiles())
+	fault = func() error { return syscall.EIO }
+	if _, err := r.try(cutover.Request{Command: cutover.CommandResume}); !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v, want the error of the sync", err)
+	}
+	if phase := r.manifest().Phase; phase == manifest.PhaseRolledBack {
+		t.Error("the rollback finished over lease files that a power cut could take back")
+	}
 }

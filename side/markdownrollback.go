@@ -239,7 +239,15 @@ func (s markdownStore) Enter(context.Context) error {
 			return err
 		}
 	}
-	if err := s.writeFiles(staged.Files, staged.Changed); err != nil {
+	if _, err := s.writeLeases(staged.Files, staged.Changed); err != nil {
+		return err
+	}
+	if len(staged.Changed) > 0 { // also if they were all written by a run that died before this sync
+		if err := faultio.SyncDir(s.g.Place.LeaseDir()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := PutFile(s.g.Registration.StateFile, staged.Files.State); err != nil {
 		return err
 	}
 	live, err := s.g.LoadFiles()
@@ -253,42 +261,25 @@ func (s markdownStore) Enter(context.Context) error {
 	return nil
 }
 
-// writeFiles writes the state file and the named lease files from files, and removes the named
-// lease files that files lacks. Files that already have the right content are not written.
-func (s markdownStore) writeFiles(files legacy.Files, leases []string) error {
-	if err := s.writeLeases(files, leases); err != nil {
-		return err
-	}
-	return PutFile(s.g.Registration.StateFile, files.State)
-}
-
-func (s markdownStore) writeLeases(files legacy.Files, leases []string) error {
+// writeLeases writes the named lease files from files, and removes those that files lacks. It reports
+// whether any had to change. The caller syncs their folder once for all of them.
+func (s markdownStore) writeLeases(files legacy.Files, leases []string) (changed bool, err error) {
 	if err := s.saveEditedState(); err != nil {
-		return err
+		return false, err
 	}
-	entries, changed := leasesByName(files), false
+	entries := leasesByName(files)
 	for _, name := range leases {
-		path := filepath.Join(s.g.Place.LeaseDir(), name)
 		put := removeWithoutFolderSync
 		if entry, there := entries[name]; there {
 			put = func(path string) (bool, error) { return putWithoutFolderSync(path, entry.Bytes) }
 		}
-		written, err := put(path)
+		written, err := put(filepath.Join(s.g.Place.LeaseDir(), name))
 		if err != nil {
-			return err
+			return false, err
 		}
 		changed = changed || written
 	}
-	if len(leases) == 0 {
-		return nil
-	}
-	// One sync covers all lease files, including those of a run that died before its sync. Its error
-	// is ignored if nothing was written: an undo must not depend on a folder that the rollback could
-	// not write.
-	if err := faultio.SyncDir(s.g.Place.LeaseDir()); changed {
-		return err
-	}
-	return nil
+	return changed, nil
 }
 
 // removeWithoutFolderSync removes a file if it exists. The caller syncs the folder.
@@ -316,10 +307,21 @@ func (s markdownStore) Leave(_ context.Context, to Place) error {
 	if err != nil {
 		return err
 	}
+	changed, err := s.writeLeases(before.Files, staged.Changed)
+	if err != nil {
+		return err
+	}
+	// The sync may fail if nothing changed: an undo must not depend on a folder that the rollback
+	// could not write.
+	if len(staged.Changed) > 0 {
+		if err := faultio.SyncDir(s.g.Place.LeaseDir()); err != nil && changed {
+			return err
+		}
+	}
 	// Keep a state file that was edited since, because the edit exists nowhere else. Agents may
 	// have worked after an earlier undo failed before this point.
 	if live, err := system.ReadFile(s.g.Registration.StateFile); err == nil && !bytes.Equal(live, staged.Files.State) {
-		return s.writeLeases(before.Files, staged.Changed)
+		return nil
 	}
-	return s.writeFiles(before.Files, staged.Changed)
+	return PutFile(s.g.Registration.StateFile, before.Files.State)
 }
