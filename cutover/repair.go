@@ -20,6 +20,30 @@ var repairs = map[position.Mend]func(*run, context.Context) error{
 	position.MendFrozen: (*run).undoUnrecordedFreeze, position.MendSelector: (*run).republishSelector,
 }
 
+// repairEffects describe the repairs in a preview.
+var repairEffects = map[position.Mend]string{
+	position.MendFence:     "lift the fence that was left in the live store",
+	position.MendRecord:    "close the manifest, which is older than the Goal's return to the source",
+	position.MendPromotion: "verify both stores, and record in the manifest the promotion that the selector shows",
+	position.MendFrozen:    "return the Goal to the store that had it before the freeze",
+	position.MendSelector:  "publish the selector again, if its store has the commits that the manifest records",
+}
+
+// liftFenceFromAuthority lifts a leftover fence from the live store, and needs no manifest.
+func (f *Flow) liftFenceFromAuthority(ctx context.Context, r Request) (Result, error) {
+	seen, err := f.Look(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	live := seen.Authority()
+	only := &manifest.Manifest{Source: live}
+	if m := seen.Snapshot.Manifest; m != nil {
+		only.Lead = m.Lead // PostgreSQL changes a fence only for the Goal's owner
+	}
+	run := f.newRun(manifest.Snapshot{Manifest: only}, r)
+	return Result{Facts: map[string]string{"authority": string(live.Kind)}}, run.liftLeftoverFence(ctx)
+}
+
 // performRepair takes LoopX's locks, examines the Goal again under them, and runs the repair that
 // it needs.
 func (r *run) performRepair(ctx context.Context) error {
@@ -149,6 +173,9 @@ func (r *run) liftLeftoverFence(ctx context.Context) error {
 			continue // without a manifest, the caller passes the authority as the source
 		}
 		found, store := r.g.Stands(ctx, r.m, end), r.g.Store(r.m, end)
+		if found.Err != nil && r.m.Target.Kind == "" {
+			return found.Err // there is no other store that could have the fence
+		}
 		if !strings.HasPrefix(found.Fence, "loopx-migrate:") || !slices.Contains(found.At, side.OwnPlace) {
 			continue
 		}
@@ -234,10 +261,7 @@ func (f *Flow) abortWithoutManifest(ctx context.Context, r Request) (*Deed, erro
 		}
 	case p.Mends() == position.MendFence:
 		plan.Effects = []string{"lift the fence that was left in the " + string(p.Leading().Kind) + " store"}
-		d.Do = func(ctx context.Context, _ Operation) (Result, error) {
-			run := f.newRun(manifest.Snapshot{Manifest: &manifest.Manifest{Source: p.Leading()}}, r)
-			return Result{Facts: map[string]string{"authority": string(p.Leading().Kind)}}, run.liftLeftoverFence(ctx)
-		}
+		d.Do = func(ctx context.Context, _ Operation) (Result, error) { return f.liftFenceFromAuthority(ctx, r) }
 	default:
 		return nil, nil
 	}

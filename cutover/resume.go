@@ -46,7 +46,7 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 	if repair == position.MendNothing {
 		return Plan{}, nothingToResumeError()
 	}
-	p.Effects = []string{string(repair)}
+	p.Effects = []string{repairEffects[repair]}
 	return p, f.useRecordedStateFile(seen, r)
 }
 
@@ -63,7 +63,7 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 		if current.Mends() != position.MendFence {
 			return Result{}, nothingToResumeError()
 		}
-		snap.Manifest = &manifest.Manifest{Source: current.Leading()}
+		return f.liftFenceFromAuthority(ctx, r)
 	}
 	if snap.Manifest.Intent == nil {
 		run := f.newRun(snap, r)

@@ -128,14 +128,33 @@ func TestStatusOfAGoalBehindAForeignFence(t *testing.T) {
 	r.unhealthy("authority_closed")
 }
 
-func TestResumeLiftsALeftoverFenceWithoutAManifest(t *testing.T) {
+func TestALeftoverFenceIsLifted(t *testing.T) {
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
-	head, store := r.head(authority.KindSQLite), r.open(authority.KindSQLite, side.AccessWrite)
-	must(t, store.(side.Fencer).EngageFence(t.Context(), "loopx-migrate:lost", authority.Applied{Cursor: head.Cursor, Revision: head.Revision}))
-	must(t, store.Close())
-	must(t, os.RemoveAll(r.flow.Folder.Dir()))
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.commits(authority.KindSQLite, "after", 1)
+	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
+		for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
+			t.Run(string(kind)+"/"+command, func(t *testing.T) {
+				r := tinyRig(t)
+				if kind == authority.KindSQLite {
+					r.forward()
+				} else {
+					r.onServer()
+					r.forwardToServer()
+				}
+				head := r.head(kind)
+				ref, err := r.flow.Goal().Store(r.manifest(), side.Target).Ref(side.OwnPlace, side.AccessWrite)
+				must(t, err)
+				must(t, r.flow.Goal().With(t.Context(), ref, func(s side.History) error {
+					return s.(side.Fencer).EngageFence(t.Context(), "loopx-migrate:lost", authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
+				}))
+				if kind == authority.KindSQLite { // in PostgreSQL, a lost manifest needs adopt first
+					must(t, os.RemoveAll(r.flow.Folder.Dir()))
+				}
+				r.do(cutover.Request{Command: command})
+				r.commits(kind, "after", 1)
+				if kind == authority.KindPostgreSQL {
+					r.do(cutover.Request{Command: cutover.CommandRollback})
+				}
+			})
+		}
+	}
 }

@@ -7,7 +7,7 @@ import "github.com/loopx-project/loopx-migrate/manifest"
 // agree with the stores.
 type Mend string
 
-// The repairs. Each value is the text that the preview shows.
+// The repairs.
 const (
 	MendNothing   Mend = ""
 	MendFence     Mend = "lift the fence that was left inside the store which the selector names"
