@@ -51,7 +51,7 @@ func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
 	}
 	if lastLockedByOldRelease(goal.Files) {
 		holds = append(holds, Hold{Code: OldRelease, Record: id, Acceptable: true,
-			Detail: "the lock's last holder was LoopX 1.1.0 or earlier, and releases before 1.0.4 can write behind a fence: stop or upgrade every installation of those"})
+			Detail: "the lock's last holder was LoopX 1.1.0 or earlier, and releases before 1.0.4 can write behind a fence: stop or upgrade every such installation"})
 	}
 	if head, err := goal.Projection(); err == nil {
 		holds = append(holds, PlanningLimit(head, id)...)

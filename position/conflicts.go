@@ -132,7 +132,7 @@ func (p Position) Refusal(r Request) error {
 	s := p.authorityStore()
 	switch {
 	case p.rollbackPruned && r.Command == CommandRollback:
-		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has given up the rollback of this migration; only cutover can move the Goal")
+		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has made a rollback of this migration impossible; only cutover can move the Goal")
 	case p.conflict == outOfStep, p.conflict == adoptInterrupted:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
 	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan whose target is PostgreSQL reports this as a hold

@@ -65,7 +65,7 @@ func targetProblemRows() []Row {
 			Ways:    "grant it, then `import`, `compare`, `promote` or `resume`; or `abort`",
 			applies: func(p Position) bool { return p.B.missingPrivilege != "" },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.continueStep().withPrerequisite("grant the privilege " + p.B.missingPrivilege), p.abortStep()}
+				return []Way{p.continueStep().withPrerequisite("grant the missing privilege (" + p.B.missingPrivilege + ")"), p.abortStep()}
 			}},
 		{ID: "target_unreachable", Name: "server away, B never selected",
 			Means:   "{target unreachable}, and the Goal has not moved",

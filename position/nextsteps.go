@@ -92,7 +92,7 @@ func (p Position) Means() string {
 		means += fmt.Sprintf("; at least %s %s missing, %s", p.missingCommits, verb, p.describeGap())
 	}
 	if p.rollbackPruned && p.Row().Idle {
-		means += "; its rollback was given up"
+		means += "; prune has made a rollback impossible"
 	}
 	if p.authorityStore().diverged {
 		means += "; the commit that this host saw at cursor " + p.seenCursor.String() + " is missing"

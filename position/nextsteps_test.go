@@ -165,7 +165,7 @@ func TestWaysForward(t *testing.T) {
 				"[move away the file at its/place] resume -> sqlite"},
 		{"another's at B's place", died.with(func(s *scene) { s.b = home(idB, 4) }), "abort -> file"},
 		{"a right is refused", verified.with(func(s *scene) { s.b.Lacks = "TEMPORARY on database loopx" }),
-			"[grant the privilege TEMPORARY on database loopx] promote -> sqlite; abort -> file"},
+			"[grant the missing privilege (TEMPORARY on database loopx)] promote -> sqlite; abort -> file"},
 		{"B away", verified.with(func(s *scene) { s.b = noAnswer }),
 			"abort -> file; [make SQLite reachable] promote -> sqlite"},
 		{"frozen selector gone", frozen.with(func(s *scene) { s.selector = "absent" }), "abort -> file"},

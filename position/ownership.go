@@ -106,7 +106,7 @@ func ownershipRows() []Row {
 			nextSteps: func(p Position) []Way {
 				rejoin := newStep(CommandAdopt, authority.KindPostgreSQL)
 				rejoin.Do.To = Target{Kind: rejoin.Ends, Server: p.leftServer.Server, Tenant: p.leftServer.Tenant}
-				return []Way{newStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.leftServer.Name), rejoin.withPrerequisite("have the Goal moved back into the server")}
+				return []Way{newStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.leftServer.Name), rejoin.withPrerequisite("ask the owner to move the Goal back to PostgreSQL")}
 			}},
 	}
 }

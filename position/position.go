@@ -195,7 +195,7 @@ type Spot struct {
 
 	verified         bool               // the store was read in full and matches the manifest
 	location         string             // the store's location, as holds name it
-	missingPrivilege string             // a privilege that PostgreSQL denied
+	missingPrivilege string             // PostgreSQL's message about a privilege that it denied
 	inServer         bool               // the store is in a server, not in the runtime root
 	viaService       bool               // the store is reached through the service of another host
 	writable         bool               // the store has commits and no fence

@@ -131,7 +131,7 @@ func liveRows() []Row {
 			nextSteps: func(p Position) []Way { return []Way{rollback(p).accepting(hold.RetiredWritten, p.A.location)} }},
 		{ID: "migrated", Name: "live and settled on B",
 			Means:     "the migration is complete, and {target} accepts writes",
-			Ways:      "`rollback` reverses it, until `prune` gives that up",
+			Ways:      "`rollback` reverses it, until `prune` removes the retired source",
 			Idle:      true,
 			applies:   liveOnTarget,
 			nextSteps: func(p Position) []Way { return []Way{rollback(p)} }},

@@ -88,7 +88,7 @@ func (b Bundle) gathered() (evidence.Contents, error) {
 	c.Manifest = snap.Manifest
 	if c.Manifest == nil && b.Rehearsal == "" {
 		return c, hold.Refuse(hold.KindRefused, "manifest_missing",
-			"this goal was never migrated by this tool and no --rehearsal was given: there is nothing to report")
+			"loopx-migrate has never migrated this Goal, and no --rehearsal was given: there is nothing to report")
 	}
 	if c.Outcomes, err = b.Flow.Folder.Outcomes(); err != nil {
 		return c, err

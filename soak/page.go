@@ -29,7 +29,7 @@ func (r Report) page() page.Sheet {
 		Tables:  []page.SheetTable{r.summary(), r.chronicle()},
 		Footer:  "The last line of the ledger has the SHA-256 " + r.Ledger + "."}
 	if r.Accelerate > 1 {
-		s.Summary += fmt.Sprintf(" Its clock ran %d times as fast, so its days were no days.", r.Accelerate)
+		s.Summary += fmt.Sprintf(" Its clock ran %d times as fast, so the days are simulated.", r.Accelerate)
 	}
 	if c := r.Check; c != nil {
 		s.About += fmt.Sprintf(" The store was read again: %d of %d acknowledged operations are there once, in %d transactions.", c.Found, r.Operations, c.Transactions)

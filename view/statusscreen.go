@@ -183,7 +183,7 @@ func (n Night) bodyLines(commands []string) []string {
 	} else if n.health.Joined {
 		situation = "Another host serves the Goal, and only that host can move it or back it up."
 	} else if n.health.Display.Elsewhere != "" {
-		situation = "The Markdown files may be only an outdated copy of that store's Todos."
+		situation = "The Markdown files may be only an outdated copy of another store's Todos."
 	} else if n.pos.Live() && !n.health.Live && n.state == stateBlocked && n.pos.Walk == position.WalkStanding {
 		situation = "The Goal is in " + n.pos.Leading().Kind.Called() + "."
 	}

@@ -38,7 +38,7 @@ func record(flow *cutover.Flow) (*manifest.Manifest, error) {
 	}
 	if snap.Manifest == nil {
 		return nil, hold.Refuse(hold.KindRefused, "manifest_missing",
-			"this goal was never migrated by this tool: there is no manifest")
+			"loopx-migrate has never migrated this Goal: there is no manifest")
 	}
 	return snap.Manifest, nil
 }
