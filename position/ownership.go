@@ -40,7 +40,7 @@ func (p Position) Newest() manifest.Seen {
 
 // takeOwnershipHint refers to the manual instead of printing the command, because taking ownership
 // is safe only if the previous owner never runs again.
-const takeOwnershipHint = "; if that runtime root is gone, take ownership as docs/backup.md describes"
+const takeOwnershipHint = "; if that runtime root is gone, take ownership as docs/recovery.md describes"
 
 // ownershipRows returns the states in which this runtime root cannot move the Goal, because it is
 // not the owner, disagrees with PostgreSQL, or has an unfinished adopt.

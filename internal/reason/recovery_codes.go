@@ -91,7 +91,7 @@ func init() {
 			"Run `adopt` on the host that should.").byRecord(),
 		acceptable("led_elsewhere",
 			"Another runtime root owns the migration.",
-			"Only that root can move the Goal. Accept this hold of `adopt` only as docs/backup.md describes.").byRecord(),
+			"Only that root can move the Goal. Accept this hold of `adopt` only as docs/recovery.md describes.").byRecord(),
 		acceptable("identity_rotated",
 			"The database has a new identity.",
 			"Every host must accept this hold once, with `adopt`.").byRecord(),
