@@ -1,6 +1,6 @@
 // Package cutover moves a Goal from one store to another, rolls such a migration back, and reports
 // whether agents can work. Read docs/concepts.md first, then steptable.go (the steps), sequencer.go
-// (how they run), undo.go and protocol.go.
+// (how they run), undo.go and runcommand.go.
 //
 // # Terms
 //
@@ -77,7 +77,7 @@
 //
 // # The command protocol
 //
-// [Flow.Run] executes the commands of the table in this order (protocol.go): check the grant;
+// [Flow.Run] executes the commands of the table in this order (runcommand.go): check the grant;
 // return the operation's stored outcome, if any; take the operator lock; plan again and require the
 // previewed digest; save the intent; run the steps; record the completion in the manifest; store
 // the outcome. [Flow.Once] gives other commands the same protocol without the intent and the steps.
