@@ -137,6 +137,7 @@ func (r *rig) hasCommits(kind authority.Kind, before []string, a *agent) {
 }
 
 func TestDamagedDatabaseIsRebuiltBesideAWriter(t *testing.T) {
+	t.Parallel()
 	eachAgent(t, func(r *rig, start func() (*agent, func())) {
 		r.commits(authority.KindSQLite, "checkpoint", 60) // LoopX replays only the rows since the last one
 		before := r.commitsOf(authority.KindSQLite)
@@ -158,6 +159,7 @@ func TestDamagedDatabaseIsRebuiltBesideAWriter(t *testing.T) {
 }
 
 func TestDamageWithoutAnotherCopyIsReportedBesideAWriter(t *testing.T) {
+	t.Parallel()
 	eachAgent(t, func(r *rig, start func() (*agent, func())) {
 		r.commits(authority.KindSQLite, "checkpoint", 60)
 		r.spoil(damagetest.Byte, r.home(authority.KindSQLite), damagedRow)
@@ -171,6 +173,7 @@ func TestDamageWithoutAnotherCopyIsReportedBesideAWriter(t *testing.T) {
 }
 
 func TestDamagedServerIsRebuiltBesideAWriter(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
 	r.forwardToServer()
@@ -211,6 +214,7 @@ func (s cancelsOnceFenced) Glance(ctx context.Context, ref side.Ref) (authority.
 }
 
 func TestAnInterruptedRebuildLeavesTheServerOpen(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
 	r.forwardToServer()
@@ -273,6 +277,7 @@ func TestRepairReadsEachCopyOnce(t *testing.T) {
 }
 
 func TestSoundDatabaseIsExaminedBesideAWriter(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.do(cutoverTo(authority.KindSQLite))
 	r.commits(authority.KindSQLite, "later", 300)
@@ -286,6 +291,7 @@ func TestSoundDatabaseIsExaminedBesideAWriter(t *testing.T) {
 }
 
 func TestStatusDiagnosesNoLossBesideARunningMove(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		interrupt     func(*rig) (moved string)
 		running, dead string

@@ -39,7 +39,7 @@ func (r *rig) installLoopX(release, body string) {
 }
 
 func cutoverAccepting(holds ...string) cutover.Request {
-	request := cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}, MaxStall: time.Minute}
+	request := cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}}
 	for _, code := range holds {
 		request.Accept = append(request.Accept, manifest.Accepted{Hold: code, Owner: "ops", Reason: "known"})
 	}

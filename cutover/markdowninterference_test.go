@@ -88,6 +88,7 @@ func TestResumedFreezeIsUndoneWhenALeaseWasTakenBeforeTheWriterFence(t *testing.
 }
 
 func TestRollbackToTheFilesIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		hold  string
 		write func(r *filesRig)
@@ -106,6 +107,7 @@ func TestRollbackToTheFilesIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
 }
 
 func TestRollbackToTheFilesNeverReplacesAFolderNamedLikeALease(t *testing.T) {
+	t.Parallel()
 	r := movedAndChanged(t)
 	must(t, os.Mkdir(r.lease("todo_cb537be46f07"), 0o700))
 	request := backToFiles(manifest.Accepted{Hold: "lease_files_written", Owner: "ops", Reason: "known"})
@@ -113,6 +115,7 @@ func TestRollbackToTheFilesNeverReplacesAFolderNamedLikeALease(t *testing.T) {
 }
 
 func TestRollbackToTheFilesIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
+	t.Parallel()
 	r := movedAndChanged(t)
 	commits := r.commitsOf(authority.KindSQLite)
 	r.asSoonAs(r.frozenNow, r.typeTodo)
@@ -122,6 +125,7 @@ func TestRollbackToTheFilesIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
 }
 
 func TestRollbackKeepsProseThatIsTypedAfterTheFilesWereRendered(t *testing.T) {
+	t.Parallel()
 	r := movedAndChanged(t)
 	r.atFirstOpen(func(ref side.Ref) bool {
 		return ref.Kind == authority.KindLegacy && r.frozenNow()
@@ -133,6 +137,7 @@ func TestRollbackKeepsProseThatIsTypedAfterTheFilesWereRendered(t *testing.T) {
 }
 
 func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T) {
+	t.Parallel()
 	for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
 		t.Run(command, func(t *testing.T) {
 			r := movedAndChanged(t)
@@ -156,6 +161,7 @@ func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T
 
 // The archive is from before the kill, and the commit leaves the state as it was: only the cursor shows it.
 func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
+	t.Parallel()
 	r := movedAndChanged(t)
 	r.dies(backToFiles()) // only a resumed rollback saves the target's end before it writes the archive
 	r.diesAsSoonAs(func() bool {
@@ -178,6 +184,7 @@ func (r *filesRig) projectRequest() (cutover.Request, error) {
 }
 
 func TestProjectOverwritesNoProseThatIsTypedWhileItWaitsForTheLock(t *testing.T) {
+	t.Parallel()
 	r := movedAndChanged(t)
 	execute, err := r.projectRequest()
 	must(t, err)
@@ -193,6 +200,7 @@ func TestProjectOverwritesNoProseThatIsTypedWhileItWaitsForTheLock(t *testing.T)
 }
 
 func TestProjectLeavesAStateFileAloneThatItMustNotWrite(t *testing.T) {
+	t.Parallel()
 	for reason, spoil := range map[string]func(r *filesRig){
 		legacy.CodeStateUnreadable: func(r *filesRig) { r.edit(r.state(), "- Nothing yet.", "- Not UTF-8: \xff") },
 		hold.StateOutside:          func(r *filesRig) { r.flow.Registration.Project = filepath.Join(r.dir, "runtime") },

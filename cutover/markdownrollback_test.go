@@ -163,6 +163,7 @@ func (r *filesRig) readsAs(want authority.Canonical) {
 // There and back with forty changes in between, and there again: the files say what the
 // head said, prose keeps its bytes, and every old receipt is in the second store.
 func TestFilesThereAndBack(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	prose := proseOf(r.read(r.state()))
 	var operations []string
@@ -231,6 +232,7 @@ func without(lines []string, drop ...string) []string {
 // Prose that is written while the store is the authority comes along; an edit that cannot
 // is held, and when it is accepted the edited file is kept in the migration's folder.
 func TestFilesEditedAfterPromotion(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	r.edit(r.state(), "- Nothing yet.", "- Prose of after the promotion.")
@@ -264,6 +266,7 @@ func TestFilesEditedAfterPromotion(t *testing.T) {
 
 // A rollback that died behind the fence is taken back, with every commit, or finished.
 func TestFilesUndoAndResume(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	s := r.sqlite(side.AccessWrite)
@@ -293,6 +296,7 @@ func TestFilesUndoAndResume(t *testing.T) {
 // What Markdown cannot hold is refused before the fence, Todo and field named; an active
 // lease too.
 func TestFilesRollbackHolds(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	s := r.sqlite(side.AccessWrite)
@@ -332,6 +336,7 @@ func TestFilesRollbackHolds(t *testing.T) {
 // a command that names another state file than the migration began with is refused, and
 // one that names none works on that.
 func TestFilesAreTheSameAllTheWay(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	registered := r.flow.Registration.StateFile
@@ -367,6 +372,7 @@ func TestFilesAreTheSameAllTheWay(t *testing.T) {
 // section of the agents, and what LoopX 0.5 adds at the end of a section goes along the next time.
 // A Todo that was written into the display by hand is named before anything is fenced.
 func TestFilesBackAfterADisplay(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	const end, hand = "<!-- loopx:todo-region-v0 role=agent end -->\n", "- [ ] By hand\n"
 	r.edit(r.state(), "## Next Action\n", "## Agent Todo of old\n\nProse.\n\n- [ ] Further\n"+

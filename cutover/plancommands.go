@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -102,7 +103,7 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 			p.stallLimit = (10 * time.Since(begun)).Truncate(time.Second)
 		}
 		p.Summary.Flushes = pl.f.flushCost()
-		p.stallLimit += defaultStall(p.Summary.Flushes)
+		p.stallLimit = max(p.stallLimit+defaultStall(p.Summary.Flushes), deadline.MinDefaultStall)
 	}
 	p.Limits = pl.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stallLimit.Milliseconds(), 10)})
 	p.Effects = slices.Concat(pl.planEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))

@@ -53,6 +53,7 @@ func TestPromoteOverwritesNothingThatAppearedAtTheTargetsLocation(t *testing.T) 
 }
 
 func TestJournalIsNotPublishedInAFolderThatGotAnotherIdentity(t *testing.T) {
+	t.Parallel()
 	t.Run("before the freeze", func(t *testing.T) {
 		r := tinyRig(t)
 		r.forward()
@@ -85,6 +86,7 @@ func TestPromoteRefusesATargetOutsideTheRuntimeRoot(t *testing.T) {
 }
 
 func TestAbortWithoutRecordNeedsAFrozenGoalAndItsSource(t *testing.T) {
+	t.Parallel()
 	abort := cutover.Request{Command: cutover.CommandAbort, WithoutRecord: true}
 	t.Run("not frozen", func(t *testing.T) {
 		r := tinyRig(t)
@@ -165,6 +167,7 @@ func (s wrapsStores) Open(ctx context.Context, ref side.Ref) (side.History, erro
 }
 
 func TestDatabaseThatCannotBeFencedIsNotLeft(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	commits, stores := r.commitsOf(authority.KindSQLite), r.flow.Stores

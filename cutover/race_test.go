@@ -12,6 +12,7 @@ import (
 // Two hosts have a Goal of one name, each its own, and take it to one tenant at the same time, under one operation id. One wins. The
 // other one keeps its Goal where it was, and whatever it does then leaves the winner's alone.
 func TestTwoHostsRaceForOneTenant(t *testing.T) {
+	t.Parallel()
 	hosts := []*rig{newRig(t, "goal-file-v1"), newRig(t, "goal-file-v1")}
 	hosts[0].onServer()
 	hosts[1].flow.Server = hosts[0].flow.Server

@@ -33,6 +33,7 @@ func (r *rig) answers(request cutover.Request, kind hold.Kind, want string) {
 }
 
 func TestOutcomeEndsWithItsDatabaseFile(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	first := r.printed(cutoverTo(authority.KindSQLite), "first")
 	r.answers(first, hold.KindDone, "done")
@@ -50,6 +51,7 @@ func TestOutcomeEndsWithItsDatabaseFile(t *testing.T) {
 }
 
 func TestOutcomeEndsWithItsServer(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
 	var lines []cutover.Request
@@ -74,6 +76,7 @@ func TestOutcomeEndsWithItsServer(t *testing.T) {
 
 // A database's revision is its identity and a count, so it is the same after a row was rewritten.
 func TestPlanBindsTheHistoryOfADatabase(t *testing.T) {
+	t.Parallel()
 	for _, request := range []cutover.Request{cutoverTo(authority.KindFile), onlyRollback(),
 		{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}},
 		{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}}} {
@@ -93,6 +96,7 @@ func TestPlanBindsTheHistoryOfADatabase(t *testing.T) {
 }
 
 func TestResumedFreezeBindsTheHistoryOfADatabase(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	r.commits(authority.KindSQLite, "later", 2)

@@ -91,6 +91,7 @@ func TestPublishedTargetWithAnotherHistoryIsFrozenAgain(t *testing.T) {
 
 // The row that differs came after the comparison, so only the digest behind the fence covers it.
 func TestRollbackCopyWithOtherContentIsNotPublished(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	r.whileAhead(func() { r.commits(authority.KindSQLite, "late", 1) })

@@ -39,6 +39,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	fixture.RaiseStallLimit()
 	os.Exit(pgtest.Main(m))
 }
 
@@ -140,7 +141,7 @@ func TestAWriterInEveryPhase(t *testing.T) {
 		r.do(cutover.Request{Command: cutover.CommandRollback})
 		r.waitFor(out.Name(), "applied")
 	}
-	r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}, MaxStall: time.Minute})
+	r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}})
 	r.waitFor(out.Name(), "applied")
 	if err := errors.Join(stop.Close(), cmd.Wait()); err != nil {
 		t.Fatal(err)

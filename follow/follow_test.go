@@ -68,7 +68,7 @@ func TestWhatEndsAFollowing(t *testing.T) {
 			r.commits(authority.KindFile, "other", 5)
 		}},
 		"frozen":   {"source_frozen", func(r *rig) { r.do(cutover.Request{Command: cutover.CommandFreeze}) }},
-		"promoted": {"already_authority", func(r *rig) { r.do(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute}) }},
+		"promoted": {"already_authority", func(r *rig) { r.do(cutover.Request{Command: cutover.CommandCutover}) }},
 		"denied": {hold.Denied, func(r *rig) {
 			r.flow.Principal = "os:#4242" // whose grant was withdrawn
 			r.commits(authority.KindFile, "unseen", 1)
@@ -157,7 +157,7 @@ func TestCutoverFromAFollowingCopy(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 	r.through(rows)
 	r.commits(authority.KindFile, "since", 3)
-	got := r.do(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute})
+	got := r.do(cutover.Request{Command: cutover.CommandCutover})
 	if got.Facts["cursor"] != (rows + 3).String() {
 		t.Errorf("promoted at cursor %s", got.Facts["cursor"])
 	}
@@ -187,7 +187,7 @@ func TestDamageAfterFollowingIsFoundBeforeTheFreeze(t *testing.T) {
 			if !c.spoil(t, r.flow.Stores, ref, 3) {
 				t.Fatal("nothing was damaged")
 			}
-			_, err = r.try(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute})
+			_, err = r.try(cutover.Request{Command: cutover.CommandCutover})
 			_ = refused(t, err, c.reason)
 			if m := r.record(); m.Fence != nil || slices.ContainsFunc(m.Undone, func(u manifest.Undone) bool { return !u.FrozenAt.IsZero() }) {
 				t.Error("the Goal was frozen")
@@ -221,7 +221,7 @@ func TestRecordWithoutAFollowing(t *testing.T) {
 	if slices.Contains(strings.Split(string(text), `"`), "following") {
 		t.Error("an import without --follow writes the field")
 	}
-	r.do(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute})
+	r.do(cutover.Request{Command: cutover.CommandCutover})
 }
 
 // A record that was put back as it was before the following began does not end it.
@@ -253,7 +253,7 @@ func TestRecordPutBack(t *testing.T) {
 func TestRestoredToTheSameLength(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.do(cutover.Request{Command: cutover.CommandCutover, To: toSQLite, MaxStall: time.Minute})
+	r.do(cutover.Request{Command: cutover.CommandCutover, To: toSQLite})
 	database := r.flow.Place.Database()
 	before, err := os.ReadFile(database)
 	must(t, err)
@@ -278,7 +278,7 @@ func TestPreviewKeepsItsLength(t *testing.T) {
 	r.through(rows + 2)
 	lines := map[string]cutover.Request{}
 	for _, operation := range []string{"another", "kept"} {
-		preview, err := r.flow.Run(t.Context(), cutover.Request{Command: cutover.CommandCutover, OperationID: operation, MaxStall: time.Minute})
+		preview, err := r.flow.Run(t.Context(), cutover.Request{Command: cutover.CommandCutover, OperationID: operation})
 		must(t, err)
 		if lines[operation] = preview.Next[0].Do; preview.Next[0].Do.Through != rows+2 || preview.Plan.Target.Copied != rows+2 {
 			t.Errorf("previewed through %s, copied through %s", preview.Next[0].Do.Through, preview.Plan.Target.Copied)
@@ -306,7 +306,7 @@ func TestChangedCopyIsNotPromoted(t *testing.T) {
 	must(t, err)
 	_, err = db.ExecContext(t.Context(), "UPDATE commits SET receipts = '[]' WHERE cursor = 7")
 	must(t, errors.Join(err, db.Close()))
-	result, err := r.try(cutover.Request{Command: cutover.CommandCutover, MaxStall: time.Minute})
+	result, err := r.try(cutover.Request{Command: cutover.CommandCutover})
 	_ = refused(t, err, "candidate_diverged")
 	if next := result.Next[0].Do.Command; next != cutover.CommandAbort {
 		t.Errorf("the first way on is %s", next)

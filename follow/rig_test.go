@@ -19,6 +19,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
+func TestMain(m *testing.M) {
+	fixture.RaiseStallLimit()
+	m.Run()
+}
+
 // rig is a Goal of LoopX in a journal, and a flow over it.
 type rig struct {
 	*testing.T

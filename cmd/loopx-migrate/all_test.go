@@ -116,7 +116,7 @@ func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
 	l := newLaptop(t, 3)
 	l.says(3, strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes", `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
 	l.says(0, migrateAll+" --yes --output json", `"done": 3`)
-	l.says(0, "cutover --all --to file --max-stall 5m --yes", `3 done`)
+	l.says(0, "cutover --all --to file --yes", `3 done`)
 }
 
 func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {

@@ -39,7 +39,7 @@ func (l laptop) keepCommitting(goal string) {
 func TestCommandsAnswerBesideAWriter(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --max-stall 5m --yes"} {
+	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --yes"} {
 		l.says(0, command)
 	}
 	l.keepCommitting("g00")
@@ -47,7 +47,7 @@ func TestCommandsAnswerBesideAWriter(t *testing.T) {
 	for _, command := range []string{
 		"status --details", "inspect", "inspect --all", "goals", "verify sqlite", "manifest verify", "prune --all --yes",
 		"export --from sqlite --to archive:OUT/a.jsonl --yes", "export --to backup:OUT/b.tar.gz --yes", "import --from sqlite --to file:OUT/copy --yes",
-		"report --to OUT/report", "import --to file --yes", "compare --yes", "abort --yes", "rollback --max-stall 5m --yes",
+		"report --to OUT/report", "import --to file --yes", "compare --yes", "abort --yes", "rollback --yes",
 	} {
 		l.says(0, strings.ReplaceAll(command, "OUT", out))
 	}
@@ -71,5 +71,5 @@ func TestAllMovesToJournalsBesideAWriter(t *testing.T) {
 	l := newLaptop(t, 3)
 	l.says(0, migrateAll+" --yes")
 	l.keepCommitting("g02")
-	l.says(0, "cutover --all --to file --max-stall 5m --yes", "3 done")
+	l.says(0, "cutover --all --to file --yes", "3 done")
 }

@@ -83,7 +83,7 @@ func (c *conversation) ends(exit int, text string) {
 }
 
 const (
-	confirmOne  = "cutover --to sqlite --max-stall 5m --confirm"
+	confirmOne  = "cutover --to sqlite --confirm"
 	noQuestions = " --writers-stopped --handoff-mode soft_claim"
 )
 
@@ -184,7 +184,7 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 func TestConfirmOffersInstallAndRehearsal(t *testing.T) {
 	t.Parallel()
 	l, db := newLaptop(t, 1), pgtest.New(t)
-	c := l.atTerminal("cutover --tenant shop --max-stall 5m --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
+	c := l.atTerminal("cutover --tenant shop --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
 	c.on("Run pg install now?", "y\n").on("Accept this hold?", "y\n").on("Rehearse the move", "y\n").on("The rehearsal passed.", "").on("Migrate now?", "y\n")
 	t.Cleanup(func() {
 		c.check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.read))))

@@ -33,7 +33,7 @@ func TestACoprocessAnswersAsANewProcess(t *testing.T) {
 	compare("no-such-command", 2)
 	l.says(0, moveToJournal+" --writers-stopped --handoff-mode soft_claim")
 	compare("manifest verify", 0)
-	l.says(0, "cutover --to sqlite --max-stall 5m --yes")
+	l.says(0, "cutover --to sqlite --yes")
 	compare("manifest verify", 0)
 	retired := l.leaves(1, "retired/*/authority-store-*.json")[0]
 	writeFile(t, retired, bytes.Replace(contentOf(t, retired), []byte("Ship it"), []byte("Sink it"), 1))

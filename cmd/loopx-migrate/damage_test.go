@@ -16,7 +16,7 @@ func TestStatusKnowsWhatVerifyFound(t *testing.T) {
 	for _, command := range [][]string{{"verify", "sqlite:"}, {"manifest", "verify"}} {
 		dir := fixture.ShortCopy(t, "goal-file-v1")
 		g := flags(dir, "harbour-crane")
-		ask(t, 0, with(g, "cutover", "--to", "sqlite", "--max-stall", "1m", "--yes")...)
+		ask(t, 0, with(g, "cutover", "--to", "sqlite", "--yes")...)
 		place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
 		if err != nil || !damagetest.Byte(t, store.Opener{}, (&side.Goal{Place: place}).Ref(authority.KindSQLite, side.AccessUntouched), 3) {
 			t.Fatal("nothing was damaged", err)

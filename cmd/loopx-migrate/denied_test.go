@@ -27,7 +27,7 @@ func TestEveryMutatingCommandAsksForAGrantFirst(t *testing.T) {
 	g := []string{"--runtime-root=" + root, "--goal-id=harbour-crane", "--postgres=postgres://127.0.0.1:1/nowhere"}
 	for _, command := range [][]string{
 		{"freeze", "--to", "sqlite:"}, {"import"}, {"import", "--from", "file:", "--to", "sqlite:" + out + "/copy.sqlite"}, {"compare"}, {"promote"},
-		{"cutover", "--to", "sqlite:", "--max-stall", "1m"}, {"abort"}, {"rollback"}, {"resume"}, {"project"},
+		{"cutover", "--to", "sqlite:"}, {"abort"}, {"rollback"}, {"resume"}, {"project"},
 		{"export", "--to", "archive:" + out + "/goal.jsonl"}, {"export", "--to", "sqlite:" + out + "/copy.sqlite"},
 		{"upgrade-head", "--store-identity", "file:" + strings.Repeat("0", 32)}, {"rebind"}, {"grant", "os:#54322"}, {"revoke", "os:#54322"}, {"prune", "--free", "quarantine/mig-1"},
 		{"pg", "install"}, {"pg", "rotate-identity"}, {"pg", "uninstall"},

@@ -21,7 +21,7 @@ func (l laptop) withLoopX2(command string, environment ...string) (screen string
 	return got.stdout + got.stderr, got.exit, string(log)
 }
 
-const cutoverToJournal = "cutover --to file --max-stall 5m --writers-stopped --handoff-mode soft_claim --yes"
+const cutoverToJournal = "cutover --to file --writers-stopped --handoff-mode soft_claim --yes"
 
 func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 	t.Parallel()

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	script   = "cutover --to sqlite --max-stall 5m --writers-stopped --handoff-mode auto --yes"
+	script   = "cutover --to sqlite --writers-stopped --handoff-mode auto --yes"
 	andBack  = "rollback --yes --accept legacy_read_only_in_loopx_2_1 --reason test"
 	archived = "\n## Completed Work Archive\n\n- [x] Typed into the archive\n"
 )

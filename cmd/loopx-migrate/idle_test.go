@@ -21,7 +21,7 @@ func TestPreviewNamesWhoHasTheDatabaseOpen(t *testing.T) {
 	program := rehearser(t)
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := flags(dir, "harbour-crane")
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "5m")...)
+	execute(t, 0, with(g, "cutover", "--to", "sqlite:")...)
 	databases, err := filepath.Glob(filepath.Join(dir, "runtime", "authority", "sqlite-v0", "*.sqlite"))
 	if err != nil || len(databases) != 1 {
 		t.Fatal(databases, err)

@@ -71,5 +71,5 @@ func TestARehearsalFromPostgreSQLCountsForTheMove(t *testing.T) {
 	if after := s.Text(t, rows); after != before {
 		t.Errorf("the source had %s commits and has %s", before, after)
 	}
-	ask(t, 0, with(g, "cutover", "--to=sqlite:", "--max-stall=5m", "--require-rehearsal", "--rehearsal", result)...)
+	ask(t, 0, with(g, "cutover", "--to=sqlite:", "--require-rehearsal", "--rehearsal", result)...)
 }

@@ -101,7 +101,7 @@ func TestHoldsOfManyTodos(t *testing.T) {
 	at := bytes.Index(text, []byte("\n- [ ] [P0] Implement the parser"))
 	writeFile(t, state, slices.Concat(text[:at], []byte(long.String()), text[at:]))
 
-	command := with(g, "cutover", "--to", "sqlite:", "--writers-stopped", "--max-stall", "5m")
+	command := with(g, "cutover", "--to", "sqlite:", "--writers-stopped")
 	shown := run(t, command...)
 	if lines := strings.Count(shown.stdout+shown.stderr, "\n"); shown.exit != 3 || lines > 40 || strings.Count(shown.stderr, "--accept metadata_key_unknown ") != 1 {
 		t.Errorf("exit %d, %d lines\n%s%s", shown.exit, lines, shown.stdout, shown.stderr)

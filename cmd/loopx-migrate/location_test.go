@@ -29,7 +29,7 @@ const (
 	bakeryState  = "/.codex/goals/bakery/ACTIVE_GOAL_STATE.md"
 	bakeryLeases = "runtime/goals/bakery/task-leases/"
 	leaveFiles   = " --to sqlite: --writers-stopped --handoff-mode soft_claim"
-	moveFiles    = "cutover --max-stall 5m" + leaveFiles
+	moveFiles    = "cutover" + leaveFiles
 	plainBakery  = "81-project-renamed-after-the-move"
 )
 
@@ -229,7 +229,7 @@ func TestLocationCloneOfAGoalInAStore(t *testing.T) {
 	s := newWorkspace(t, "86-clone-of-a-goal-that-has-a-store")
 	_, revision, _ := strings.Cut(s.read("project"+bakeryState), "provider_revision=")
 	s.says(3, "inspect", "state_file_shows_store", strings.Fields(revision)[0])
-	s.follow("cutover --max-stall 5m --to sqlite: --writers-stopped", "state_file_shows_store")
+	s.follow("cutover --to sqlite: --writers-stopped", "state_file_shows_store")
 	s.says(0, "--output=json manifest show", "state_file_shows_store")
 	s.says(0, "status")
 }

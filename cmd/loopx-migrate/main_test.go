@@ -35,6 +35,7 @@ var update = flag.Bool("update", false, "rewrite the golden parts of testdata/sc
 // ladder's, which needs no process.
 func TestMain(m *testing.M) {
 	nokvtest.Child()
+	fixture.RaiseStallLimit()
 	switch name := filepath.Base(os.Args[0]); name {
 	case "loopx-migrate":
 		os.Args[0] = name // what it prints is to say no path of a test

@@ -341,7 +341,7 @@ func TestNoKVToPostgreSQL(t *testing.T) {
 	for i, way := range refused.Ways {
 		line := way.Argv[1:]
 		if i == 1 { // what every cutover into a server has to accept
-			line = append(line, "--max-stall=1m", "--accept=needs_service_runtime:t1", "--accept=rehearsal_missing:postgresql", "--owner=ops", "--reason=it is a test")
+			line = append(line, "--accept=needs_service_runtime:t1", "--accept=rehearsal_missing:postgresql", "--owner=ops", "--reason=it is a test")
 		}
 		preview := nokvUser{T: t}
 		said, exit := preview.runs(line...)

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	moveToSQLite  = "cutover --to sqlite --max-stall 5m --writers-stopped --handoff-mode soft_claim --yes"
-	moveToJournal = "cutover --to file --max-stall 5m --yes"
+	moveToSQLite  = "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
+	moveToJournal = "cutover --to file --yes"
 	givingUp      = " --yes --accept rollback_given_up --reason finished"
 )
 

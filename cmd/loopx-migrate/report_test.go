@@ -15,7 +15,7 @@ import (
 func TestReportLooksAtTheRetiredStore(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=" + fixture.HistoryGoal}
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "5m")...)
+	execute(t, 0, with(g, "cutover", "--to", "sqlite:")...)
 	for _, want := range []string{"", "no longer verifies"} { // in this order
 		if want != "" {
 			retired, err := filepath.Glob(filepath.Join(dir, "runtime", "authority-transition", "loopx-migrate", "*", "retired", "*", "*.json"))

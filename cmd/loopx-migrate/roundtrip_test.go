@@ -134,9 +134,6 @@ func (g *traveller) goes(command string) {
 		g.t.Fatalf("the preview of the line that inspect prints ends with %d %s", answer.Exit, answer.ReasonCode)
 	}
 	answer = g.paste(answer.Next.Argv)
-	for strings.HasPrefix(answer.ReasonCode, "stall_") { // the machine got busier since the preview
-		answer = g.paste(g.paste(answer.Next.Argv).Next.Argv)
-	}
 	if answer.Exit != 0 || answer.Status != "done" {
 		g.t.Fatalf("%s: %s %s", command, answer.ReasonCode, answer.Sentence)
 	}

@@ -24,9 +24,9 @@ func TestManagedServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	network, limit := &pgtest.Network{}, []string{"--max-stall=1m"}
+	network, limit := &pgtest.Network{}, []string(nil)
 	if fixture.Long() {
-		network.Latency, limit = 80*time.Millisecond, nil
+		network.Latency, limit = 80*time.Millisecond, []string{"--max-stall=1s"} // the shortest default
 	}
 	t.Setenv("LOOPX_MIGRATE_POSTGRES", db.URL(operator, network.Start(t, db.Cluster))+"&pgbouncer=true&keepalives=1&gssencmode=disable&sslpassword="+keyPassword)
 	requireNoSecret := func(where string, text []byte) {

@@ -24,7 +24,7 @@ func (l laptop) tour(commands ...string) {
 
 func TestTerminalScreensFitAndExplainTheirCodes(t *testing.T) {
 	t.Parallel()
-	const one, move = "--goal-id g00 ", " --to sqlite --max-stall 5m --writers-stopped --handoff-mode soft_claim --yes"
+	const one, move = "--goal-id g00 ", " --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
 	l, out := newLaptop(t, 4), t.TempDir()
 	l.write(0, "legacy", "Ship it", strings.Repeat("long ", 120)+"text", unknownKey)
 	writeFile(t, l.stateFile(2), []byte("## Agent Todo\n\n<<<<<<< ours\n- [ ] One\n=======\n- [ ] Two\n>>>>>>> theirs\n"))

@@ -31,7 +31,7 @@ func TestStatusWarnsOfAFullJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "5m")...)
+	execute(t, 0, with(g, "cutover", "--to", "sqlite:")...)
 	for full, warns := range map[int64]bool{70: false, 80: true} {
 		var out, complaint bytes.Buffer
 		e := newEnv("loopx-migrate", &out, &complaint)

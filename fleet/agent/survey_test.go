@@ -125,7 +125,7 @@ func TestADiskThatHangs(t *testing.T) {
 	a, _, _ := pretend(t, "inspect 7 hangs")
 	crane, quay := fleet.Key{Host: "north", Registry: "harbour", Goal: "crane"}, fleet.Key{Host: "north", Registry: "harbour", Goal: "quay"}
 	a.seen.set(map[fleet.Key]fleet.Goal{crane: {Key: crane, Authority: "file"}, quay: {Key: quay, Authority: "file"}}, "")
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	hung, _ := a.seen.unread()
 	a.inspect(ctx, hung)

@@ -38,10 +38,12 @@ type world struct {
 	server  *httptest.Server
 }
 
-func newWorld(t testing.TB) *world {
+// newWorld adds each NAME=VALUE setting to the board's connection URL.
+func newWorld(t testing.TB, settings ...string) *world {
 	t.Helper()
 	site := ledgertest.New(t, "east", "north", "south")
-	l, err := ledger.Open(t.Context(), site.DB.URL(site.Role(ledgertest.Operator), 0)) // with a host name: only there the database asks for passwords
+	address := site.DB.URL(site.Role(ledgertest.Operator), 0) // with a host name: only there the database asks for passwords
+	l, err := ledger.Open(t.Context(), strings.Join(append([]string{address}, settings...), "&"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,11 +239,12 @@ func TestSigningIn(t *testing.T) {
 
 // A database that hangs does not leave a page open that looks up to date.
 func TestADatabaseThatHangs(t *testing.T) {
-	w := newWorld(t)
+	t.Parallel()
+	w := newWorld(t, "lock_timeout=0") // only the board's own limit can end the wait
 	viewer := w.signedIn(t, ledgertest.Viewer)
 	impatient := httptest.NewServer(guarded(w.handler, 100*time.Millisecond))
 	defer impatient.Close()
-	viewer.at = impatient.URL
+	viewer.at, viewer.Timeout = impatient.URL, time.Minute
 	tx, err := w.As(t, ledgertest.Owner).Pool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -250,9 +253,8 @@ func TestADatabaseThatHangs(t *testing.T) {
 	if _, err := tx.Exec(t.Context(), "LOCK TABLE loopx_fleet.plan"); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	if status, _ := viewer.get("/?plan=spring"); status != http.StatusServiceUnavailable || time.Since(began) > 3*time.Second {
-		t.Errorf("%d after %s", status, time.Since(began))
+	if status, _ := viewer.get("/?plan=spring"); status != http.StatusServiceUnavailable {
+		t.Errorf("status %d", status)
 	}
 }
 

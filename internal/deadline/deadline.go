@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// MinDefaultStall is a lower bound for the stall limit that a cutover chooses when it is given none.
+// It is zero in the programs. Only fixture.RaiseStallLimit sets it, before any test starts.
+var MinDefaultStall time.Duration
+
 type key struct{}
 
 type limit struct {

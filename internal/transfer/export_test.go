@@ -110,9 +110,9 @@ func TestExportCarriesTheReceiptsOfARolledBackGoal(t *testing.T) {
 	bakery := fixture.NewBakery(t, fixture.BakeryState)
 	m := &machine{t: t, options: migrate.Options{Registry: bakery.Registry, LoopX: "none"}}
 	m.place = m.goal().Flow.Place
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, MaxStall: 5 * time.Minute}))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true}))
 	must(t, m.commit("in-sqlite"))
-	must(t, m.do(migrate.Request{Command: migrate.Rollback, WritersStopped: true, MaxStall: 5 * time.Minute}, "receipts_not_replayable", "legacy_read_only_in_loopx_2_1"))
+	must(t, m.do(migrate.Request{Command: migrate.Rollback, WritersStopped: true}, "receipts_not_replayable", "legacy_read_only_in_loopx_2_1"))
 	file, err := backup.Open(t.Context(), m.export(false))
 	must(t, err)
 	if found, err := transfer.Verify(t.Context(), store.Opener{}, file, "bakery"); err != nil || !found.Markdown || found.OperationID != "in-sqlite" {

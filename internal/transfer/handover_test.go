@@ -37,7 +37,7 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 			t.Parallel()
 			old, laptop := withShop(t), newMachine(t, "shop")
 			if kind.Kind == migrate.File {
-				must(t, old.do(migrate.Request{Command: migrate.Cutover, To: kind, MaxStall: time.Minute}))
+				must(t, old.do(migrate.Request{Command: migrate.Cutover, To: kind}))
 			}
 			must(t, old.commit("at-home"))
 			there := old.export(true)
@@ -164,7 +164,7 @@ func TestAGoalInPostgreSQL(t *testing.T) {
 	t.Setenv("PGPASSWORD", d.Password())
 	m := withShop(t)
 	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	toServer := migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}, MaxStall: time.Minute}
+	toServer := migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}
 	must(t, m.do(toServer, "needs_service_runtime", "rehearsal_missing"))
 	server := side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
 	must(t, m.direct(server, "in-the-server"))

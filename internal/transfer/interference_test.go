@@ -64,7 +64,7 @@ func (s beforeGlance) Glance(ctx context.Context, ref side.Ref) (authority.Glanc
 func TestHandOverIsUndoneWhenTheJournalIsWrittenBehindTheFence(t *testing.T) {
 	t.Parallel()
 	m := withShop(t)
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}, MaxStall: time.Minute}))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	goal, commits := m.goal(), 0
 	goal.Flow.Stores = beforeGlance{goal.Flow.Stores, func(ref side.Ref) {
 		if ref.Access = side.AccessWrite; fence.ReadSelector(m.place).Frozen != nil {
@@ -112,7 +112,7 @@ func TestCopyOfARootCannotRestoreOverItsHandOverFromPostgreSQL(t *testing.T) {
 	t.Setenv("PGPASSWORD", d.Password())
 	m := withShop(t)
 	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}, MaxStall: time.Minute}, "needs_service_runtime", "rehearsal_missing"))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
 	file := m.export(true)
 
 	copied := newMachine(t, "shop")

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -19,7 +20,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
-func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
+func TestMain(m *testing.M) {
+	fixture.RaiseStallLimit()
+	os.Exit(pgtest.Main(m))
+}
 
 // validated is the Todo of backuptest.State that has a validation command.
 const validated = "todo_a441db717b2ac83a2d57b3e4"

@@ -337,10 +337,10 @@ func TestARolledBackGoalKeepsItsReceipts(t *testing.T) {
 	write(t, m.options.Registry, `{"goals": [{"id": "bakery", "repo": ".", "state_file": ".loopx/goals/bakery/ACTIVE_GOAL_STATE.md"}]}`)
 	write(t, m.stateFile(), "---\nstatus: active\n---\n\n## Agent Todo\n\n- [ ] Bake\n  <!-- loopx:todo todo_id=todo_0123456789ab status=open -->\n")
 	must(t, os.Mkdir(m.place.Root(), 0o700))
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, HandoffMode: "hard_lease", MaxStall: time.Hour}))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, HandoffMode: "hard_lease"}))
 	must(t, m.commit("before the rollback"))
 	before, _ := m.live()
-	back := migrate.Request{Command: migrate.Rollback, MaxStall: time.Hour}
+	back := migrate.Request{Command: migrate.Rollback}
 	plan, _ := m.goal().Preview(t.Context(), back)
 	for _, h := range plan.Holds { // about what Markdown files cannot hold
 		back = accepting(back, h.Code+":"+h.Record)

@@ -59,7 +59,7 @@ func TestResumeDoesNotPublishAHandOverThatPostgreSQLNoLongerFences(t *testing.T)
 	t.Setenv("PGPASSWORD", d.Password())
 	m := withShop(t)
 	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}, MaxStall: 5 * time.Minute}, "needs_service_runtime", "rehearsal_missing"))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
 	open := m.killedBeforePublishing(t)
 
 	// The abort lifts the server's fence, and then this host's files are put back as they were before it.

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -286,7 +285,7 @@ func TestHistoriesThatAreRefused(t *testing.T) {
 	})
 	t.Run("an operation id that SQLite cannot hold", func(t *testing.T) {
 		m := withShop(t)
-		must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}, MaxStall: time.Hour}))
+		must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 		journal := (&side.Goal{Place: m.place}).Ref(authority.KindFile, side.AccessWrite)
 		must(t, m.direct(journal, "lone-\xed\xa0\x80"))
 		archive := filepath.Join(t.TempDir(), "shop.jsonl")
@@ -311,7 +310,7 @@ func TestWhatThisHostRecordedIsAHold(t *testing.T) {
 	must(t, fork.restore(file))
 	must(t, fork.commit("elsewhere"))
 	must(t, m.commit("here"))
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}, MaxStall: time.Hour}))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	must(t, errors.Join(os.Remove(m.place.Journal()), os.RemoveAll(filepath.Join(m.place.Migration(), "retired"))))
 	mentions(t, "the hold", m.held(fork.export(false), "commits_missing:5").Holds[0].Detail, "other commits up to cursor 5")
 

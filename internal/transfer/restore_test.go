@@ -320,7 +320,7 @@ func TestARestoreClosesTheManifest(t *testing.T) {
 	m := withShop(t)
 	old := m.export(false)
 	must(t, m.commit("before the move"))
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}, MaxStall: time.Minute}))
+	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	must(t, m.commit("after the move"))
 	file := m.export(false)
 	write(t, m.place.Journal(), "{")

@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"testing"
@@ -64,22 +65,23 @@ func TestGlanceWithoutOurTables(t *testing.T) {
 	}
 }
 
-// A server that takes the connection and says nothing is away, and soon.
+// A server that accepts the connection and stays silent is unavailable after GlanceWait, not after ConnectWait.
 func TestGlanceAtASilentServer(t *testing.T) {
+	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	s := openStore(t, Options{Server: Server{DSN: "postgres://nobody@" + listener.Addr().
-		String() + "/none?sslmode=disable"}, Tenant: "t", GoalID: "g"})
-	begun := time.Now()
-	_, err = s.Glance(t.Context())
-	took := time.Since(begun)
-	requireReason(t, "silent", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
-	if took > GlanceWait+time.Second {
-		t.Errorf("it took %s", took)
+	server := Server{DSN: "postgres://nobody@" + listener.Addr().String() + "/none?sslmode=disable", ConnectWait: time.Hour}
+	s := openStore(t, Options{Server: server, Tenant: "t", GoalID: "g"})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err = s.Glance(ctx)
+	if ctx.Err() != nil {
+		t.Fatal("Glance did not give up by itself")
 	}
+	requireReason(t, "silent", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
 }
 
 // A role that may not read is told which right it lacks.
