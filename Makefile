@@ -1,8 +1,9 @@
 # Everything that a developer or CI runs.
 #
-#   make test          the ordinary tests; needs only Go
-#   make test-long     the same with exhaustive repetitions
-#   make check         test, vet, lint, race and crash-short
+#   make test          the ordinary tests, except the slow ones; needs only Go
+#   make test-slow     the tests whose names end in _Slow: the ladder, the soak, exhaustive matrices
+#   make test-long     both, with exhaustive repetitions
+#   make check         test, test-slow, vet, lint, race and crash-short
 #   make compat        compatibility with the released commits (CI: compat-short)
 #   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
 #   make crash         break every durable effect in turn (CI: crash-short)
@@ -40,7 +41,7 @@ export GORACE := atexit_sleep_ms=0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # Collecting garbage less often takes a quarter off the tests' processor time. Not for bench,
 # which measures what users have.
-test test-long crash crash-short compat compat-short interop interop-short platforms vet race torture lint: export GOGC := 400
+test test-slow test-long crash crash-short compat compat-short interop interop-short platforms vet race torture lint: export GOGC := 400
 test-long crash compat interop: export LOOPX_MIGRATE_LONG := 1
 
 # Tools are pinned here and not in go.mod, because their dependencies are not ours.
@@ -58,7 +59,7 @@ GOTEST = scripts/gotest.sh -timeout $(TIMEOUT) -p 4 -parallel 4
 with_tag = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -E '^//go:build .*$(1)' . | xargs -r -n1 dirname | sort -u)
 with_text = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -F '$(1)' . | xargs -r -n1 dirname | sort -u)
 
-# tests_with_tag names the tests under a build tag, as a pattern: test has run the others.
+# tests_with_tag names the tests under a build tag, as a pattern: test and test-slow run the others.
 tests_with_tag = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -E '^//go:build .*$(1)' . | xargs -r grep -hoE '^func Test[A-Za-z0-9_]+' | sed 's/^func //' | sort -u | paste -sd '|')
 
 # What has goroutines of its own, or shares something between processes.
@@ -72,10 +73,10 @@ dist:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && (cd dist && sha256sum -c --quiet SHA256SUMS) && \
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
-.PHONY: check dist build platforms vet lint test test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
+.PHONY: check dist build platforms vet lint test test-slow test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
 	golden pictures interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
-check: test vet lint race crash-short
+check: test test-slow vet lint race crash-short
 
 build:
 	$(GO) build ./...
@@ -113,9 +114,21 @@ $(LINT):
 $(GOTESTSUM):
 	GOBIN="$$PWD/$(@D)" $(GO) install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
-test test-long: $(GOTESTSUM)
+# test skips exactly the names that test-slow runs, so each test is in one of the two. Plain go test runs both.
+# Add the suffix to a test that takes several seconds, unless it is the only test of a guard against data loss.
+# pgstore is named first because its tests run one by one and would otherwise finish last.
+SLOW := _Slow
+OTHER_TARGETS := real LoopX (make interop), earlier releases (make compat), crash points (make crash)
+test: $(GOTESTSUM)
+	$(GOTEST) -skip '$(SLOW)$$' ./store/pgstore ./...
+	@echo 'Not part of this target: slow tests (make test-slow), $(OTHER_TARGETS).'
+
+test-slow: $(GOTESTSUM)
+	$(GOTEST) -run '$(SLOW)$$' $(call with_text,$(SLOW))
+
+test-long: $(GOTESTSUM)
 	$(GOTEST) ./...
-	@echo 'Not part of this target: real LoopX (make interop), earlier releases (make compat), crash points (make crash).'
+	@echo 'Not part of this target: $(OTHER_TARGETS).'
 
 compat compat-short: $(GOTESTSUM)
 	$(GOTEST) -count=1 -tags compat -run '^($(call tests_with_tag,compat))$$' $(call with_tag,compat)
@@ -134,12 +147,12 @@ test-windows-short:
 	scripts/test-windows.sh --short
 
 # The detector makes everything ten times slower. What compares answers one after the other, in
-# hundreds of reads or on long histories, is left to the target test.
+# hundreds of reads or on long histories, is left to test and test-slow.
 SEQUENTIAL := ^(TestLoopX|TestAnswersOf|TestDefects|TestDamaged|TestSpellings|TestFormatsHold|TestAppendMakes|TestMovedJournal|TestResume|TestRandomHistories)
 LONG := (documents|capacity|production_size|long_history)
 race: $(GOTESTSUM)
 	CGO_ENABLED=1 $(GOTEST) -race -short \
-		-skip '$(SEQUENTIAL)|^TestConformance$$/^$(LONG)$$|^TestConformance$$/./^$(LONG)$$' $(CONCURRENT)
+		-skip '$(SEQUENTIAL)|^TestConformance/^$(LONG)$$|^TestConformance/./^$(LONG)$$' $(CONCURRENT)
 
 GOALS ?= 200
 fleet:

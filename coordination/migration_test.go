@@ -84,9 +84,9 @@ func (h *harbour) on(kind authority.Kind, work func(a *coordination.Authority)) 
 	must(h, s.Close())
 }
 
-// TestLeaseAcrossMigrations: an agent that has a lease goes on with it in whichever store the Goal
+// TestLeaseAcrossMigrations_Slow: an agent that has a lease goes on with it in whichever store the Goal
 // is, and completes its Todo in the end. No move asks it to stop.
-func TestLeaseAcrossMigrations(t *testing.T) {
+func TestLeaseAcrossMigrations_Slow(t *testing.T) {
 	h := newHarbour(t)
 	h.flow.Clock = (&clock{epochAt.AddDate(0, 1, 0)}).now // by which the lease runs
 	var held coordination.Receipt
@@ -118,10 +118,10 @@ func TestLeaseAcrossMigrations(t *testing.T) {
 	})
 }
 
-// TestReplayAcrossMigrations promotes LoopX's own Goal to SQLite and to PostgreSQL and rolls
+// TestReplayAcrossMigrations_Slow promotes LoopX's own Goal to SQLite and to PostgreSQL and rolls
 // each back. Agents work before, between and after; every operation keeps its receipt, in
 // whichever store the Goal is, and the counters go on where they were.
-func TestReplayAcrossMigrations(t *testing.T) {
+func TestReplayAcrossMigrations_Slow(t *testing.T) {
 	h := newHarbour(t)
 	var requests []coordination.Envelope
 	var first []coordination.Result

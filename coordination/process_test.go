@@ -105,9 +105,9 @@ func child(t testing.TB, e errand, environment ...string) *exec.Cmd {
 	return command
 }
 
-// TestTwoProcesses: the first commits, asks a hundred times more, prints its receipt and is
+// TestTwoProcesses_Slow: the first commits, asks a hundred times more, prints its receipt and is
 // killed; the second gets that receipt a hundred times and goes on working.
-func TestTwoProcesses(t *testing.T) {
+func TestTwoProcesses_Slow(t *testing.T) {
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL, authority.KindFile} {
 		t.Run(string(kind), func(t *testing.T) {
 			r := newRig(t, kind, projected, 2)

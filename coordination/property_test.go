@@ -13,10 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// TestRandomHistories draws histories and holds every answer, every receipt and the head
+// TestRandomHistories_Slow draws histories and holds every answer, every receipt and the head
 // against the naive model, in each store; somewhere in the middle the history is moved
 // to another store, and a bound head is bound to that one.
-func TestRandomHistories(t *testing.T) {
+func TestRandomHistories_Slow(t *testing.T) {
 	everywhere(t, 0, func(empty *rig) {
 		t := empty.TB.(*testing.T)
 		rapid.Check(t, func(draw *rapid.T) {

@@ -154,8 +154,8 @@ func TestTheTargetMovedInBetween(t *testing.T) {
 	})
 }
 
-// TestConcurrentClaims: K claims on independent Todos all succeed, for K up to 16.
-func TestConcurrentClaims(t *testing.T) {
+// TestConcurrentClaims_Slow: K claims on independent Todos all succeed, for K up to 16.
+func TestConcurrentClaims_Slow(t *testing.T) {
 	share(t)
 	for _, kind := range kinds {
 		for _, k := range []int{1, 2, 5, 16} {

@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// TestReplays: at once, after more history, through a new handle, and after the history
+// TestReplays_Slow: at once, after more history, through a new handle, and after the history
 // was moved to every other store and back, an operation gets the receipt it got.
-func TestReplays(t *testing.T) {
+func TestReplays_Slow(t *testing.T) {
 	everywhere(t, 3, func(r *rig) {
 		requests, first := r.history()
 		check := func(a *coordination.Authority) {

@@ -136,7 +136,7 @@ func (r *rig) hasCommits(kind authority.Kind, before []string, a *agent) {
 	}
 }
 
-func TestDamagedDatabaseIsRebuiltBesideAWriter(t *testing.T) {
+func TestDamagedDatabaseIsRebuiltBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	eachAgent(t, func(r *rig, start func() (*agent, func())) {
 		r.commits(authority.KindSQLite, "checkpoint", 60) // LoopX replays only the rows since the last one
@@ -172,7 +172,7 @@ func TestDamageWithoutAnotherCopyIsReportedBesideAWriter(t *testing.T) {
 	})
 }
 
-func TestDamagedServerIsRebuiltBesideAWriter(t *testing.T) {
+func TestDamagedServerIsRebuiltBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
@@ -213,7 +213,7 @@ func (s cancelsOnceFenced) Glance(ctx context.Context, ref side.Ref) (authority.
 	return s.Stores.Glance(ctx, ref)
 }
 
-func TestAnInterruptedRebuildLeavesTheServerOpen(t *testing.T) {
+func TestAnInterruptedRebuildLeavesTheServerOpen_Slow(t *testing.T) {
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()

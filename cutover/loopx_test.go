@@ -83,7 +83,7 @@ func TestResumeKeepsTheFormatsOfThePlan(t *testing.T) {
 	r.authority(authority.KindLegacy)
 }
 
-func TestJournalReturnsInTheInstalledFormat(t *testing.T) {
+func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ fixture, release, schema string }{
 		{"promoted-1.2.0", "1.2.0", "v0"}, {"promoted-1.2.0", "1.2.1", "v1"}, {"promoted-1.2.4", "1.2.0", "v0"},

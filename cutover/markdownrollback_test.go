@@ -371,7 +371,7 @@ func TestFilesAreTheSameAllTheWay(t *testing.T) {
 // What a display made of the file is taken back: it comes back byte for byte, also with a second
 // section of the agents, and what LoopX 0.5 adds at the end of a section goes along the next time.
 // A Todo that was written into the display by hand is named before anything is fenced.
-func TestFilesBackAfterADisplay(t *testing.T) {
+func TestFilesBackAfterADisplay_Slow(t *testing.T) {
 	t.Parallel()
 	r := newFilesRig(t)
 	const end, hand = "<!-- loopx:todo-region-v0 role=agent end -->\n", "- [ ] By hand\n"

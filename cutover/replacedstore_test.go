@@ -50,7 +50,7 @@ func TestOutcomeEndsWithItsDatabaseFile(t *testing.T) {
 	}
 }
 
-func TestOutcomeEndsWithItsServer(t *testing.T) {
+func TestOutcomeEndsWithItsServer_Slow(t *testing.T) {
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()

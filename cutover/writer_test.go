@@ -23,7 +23,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// TestMain lets the test binary be the writer of TestAWriterInEveryPhase as well.
+// TestMain lets the test binary be the writer of TestAWriterInEveryPhase_Slow as well.
 func TestMain(m *testing.M) {
 	if root := os.Getenv("LM_WRITER_ROOT"); root != "" {
 		if err := writeUntilClosed(root); err != nil {
@@ -116,7 +116,7 @@ func writeOnce(place authority.Place, id string) (err error) {
 
 // A process that commits through LoopX's protocol in every phase of both directions:
 // each of its commits is in the surviving store, or was refused to it.
-func TestAWriterInEveryPhase(t *testing.T) {
+func TestAWriterInEveryPhase_Slow(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	r.flow.LockWait = 30 * time.Second
 	cmd := exec.Command(os.Args[0])

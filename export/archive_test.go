@@ -182,9 +182,9 @@ func TestTamperedArchives(t *testing.T) {
 	}
 }
 
-// TestEveryChangedByteIsRefused flips bits of each byte of a small archive, drops
+// TestEveryChangedByteIsRefused_Slow flips bits of each byte of a small archive, drops
 // and doubles each, and cuts the file at each; of a large one a sample.
-func TestEveryChangedByteIsRefused(t *testing.T) {
+func TestEveryChangedByteIsRefused_Slow(t *testing.T) {
 	small := fixture.Read(t, "archive-tampered", "archive.jsonl")
 	refuse := func(what string, at int, text []byte) {
 		t.Helper()

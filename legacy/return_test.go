@@ -108,9 +108,9 @@ func withTodos(head authority.Canonical, todos [][]byte) authority.Canonical {
 	return object(h)
 }
 
-// TestReturnAfterMutations: forty changes of every kind, many times over, come back as
+// TestReturnAfterMutations_Slow: forty changes of every kind, many times over, come back as
 // a file that is read as exactly the head; prose keeps its lines.
-func TestReturnAfterMutations(t *testing.T) {
+func TestReturnAfterMutations_Slow(t *testing.T) {
 	kept := keptOf(t, "complex-roles")
 	start, err := Inspect(kept, caseClock).Projection()
 	if err != nil {

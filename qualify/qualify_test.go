@@ -49,7 +49,7 @@ func config(t *testing.T) qualify.Config {
 }
 
 // A run that was ended goes on with what is missing, and another one has nothing to do.
-func TestRunGoesOn(t *testing.T) {
+func TestRunGoesOn_Slow(t *testing.T) {
 	c := config(t)
 	ctx, stop := context.WithCancel(t.Context())
 	parts := 0

@@ -17,7 +17,7 @@ import (
 )
 
 // Agents may go on working. Whatever else changes the source makes the rehearsal fail.
-func TestASourceThatChanges(t *testing.T) {
+func TestASourceThatChanges_Slow(t *testing.T) {
 	for name, c := range map[string]struct {
 		operation string // that is committed meanwhile, empty for none
 		written   string // a file below the runtime root
@@ -57,7 +57,7 @@ func TestASourceThatChanges(t *testing.T) {
 }
 
 // The last connection that closes a database writes its log into it. That changes files, and nothing that they say.
-func TestADatabaseThatIsClosed(t *testing.T) {
+func TestADatabaseThatIsClosed_Slow(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit    string // of a row that was copied, empty for none
 		commits int

@@ -112,7 +112,7 @@ func run(t *testing.T, r *soak.Runner) soak.Report {
 }
 
 // In thirty days every event happens on each of its days, and passes.
-func TestThirtyDays(t *testing.T) {
+func TestThirtyDays_Slow(t *testing.T) {
 	dir := begin(t, soak.Plan{Kind: authority.KindSQLite, Days: 30})
 	r := runner(dir)
 	r.Other = r.Worker.Command[0]

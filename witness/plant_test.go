@@ -12,7 +12,7 @@ var everyPlanting = []string{"dropped_transaction", "swapped_transactions", "alt
 	"stale_projection", "missing_lease", "reordered_list", "edited_digest"}
 
 // In every format each difference that is planted is found where it was made.
-func TestFindsWhatItPlants(t *testing.T) {
+func TestFindsWhatItPlants_Slow(t *testing.T) {
 	sqliteCopy, err := SQLite("", nil, inMemory).plant(context.Background(), goalHeader(t), goalRows(t), 0)
 	if err != nil {
 		t.Fatal(err)

@@ -79,7 +79,7 @@ func (w *world) work(t testing.TB, turns int) {
 
 // A crew does everything that it can choose, each operation that was acknowledged has its
 // receipt, and the head keeps its size.
-func TestCrewMeetsEveryCommand(t *testing.T) {
+func TestCrewMeetsEveryCommand_Slow(t *testing.T) {
 	store := empty(t)
 	w := newWorld(t, 1, store)
 	w.work(t, 700)
@@ -115,7 +115,7 @@ func TestCrewMeetsEveryCommand(t *testing.T) {
 
 // The same seed gives the same history, also when the crew starts anew in the middle;
 // another seed gives another one.
-func TestSeedDecides(t *testing.T) {
+func TestSeedDecides_Slow(t *testing.T) {
 	history := func(seed uint64, restart bool) string {
 		store := empty(t)
 		w := newWorld(t, seed, store)

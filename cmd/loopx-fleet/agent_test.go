@@ -42,7 +42,7 @@ func TestAgentSettings(t *testing.T) {
 }
 
 // Only after a preview another machine may speak for a host.
-func TestHostMoved(t *testing.T) {
+func TestHostMoved_Slow(t *testing.T) {
 	site := ledgertest.New(t, "north")
 	claim, err := site.As(t, "north").Claim(t.Context(), "north", "test")
 	if err != nil {

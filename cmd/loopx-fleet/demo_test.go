@@ -10,7 +10,7 @@ import (
 )
 
 // The story that a newcomer sees first, with few Goals.
-func TestDemo(t *testing.T) {
+func TestDemo_Slow(t *testing.T) {
 	t.Parallel()
 	pgtest.Server(t) // skips when there are no programs
 	bin := binaries(t)

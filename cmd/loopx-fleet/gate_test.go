@@ -12,7 +12,7 @@ import (
 )
 
 // The first Goal loses its store while it is watched, and later its receipts, when its wave is long complete.
-func TestADamagedCanaryStopsThePlan(t *testing.T) {
+func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 	t.Parallel()
 	o := oneHost(t, 2)
 	_, err := o.site.Serve()

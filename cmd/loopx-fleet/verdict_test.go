@@ -69,7 +69,7 @@ var conditions = []condition{
 }
 
 // Real agents move a Goal for each condition. Every reporter of the fleet must then follow loopx-migrate's answer.
-func TestReportersFollowTheVerdict(t *testing.T) {
+func TestReportersFollowTheVerdict_Slow(t *testing.T) {
 	t.Parallel()
 	pgtest.Server(t)
 	// An outage has to last for a minute.

@@ -76,7 +76,7 @@ var overlong = strings.Repeat("long ", 120) + "text"
 // unknownKey is a Todo that raises a hold which can be accepted.
 const unknownKey = "Paint it\n  <!-- loopx:todo status=open colour=red -->"
 
-func TestAllContinuesAfterAKill(t *testing.T) {
+func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 15)
 	l.write(3, "legacy", unknownKey)

@@ -36,7 +36,7 @@ func (l laptop) keepCommitting(goal string) {
 	})
 }
 
-func TestCommandsAnswerBesideAWriter(t *testing.T) {
+func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --yes"} {
@@ -66,7 +66,7 @@ func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
 }
 
 // The first move gives the journals their identity, which changes the plans of the others.
-func TestAllMovesToJournalsBesideAWriter(t *testing.T) {
+func TestAllMovesToJournalsBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
 	l.says(0, migrateAll+" --yes")

@@ -34,9 +34,9 @@ func canaryReport(t *testing.T, kind string, args ...string) canary.Report {
 	return report
 }
 
-// TestCanaryWantsItsMark: without a mark that names the Goal nothing is opened and not one
+// TestCanaryWantsItsMark_Slow: without a mark that names the Goal nothing is opened and not one
 // byte changes; with it two processes work on the Goal's file journal.
-func TestCanaryWantsItsMark(t *testing.T) {
+func TestCanaryWantsItsMark_Slow(t *testing.T) {
 	t.Parallel()
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	root := filepath.Join(dir, "runtime")
@@ -62,9 +62,9 @@ func TestCanaryWantsItsMark(t *testing.T) {
 	canaryReport(t, "file", line...)
 }
 
-// TestCanaryWhilePostgreSQLGoesDown: the server is stopped in the middle and started again;
+// TestCanaryWhilePostgreSQLGoesDown_Slow: the server is stopped in the middle and started again;
 // what was acknowledged stays, and nobody performs an effect without a proof.
-func TestCanaryWhilePostgreSQLGoesDown(t *testing.T) {
+func TestCanaryWhilePostgreSQLGoesDown_Slow(t *testing.T) {
 	t.Parallel()
 	if pgserver.Programs() == "" {
 		t.Skip("PostgreSQL tests skipped: no server programs (initdb, postgres) were found")

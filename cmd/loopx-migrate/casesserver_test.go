@@ -111,7 +111,7 @@ func (c *serverCase) promoted(t *testing.T, g []string, tenant string) {
 // behind the record, which says so with both positions, and leads out; set back behind what an operator
 // saw, it is behind the anchor. LoopX's tables alone set back are behind their seals. In
 // no case anything is exported.
-func TestCase62RestoredDatabaseIncarnation(t *testing.T) {
+func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	empty := c.dump(t)
 	g := c.flags(dir, "t1")

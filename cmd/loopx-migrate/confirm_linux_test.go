@@ -126,7 +126,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	l.says(0, "manifest export", "loopx_0_5_1_seen", "writers_not_stopped")
 }
 
-func TestConfirmAsksAndThenWaitsForLeases(t *testing.T) {
+func TestConfirmAsksAndThenWaitsForLeases_Slow(t *testing.T) {
 	t.Parallel()
 	for flags, question := range map[string]string{"": "wait for ", " --wait 10m": "wait up to 10 min", " --all": "wait for "} {
 		t.Run(flags, func(t *testing.T) {
@@ -181,7 +181,7 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 		on("For g01:", "n\n").on("migrate, as hard_lease", "").on("they are stopped, and migrate 2 Goals?", "y\n").ends(3, "2 done, 1 unconfirmed")
 }
 
-func TestConfirmOffersInstallAndRehearsal(t *testing.T) {
+func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	t.Parallel()
 	l, db := newLaptop(t, 1), pgtest.New(t)
 	c := l.atTerminal("cutover --tenant shop --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)

@@ -47,8 +47,8 @@ const (
 // change something at most, from whichever command an operator begins with. With -v each line is
 // shown with its answer:
 //
-//	go test ./cmd/loopx-migrate -run 'TestCrawler/candidate-gone' -v
-func TestCrawler(t *testing.T) {
+//	go test ./cmd/loopx-migrate -run 'TestCrawler_Slow/candidate-gone' -v
+func TestCrawler_Slow(t *testing.T) {
 	for begin, positions := range map[string][]mishap{"status abort": stopped, "status rollback": live} {
 		for _, p := range positions {
 			from := leftoverOf(t, p.from)

@@ -81,7 +81,7 @@ func TestBackupsThroughPipes(t *testing.T) {
 	laptop.run(archive, "verify -", 0, "portable archive", "shop unknown 3 4 (")
 }
 
-func TestTheNightlyBackup(t *testing.T) {
+func TestTheNightlyBackup_Slow(t *testing.T) {
 	t.Parallel()
 	h := newBackupHome(t)
 	for _, flags := range []string{"shop" + acceptingCommands, "imp --yes"} {

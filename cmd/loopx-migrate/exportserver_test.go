@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 )
 
-func TestExportOfAPostgreSQLGoalWithoutFrom(t *testing.T) {
+func TestExportOfAPostgreSQLGoalWithoutFrom_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.promoted(t, g, "t1")

@@ -109,9 +109,9 @@ func (r ready) copy(t *testing.T) ready {
 // stride is from one broken effect to the next: make crash breaks every one of them.
 var stride = fixture.Scale(11, 5)
 
-// TestCase67PromoteGivesUpCleanly breaks a promotion at each of its effects, in turn
+// TestCase67PromoteGivesUpCleanly_Slow breaks a promotion at each of its effects, in turn
 // by a kill and by an error, and finishes it or takes it back.
-func TestCase67PromoteGivesUpCleanly(t *testing.T) {
+func TestCase67PromoteGivesUpCleanly_Slow(t *testing.T) {
 	goal := planned(t, "67-promote-gives-up-cleanly", "cut-goal", "promote")
 	total := effects(t, goal.copy(t).line...)
 	for n := 1; n <= total; n += stride {
@@ -149,9 +149,9 @@ func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 	}
 }
 
-// TestCase73DiskFullAndFailedSync lets each effect of a freeze fail in turn: no exit
+// TestCase73DiskFullAndFailedSync_Slow lets each effect of a freeze fail in turn: no exit
 // status 0 without a frozen Goal, and the same line again goes on.
-func TestCase73DiskFullAndFailedSync(t *testing.T) {
+func TestCase73DiskFullAndFailedSync_Slow(t *testing.T) {
 	goal := planned(t, "73-disk-full-and-failed-sync", "full-goal", "freeze")
 	total := effects(t, goal.copy(t).line...)
 	for n := 1; n <= total; n += stride {

@@ -20,7 +20,7 @@ import (
 
 // A Goal in a server takes 100 commits a second. A copy in SQLite follows it, by a process that is killed five times,
 // and the Goal is moved there: each commit that was acknowledged is there once, in its place.
-func TestFollowedThenMoved(t *testing.T) { followedThenMoved(t, 100*time.Millisecond) }
+func TestFollowedThenMoved_Slow(t *testing.T) { followedThenMoved(t, 100*time.Millisecond) }
 
 // followedThenMoved lets each process follow for a time before it is killed.
 func followedThenMoved(t *testing.T, each time.Duration) {
@@ -82,7 +82,7 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 }
 
 // A copy in a server follows a journal.
-func TestFollowsIntoAServer(t *testing.T) {
+func TestFollowsIntoAServer_Slow(t *testing.T) {
 	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := c.flags(dir, "t1")
 	line := ask(t, 0, with(g, c.to("import", "t1", "--follow", "--for=1ms")...)...).Next.Argv[2:]

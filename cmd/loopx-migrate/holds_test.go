@@ -46,7 +46,7 @@ func TestAutoKeepsAChosenHandoffMode(t *testing.T) {
 	}
 }
 
-func TestAnAcceptanceLastsWhileItsRecordIsUnchanged(t *testing.T) {
+func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	l.write(0, "legacy", unknownKey, "Ship it")

@@ -39,7 +39,7 @@ func said(t *testing.T, arguments ...string) (answer object, text string) {
 
 // A named pipe holds whoever opens it until somebody writes. Here one stands in turn in the place of every
 // file of a promoted Goal.
-func TestANamedPipeInThePlaceOfAnyFile(t *testing.T) {
+func TestANamedPipeInThePlaceOfAnyFile_Slow(t *testing.T) {
 	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	on := []string{"--runtime-root=" + root, "--goal-id=harbour-crane"}
 	preview, _ := said(t, append(on, "cutover", "--to=sqlite:")...)
@@ -75,7 +75,7 @@ func TestANamedPipeInThePlaceOfAnyFile(t *testing.T) {
 }
 
 // Files that are named on the command line are no different.
-func TestANamedPipeOnTheCommandLine(t *testing.T) {
+func TestANamedPipeOnTheCommandLine_Slow(t *testing.T) {
 	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {

@@ -29,7 +29,7 @@ func (o operator) agrees(inspect []string) {
 	}
 }
 
-// TestLeftovers asks the same of every Goal that a kill left behind, and TestEveryGoalThereAndBack goes by the line
+// TestLeftovers_Slow asks the same of every Goal that a kill left behind, and TestEveryGoalThereAndBack_Slow goes by the line
 // where the files are the authority.
 func TestInspectAgreesWithItsLine(t *testing.T) {
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {

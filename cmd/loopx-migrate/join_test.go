@@ -35,7 +35,7 @@ func hostWithDatabase(t *testing.T, goal, todos string) authority.Place {
 	return place
 }
 
-func TestJoiningReplacesOnlyAnUnusedStore(t *testing.T) {
+func TestJoiningReplacesOnlyAnUnusedStore_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.promoted(t, g, "t1")
@@ -58,7 +58,7 @@ func TestJoiningReplacesOnlyAnUnusedStore(t *testing.T) {
 	}
 }
 
-func TestARehearsalFromPostgreSQLCountsForTheMove(t *testing.T) {
+func TestARehearsalFromPostgreSQLCountsForTheMove_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.promoted(t, g, "t1")

@@ -31,8 +31,8 @@ func newTestLadder(t *testing.T) *ladder.Ladder {
 	return l
 }
 
-// Each claim by its script: none fails. go test -run TestClaims/promote.authority tries one.
-func TestClaims(t *testing.T) {
+// Each claim by its script: none fails. go test -run TestClaims_Slow/promote.authority tries one.
+func TestClaims_Slow(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a run of the whole ladder takes a minute")
 	}

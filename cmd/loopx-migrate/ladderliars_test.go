@@ -211,7 +211,7 @@ func lying(honest ladder.Program, l liar) ladder.Program {
 }
 
 // A claim fails when what it speaks of is not so, and when the program says yes, or no, to everything.
-func TestAClaimIsNotAlwaysTrue(t *testing.T) {
+func TestAClaimIsNotAlwaysTrue_Slow(t *testing.T) {
 	if testing.Short() {
 		t.Skip("each claim is tried to where it fails")
 	}

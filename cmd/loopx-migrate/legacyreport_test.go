@@ -10,7 +10,7 @@ import (
 
 // A Goal without a store has evidence too: behind the fence and after an abort. The texts
 // of its files are looked for, and so those without its files have none.
-func TestReportOfLegacyFiles(t *testing.T) {
+func TestReportOfLegacyFiles_Slow(t *testing.T) {
 	for name, c := range map[string]struct {
 		reason string
 		exit   int

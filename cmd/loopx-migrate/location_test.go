@@ -139,7 +139,7 @@ func TestLocationOneIDInTwoProjects(t *testing.T) {
 	fixture.Unchanged(t, s.path("garden"), garden)
 }
 
-func TestLocationRenamedProjectInEachPhase(t *testing.T) {
+func TestLocationRenamedProjectInEachPhase_Slow(t *testing.T) {
 	t.Parallel()
 	steps := []string{"freeze" + leaveFiles, "import", "compare", "promote", "rollback"}
 	for _, steps := range [][]string{steps, {steps[0], "abort"}} {

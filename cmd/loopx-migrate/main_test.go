@@ -103,7 +103,11 @@ func pathWithoutLoopX(dir string) string {
 	return strings.Join(path, string(filepath.ListSeparator))
 }
 
-// TestScripts runs testdata/script. $ME is the principal that runs them, $MYUID its user
+func TestScripts(t *testing.T) { runScripts(t, "testdata/script") }
+
+func TestScripts_Slow(t *testing.T) { runScripts(t, "testdata/script/slow") }
+
+// runScripts runs the scripts of a folder. $ME is the principal that runs them, $MYUID its user
 // id. Their commands beside testscript's own:
 //
 //	goal FIXTURE     a fresh copy of a Goal; $GOAL is its folder, $FILE the identity of its file store
@@ -118,10 +122,10 @@ func pathWithoutLoopX(dir string) string {
 //	shown            turn the last output into what does not differ from run to run
 //	tree save|same   remember $GOAL, or demand that not one byte of it changed
 //	readonly         mount $GOAL read-only, or skip when that is not permitted
-func TestScripts(t *testing.T) {
+func runScripts(t *testing.T, folder string) {
 	trees := map[string]fixture.Tree{}
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/script", UpdateScripts: *update, RequireExplicitExec: true, ContinueOnError: *update,
+		Dir: folder, UpdateScripts: *update, RequireExplicitExec: true, ContinueOnError: *update,
 		Condition: func(name string) (bool, error) {
 			if name != "mount" {
 				return false, errors.New("unknown condition " + name)

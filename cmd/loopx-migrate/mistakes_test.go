@@ -20,14 +20,14 @@ import (
 // mistake is a row of testdata/mistakes.md.
 type mistake struct{ script, chapter, name, typed, said, next string }
 
-// TestMistakes makes the mistakes of testdata/script/mistakes, each as a newcomer does, and holds
+// TestMistakes_Slow makes the mistakes of testdata/script/mistakes, each as a newcomer does, and holds
 // testdata/mistakes.md to what is printed. With -update it writes that file. CHAPTER is the title above the
 // mistakes of a script. Commands beside testscript's own:
 //
 //	goal FIXTURE            a fresh copy of a Goal; $GOAL is its folder
 //	paste N                 run the line that the last command printed to be run next
 //	mistake N NAME CMD...   run a line that ends with that exit status; what it prints to be run next must make sense
-func TestMistakes(t *testing.T) {
+func TestMistakes_Slow(t *testing.T) {
 	var mutex sync.Mutex
 	var made []mistake
 	t.Cleanup(func() { // when all scripts have run

@@ -118,9 +118,9 @@ func TestHistoryThroughNoKV(t *testing.T) {
 	}
 }
 
-// TestExportToNoKVKilled kills the program at each request that it has for NoKV, and after each publish. The
+// TestExportToNoKVKilled_Slow kills the program at each request that it has for NoKV, and after each publish. The
 // same line, started again, ends with one history; until then no reader takes what stands there.
-func TestExportToNoKVKilled(t *testing.T) {
+func TestExportToNoKVKilled_Slow(t *testing.T) {
 	const rows = 2
 	dir, server, at := t.TempDir(), nokvtest.New(t), nokvstore.Path("harbour", nokvGoal)
 	journal, _ := fixture.FileV0(t, dir, nokvGoal, fixture.History(1, rows, 1, 10))
@@ -163,7 +163,7 @@ func TestExportToNoKVKilled(t *testing.T) {
 }
 
 // Whichever request fails, an export says that nothing was changed exactly when it has published nothing.
-func TestExportThatLosesNoKV(t *testing.T) {
+func TestExportThatLosesNoKV_Slow(t *testing.T) {
 	journal, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 2, 1, 10))
 	exits := map[int]bool{}
 	for request := 1; ; request++ {
@@ -239,9 +239,9 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 	}
 }
 
-// TestRehearsalWithNoKV: the arm takes the same work under a tenant of its own, and is compared with the control.
+// TestRehearsalWithNoKV_Slow: the arm takes the same work under a tenant of its own, and is compared with the control.
 // A Goal that is too long for the document is refused before anything is published.
-func TestRehearsalWithNoKV(t *testing.T) {
+func TestRehearsalWithNoKV_Slow(t *testing.T) {
 	root, program := fixture.ShortCopy(t, "goal-file-v1"), rehearser(t)
 	flags := func(server nokvtest.Server, words ...string) []string {
 		return append([]string{"--output=json", "--goal-id=harbour-crane", "--tenant=harbour", "--runtime-root=" + filepath.Join(root, "runtime"), "--nokv-config=" + server.Config(t)}, words...)
@@ -320,9 +320,9 @@ func TestNoKVIsNoAuthority(t *testing.T) {
 	fixture.Unchanged(t, root, before)
 }
 
-// TestNoKVToPostgreSQL: no copy goes into a server. The refusal has the two lines that bring the history there,
+// TestNoKVToPostgreSQL_Slow: no copy goes into a server. The refusal has the two lines that bring the history there,
 // for a Goal whose own store is away.
-func TestNoKVToPostgreSQL(t *testing.T) {
+func TestNoKVToPostgreSQL_Slow(t *testing.T) {
 	c, dir := onServer(t, "60-commit-answer-lost", "pg-amb")
 	u := nokvUser{t, append(c.flags(dir, "t1"), "--output=json", "--nokv-config="+nokvtest.New(t).Config(t))}
 	into := c.as(c.operator)

@@ -57,7 +57,7 @@ func removeAll(t *testing.T, paths ...string) {
 	}
 }
 
-func TestPruneAllGivesUpRollbacksOnlyThroughTheHold(t *testing.T) {
+func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 2)
 	l.says(0, migrateAll+" --yes")
@@ -109,7 +109,7 @@ func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 }
 
 // A kill after the record leaves the files and no outcome.
-func TestPruneContinuesAfterAKill(t *testing.T) {
+func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	l.says(0, moveToSQLite)
@@ -129,7 +129,7 @@ func TestPruneContinuesAfterAKill(t *testing.T) {
 	}
 }
 
-func TestPruneCallsNothingDangerousThatIsNot(t *testing.T) {
+func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	for _, command := range []string{"freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "import --yes"} {
@@ -169,7 +169,7 @@ func TestADeletedProjectGetsARemedy(t *testing.T) {
 	l.leaves(1, "frozen/*/files.json")
 }
 
-func TestPruneAfterAHandOverAndARestore(t *testing.T) {
+func TestPruneAfterAHandOverAndARestore_Slow(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
 	writeFile(t, filepath.Join(home, "project", "loopx.tar.gz"), backuptest.State)

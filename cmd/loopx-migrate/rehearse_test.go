@@ -58,7 +58,7 @@ func answeredBy(t *testing.T, program string, exit int, words ...string) (a stru
 // LoopX's own complex Goal of legacy files on four arms: the files, a journal, SQLite and,
 // where there are server programs, PostgreSQL. The source is left alone, the report is
 // complete, and the real cutover takes its result.
-func TestRehearseLegacyFiles(t *testing.T) {
+func TestRehearseLegacyFiles_Slow(t *testing.T) {
 	program := rehearser(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
@@ -99,7 +99,7 @@ func TestRehearseLegacyFiles(t *testing.T) {
 
 // A promotion that would take too long is refused, so that its arm ends before the work. Nothing
 // differs, and the result says from which step on nothing was checked.
-func TestRehearseNotBroughtToItsEnd(t *testing.T) {
+func TestRehearseNotBroughtToItsEnd_Slow(t *testing.T) {
 	program := rehearser(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)

@@ -70,7 +70,7 @@ func serverRefused(t *testing.T, program string, flags []string, exit int, produ
 }
 
 // A production server under any of its names is production under each other name.
-func TestRehearseOnServersUnderOtherNames(t *testing.T) {
+func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
 	program := rehearser(t)
 	s := newNamedServer(t)
 	dir, flags := rehearsedGoal(t, "small")
@@ -119,7 +119,7 @@ func TestRehearseOnServersThatMoved(t *testing.T) {
 	}
 }
 
-func TestRehearseOnAStandbyOfProduction(t *testing.T) {
+func TestRehearseOnAStandbyOfProduction_Slow(t *testing.T) {
 	program := rehearser(t)
 	own := pgtest.Own(t)
 	database := own.Database(t)

@@ -12,7 +12,7 @@ import (
 )
 
 // The recipes of docs/backup.md, in projects and homes that have nothing of LoopX yet.
-func TestBackupRecipes(t *testing.T) {
+func TestBackupRecipes_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop := t.TempDir(), t.TempDir()
 	for _, home := range []string{desk, laptop} {

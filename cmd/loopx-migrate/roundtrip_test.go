@@ -30,9 +30,9 @@ var mended = map[string]struct{ hold, from, to string }{
 	"fencetrap": {"todo_hidden", "- [ ] EXAMPLE-B a checkbox in a narrative section (no todo heading)\n", "## Agent Todo\n\n"},
 }
 
-// TestEveryGoalThereAndBack: LoopX 0.5.1's own Goals, none of them made for this tool, and one of 2,000 Todos go out of
+// TestEveryGoalThereAndBack_Slow: LoopX 0.5.1's own Goals, none of them made for this tool, and one of 2,000 Todos go out of
 // their files, back, and out again by the lines that are printed, with a name and a reason filled in.
-func TestEveryGoalThereAndBack(t *testing.T) {
+func TestEveryGoalThereAndBack_Slow(t *testing.T) {
 	states, err := filepath.Glob(fixture.Path(t, "legacy", "*", "project", ".codex", "goals", "*", "ACTIVE_GOAL_STATE.md"))
 	if err != nil || len(states) != 10 {
 		t.Fatal(states, err)
@@ -235,8 +235,8 @@ func (g *traveller) worksOnFiles(leased string) {
 	g.made = append(g.made, "todo_made_between")
 }
 
-// TestRehearseAfterAWayBack: the copies that stay in files count their leases as the migrated ones do.
-func TestRehearseAfterAWayBack(t *testing.T) {
+// TestRehearseAfterAWayBack_Slow: the copies that stay in files count their leases as the migrated ones do.
+func TestRehearseAfterAWayBack_Slow(t *testing.T) {
 	g := newTraveller(t, filepath.Join("legacy", "small"), "demo-small")
 	g.goes("cutover")
 	g.works("todo_made_there")

@@ -75,5 +75,5 @@ func TestRehearseAtScale(t *testing.T) {
 	t.Logf("%d leases, %s", leases, took.Round(time.Second))
 }
 
-// Ten minutes of what TestFollowedThenMoved shows in seconds. It needs -timeout 30m.
+// Ten minutes of what TestFollowedThenMoved_Slow shows in seconds. It needs -timeout 30m.
 func TestFollowedForTenMinutes(t *testing.T) { followedThenMoved(t, 2*time.Minute) }

@@ -85,11 +85,12 @@ func TestScreenRules(t *testing.T) {
 func TestGoldenScreensFitAndExplainTheirCodes(t *testing.T) {
 	states, err := os.ReadFile(filepath.Join("..", "..", "position", "testdata", "screens.txt"))
 	scripts, unlisted := filepath.Glob(filepath.Join("testdata", "script", "*.txtar"))
-	if err != nil || unlisted != nil {
-		t.Fatal(err, unlisted)
+	slow, slowUnlisted := filepath.Glob(filepath.Join("testdata", "script", "slow", "*.txtar"))
+	if err != nil || unlisted != nil || slowUnlisted != nil {
+		t.Fatal(err, unlisted, slowUnlisted)
 	}
 	screens := map[string]string{"screens.txt": regexp.MustCompile(`(?m)^# .*`).ReplaceAllString(string(states), "")}
-	for _, path := range scripts {
+	for _, path := range append(scripts, slow...) {
 		script, err := txtar.ParseFile(path)
 		if err != nil {
 			t.Fatal(err)

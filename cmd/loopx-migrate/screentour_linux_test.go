@@ -22,7 +22,7 @@ func (l laptop) tour(commands ...string) {
 	}
 }
 
-func TestTerminalScreensFitAndExplainTheirCodes(t *testing.T) {
+func TestTerminalScreensFitAndExplainTheirCodes_Slow(t *testing.T) {
 	t.Parallel()
 	const one, move = "--goal-id g00 ", " --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
 	l, out := newLaptop(t, 4), t.TempDir()

@@ -13,7 +13,7 @@ import (
 
 // A second host joins a Goal that another one brought to a server, and agents of both work on it. Whoever would
 // take it out of there is told of the second one first, and the second one afterwards who has it.
-func TestASecondHostJoins(t *testing.T) {
+func TestASecondHostJoins_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	second := slices.Clone(g)

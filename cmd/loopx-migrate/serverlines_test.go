@@ -15,7 +15,7 @@ import (
 
 // Lines that are printed to be run next have the roles, the server and the tenant in them that they need, also
 // where these were not typed.
-func TestPrintedLinesNameWhatAServerNeeds(t *testing.T) {
+func TestPrintedLinesNameWhatAServerNeeds_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	s.promoted(t, s.flags(dir, "t1"), "t1")
 	bare := flags(dir, s.goal)
@@ -74,7 +74,7 @@ func TestPrintedLinesNameWhatAServerNeeds(t *testing.T) {
 
 // LoopX upgrades the database under a promoted Goal. Its agents go on, and so does everything else: proof, the way
 // back, and the way there again.
-func TestLoopXUpgradesTheServerOfAPromotedGoal(t *testing.T) {
+func TestLoopXUpgradesTheServerOfAPromotedGoal_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.promoted(t, g, "t1")

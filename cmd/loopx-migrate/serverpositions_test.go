@@ -67,7 +67,7 @@ func (c *serverCase) answered(t *testing.T, line []string) (answer object, exit 
 
 // A second root that holds the same migration, on a copy of the whole disk, has promoted the Goal, and another
 // one took the lead since.
-func TestPositionOfAnothersGoalInAServer(t *testing.T) {
+func TestPositionOfAnothersGoalInAServer_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	execute(t, 0, with(g, s.to("freeze", "t1")...)...)
@@ -87,7 +87,7 @@ func TestPositionOfAnothersGoalInAServer(t *testing.T) {
 }
 
 // What can be wrong with a store in a server leads out by printed lines as well.
-func TestPositionsOfAServer(t *testing.T) {
+func TestPositionsOfAServer_Slow(t *testing.T) {
 	for begins, c := range map[string]struct {
 		promoted       bool
 		wrong, righted string
@@ -113,7 +113,7 @@ func TestPositionsOfAServer(t *testing.T) {
 
 // One runtime root leads a Goal in a server. A copy of it is told so and can become a root of its own,
 // and a Goal that nobody leads is adopted; agents work on it all the while.
-func TestPositionsOfWhoLeads(t *testing.T) {
+func TestPositionsOfWhoLeads_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.promoted(t, g, "t1")
@@ -155,7 +155,7 @@ func TestPositionsOfWhoLeads(t *testing.T) {
 
 // A standby took over that lacks the last commits. status remembers what it saw, says how many are missing
 // at least, and leads on; what was lost is not done again.
-func TestPositionAfterAFailoverThatLostCommits(t *testing.T) {
+func TestPositionAfterAFailoverThatLostCommits_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.promoted(t, g, "t1")
@@ -197,7 +197,7 @@ func TestPositionAfterAFailoverThatLostCommits(t *testing.T) {
 }
 
 // A database has twenty Goals of one host and gets another identity: one line makes the host go on with all.
-func TestOneLineAfterARotatedIdentity(t *testing.T) {
+func TestOneLineAfterARotatedIdentity_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	server := pgstore.Server{DSN: s.DSN(pgtest.Admin)}
 	old, err := pgstore.InstalledIdentity(t.Context(), server)
@@ -239,14 +239,14 @@ func TestOneLineAfterARotatedIdentity(t *testing.T) {
 // unmet are the rows of the table that no walk with printed lines alone has begun at, and where they
 // are tested instead.
 var unmet = map[string]string{
-	"proved, not rehearsed":                       "promote says it and not status: TestPositionsOfAServer",
+	"proved, not rehearsed":                       "promote says it and not status: TestPositionsOfAServer_Slow",
 	"B published, a step died while being undone": "an abort that is killed leads there: TestMendsBrokenAtEveryEffect",
 	"way back: a step died while being undone":    "an abort that is killed leads there: TestMendsBrokenAtEveryEffect",
 
-	"restored from before the last step in the server": "a backup that is put back leads there: TestOlderBackupPutBackOnAServer",
+	"restored from before the last step in the server": "a backup that is put back leads there: TestOlderBackupPutBackOnAServer_Slow",
 	"the server has this Goal from another root":       "TestRestoreSchedules",
 	"the store lacks commits that were seen":           "TestMissingCommitsInLocalStores",
-	"seen.json unreadable":                             "TestDamagedSeenFile",
+	"seen.json unreadable":                             "TestDamagedSeenFile_Slow",
 	"restore interrupted":                              "TestEveryEffectOfABackupBroken",
 	"hand-over interrupted":                            "TestEveryEffectOfABackupBroken",
 	"handed over":                                      "TestEveryEffectOfABackupBroken",
@@ -255,10 +255,10 @@ var unmet = map[string]string{
 }
 
 // Every row of the table of positions was met by an operator who knows the printed lines alone.
-func TestEveryPositionIsMet(t *testing.T) {
+func TestEveryPositionIsMet_Slow(t *testing.T) {
 	for _, ran := range []string{"candidate gone", "a step died while being undone", "the authority is away"} {
 		if _, was := met.Load(ran); !was {
-			t.Skip("it counts what TestCrawler, TestLeftovers and TestPosition... meet: run them too")
+			t.Skip("it counts what TestCrawler_Slow, TestLeftovers_Slow and TestPosition... meet: run them too")
 		}
 	}
 	for _, row := range position.PositionsTable() {

@@ -17,7 +17,7 @@ import (
 
 // Ctrl-C comes before each durable effect of a move in turn. The last words are held against the
 // files, and against a writer.
-func TestInterruptAtEveryEffect(t *testing.T) {
+func TestInterruptAtEveryEffect_Slow(t *testing.T) {
 	t.Parallel()
 	for _, move := range []string{"cutover", "rollback"} {
 		for _, source := range []string{"journal", "Markdown"} {

@@ -10,7 +10,7 @@ import (
 var notYetTrue []string
 
 // Status answers 0 only where a writer that keeps LoopX's rules can write.
-func TestStatusAnswersForTheWriter(t *testing.T) {
+func TestStatusAnswersForTheWriter_Slow(t *testing.T) {
 	answers := func(name string, from leftover, done func(*operator)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -11,9 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// TestSameCommandHundredTimes runs one executed line 100 times in each of two
+// TestSameCommandHundredTimes_Slow runs one executed line 100 times in each of two
 // processes at once: one outcome, and after the first not one byte more.
-func TestSameCommandHundredTimes(t *testing.T) {
+func TestSameCommandHundredTimes_Slow(t *testing.T) {
 	times := fixture.Scale(10, 100)
 	dir := fixture.Copy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}

@@ -60,7 +60,7 @@ func TestCanaryWhoseAgentsDoNothing(t *testing.T) {
 }
 
 // No lease runs out, so nothing shows that a lost fence stops an agent.
-func TestCanaryWhoseAgentsNeverSleep(t *testing.T) {
+func TestCanaryWhoseAgentsNeverSleep_Slow(t *testing.T) {
 	steady := filepath.Join(t.TempDir(), "steady")
 	if err := os.WriteFile(steady, []byte("#!/bin/sh\nsed s/sleepy/steady/ | loopx-migrate \"$@\"\n"), 0o700); err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func (s forgets) Commit(ctx context.Context, r authority.CommitRequest) (authori
 	return s.History.Commit(ctx, r)
 }
 
-func TestRehearsalOfAStoreThatForgets(t *testing.T) {
+func TestRehearsalOfAStoreThatForgets_Slow(t *testing.T) {
 	g := flags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	out := endsWith(t, 4, "rehearsal_failed", func(e *env) { e.stores = forgetful{e.stores} }, with(g, "rehearse", "--operations", "3", "--arms", "sqlite")...)
 	var answer struct {

@@ -131,7 +131,7 @@ func (h house) unchanged(before fixture.Tree) {
 
 // A second user of one machine: denied without a grant, whatever had succeeded; at work
 // with one; and what he makes locks nobody out.
-func TestSecondUserWithAndWithoutGrant(t *testing.T) {
+func TestSecondUserWithAndWithoutGrant_Slow(t *testing.T) {
 	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
 	if got := h.as(bob, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
 		t.Errorf("a preview says %s", got.ReasonCode)

@@ -31,7 +31,7 @@ func measure(t *testing.T, program, page string, width int, flags ...string) (m 
 }
 
 // The page in a browser, at the width of a desk and of a phone, light and dark.
-func TestInChromium(t *testing.T) {
+func TestInChromium_Slow(t *testing.T) {
 	program := browsertest.Program(t)
 	for _, c := range []struct {
 		name  string
@@ -54,7 +54,7 @@ func TestInChromium(t *testing.T) {
 }
 
 // What the measurements call wrong is wrong: a page with each defect has it found.
-func TestMeasurementsFindDefects(t *testing.T) {
+func TestMeasurementsFindDefects_Slow(t *testing.T) {
 	program := browsertest.Program(t)
 	m, resources := measure(t, program, `<!doctype html><header></header><main><section><table><tr><td style="color:#bbb">faint</td></tr></table>
 <div style="width:900px">wide</div><svg role="img"></svg><img src="missing.png"></section></main>`, 390)
@@ -63,9 +63,9 @@ func TestMeasurementsFindDefects(t *testing.T) {
 	}
 }
 
-// TestScreenshots takes pictures of the page that -page names, which is how those of docs/
+// TestScreenshots_Slow takes pictures of the page that -page names, which is how those of docs/
 // were made, into the folder -keep; without them it sees that a picture can be taken.
-func TestScreenshots(t *testing.T) {
+func TestScreenshots_Slow(t *testing.T) {
 	program := browsertest.Program(t)
 	dir := t.TempDir()
 	if *keep != "" {

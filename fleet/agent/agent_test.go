@@ -200,7 +200,7 @@ func (s *site) gated() string {
 
 // An agent dies while its command has the Goal frozen. The next one waits for that command, and the Goal
 // moves once.
-func TestTheNextAgentGoesOn(t *testing.T) {
+func TestTheNextAgentGoesOn_Slow(t *testing.T) {
 	s := newSite(t)
 	folder := s.gated()
 	request := s.ask(fleet.Plan{Name: "spring", Target: "sqlite", Limits: fleet.Limits{Stall: time.Hour}})
@@ -227,7 +227,7 @@ func TestTheNextAgentGoesOn(t *testing.T) {
 
 // An agent that is asked to end interrupts what takes too long. That undoes itself, and the next agent
 // goes on.
-func TestAnAgentIsReplaced(t *testing.T) {
+func TestAnAgentIsReplaced_Slow(t *testing.T) {
 	s := newSite(t)
 	folder := s.gated()
 	s.settings.Grace = time.Millisecond
@@ -259,7 +259,7 @@ func until(path string) {
 
 // A copy of a host waits while the agent of the host runs, and is refused afterwards, until somebody says that
 // the host has moved.
-func TestACopyOfAHost(t *testing.T) {
+func TestACopyOfAHost_Slow(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	stop := s.agent()

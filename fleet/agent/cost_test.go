@@ -85,7 +85,7 @@ func TestWritersStoppedIsPassedWhereItIsNeeded(t *testing.T) {
 	}
 }
 
-func TestOnlyAChangeGetsAProcessOfItsOwn(t *testing.T) {
+func TestOnlyAChangeGetsAProcessOfItsOwn_Slow(t *testing.T) {
 	t.Parallel()
 	for name, refusal := range map[string]string{"this release": "", "an earlier release": `[ "$2" = __coprocess ] && exit 2`} {
 		t.Run(name, func(t *testing.T) {

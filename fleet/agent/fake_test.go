@@ -406,7 +406,7 @@ func TestSettling(t *testing.T) {
 }
 
 // Evidence that is too large for the database stays on its host, and keeps no Goal from being settled.
-func TestLargeEvidence(t *testing.T) {
+func TestLargeEvidence_Slow(t *testing.T) {
 	t.Parallel()
 	a, p, _ := pretend(t, "status 0 live, report 0 large")
 	ended := a.now()

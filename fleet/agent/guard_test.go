@@ -56,7 +56,7 @@ func (h hanging) frozen(ctx context.Context) <-chan *fleet.Progress {
 	return done
 }
 
-func TestAnOverdueCommandIsKilled(t *testing.T) {
+func TestAnOverdueCommandIsKilled_Slow(t *testing.T) {
 	t.Parallel()
 	h := hang(t)
 	h.s.Limit = time.Millisecond
@@ -89,7 +89,7 @@ func TestTheCommandOfADeadAgentIsKilled(t *testing.T) {
 }
 
 // Cancelling a job frees its Goal and holds it. The stall of that attempt still counts after a later one succeeds.
-func TestACancelledMove(t *testing.T) {
+func TestACancelledMove_Slow(t *testing.T) {
 	t.Parallel()
 	h := hang(t)
 	ctx, cancel := context.WithCancelCause(t.Context())

@@ -19,7 +19,7 @@ import (
 
 // Goals without a store and stores without an entry are named. What a person froze is left to them for a
 // time, and then given back.
-func TestSurvey(t *testing.T) {
+func TestSurvey_Slow(t *testing.T) {
 	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json"), "empty": filepath.Join(folder, "empty.json")}
@@ -95,7 +95,7 @@ func TestSurveyOfABrokenRegistry(t *testing.T) {
 }
 
 // Goals are freed while the database is away, and not by an agent that the database refuses.
-func TestWhoFreesGoals(t *testing.T) {
+func TestWhoFreesGoals_Slow(t *testing.T) {
 	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json")}

@@ -135,7 +135,7 @@ func (f *frameable) WriteHeader(status int) {
 	f.ResponseWriter.WriteHeader(status)
 }
 
-func TestInChromium(t *testing.T) {
+func TestInChromium_Slow(t *testing.T) {
 	t.Parallel()
 	program := browsertest.Program(t)
 	w := newWorld(t)
@@ -179,7 +179,7 @@ document.querySelector('iframe').addEventListener('load', async e => {
 </script>`
 
 // The page follows the fleet and leaves alone what somebody is doing.
-func TestPageRefreshes(t *testing.T) {
+func TestPageRefreshes_Slow(t *testing.T) {
 	t.Parallel()
 	program := browsertest.Program(t)
 	w := newWorld(t)

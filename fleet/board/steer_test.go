@@ -67,7 +67,7 @@ const until = async (text, state) => {
 })().then(() => answer(''), e => answer(e + '\n' + page().body.innerText));
 </script>`
 
-func TestSteeringInChromium(t *testing.T) {
+func TestSteeringInChromium_Slow(t *testing.T) {
 	t.Parallel()
 	program := browsertest.Program(t)
 	for _, width := range fixture.Scale([]int{375}, []int{375, 1280}) {

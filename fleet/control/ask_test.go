@@ -43,7 +43,7 @@ func TestWhichGoalsAPlanTakes(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-func TestWhatHoldsAPlanIsAccepted(t *testing.T) {
+func TestWhatHoldsAPlanIsAccepted_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, 1)
 	ctx := t.Context()
@@ -262,7 +262,7 @@ func TestRollbackOfAWave(t *testing.T) {
 }
 
 // A Goal cannot move back while another plan is about to move it on: the refusal says which one.
-func TestRollbackOfAGoalInAnotherPlan(t *testing.T) {
+func TestRollbackOfAGoalInAnotherPlan_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx := t.Context()
@@ -285,7 +285,7 @@ func TestRollbackOfAGoalInAnotherPlan(t *testing.T) {
 	}
 }
 
-func TestServersRunUntilTheyAreToldTo(t *testing.T) {
+func TestServersRunUntilTheyAreToldTo_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	w.must(w.operator.Draft(t.Context(), fleet.Plan{Name: "spring", Target: "sqlite"}, []fleet.Key{goal("north", 1)}))

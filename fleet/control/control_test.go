@@ -202,7 +202,7 @@ func TestNothingBeginsAfterASurprise(t *testing.T) {
 }
 
 // A standby that takes over can lack the newest jobs, and River gives some up.
-func TestLostJobsAreMadeAnew(t *testing.T) {
+func TestLostJobsAreMadeAnew_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	w.started("spring", "2,rest")

@@ -29,7 +29,7 @@ func (w *world) shut(why string) {
 
 var dead = fleet.Health{Failed: true, Code: "selected_store_missing", Sentence: "its store is gone"}
 
-func TestAGateNeedsFreshChecksOfAllEarlierGoals(t *testing.T) {
+func TestAGateNeedsFreshChecksOfAllEarlierGoals_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	ctx, canary := t.Context(), goal("north", 1)
@@ -104,7 +104,7 @@ func TestApprovalCoversWavesAndExcludesEditors(t *testing.T) {
 	w.must(second(Execute(ctx, w.operator, "spring", "1,2", p.Digest))) // the same waves
 }
 
-func TestARollbackPlanTakesOverWhatIsHeld(t *testing.T) {
+func TestARollbackPlanTakesOverWhatIsHeld_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx, wave := t.Context(), Part{Wave: 1}
@@ -187,7 +187,7 @@ func TestEveryAttemptsStallCounts(t *testing.T) {
 	}
 }
 
-func TestAWaveWithoutAWriteWaitsForAnOperator(t *testing.T) {
+func TestAWaveWithoutAWriteWaitsForAnOperator_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	idle := fleet.Progress{State: fleet.Settled, Code: "not_used_yet"}
@@ -206,7 +206,7 @@ func TestAWaveWithoutAWriteWaitsForAnOperator(t *testing.T) {
 	}
 }
 
-func TestAMovedGoalIsWatchedAfterItsPlan(t *testing.T) {
+func TestAMovedGoalIsWatchedAfterItsPlan_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0)
 	w.started("spring", "rest")

@@ -10,7 +10,7 @@ import (
 )
 
 // Whoever has the password of an agent can leave a transaction open that has locked a plan and a job.
-func TestALockHoldsUpOnePlanAlone(t *testing.T) {
+func TestALockHoldsUpOnePlanAlone_Slow(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	for name, host := range map[string]string{"first": "north", "second": "south"} {
 		w.must(w.operator.Draft(t.Context(), fleet.Plan{Name: name, Target: "sqlite"}, []fleet.Key{goal(host, 1)}))

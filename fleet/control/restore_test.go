@@ -15,7 +15,7 @@ import (
 )
 
 // A plan ran when the database was dumped, and was stopped later. Restored, it must not run again by itself.
-func TestARestoredPlanIsStopped(t *testing.T) {
+func TestARestoredPlanIsStopped_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	if _, err := os.Stat(w.site.DB.Program("psql")); errors.Is(err, fs.ErrNotExist) {

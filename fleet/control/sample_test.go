@@ -23,7 +23,7 @@ func (w *world) checks() (items []fleet.Item) {
 	return items
 }
 
-func TestAGateAsksLoopXAboutTheLastWaveAndOneGoalOfEachHost(t *testing.T) {
+func TestAGateAsksLoopXAboutTheLastWaveAndOneGoalOfEachHost_Slow(t *testing.T) {
 	t.Parallel()
 	const waves, size = 4, 4 // each wave has Goals of both hosts
 	w := newWorld(t, 8, 8)

@@ -147,7 +147,7 @@ func TestScanStopsWhenTheNamesExceedTheirLimit(t *testing.T) {
 	expectRefusal(t, s.add(&tar.Header{Name: "b", Typeflag: tar.TypeDir}, nil), "backup_invalid", "names exceed 64 MiB")
 }
 
-func TestManifestThatRepeatsAFolderIsRefused(t *testing.T) {
+func TestManifestThatRepeatsAFolderIsRefused_Slow(t *testing.T) {
 	t.Parallel()
 	f := &File{names: slices.Repeat([]string{"member/file"}, 400_000)}
 	f.manifest.Included = slices.Repeat([]target{{Source: "/goal/runs", Member: "member"}}, 26)

@@ -103,7 +103,7 @@ func commitOn(loaded canonical.Map, operation string, state json.RawMessage) fie
 	return fields{"expected_provider_revision": loaded.Text("provider_revision"), "operation_id": operation, "next_projection": state}
 }
 
-func TestAHostsHeadAlwaysEqualsTheServices(t *testing.T) {
+func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
 	t.Parallel()
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(7, 7))
 	place, wire, ask := r.tapped()

@@ -224,7 +224,7 @@ func TestAnUnansweredCommitIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestFailover(t *testing.T) {
+func TestFailover_Slow(t *testing.T) {
 	t.Parallel()
 	primary := pgtest.Own(t)
 	r := newRig(t, &pgtest.Database{Cluster: primary, Name: "postgres"})

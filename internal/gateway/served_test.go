@@ -124,7 +124,7 @@ func TestTakeoverTime(t *testing.T) {
 	}
 }
 
-func TestAFastClockOnlyDelaysATakeover(t *testing.T) {
+func TestAFastClockOnlyDelaysATakeover_Slow(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	leased := func(expires time.Time, epoch, version int) fields {

@@ -14,7 +14,7 @@ import (
 
 // The kernel hands out its table of locks a page at a time. Whoever releases a lock between two
 // pages makes a reader skip another one.
-func TestALockIsFoundWhileOthersComeAndGo(t *testing.T) {
+func TestALockIsFoundWhileOthersComeAndGo_Slow(t *testing.T) {
 	dir := t.TempDir()
 	lock := func(name string) *os.File {
 		file, err := os.Create(filepath.Join(dir, name))

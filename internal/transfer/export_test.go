@@ -180,7 +180,7 @@ func TestTheNextExportRemovesWhatAKilledOneLeft(t *testing.T) {
 	}
 }
 
-func TestWhatThePreviewOfAHandOverRefuses(t *testing.T) {
+func TestWhatThePreviewOfAHandOverRefuses_Slow(t *testing.T) {
 	t.Parallel()
 	m := withShop(t)
 	preview := func(to string) error {

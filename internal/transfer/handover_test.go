@@ -156,7 +156,7 @@ func TestMarkdownIsBackedUpButNotHandedOver(t *testing.T) {
 	}
 }
 
-func TestAGoalInPostgreSQL(t *testing.T) {
+func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	operator := d.Role(t, "operator")
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})

@@ -81,7 +81,7 @@ func mentions(t *testing.T, what, text string, words ...string) {
 	}
 }
 
-func TestEachPartIsJudged(t *testing.T) {
+func TestEachPartIsJudged_Slow(t *testing.T) {
 	t.Parallel()
 	// works changes prose, settings and history, as a day on the machine does.
 	works := func(t *testing.T, m *machine) {
@@ -255,7 +255,7 @@ func TestEachPartIsJudged(t *testing.T) {
 	}
 }
 
-func TestLogsAndCadence(t *testing.T) {
+func TestLogsAndCadence_Slow(t *testing.T) {
 	t.Parallel()
 	const cadence = "goals/shop-8d9001d32c6a703d/scheduler-state/owner-policy-fa87bad2d469dfa6/quota-b878a6801d9a9e68/4163ef554dadb952.json"
 	for _, c := range []struct{ path, backup, here, want string }{

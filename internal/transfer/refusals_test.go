@@ -92,7 +92,7 @@ func TestBackupsThatAreRefused(t *testing.T) {
 	refused(t, newMachine(t, "shop").restore(saved(t, remote.Pack(t)), "commands_in_backup"), "backup_lacks_history")
 }
 
-func TestFilesThatCannotBeExaminedAreNamed(t *testing.T) {
+func TestFilesThatCannotBeExaminedAreNamed_Slow(t *testing.T) {
 	t.Parallel()
 	m := withShop(t)
 	notes := filepath.Dir(m.stateFile())

@@ -56,7 +56,7 @@ func eachDefect(t *testing.T, check func(t *testing.T, group string, d fixture.D
 	}
 }
 
-func TestLoopXDefects(t *testing.T) {
+func TestLoopXDefects_Slow(t *testing.T) {
 	eachDefect(t, func(t *testing.T, group string, d fixture.Defect) {
 		folder := filepath.Join(group, d.Name)
 		want := fixture.Decode[defective](t, folder, "expected.json")

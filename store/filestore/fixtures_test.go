@@ -54,7 +54,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func TestLoopXAnswers(t *testing.T) {
+func TestLoopXAnswers_Slow(t *testing.T) {
 	for _, name := range histories {
 		t.Run(name, func(t *testing.T) {
 			store, want := openFixture(t, name), fixture.Expected(t, name)

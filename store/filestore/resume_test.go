@@ -36,7 +36,7 @@ func eachFormat(t *testing.T, check func(t *testing.T, format authority.Format))
 	}
 }
 
-func TestResumeShowsTheTailOnly(t *testing.T) {
+func TestResumeShowsTheTailOnly_Slow(t *testing.T) {
 	eachFormat(t, func(t *testing.T, format authority.Format) {
 		for _, first := range []int{1, 64, 65, 100, 199, 200} {
 			store, mark := grown(t, "file-v0-mixed", format, first)

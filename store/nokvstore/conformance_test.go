@@ -47,8 +47,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// TestConformance runs the suite that all stores pass.
-func TestConformance(t *testing.T) {
+// TestConformance_Slow runs the suite that all stores pass.
+func TestConformance_Slow(t *testing.T) {
 	storetest.Run(t, storetest.Harness{
 		Kind:   authority.KindNoKV,
 		New:    func(t testing.TB) authority.Store { return open(t, nokvtest.New(t)) },

@@ -92,9 +92,9 @@ func TestOutcomeUnknown(t *testing.T) {
 	}
 }
 
-// TestServerKilledAroundCommit kills the server before and after it has been told to
+// TestServerKilledAroundCommit_Slow kills the server before and after it has been told to
 // commit, starts it again, and expects the truth.
-func TestServerKilledAroundCommit(t *testing.T) {
+func TestServerKilledAroundCommit_Slow(t *testing.T) {
 	c := pgtest.Own(t)
 	b := installedOn(t, c.Database(t))
 	for name, fate := range map[string]pgtest.Fate{"before": pgtest.LoseCommit, "after": pgtest.LoseAnswer} {
@@ -170,9 +170,9 @@ func TestBackendKilled(t *testing.T) {
 	}
 }
 
-// TestImporterKilled is case 65 for an importer: its backends are terminated in the middle
+// TestImporterKilled_Slow is case 65 for an importer: its backends are terminated in the middle
 // of a load. It ends with a typed error, leaves no lock, and another goes on.
-func TestImporterKilled(t *testing.T) {
+func TestImporterKilled_Slow(t *testing.T) {
 	b := installed(t)
 	o := b.candidate(b.operator, freshGoal())
 	c := createCandidate(t, o)

@@ -35,7 +35,7 @@ func TestAnswersOfLoopX(t *testing.T) {
 }
 
 // A view leaves out what its audit proved; the store itself reads all of it.
-func TestViewAnswersAsTheStore(t *testing.T) {
+func TestViewAnswersAsTheStore_Slow(t *testing.T) {
 	b, ctx := fixtureBench(t), context.Background()
 	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: fixtureTenant, GoalID: fixtureGoal})
 	opened, err := s.View(ctx)

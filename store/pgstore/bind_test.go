@@ -26,7 +26,7 @@ func (b *bench) within(t testing.TB, role, tenant, goal string) *Store {
 }
 
 // A bound role lives in its own tenant as before, and has no other, whoever owns the tables.
-func TestBoundRole(t *testing.T) {
+func TestBoundRole_Slow(t *testing.T) {
 	for _, owner := range []string{"", "owner"} {
 		t.Run("owner "+owner, func(t *testing.T) {
 			b := withRoles(t, pgtest.New(t))

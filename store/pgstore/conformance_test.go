@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/storetest"
 )
 
-func TestConformance(t *testing.T) {
+func TestConformance_Slow(t *testing.T) {
 	// Two databases in turn, so that "another store" is of another identity, and each of LoopX's formats is met.
 	databases := []*bench{installed(t), withRoles(t, pgtest.New(t))}
 	databases[1].install(t, "postgresql:22222222222222222222222222222222")

@@ -68,9 +68,9 @@ var edits = []edit{
 		FROM ` + rows + `commits AS c WHERE c.cursor = 6 AND s.cursor = 6`, 6, "loopx_migrate_seals.seal"},
 }
 
-// TestEveryEditIsNamed also holds the other verbs against what LoopX answered then: they
+// TestEveryEditIsNamed_Slow also holds the other verbs against what LoopX answered then: they
 // may look away where LoopX does, the audit may not.
-func TestEveryEditIsNamed(t *testing.T) {
+func TestEveryEditIsNamed_Slow(t *testing.T) {
 	b := fixtureBench(t)
 	conn := b.Connect(t, pgtest.Admin)
 	want := fixture.Decode[map[string]any](t, "postgresql-v0-small", "answers.json")

@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 )
 
-// TestFailover: the primary dies, its standby takes over. What was acknowledged is there,
+// TestFailover_Slow: the primary dies, its standby takes over. What was acknowledged is there,
 // with its seals; a commit in flight is told as it came out; the store goes on.
-func TestFailover(t *testing.T) {
+func TestFailover_Slow(t *testing.T) {
 	primary := pgtest.Own(t)
 	b := installedOn(t, primary.Database(t))
 	standby := primary.Standby(t)

@@ -15,10 +15,10 @@ import (
 var isolations = map[string]string{"read committed": " ISOLATION LEVEL READ COMMITTED", "repeatable read": " ISOLATION LEVEL REPEATABLE READ",
 	"serializable": " ISOLATION LEVEL SERIALIZABLE"}
 
-// TestFenceRace stops a writer that uses LoopX's statements before each of its steps,
+// TestFenceRace_Slow stops a writer that uses LoopX's statements before each of its steps,
 // engages the fence, and lets it go on. Either the writer has locked the head: then the
 // fence waits and meets its commit; or it fails. There is no third way.
-func TestFenceRace(t *testing.T) {
+func TestFenceRace_Slow(t *testing.T) {
 	b := installed(t)
 	for name, isolation := range isolations {
 		for step := stepBegin; step <= stepCOMMIT; step++ {

@@ -36,9 +36,9 @@ func TestSchemaIsLoopXs(t *testing.T) {
 	}
 }
 
-// TestInstallAgain: over what LoopX installed, over itself, and as an owner that is no
+// TestInstallAgain_Slow: over what LoopX installed, over itself, and as an owner that is no
 // superuser. LoopX's rows stay as they are.
-func TestInstallAgain(t *testing.T) {
+func TestInstallAgain_Slow(t *testing.T) {
 	b := fixtureBench(t)
 	s := b.store(t, fixtureGoal)
 	on := at(audited(t, s))
@@ -61,9 +61,9 @@ func TestInstallAgain(t *testing.T) {
 	requireReason(t, "as the runtime role", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 }
 
-// TestInstallAsPlainOwner: the whole life of a Goal under an owner without any privilege
+// TestInstallAsPlainOwner_Slow: the whole life of a Goal under an owner without any privilege
 // of its own, for whom row-level security is in force.
-func TestInstallAsPlainOwner(t *testing.T) {
+func TestInstallAsPlainOwner_Slow(t *testing.T) {
 	db := pgtest.New(t)
 	b := withRoles(t, db)
 	owner := db.Role(t, "owner")
@@ -140,8 +140,8 @@ func TestInstallPreview(t *testing.T) {
 	}
 }
 
-// TestDoctor breaks one thing after the other and wants it named.
-func TestDoctor(t *testing.T) {
+// TestDoctor_Slow breaks one thing after the other and wants it named.
+func TestDoctor_Slow(t *testing.T) {
 	b := installed(t)
 	failing := func(o DoctorOptions) (names []string) {
 		t.Helper()

@@ -30,9 +30,9 @@ func TestStatementTimeout(t *testing.T) {
 	commit(t, strict, at(audited(t, strict)), "op-2")
 }
 
-// TestIdleInTransactionTimeout: a server that ends idle transactions does not end a view,
+// TestIdleInTransactionTimeout_Slow: a server that ends idle transactions does not end a view,
 // which may lie idle for as long as the other side of a comparison takes.
-func TestIdleInTransactionTimeout(t *testing.T) {
+func TestIdleInTransactionTimeout_Slow(t *testing.T) {
 	b := installed(t)
 	b.Exec(t, "ALTER ROLE "+b.operator+" SET idle_in_transaction_session_timeout = '100ms'")
 	s := b.store(t, freshGoal())

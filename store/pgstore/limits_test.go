@@ -62,9 +62,9 @@ func form(t *testing.T, text []byte) authority.Canonical {
 	return made
 }
 
-// TestTrapsOfLoopX offers the trap transactions to a Goal of their own each, and compares
+// TestTrapsOfLoopX_Slow offers the trap transactions to a Goal of their own each, and compares
 // with what LoopX's store said.
-func TestTrapsOfLoopX(t *testing.T) {
+func TestTrapsOfLoopX_Slow(t *testing.T) {
 	b := installed(t)
 	answers := fixture.Decode[map[string]any](t, "postgresql-v0-small", "answers.json")
 	asked := 0
@@ -96,8 +96,8 @@ func TestTrapsOfLoopX(t *testing.T) {
 	}
 }
 
-// TestCheckRowAgreesWithTheServer: a row passes the check exactly if the server takes it.
-func TestCheckRowAgreesWithTheServer(t *testing.T) {
+// TestCheckRowAgreesWithTheServer_Slow: a row passes the check exactly if the server takes it.
+func TestCheckRowAgreesWithTheServer_Slow(t *testing.T) {
 	b := installed(t)
 	o := b.candidate(b.operator, freshGoal())
 	c := createCandidate(t, o)

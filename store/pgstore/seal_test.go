@@ -10,7 +10,7 @@ import (
 
 // Seals that one call makes for many rows are those that a call for each row makes, and an
 // audit, which computes them without the database, accepts them.
-func TestSealsOfManyRows(t *testing.T) {
+func TestSealsOfManyRows_Slow(t *testing.T) {
 	t.Parallel()
 	const rows = 1100 // more than are inserted at once
 	b := installed(t)

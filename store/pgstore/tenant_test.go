@@ -128,8 +128,8 @@ func TestRuntimeRoleIsPowerless(t *testing.T) {
 	}
 }
 
-// TestManyGoalsAtOnce: writers of different Goals share a database and nothing else.
-func TestManyGoalsAtOnce(t *testing.T) {
+// TestManyGoalsAtOnce_Slow: writers of different Goals share a database and nothing else.
+func TestManyGoalsAtOnce_Slow(t *testing.T) {
 	b := installed(t)
 	var all sync.WaitGroup
 	for range 6 {

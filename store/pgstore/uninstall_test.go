@@ -29,7 +29,7 @@ func (b *bench) installAs(t *testing.T, owner string) {
 
 // The owner and a superuser see the Goals of every tenant, in each state; a role that row-level security
 // binds sees a refusal and not a part.
-func TestGoalsOfAllTenants(t *testing.T) {
+func TestGoalsOfAllTenants_Slow(t *testing.T) {
 	b, owner := ownedBench(t)
 	led, _, _ := b.led(t)
 	other := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: "tenant-b", GoalID: "b-goal", Mode: ReadWrite})
@@ -115,7 +115,7 @@ func TestUninstall(t *testing.T) {
 }
 
 // Fences, candidates and the quarantine keep it from being uninstalled, and so does a table in use.
-func TestUninstallRefusals(t *testing.T) {
+func TestUninstallRefusals_Slow(t *testing.T) {
 	b, owner := ownedBench(t)
 	server := Server{DSN: b.DSN(owner), LockWait: 200 * time.Millisecond}
 	o := b.candidate(b.operator, freshGoal())
