@@ -17,7 +17,7 @@ var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == re
 // After chooses the next command for a failed answer that has none. If that command needs no global
 // flags, After sets Answer.Alone to omit them, since one of them may have caused the failure.
 func (l Lines) After(a *Answer) {
-	l.dropOtherCommands(a)
+	l.trimAdviceAfterUsageError(a)
 	if len(a.Next) > 0 {
 		return
 	}
@@ -47,15 +47,15 @@ func (l Lines) After(a *Answer) {
 	case r.Kind == hold.KindUnreachable || r.Kind == hold.KindInterrupted:
 		a.Next = l.Words
 	default:
-		a.Next, a.Alone = l.diagnosticCommand(a)
+		a.Next, a.Alone = l.chooseDiagnosticCommand(a)
 	}
 }
 
-// diagnosticCommand returns the command that explains a failure which a retry would only repeat.
-// That is inspect after holds or a failed status or verify, and status otherwise. If neither can
-// help, as when no Goal is known, it is explain or --help, and alone is then true: the command
-// omits the global flags.
-func (l Lines) diagnosticCommand(a *Answer) (next []string, alone bool) {
+// chooseDiagnosticCommand returns the command that explains a failure which a retry would only
+// repeat. That is inspect after holds or a failed status or verify, and status otherwise. If
+// neither can help, as when no Goal is known, it is explain or --help, and alone is then true: the
+// command omits the global flags.
+func (l Lines) chooseDiagnosticCommand(a *Answer) (next []string, alone bool) {
 	command, _, _ := strings.Cut(a.Command, " ")
 	byURL := slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--left") })
 	switch {
@@ -70,11 +70,11 @@ func (l Lines) diagnosticCommand(a *Answer) (next []string, alone bool) {
 	return []string{"status"}, false
 }
 
-// dropOtherCommands removes the next steps from a usage error: an operator who forgot a flag of
-// cutover is not helped by the advice to run freeze. If the target is missing, it keeps the steps
-// that complete the typed command, and if the plan is missing, it advises a preview. It changes
-// nothing if the error is that no Goal was named.
-func (l Lines) dropOtherCommands(a *Answer) {
+// trimAdviceAfterUsageError removes the next steps from a usage error: an operator who forgot a
+// flag of cutover is not helped by the advice to run freeze. If the target is missing, it keeps the
+// steps that complete the typed command, and if the plan is missing, it advises a preview. It
+// changes nothing if the error is that no Goal was named.
+func (l Lines) trimAdviceAfterUsageError(a *Answer) {
 	if a.Refusal.Kind != hold.KindUsage || a.Refusal.Reason == goals.GoalOpen || len(a.Ways) == 0 {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 // Spell converts a request to the command-line arguments that express it.
 func (l Lines) Spell(r cutover.Request) []string {
 	if r.Command == "export" && r.Backup == "" && !r.Execute { // advise an export to the current directory
-		return append(append([]string{r.Command}, l.exportSourceFlags(r.Store)...), "--to", ".")
+		return append(append([]string{r.Command}, l.sourceFlagsForExport(r.Store)...), "--to", ".")
 	}
 	if l.Tenant != "" { // the global flags already name the tenant
 		r.To.Tenant = ""
@@ -20,9 +20,9 @@ func (l Lines) Spell(r cutover.Request) []string {
 	return request.Spell(r)
 }
 
-// exportSourceFlags returns the flags with which export reads the Goal's store that has the given
-// identity. They give a URL, because export does not accept an identity.
-func (l Lines) exportSourceFlags(identity authority.Identity) []string {
+// sourceFlagsForExport returns the flags with which export reads the Goal's store that has the
+// given identity. They give a URL, because export does not accept an identity.
+func (l Lines) sourceFlagsForExport(identity authority.Identity) []string {
 	kind, _, _ := strings.Cut(string(identity), ":")
 	if authority.Kind(kind) != authority.KindPostgreSQL {
 		return []string{"--from", kind + ":"}

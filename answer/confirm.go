@@ -14,10 +14,10 @@ import (
 var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandPromote,
 	cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
 
-// adviceForPeople rewrites a next command for text output. JSON output gives every flag that the
-// command needs, and the calling program must satisfy Way.Need. A person gets --confirm instead,
-// which asks questions, because only the operator can attest that the writers are stopped.
-func (l Lines) adviceForPeople(argv []string) []string {
+// adaptCommandForPeople rewrites a next command for text output. JSON output gives every flag that
+// the command needs, and the calling program must satisfy Way.Need. A person gets --confirm
+// instead, which asks questions, because only the operator can attest that the writers are stopped.
+func (l Lines) adaptCommandForPeople(argv []string) []string {
 	at := slices.IndexFunc(argv, func(word string) bool { return !strings.HasPrefix(word, "-") })
 	mistyped := len(l.Words) == 0 // a command that could not be parsed is only corrected
 	if at < 0 || mistyped || slices.Contains(argv, "--execute") || slices.Contains(argv, "--help") {

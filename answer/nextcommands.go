@@ -57,7 +57,7 @@ func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 // do first. That text is wrapped only if to is a terminal.
 func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
 	if len(a.Ways) == 0 {
-		return []string{screen.Shell(l.nextCommand(a, l.adviceForPeople(a.Next)))}
+		return []string{screen.Shell(l.nextCommand(a, l.adaptCommandForPeople(a.Next)))}
 	}
 	var lines []string
 	for _, w := range a.Ways {
@@ -71,7 +71,7 @@ func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
 			}
 			lines = append(lines, strings.Split(need, "\n")...)
 		}
-		lines = append(lines, screen.Shell(l.nextCommand(a, l.adviceForPeople(w.Argv))))
+		lines = append(lines, screen.Shell(l.nextCommand(a, l.adaptCommandForPeople(w.Argv))))
 	}
 	return lines
 }

@@ -42,7 +42,7 @@ func (p Printer) JSON(a *Answer) error {
 // Text prints an answer for people, with one write to Stdout and, after a failure, one to Stderr.
 func (p Printer) Text(a *Answer) error {
 	var out bytes.Buffer
-	if err := p.formatOutput(&out, a); err != nil {
+	if err := p.writeStdoutText(&out, a); err != nil {
 		return err
 	}
 	if _, err := p.Stdout.Write(out.Bytes()); err != nil && !IsBrokenPipe(err) {
@@ -60,14 +60,14 @@ func IsBrokenPipe(err error) bool { return system.BrokenPipe(err) }
 func (p Printer) Night(a *Answer, now time.Time) []string {
 	var commands []string
 	for _, w := range a.Night.Ways() {
-		commands = append(commands, screen.Shell(p.Lines.Line(p.Lines.adviceForPeople(p.Lines.Spell(w.Do)))))
+		commands = append(commands, screen.Shell(p.Lines.Line(p.Lines.adaptCommandForPeople(p.Lines.Spell(w.Do)))))
 	}
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))
 }
 
-// formatOutput writes the part of a text answer that goes to standard output. The next command
+// writeStdoutText writes the part of a text answer that goes to standard output. The next command
 // comes last.
-func (p Printer) formatOutput(out *bytes.Buffer, a *Answer) error {
+func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	if a.Raw != nil {
 		out.Write(a.Raw)
 		return nil
@@ -82,7 +82,7 @@ func (p Printer) formatOutput(out *bytes.Buffer, a *Answer) error {
 			out.WriteByte('\n')
 		}
 	}
-	summarize := (a.Refusal == nil || a.listsHealth()) && a.Night == nil
+	summarize := (a.Refusal == nil || a.isStatusOfSeveralGoals()) && a.Night == nil
 	if a.Headline != "" {
 		fmt.Fprintln(out, screen.Wrap(a.Headline, screen.Width))
 	} else if summarize && a.sentenceFirst {
@@ -97,7 +97,7 @@ func (p Printer) formatOutput(out *bytes.Buffer, a *Answer) error {
 		}
 		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
 	}
-	if verdict := a.healthSentence(); verdict != "" {
+	if verdict := a.sayWhetherAgentsCanWork(); verdict != "" {
 		fmt.Fprintln(out, screen.Wrap(verdict, screen.Width))
 	}
 	if a.Status == Preview && slices.Contains(a.Next, "--execute") {
@@ -107,9 +107,10 @@ func (p Printer) formatOutput(out *bytes.Buffer, a *Answer) error {
 	return nil
 }
 
-// listsHealth reports whether the answer is the status of several Goals. As with the status of one
-// Goal, a nonzero exit status then describes the Goals, and does not mean that the command failed.
-func (a *Answer) listsHealth() bool {
+// isStatusOfSeveralGoals reports whether the answer is the status of several Goals. As with the
+// status of one Goal, a nonzero exit status then describes the Goals, and does not mean that the
+// command failed.
+func (a *Answer) isStatusOfSeveralGoals() bool {
 	return a.Headline != "" && a.Facts["goals"] != nil && slices.Contains([]string{"loopx-migrate", "status", "goals"}, a.Command)
 }
 
@@ -129,15 +130,15 @@ func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 // Unlike JSON output, it may include paths, because it goes to the operator's own terminal.
 func (p Printer) printFailure(a *Answer) error {
 	r := a.Refusal
-	if r == nil || a.Night != nil || a.listsHealth() {
+	if r == nil || a.Night != nil || a.isStatusOfSeveralGoals() {
 		return nil
 	}
 	if r.Kind == hold.KindInterrupted {
-		parts := []string{view.Sentence(r.Sentence), a.Effect, a.healthSentence()}
+		parts := []string{view.Sentence(r.Sentence), a.Effect, a.sayWhetherAgentsCanWork()}
 		if a.Facts["effect"] != nil { // the refusal's sentence already includes the effect
 			parts[1] = ""
 		}
-		_, err := io.WriteString(p.Stderr, screen.Wrap(strings.Join(strings.Fields(strings.Join(parts, " ")), " "), screen.Width)+"\n"+p.continueText(a))
+		_, err := io.WriteString(p.Stderr, screen.Wrap(strings.Join(strings.Fields(strings.Join(parts, " ")), " "), screen.Width)+"\n"+p.describeHowToContinue(a))
 		return err
 	}
 	problem := screen.Problem{Action: wording.Failure(a.Command, a.Goal), Cause: r.Sentence, Code: r.Reason,
@@ -149,7 +150,7 @@ func (p Printer) printFailure(a *Answer) error {
 		problem.Action = "Moved " + a.Goal + ", but a check failed"
 	}
 	problem.Details = slices.DeleteFunc(causeMessages(r.Err), func(text string) bool { return strings.Contains(r.Sentence, text) })
-	if where := errorLocation(a); where != "" {
+	if where := formatErrorLocation(a); where != "" {
 		problem.Details = append(problem.Details, "at "+screen.Clean(where))
 	}
 	if len(a.Tables) == 0 {
@@ -185,8 +186,9 @@ func causeMessages(err error) []string {
 	return append([]string{store.Detail}, causeMessages(store.Err)...)
 }
 
-// healthSentence says whether agents can work. It returns "" if the command did not examine that.
-func (a *Answer) healthSentence() string {
+// sayWhetherAgentsCanWork says whether agents can work. It returns "" if the command did not
+// examine that.
+func (a *Answer) sayWhetherAgentsCanWork() string {
 	h, examined := a.Facts["health"].(cutover.Health)
 	if !examined {
 		return ""
@@ -201,22 +203,22 @@ func (a *Answer) stateAfterFailure() string {
 	if a.Refusal.Kind == hold.KindUsage { // a usage error already says what to correct
 		return parts[0]
 	}
-	parts = append(parts, a.healthSentence())
+	parts = append(parts, a.sayWhetherAgentsCanWork())
 	if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // each hold's row has its own advice
 		parts = append(parts, entry.Remedy)
 	}
 	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
 }
 
-// continueText tells the operator how to continue an interrupted command.
-func (p Printer) continueText(a *Answer) string {
+// describeHowToContinue tells the operator how to continue an interrupted command.
+func (p Printer) describeHowToContinue(a *Answer) string {
 	if len(a.Next) == 0 {
 		return ""
 	}
 	return "to continue:\n  " + strings.Join(p.Lines.nextStepsText(a, p.Stderr), "\n  ") + "\n"
 }
 
-func errorLocation(a *Answer) string {
+func formatErrorLocation(a *Answer) string {
 	var parts []string
 	where, _ := a.Facts["where"].(map[string]any)
 	for _, key := range []string{"store", "cursor", "operation_id", "field", "holder_pid"} {

@@ -79,7 +79,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		delete(rest, "leads")
 		rest["this_runtime_root"] = name
 	}
-	a.Sentence = l.stepSentence(r.Command, result.Phase, rest)
+	a.Sentence = l.describeFinishedMigrationStep(r.Command, result.Phase, rest)
 	var done screen.Table
 	if rest["outage_ms"] != "" {
 		goal, to := cmp.Or(l.Goal, "the Goal"), result.Authority().Called()

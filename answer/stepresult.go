@@ -14,10 +14,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// stepSentence says what a single migration step achieved, and deletes from facts the entries that
-// it used. It chooses the sentence by phase, so that resume says the same as the command that it
-// finishes.
-func (l Lines) stepSentence(command string, phase manifest.Phase, facts map[string]string) string {
+// describeFinishedMigrationStep says what a single migration step achieved, and deletes from facts
+// the entries that it used. It chooses the sentence by phase, so that resume says the same as the
+// command that it finishes.
+func (l Lines) describeFinishedMigrationStep(command string, phase manifest.Phase, facts map[string]string) string {
 	take := func(name string) string {
 		defer delete(facts, name)
 		return facts[name]

@@ -47,7 +47,7 @@ func (c Choice) Home() (Home, error) {
 	if c.LoopX && c.Registry == "" {
 		return Home{}, hold.Refuse(hold.KindUsage, RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
-	s, err := c.resolveSet()
+	s, err := c.resolveRegistryAndRoot()
 	if err != nil {
 		return Home{}, err
 	}

@@ -50,7 +50,7 @@ type Taken struct {
 func (c Choice) Complete(reason string, refusal error, look Looking) (Taken, error) {
 	switch reason {
 	case GoalOpen:
-		found, path, err := c.withOnlyGoal(refusal, look)
+		found, path, err := c.defaultToOnlyGoal(refusal, look)
 		return Taken{found, path, fmt.Sprintf("Goal %q, the only one in %q", found.GoalID, path)}, err
 	case RootOpen, RegistryOpen:
 		found, path, err := c.Default(refusal, look)
@@ -85,10 +85,10 @@ func (c Choice) Default(refusal error, look Looking) (Choice, string, error) {
 	return c, c.RuntimeRoot, err
 }
 
-// withOnlyGoal sets GoalID to the only Goal there is, and returns the registry or runtime root in
-// which it was found. It does not add that location to the choice, because a command on a store
+// defaultToOnlyGoal sets GoalID to the only Goal there is, and returns the registry or runtime root
+// in which it was found. It does not add that location to the choice, because a command on a store
 // that is given by its path needs none.
-func (c Choice) withOnlyGoal(refusal error, look Looking) (Choice, string, error) {
+func (c Choice) defaultToOnlyGoal(refusal error, look Looking) (Choice, string, error) {
 	located, path := c, cmp.Or(c.Registry, c.RuntimeRoot)
 	if path == "" {
 		var err error

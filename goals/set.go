@@ -33,10 +33,10 @@ func Environment() (fence.Surroundings, error) {
 
 // Open finds the Goals that c selects, using LoopX's defaults for the fields that are empty.
 func Open(c Choice, look Looking) (*Set, error) {
-	s, err := c.resolveSet()
+	s, err := c.resolveRegistryAndRoot()
 	for err == nil && s.Root == "" { // runs at most twice: to add a registry, then a runtime root
 		if c, _, err = c.Default(c.noRootError(), look); err == nil {
-			s, err = c.resolveSet()
+			s, err = c.resolveRegistryAndRoot()
 		}
 	}
 	if err == nil && s.registry == nil {
@@ -68,9 +68,9 @@ func OpenAll(c Choice, look Looking) (*Set, error) {
 	return Open(c, look)
 }
 
-// resolveSet reads the registry and resolves the runtime root that c names, without applying
-// defaults. Root is empty if neither c nor the registry names a runtime root.
-func (c Choice) resolveSet() (s *Set, err error) {
+// resolveRegistryAndRoot reads the registry and resolves the runtime root that c names, without
+// applying defaults. Root is empty if neither c nor the registry names a runtime root.
+func (c Choice) resolveRegistryAndRoot() (s *Set, err error) {
 	s = &Set{Choice: c}
 	root, mayBeMissing := c.RuntimeRoot, c.rootMayBeMissing
 	if c.Registry != "" {

@@ -52,11 +52,11 @@ func Look(ctx context.Context, ids []string, flows Flows) (found []State, err er
 		}
 		found = append(found, state)
 	}
-	slices.SortStableFunc(found, func(a, b State) int { return b.urgency() - a.urgency() })
+	slices.SortStableFunc(found, func(a, b State) int { return b.urgencyRank() - a.urgencyRank() })
 	return found, nil
 }
 
-func (s State) urgency() int {
+func (s State) urgencyRank() int {
 	switch {
 	case s.Closed():
 		return 3

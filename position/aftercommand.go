@@ -37,11 +37,11 @@ const (
 	stallExceeded = "stall_exceeded"
 )
 
-// stepsAfterResult returns the next steps that follow from a command's result, or nil if those of
-// the Goal's state apply.
-func (p Position) stepsAfterResult(result commandResult) []Way {
+// nextStepsAfterCommand returns the next steps that follow from a command's result, or nil if those
+// of the Goal's state apply.
+func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 	advice := reason.Advise(result.reason)
-	retry := Way{Do: result.request, Ends: p.writableAfter(result.request)}
+	retry := Way{Do: result.request, Ends: p.writableStoreAfter(result.request)}
 	if result.reason == hold.ModeUnsaid || slices.ContainsFunc(result.holds, func(h manifest.Hold) bool { return h.Code == hold.ModeUnsaid }) {
 		retry.Do.HandoffMode = p.newMigration.HandoffMode
 	}
@@ -53,9 +53,9 @@ func (p Position) stepsAfterResult(result commandResult) []Way {
 	}
 	switch {
 	case p.interrupted != "" && (p.interrupted == CommandAbort || result.request.Command != CommandAbort):
-		retry = p.resumeStep() // no new command can begin while the manifest records an unfinished one
-	case p.atRest() && result.request.Command == CommandResume && !moveWasUndone(result):
-		retry = newStep(commandStatus, p.authorityStore().Kind)
+		retry = p.adviseResume() // no new command can begin while the manifest records an unfinished one
+	case p.isWritableAndIdle() && result.request.Command == CommandResume && !moveWasUndone(result):
+		retry = newNextStep(commandStatus, p.authorityStore().Kind)
 	case p.interrupted == "" && result.request.Command == CommandResume: // resume undid the command, so nothing is left to resume
 		retry = p.Row().nextSteps(p)[0]
 	}
@@ -68,45 +68,47 @@ func (p Position) stepsAfterResult(result commandResult) []Way {
 	headCommands := []string{CommandUpgradeHead, CommandRebind} // these change the head, but do not move the Goal
 	switch {
 	case advice.Command == commandGrants, result.reason == manifest.Done && result.request.Principal != "":
-		return []Way{newStep(commandGrants, p.authorityStore().Kind)}
+		return []Way{newNextStep(commandGrants, p.authorityStore().Kind)}
 	case result.reason == manifest.Done && slices.Contains(headCommands, result.request.Command), result.reason == "already_authority":
-		return []Way{newStep(commandStatus, p.authorityStore().Kind)}
+		return []Way{newNextStep(commandStatus, p.authorityStore().Kind)}
 	case slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, result.reason) && (p.A.inServer || p.B.inServer) && result.request.Command != CommandAdopt:
-		return []Way{newStep(CommandAdopt, p.authorityStore().Kind)}
+		return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)}
 	case len(result.holds) > 0 && recovers: // adopt and restore can run even if another command is unfinished
 		return []Way{Way{Do: result.request}.resolvingHolds(result.holds)}
 	case result.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
-		follow := newStep(CommandImport, p.A.Kind).resolvingHolds(p.holds)
+		follow := newNextStep(CommandImport, p.A.Kind).resolvingHolds(p.holds)
 		follow.Do.Follow = true
 		return []Way{follow, retry}
 	case result.reason == "source_not_frozen":
-		return p.startSteps(result.request.To)
+		return p.adviseCutoverOrFreeze(result.request.To)
 	case result.reason == "acceptance_without_hold":
 		retry.Do.Accept = nil
 		return []Way{retry}
 	case advice.Step == reason.Abort && p.inProgress():
-		return []Way{p.undoStep()}
+		return []Way{p.adviseUndo()}
 	case len(result.holds) > 0 && p.interrupted != "":
-		return []Way{p.undoStep()} // the holds appeared after the preview, and would block resume as well
+		return []Way{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
 	case len(result.holds) > 0 && p.inProgress():
-		return []Way{retry.resolvingHolds(result.holds), p.abortStep()}
+		return []Way{retry.resolvingHolds(result.holds), p.adviseAbort()}
 	case slices.ContainsFunc(hold.Standing(result.holds), func(h manifest.Hold) bool { return h.Code == hold.ConsumerBehind }):
-		return []Way{retry.resolvingHolds(result.holds), newStep(commandProject, p.authorityStore().Kind)}
+		return []Way{retry.resolvingHolds(result.holds), newNextStep(commandProject, p.authorityStore().Kind)}
 	case len(result.holds) > 0:
 		return []Way{retry.resolvingHolds(result.holds)}
 	case advice.Need != "":
 		return []Way{retry.withPrerequisite(advice.Need)}
 	case advice.Step == reason.Retry, result.reason == ReasonReplayed:
 		return []Way{retry}
-	case result.reason != manifest.Done && p.atRest():
-		return p.stepsWithoutMoves(result, advice)
+	case result.reason != manifest.Done && p.isWritableAndIdle():
+		return p.nextStepsExceptMigrations(result, advice)
 	}
 	return nil
 }
 
-// atRest reports whether agents can write and no migration, rollback or other command is
+// isWritableAndIdle reports whether agents can write and no migration, rollback or other command is
 // unfinished.
-func (p Position) atRest() bool { return p.seemsWritable() && !p.inProgress() && p.interrupted == "" }
+func (p Position) isWritableAndIdle() bool {
+	return p.seemsWritable() && !p.inProgress() && p.interrupted == ""
+}
 
 // moveWasUndone reports whether the result of resume means that it undid the interrupted migration
 // or rollback instead of finishing it.
@@ -114,10 +116,10 @@ func moveWasUndone(result commandResult) bool {
 	return len(result.holds) > 0 || slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, result.reason)
 }
 
-// stepsWithoutMoves returns the next steps after a command failed on a writable Goal with no
-// migration in progress. The steps of such a state include starting a migration or a rollback. They
-// are left out here, because a failure is no reason to move the Goal.
-func (p Position) stepsWithoutMoves(result commandResult, advice reason.Advice) []Way {
+// nextStepsExceptMigrations returns the next steps after a command failed on a writable Goal with
+// no migration in progress. The steps of such a state include starting a migration or a rollback.
+// They are left out here, because a failure is no reason to move the Goal.
+func (p Position) nextStepsExceptMigrations(result commandResult, advice reason.Advice) []Way {
 	steps := slices.DeleteFunc(p.Row().nextSteps(p), func(w Way) bool {
 		completes := result.reason == "target_required" && w.Do.Command == result.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
@@ -125,5 +127,5 @@ func (p Position) stepsWithoutMoves(result commandResult, advice reason.Advice) 
 	if len(steps) > 0 || advice.Step == reason.Help { // status could fail on the same bad argument
 		return steps
 	}
-	return []Way{newStep(cmp.Or(advice.Command, commandStatus), p.authorityStore().Kind)}
+	return []Way{newNextStep(cmp.Or(advice.Command, commandStatus), p.authorityStore().Kind)}
 }

@@ -32,7 +32,7 @@ func (p Position) serverStore(seen Sight) (Spot, Glance) {
 	case p.B.inServer:
 		return p.B, seen.B
 	}
-	return newSpot(manifest.Binding{}, seen.Server), seen.Server
+	return newStoreStatus(manifest.Binding{}, seen.Server), seen.Server
 }
 
 func (p Position) findConflict(seen Sight) conflict {
@@ -108,17 +108,17 @@ func (p Position) countMissingCommits(seen manifest.Seen) authority.Cursor {
 	return max(s.missingCommits, seen.Cursor-min(s.lastCursor, seen.Cursor))
 }
 
-// withAdoptIfShorter appends adopt to the steps if the store has lost commits, because another copy
-// may still have them.
-func (s Spot) withAdoptIfShorter(steps ...Way) []Way {
+// addAdoptIfCommitsLost appends adopt to the steps if the store has lost commits, because another
+// copy may still have them.
+func (s Spot) addAdoptIfCommitsLost(steps ...Way) []Way {
 	if s.How == HowShorter {
-		return append(steps, newStep(CommandAdopt, ""))
+		return append(steps, newNextStep(CommandAdopt, ""))
 	}
 	return steps
 }
 
-// describeGap says where in the history the missing commits were, for use in a message.
-func (p Position) describeGap() string {
+// describeMissingCursors says where in the history the missing commits were, for use in a message.
+func (p Position) describeMissingCursors() string {
 	if end := p.authorityStore().lastCursor; end+p.missingCommits == p.seenCursor {
 		return "after cursor " + end.String()
 	}
@@ -150,7 +150,7 @@ func (p Position) Refusal(r Request) error {
 			where = "the server"
 		}
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "at least %s missing in %s, %s, and agents may hold receipts for them",
-			commitsAre(p.missingCommits), where, p.describeGap())
+			pluralizeCommitsAre(p.missingCommits), where, p.describeMissingCursors())
 	case s.How == HowShorter && !p.inProgress() && r.Command != CommandRollback: // a rollback reports this as the hold target_rewound
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "%s ends at cursor %s, and had more commits after the last migration",
 			s.Kind.Called(), s.lastCursor)
@@ -158,7 +158,7 @@ func (p Position) Refusal(r Request) error {
 	return nil
 }
 
-func commitsAre(n authority.Cursor) string {
+func pluralizeCommitsAre(n authority.Cursor) string {
 	if n == 1 {
 		return "1 commit is"
 	}

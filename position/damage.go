@@ -23,7 +23,7 @@ func (p Position) damagedStore() Spot {
 	case p.Leads == EndOther:
 		oldStore = p.A
 	case !p.inProgress():
-		oldStore = p.recordedAuthority()
+		oldStore = p.authorityInManifest()
 	case newStore.Damaged && newStore.How == HowDamaged && newStore.Where == WhereHome, // abort cannot tell whether this migration made the file
 		newStore.Damaged && published && !p.Incident && p.Walk != WalkTurning:
 		return newStore
@@ -36,16 +36,16 @@ func (p Position) damagedStore() Spot {
 	return oldStore
 }
 
-// damageRows returns the state in which a store does not verify although it is the authority, or
-// would become the authority again after an abort.
-func damageRows() []Row {
+// statesOfDamagedStore returns the state in which a store does not verify although it is the
+// authority, or would become the authority again after an abort.
+func statesOfDamagedStore() []Row {
 	return []Row{{ID: "store_damaged", Name: "a store does not verify",
 		Means:   "{damaged} is damaged: it does not verify, or is not the history that was recorded",
 		Ways:    "`adopt` rebuilds it from the commits that verify; or restore it, then `status`",
 		applies: func(p Position) bool { return p.damagedStore().Damaged },
 		nextSteps: func(p Position) []Way {
 			s := p.damagedStore()
-			adopt, restore := newStep(CommandAdopt, ""), newStep(commandStatus, "").withPrerequisite(s.adviceWithRestore())
+			adopt, restore := newNextStep(CommandAdopt, ""), newNextStep(commandStatus, "").withPrerequisite(s.recoveryAdviceWithRestore())
 			switch {
 			case p.repair == "", p.Lead == LeadAnother, p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == "":
 				return []Way{restore}
@@ -56,11 +56,11 @@ func damageRows() []Row {
 		}}}
 }
 
-// adoptOrAcceptLoss returns the next step for a store that took commits and then failed
+// adviseAdoptOrAcceptLoss returns the next step for a store that took commits and then failed
 // verification: adopt if it can save any commit, and otherwise an abort that accepts their loss.
-func (p Position) adoptOrAcceptLoss(s Spot) []Way {
+func (p Position) adviseAdoptOrAcceptLoss(s Spot) []Way {
 	if p.repair != "" {
-		return []Way{newStep(CommandAdopt, "")}
+		return []Way{newNextStep(CommandAdopt, "")}
 	}
-	return []Way{p.abortStep().accepting(hold.CommitsLost, s.lastCursorText())}
+	return []Way{p.adviseAbort().accepting(hold.CommitsLost, s.lastCursorText())}
 }

@@ -84,7 +84,7 @@ func Locate(record Record, seen Sight) Position {
 	m := record.Manifest
 	p := Position{
 		Record: RecordGood, Lead: LeadHere, Leg: LegNone, Walk: WalkStanding, Phase: manifest.PhaseNone,
-		Authority: seen.Authority(), Leads: identifyAuthority(m, seen.Observation), A: newSpot(a, seen.A), B: newSpot(b, seen.B),
+		Authority: seen.Authority(), Leads: identifyAuthority(m, seen.Observation), A: newStoreStatus(a, seen.A), B: newStoreStatus(b, seen.B),
 		Selector: record.classifySelector(seen.Observation), Writers: record.classifyWriterFence(seen.WriterFence), Fence: FenceUnasked,
 		Holds: classifyHolds(seen), holds: seen.Holds, newMigration: seen.Begin, repair: seen.Repair,
 	}
@@ -98,7 +98,7 @@ func Locate(record Record, seen Sight) Position {
 	p.cause = cmp.Or(diagnosis.Of(seen.SelectedErr), p.authorityStore().cause)
 	if m != nil {
 		p.Phase, p.freezeRecorded, p.hadNoSelector, p.rollbackPruned = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
-		p.setProgress(m)
+		p.setProgressFromManifest(m)
 		if p.Selector == SelectorFrozen && isUnrecordedRollback(m, seen.Selector) {
 			p.Leg, p.Reached = LegBack, ReachedLive
 		}
@@ -115,7 +115,7 @@ func Locate(record Record, seen Sight) Position {
 	case p.manifestOutdated(m, seen.Selector):
 		p.Record = RecordBehind
 	}
-	p.correctProgress()
+	p.advanceProgressPastManifest()
 	p.conflict, p.joinTarget = p.findConflict(seen), seen.Join
 	p.Lead, p.root = p.classifyOwner(seen), seen.Root
 	if p.Lead == LeadAnother {
@@ -263,7 +263,7 @@ func classifyHolds(seen Sight) Held {
 	return HeldUnasked
 }
 
-func newSpot(b manifest.Binding, g Glance) Spot {
+func newStoreStatus(b manifest.Binding, g Glance) Spot {
 	s := Spot{Kind: b.Kind, Where: g.Where, How: g.compareWithManifest(b), Damaged: g.Damaged, verified: g.Verified,
 		location: g.Name, missingPrivilege: g.Lacks, inServer: b.Tenant != "", viaService: b.Tenant == storename.ServiceTenant,
 		otherIdentity: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, writable: g.classifyFence() == FenceNone && g.End.Cursor > 0, expectedID: b.Identity, pinned: b.Cursor != 0, lastCursor: g.End.Cursor,
@@ -316,8 +316,9 @@ func (g Glance) classifyFence() OwnFence {
 	return FenceForeign
 }
 
-// setProgress sets the direction, the stage and the interrupted command from the manifest.
-func (p *Position) setProgress(m *manifest.Manifest) {
+// setProgressFromManifest sets the direction, the stage and the interrupted command from the
+// manifest.
+func (p *Position) setProgressFromManifest(m *manifest.Manifest) {
 	stages := map[manifest.Phase]Reached{
 		manifest.PhaseFrozen: ReachedClosed, manifest.PhaseImported: ReachedLoaded,
 		manifest.PhaseVerified: ReachedProved, manifest.PhasePromoted: ReachedOpened,
@@ -394,9 +395,9 @@ func (p Position) manifestOutdated(m *manifest.Manifest, view fence.SelectorView
 	return false
 }
 
-// correctProgress accounts for steps that ran after the manifest was last saved: the new store may
-// already be at its default location, or the selector may already name it.
-func (p *Position) correctProgress() {
+// advanceProgressPastManifest accounts for steps that ran after the manifest was last saved: the
+// new store may already be at its default location, or the selector may already name it.
+func (p *Position) advanceProgressPastManifest() {
 	newStore, published := p.B, p.Selector == SelectsB || p.Leads == EndB
 	if p.Leg == LegBack {
 		// An absent selector may be the source's original state, or may have been removed by hand.

@@ -6,9 +6,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// unpublishedRows returns the states of a migration that has not published the target yet. The
-// source is live, or an abort would make it live again.
-func unpublishedRows() []Row {
+// statesBeforePromotion returns the states of a migration that has not published the target yet.
+// The source is live, or an abort would make it live again.
+func statesBeforePromotion() []Row {
 	// If the selector was lost before the manifest recorded the freeze, this migration cannot
 	// restore it, and these states do not apply.
 	forward := func(p Position) bool {
@@ -21,15 +21,15 @@ func unpublishedRows() []Row {
 			applies: func(p Position) bool { return p.A.isUnusable() },
 			nextSteps: func(p Position) []Way {
 				if p.Leads == EndA && !p.hasNoAuthority() {
-					return p.A.withAdoptIfShorter(newStep(commandStatus, p.A.Kind).withPrerequisite(p.A.recoveryAdvice()))
+					return p.A.addAdoptIfCommitsLost(newNextStep(commandStatus, p.A.Kind).withPrerequisite(p.A.recoveryAdvice()))
 				}
-				return p.A.withAdoptIfShorter(p.undoStep().withPrerequisite(p.A.recoveryAdvice()))
+				return p.A.addAdoptIfCommitsLost(p.adviseUndo().withPrerequisite(p.A.recoveryAdvice()))
 			}},
 		{ID: "abort_interrupted", Name: "a step died while being undone",
 			Means:     "an abort of the migration was interrupted",
 			Ways:      "`resume`",
 			applies:   func(p Position) bool { return p.Walk == WalkTurning },
-			nextSteps: func(p Position) []Way { return []Way{p.resumeStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseResume()} }},
 		{ID: "freeze_lost", Name: "frozen selector gone or unreadable, forward",
 			Means: "the Goal should be frozen, but the frozen selector is missing or unreadable",
 			Ways:  "`abort`; `resume` if the target may have been published",
@@ -39,40 +39,40 @@ func unpublishedRows() []Row {
 			},
 			nextSteps: func(p Position) []Way {
 				if p.Reached == ReachedExchanged && p.hasNoAuthority() && p.interrupted != "" {
-					return p.resumeOrAbort()
+					return p.adviseResumeOrAbort()
 				}
-				return []Way{p.abortStep()}
+				return []Way{p.adviseAbort()}
 			}},
 		{ID: "source_written", Name: "A written behind the fence",
 			Means:     "something wrote to {source} after the freeze",
 			Ways:      "`abort`, which keeps that write",
 			applies:   func(p Position) bool { return p.inDowntime() && p.A.How == HowLonger },
-			nextSteps: func(p Position) []Way { return []Way{p.abortStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
 	}
-	rows = append(append(rows, targetProblemRows()...), progressRows()...)
+	rows = append(append(rows, statesBlockedByTarget()...), statesOfPausedMigration()...)
 	for i, row := range rows {
 		rows[i].applies = func(p Position) bool { return forward(p) && row.applies(p) }
 	}
 	return rows
 }
 
-// targetProblemRows returns the states in which the source is intact, but a problem with the target
-// blocks the migration.
-func targetProblemRows() []Row {
+// statesBlockedByTarget returns the states in which the source is intact, but a problem with the
+// target blocks the migration.
+func statesBlockedByTarget() []Row {
 	return []Row{
 		{ID: "privilege_missing", Name: "the server refuses a right",
 			Means:   "the database role lacks a privilege that the next step needs",
 			Ways:    "grant it, then `import`, `compare`, `promote` or `resume`; or `abort`",
 			applies: func(p Position) bool { return p.B.missingPrivilege != "" },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.continueStep().withPrerequisite("grant the missing privilege (" + p.B.missingPrivilege + ")"), p.abortStep()}
+				return []Way{p.adviseContinuing().withPrerequisite("grant the missing privilege (" + p.B.missingPrivilege + ")"), p.adviseAbort()}
 			}},
 		{ID: "target_unreachable", Name: "server away, B never selected",
 			Means:   "{target unreachable}, and the Goal has not moved",
 			Ways:    "`abort` leaves the copy behind; or reconnect, then `import`, `compare`, `promote` or `resume`",
 			applies: func(p Position) bool { return p.B.How == HowAway },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.abortStep(), p.continueStep().withPrerequisite(p.B.recoveryAdvice())}
+				return []Way{p.adviseAbort(), p.adviseContinuing().withPrerequisite(p.B.recoveryAdvice())}
 			}},
 		{ID: "target_foreign", Name: "the Goal at B's place is open and another's",
 			Means: "the Goal in {target} is not the copy that this migration made",
@@ -84,20 +84,20 @@ func targetProblemRows() []Row {
 				open := p.B.inServer && p.B.writable && p.A.Where == WhereHome
 				return p.B.Where == WhereHome && (open || !p.B.seemsIntact() && !p.B.Damaged)
 			},
-			nextSteps: func(p Position) []Way { return []Way{p.abortStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
 		{ID: "target_location_taken", Name: "something foreign at the candidate's place",
 			Means:   "another file is at the target's location, and it will not be overwritten",
 			Ways:    "`abort`; or move it away, then `import`, `compare`, `promote` or `resume`",
 			applies: func(p Position) bool { return p.B.Where == WhereTwo && (p.inDowntime() || p.interrupted != "") },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.abortStep(), p.continueStep()}
+				return []Way{p.adviseAbort(), p.adviseContinuing()}
 			}},
 	}
 }
 
-// progressRows returns the states of a migration that waits for its next command or was
+// statesOfPausedMigration returns the states of a migration that waits for its next command or was
 // interrupted, and the state in which its candidate is lost.
-func progressRows() []Row {
+func statesOfPausedMigration() []Row {
 	return []Row{
 		{ID: "candidate_lost", Name: "candidate gone",
 			Means:   "the copy in {target} is missing, damaged or changed",
@@ -105,61 +105,61 @@ func progressRows() []Row {
 			applies: func(p Position) bool { return p.Reached >= ReachedLoaded && p.B.isUnusable() || p.B.Damaged },
 			nextSteps: func(p Position) []Way {
 				if p.interrupted != "" || p.B.Damaged {
-					return []Way{p.abortStep()}
+					return []Way{p.adviseAbort()}
 				}
-				return []Way{newStep(CommandImport, ""), p.abortStep()}
+				return []Way{newNextStep(CommandImport, ""), p.adviseAbort()}
 			}},
 		{ID: "migration_interrupted", Name: "a step died before the selector moved",
 			Means:     "{command} was interrupted before the Goal moved",
 			Ways:      "`resume` or `abort`",
 			applies:   func(p Position) bool { return p.interrupted != "" },
-			nextSteps: func(p Position) []Way { return p.resumeOrAbort() }},
+			nextSteps: func(p Position) []Way { return p.adviseResumeOrAbort() }},
 		{ID: "copying_elsewhere", Name: "live, copy begun elsewhere",
 			Means:   "agents work on {source}; the copy is at a custom location and cannot be promoted",
 			Ways:    "`import`, `compare` or `abort`",
 			applies: func(p Position) bool { return p.B.Where == WhereOther },
 			nextSteps: func(p Position) []Way {
-				return []Way{newStep(CommandImport, p.A.Kind).resolvingHolds(p.holds), newStep(CommandCompare, p.A.Kind), p.abortStep()}
+				return []Way{newNextStep(CommandImport, p.A.Kind).resolvingHolds(p.holds), newNextStep(CommandCompare, p.A.Kind), p.adviseAbort()}
 			}},
 		{ID: "copying", Name: "live, copy begun",
 			Means:     "agents work on {source}, and a copy to {target} has started",
 			Ways:      "`cutover`, `freeze` or `abort`",
 			applies:   func(p Position) bool { return p.Reached <= ReachedAhead && p.Leads == EndA },
-			nextSteps: func(p Position) []Way { return append(p.startSteps(Target{}), p.abortStep()) }},
+			nextSteps: func(p Position) []Way { return append(p.adviseCutoverOrFreeze(Target{}), p.adviseAbort()) }},
 		{ID: "promotion_held", Name: "proved, not rehearsed",
 			Means:     "{target} is verified, but a hold blocks its promotion",
 			Ways:      "`promote`, accepting the hold; or `abort`",
 			applies:   func(p Position) bool { return p.Reached >= ReachedProved && p.Holds == HeldAcceptable },
-			nextSteps: func(p Position) []Way { return []Way{p.continueStep(), p.abortStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseContinuing(), p.adviseAbort()} }},
 		{ID: "frozen", Name: "frozen, at a stop",
 			Means:     "the migration is waiting for its next command",
 			Ways:      "`import`, `compare` or `promote`; or `abort`",
 			applies:   func(p Position) bool { return p.inDowntime() },
-			nextSteps: func(p Position) []Way { return []Way{p.continueStep(), p.abortStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseContinuing(), p.adviseAbort()} }},
 	}
 }
 
-// publishedRows returns the states of a migration that has published the target but has not closed
-// the manifest.
-func publishedRows() []Row {
+// statesOfUnfinishedPromotion returns the states of a migration that has published the target but
+// has not closed the manifest.
+func statesOfUnfinishedPromotion() []Row {
 	rows := []Row{
 		{ID: "revert_interrupted", Name: "B published, a step died while being undone",
 			Means:     "{target} was published, and reverting that was interrupted",
 			Ways:      "`resume`",
 			applies:   func(p Position) bool { return p.Walk == WalkTurning },
-			nextSteps: func(p Position) []Way { return []Way{p.resumeStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseResume()} }},
 		{ID: "target_failed_with_commits", Name: "B found wrong, frozen again, with commits",
 			Means:   "{target} was published, accepted commits, and then failed verification",
 			Ways:    "`adopt` keeps those commits; `abort`, accepting the loss, if none verifies",
 			applies: func(p Position) bool { return p.Incident && p.B.How == HowLonger },
 			nextSteps: func(p Position) []Way {
-				return p.adoptOrAcceptLoss(p.B)
+				return p.adviseAdoptOrAcceptLoss(p.B)
 			}},
 		{ID: "target_failed", Name: "B found wrong, frozen again",
 			Means:     "{target} was published and failed verification before any new commit",
 			Ways:      "`abort` returns to the source",
 			applies:   func(p Position) bool { return p.Incident },
-			nextSteps: func(p Position) []Way { return []Way{p.abortStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
 		{ID: "published_target_lost", Name: "B selected and gone before it was settled",
 			Means:   "{target} was published and is now missing or lacks commits",
 			Ways:    "restore it, then `resume`; or `adopt`",
@@ -167,13 +167,13 @@ func publishedRows() []Row {
 			// abort is not offered, because it cannot yet undo a migration while the selector names
 			// the target.
 			nextSteps: func(p Position) []Way {
-				return p.B.withAdoptIfShorter(newStep(CommandResume, p.B.Kind).withPrerequisite(p.B.recoveryAdvice()))
+				return p.B.addAdoptIfCommitsLost(newNextStep(CommandResume, p.B.Kind).withPrerequisite(p.B.recoveryAdvice()))
 			}},
 		{ID: "verification_interrupted", Name: "B selected, died before settled",
 			Means:     "{target} is published, but the final verification was interrupted",
 			Ways:      "`resume`",
 			applies:   func(Position) bool { return true },
-			nextSteps: func(p Position) []Way { return []Way{p.resumeStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseResume()} }},
 	}
 	for i, row := range rows {
 		rows[i].applies = func(p Position) bool {
@@ -183,38 +183,40 @@ func publishedRows() []Row {
 	return rows
 }
 
-// rollbackRows returns the states of an unfinished rollback. Until the source is published, the
-// target is live, or an abort would make it live again.
-func rollbackRows() []Row {
+// statesOfUnfinishedRollback returns the states of an unfinished rollback. Until the source is
+// published, the target is live, or an abort would make it live again.
+func statesOfUnfinishedRollback() []Row {
 	rows := []Row{
 		{ID: "rollback_failed_with_commits", Name: "way back: A selected, second reading differs, with commits",
 			Means:   "the rollback published {source}, which accepted commits and then failed verification",
 			Ways:    "`adopt` keeps those commits; `abort`, accepting the loss, if none verifies",
 			applies: func(p Position) bool { return p.Incident && p.Walk != WalkTurning && p.A.How == HowLonger },
 			nextSteps: func(p Position) []Way {
-				return p.adoptOrAcceptLoss(p.A)
+				return p.adviseAdoptOrAcceptLoss(p.A)
 			}},
 		{ID: "rollback_failed", Name: "way back: A selected, second reading differs",
 			Means:     "the rollback published {source}, which failed verification before any new commit",
 			Ways:      "`abort` returns to the target; `resume` if interrupted",
 			applies:   func(p Position) bool { return p.Incident },
-			nextSteps: func(p Position) []Way { return []Way{p.undoStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseUndo()} }},
 		{ID: "rollback_source_lost", Name: "way back: A selected and gone before it was settled",
 			Means:   "the rollback published {source}, and that store is now missing or lacks commits",
 			Ways:    "restore it, then `resume`; or `adopt` or `abort`, accepting the loss",
 			applies: func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning && p.A.isUnusable() },
 			nextSteps: func(p Position) []Way {
-				resume := newStep(CommandResume, p.A.Kind).withPrerequisite(p.A.recoveryAdvice())
+				resume := newNextStep(CommandResume, p.A.Kind).withPrerequisite(p.A.recoveryAdvice())
 				if p.Leads == EndA && p.A.How == HowShorter { // abort never takes a Goal away from its authority
-					return p.A.withAdoptIfShorter(resume)
+					return p.A.addAdoptIfCommitsLost(resume)
 				}
-				return []Way{resume, p.abortStep().accepting(hold.CommitsLost, p.A.lastCursorText())}
+				return []Way{resume, p.adviseAbort().accepting(hold.CommitsLost, p.A.lastCursorText())}
 			}},
 		{ID: "rollback_verification_interrupted", Name: "way back: A selected, died before settled",
-			Means:     "the rollback published {source}, but the final verification was interrupted",
-			Ways:      "`resume`",
-			applies:   func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning },
-			nextSteps: func(p Position) []Way { return []Way{p.requireFreeLocations(newStep(CommandResume, p.A.Kind), p.A)} }},
+			Means:   "the rollback published {source}, but the final verification was interrupted",
+			Ways:    "`resume`",
+			applies: func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning },
+			nextSteps: func(p Position) []Way {
+				return []Way{p.requireFreeLocations(newNextStep(CommandResume, p.A.Kind), p.A)}
+			}},
 		{ID: "rollback_target_unavailable", Name: "way back: B cannot be read",
 			Means: "the rollback cannot read {target}: it is missing, damaged or unreachable",
 			Ways:  "restore it, then `abort` or `resume`; or `adopt`",
@@ -222,37 +224,37 @@ func rollbackRows() []Row {
 				return p.B.isUnusable() && (p.Reached < ReachedExchanged || p.B.How == HowAway)
 			},
 			nextSteps: func(p Position) []Way {
-				return p.B.withAdoptIfShorter(p.undoStep().withPrerequisite(p.B.recoveryAdvice()))
+				return p.B.addAdoptIfCommitsLost(p.adviseUndo().withPrerequisite(p.B.recoveryAdvice()))
 			}},
 	}
-	rows = append(rows, unpublishedRollbackRows()...)
+	rows = append(rows, statesBeforeRollbackPublishes()...)
 	for i, row := range rows {
 		rows[i].applies = func(p Position) bool { return p.Leg == LegBack && p.inProgress() && row.applies(p) }
 	}
 	return rows
 }
 
-// unpublishedRollbackRows returns the states of a rollback in which the target is intact, and the
-// source is not published yet or the rollback is being aborted.
-func unpublishedRollbackRows() []Row {
+// statesBeforeRollbackPublishes returns the states of a rollback in which the target is intact, and
+// the source is not published yet or the rollback is being aborted.
+func statesBeforeRollbackPublishes() []Row {
 	return []Row{
 		{ID: "rollback_abort_interrupted", Name: "way back: a step died while being undone",
 			Means:     "an abort of the rollback was interrupted",
 			Ways:      "`resume`",
 			applies:   func(p Position) bool { return p.Walk == WalkTurning },
-			nextSteps: func(p Position) []Way { return []Way{p.resumeStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseResume()} }},
 		{ID: "rollback_location_taken", Name: "way back: something foreign at A's place",
 			Means:   "another file is at the source's location, and it will not be overwritten",
 			Ways:    "`abort`; or move it away, then `resume`",
 			applies: func(p Position) bool { return p.A.Where == WhereTwo },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.abortStep(), p.resumeStep()}
+				return []Way{p.adviseAbort(), p.adviseResume()}
 			}},
 		{ID: "rollback_source_changed", Name: "way back: retired A was written to",
 			Means:     "the retired source has changed, so the rollback cannot append to it",
 			Ways:      "`abort`; the next `rollback` names the hold to accept",
 			applies:   func(p Position) bool { return p.A.isUnusable() || p.A.How == HowLonger && p.Reached < ReachedProved },
-			nextSteps: func(p Position) []Way { return []Way{p.abortStep()} }},
+			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
 		{ID: "rollback_freeze_lost", Name: "way back: frozen selector gone",
 			Means: "the Goal should be frozen for the rollback, but the frozen selector is missing",
 			Ways:  "`abort`; `resume` if nothing could write",
@@ -261,15 +263,15 @@ func unpublishedRollbackRows() []Row {
 			},
 			nextSteps: func(p Position) []Way {
 				if !p.inDowntime() || !p.hasNoAuthority() {
-					return []Way{p.abortStep()}
+					return []Way{p.adviseAbort()}
 				}
-				return p.resumeOrAbort()
+				return p.adviseResumeOrAbort()
 			}},
 		{ID: "rollback_interrupted", Name: "way back: a step died before the selector moved",
 			Means:     "the rollback was interrupted before the Goal left {target}",
 			Ways:      "`resume` or `abort`",
 			applies:   func(Position) bool { return true },
-			nextSteps: func(p Position) []Way { return p.resumeOrAbort() }},
+			nextSteps: func(p Position) []Way { return p.adviseResumeOrAbort() }},
 	}
 }
 

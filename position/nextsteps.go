@@ -50,17 +50,19 @@ type Row struct {
 func PositionsTable() []Row { return slices.Clone(stateTable()) }
 
 var stateTable = sync.OnceValue(func() []Row {
-	rows := slices.Concat(transferRows(), ownershipRows(), missingCommitOrUnownedRows(), manifestRows(), fenceRows(), damageRows(), liveRows(), lostAuthorityRows(),
-		unpublishedRows(), publishedRows(), rollbackRows(), blockedRows())
+	rows := slices.Concat(statesOfRestoreOrHandOver(), statesOfOwnershipProblems(), statesOfMissingCommitsOrUnowned(),
+		statesOfManifestProblems(), statesOfUnexplainedFence(), statesOfDamagedStore(), statesOfLiveGoal(),
+		statesOfLostAuthority(), statesBeforePromotion(), statesOfUnfinishedPromotion(), statesOfUnfinishedRollback(),
+		statesOfOtherwiseBlockedGoal())
 	for i, row := range rows {
-		rows[i].template, rows[i].Means = row.Means, Position{}.fillTemplate(row.Means)
+		rows[i].template, rows[i].Means = row.Means, Position{}.fillStateDescription(row.Means)
 	}
 	return rows
 })
 
-// fillTemplate replaces the placeholders in a state's description with the names of the stores and
-// of the interrupted command. It uses general words for those that are unknown.
-func (p Position) fillTemplate(template string) string {
+// fillStateDescription replaces the placeholders in a state's description with the names of the
+// stores and of the interrupted command. It uses general words for those that are unknown.
+func (p Position) fillStateDescription(template string) string {
 	source, target, command := "the source", "the target", "a command"
 	if p.A.Kind != "" {
 		source = p.A.Kind.Called()
@@ -80,7 +82,7 @@ func (p Position) fillTemplate(template string) string {
 
 // Means describes the state, with the names of the stores and of the interrupted command.
 func (p Position) Means() string {
-	means := p.fillTemplate(p.Row().template)
+	means := p.fillStateDescription(p.Row().template)
 	if gone := hold.Gone(p.movedTo); gone != "" {
 		means += "; " + gone + ", " + p.root.Name
 	}
@@ -89,7 +91,7 @@ func (p Position) Means() string {
 		if p.missingCommits == 1 {
 			verb = "is"
 		}
-		means += fmt.Sprintf("; at least %s %s missing, %s", p.missingCommits, verb, p.describeGap())
+		means += fmt.Sprintf("; at least %s %s missing, %s", p.missingCommits, verb, p.describeMissingCursors())
 	}
 	if p.rollbackPruned && p.Row().Idle {
 		means += "; prune has made a rollback impossible"
@@ -111,19 +113,19 @@ func (p Position) Row() Row {
 func (p Position) Ways() []Way {
 	var steps []Way
 	if p.lastResult != nil {
-		steps = p.stepsAfterResult(*p.lastResult)
+		steps = p.nextStepsAfterCommand(*p.lastResult)
 	}
 	if steps == nil {
 		steps = p.Row().nextSteps(p)
 	}
 	if p.A.viaService { // a joined host cannot move or repair the Goal; status reports the problem
 		if steps = slices.DeleteFunc(steps, func(w Way) bool { return len(w.Do.Accept) == 0 && (w.Do.Command != CommandAdopt || !p.seenDamaged) }); len(steps) == 0 {
-			return []Way{newStep(commandStatus, p.authorityStore().Kind)}
+			return []Way{newNextStep(commandStatus, p.authorityStore().Kind)}
 		}
 	}
 	if p.rollbackPruned {
 		if steps = slices.DeleteFunc(steps, func(w Way) bool { return w.Do.Command == CommandRollback }); len(steps) == 0 {
-			return []Way{newStep(commandStatus, p.authorityStore().Kind)}
+			return []Way{newNextStep(commandStatus, p.authorityStore().Kind)}
 		}
 	}
 	return steps[:min(len(steps), 3)]
@@ -139,9 +141,9 @@ func (w Way) Wanted() bool {
 var nextCommand = map[Reached]string{ReachedLive: CommandFreeze, ReachedAhead: CommandFreeze, ReachedClosed: CommandImport,
 	ReachedLoaded: CommandCompare, ReachedProved: CommandPromote, ReachedExchanged: CommandPromote, ReachedOpened: CommandPromote}
 
-// newStep returns a next step that runs command without arguments. ends is the kind of store that
-// takes writes afterwards.
-func newStep(command string, ends authority.Kind) Way {
+// newNextStep returns a next step that runs command without arguments. ends is the kind of store
+// that takes writes afterwards.
+func newNextStep(command string, ends authority.Kind) Way {
 	return Way{Do: Request{Command: command}, Ends: ends}
 }
 
@@ -194,10 +196,10 @@ func (w Way) resolvingHolds(holds []manifest.Hold) Way {
 	return w
 }
 
-// startSteps returns cutover and freeze, which start a migration or continue one whose source is
-// still live.
-func (p Position) startSteps(target Target) []Way {
-	steps := []Way{newStep(CommandCutover, cmp.Or(target.Kind, p.B.Kind)), newStep(CommandFreeze, "")}
+// adviseCutoverOrFreeze returns cutover and freeze, which start a migration or continue one whose
+// source is still live.
+func (p Position) adviseCutoverOrFreeze(target Target) []Way {
+	steps := []Way{newNextStep(CommandCutover, cmp.Or(target.Kind, p.B.Kind)), newNextStep(CommandFreeze, "")}
 	for i := range steps {
 		steps[i].Do.To, steps[i].Do.WritersStopped = target, p.newMigration.WritersStopped
 		steps[i].Do.HandoffMode = p.newMigration.HandoffMode
@@ -206,14 +208,14 @@ func (p Position) startSteps(target Target) []Way {
 	return steps
 }
 
-// continueStep returns the step that continues the migration: resume if a command was interrupted,
-// and otherwise the command for the next stage.
-func (p Position) continueStep() Way {
+// adviseContinuing returns the step that continues the migration: resume if a command was
+// interrupted, and otherwise the command for the next stage.
+func (p Position) adviseContinuing() Way {
 	if p.interrupted != "" {
-		return p.resumeStep()
+		return p.adviseResume()
 	}
-	next := newStep(nextCommand[p.Reached], "")
-	if next.Ends = p.writableAfter(next.Do); next.Ends != "" {
+	next := newNextStep(nextCommand[p.Reached], "")
+	if next.Ends = p.writableStoreAfter(next.Do); next.Ends != "" {
 		next = p.requireFreeLocations(next, p.B)
 	}
 	return next.resolvingHolds(p.holds)
@@ -241,9 +243,9 @@ func (p Position) requireFreeLocations(w Way, destination Spot) Way {
 	return w
 }
 
-// writableAfter returns the kind of store that takes writes after the request has finished, or ""
-// if none does.
-func (p Position) writableAfter(r Request) authority.Kind {
+// writableStoreAfter returns the kind of store that takes writes after the request has finished, or
+// "" if none does.
+func (p Position) writableStoreAfter(r Request) authority.Kind {
 	switch r.Command {
 	case CommandFreeze:
 		return ""
@@ -254,47 +256,48 @@ func (p Position) writableAfter(r Request) authority.Kind {
 	case CommandRollback:
 		return p.A.Kind
 	case CommandAbort:
-		return p.abortStep().Ends
+		return p.adviseAbort().Ends
 	}
 	return p.authorityStore().Kind
 }
 
-// resumeStep returns the resume command, which finishes an interrupted command. If none was
+// adviseResume returns the resume command, which finishes an interrupted command. If none was
 // interrupted, resume makes the manifest and the selector agree with the store that has every
 // commit.
-func (p Position) resumeStep() Way {
+func (p Position) adviseResume() Way {
 	switch {
 	case p.Walk == WalkTurning:
-		return p.undoStep()
+		return p.adviseUndo()
 	case p.Reached == ReachedOpened && !p.hasNoAuthority(): // the current authority remains the authority
-		return newStep(CommandResume, p.authorityStore().Kind)
+		return newNextStep(CommandResume, p.authorityStore().Kind)
 	}
-	step := newStep(CommandResume, p.writableAfter(Request{Command: p.interrupted}))
+	step := newNextStep(CommandResume, p.writableStoreAfter(Request{Command: p.interrupted}))
 	if _, newStore := p.oldAndNewStore(); step.Ends == newStore.Kind {
 		return p.requireFreeLocations(step, newStore)
 	}
 	return step
 }
 
-// abortStep returns the abort command, which undoes the migration or rollback in progress.
-func (p Position) abortStep() Way {
+// adviseAbort returns the abort command, which undoes the migration or rollback in progress.
+func (p Position) adviseAbort() Way {
 	oldStore, _ := p.oldAndNewStore()
-	return p.requireFreeLocations(newStep(CommandAbort, oldStore.Kind), oldStore)
+	return p.requireFreeLocations(newNextStep(CommandAbort, oldStore.Kind), oldStore)
 }
 
-// resumeOrAbort returns the next steps after an interrupted command. It leaves out abort if the
-// store that the Goal was leaving is unusable, or if the other store has already taken new commits.
-func (p Position) resumeOrAbort() []Way {
+// adviseResumeOrAbort returns the next steps after an interrupted command. It leaves out abort if
+// the store that the Goal was leaving is unusable, or if the other store has already taken new
+// commits.
+func (p Position) adviseResumeOrAbort() []Way {
 	oldStore, newStore := p.oldAndNewStore()
 	if oldStore.isUnusable() || newStore.How == HowLonger && p.Reached >= ReachedExchanged {
-		return []Way{p.resumeStep()}
+		return []Way{p.adviseResume()}
 	}
-	return []Way{p.resumeStep(), p.abortStep()}
+	return []Way{p.adviseResume(), p.adviseAbort()}
 }
 
-// undoStep returns abort, or resume if an undo was interrupted and must be finished.
-func (p Position) undoStep() Way {
-	step := p.abortStep()
+// adviseUndo returns abort, or resume if an undo was interrupted and must be finished.
+func (p Position) adviseUndo() Way {
+	step := p.adviseAbort()
 	if p.Walk != WalkTurning {
 		return step
 	}

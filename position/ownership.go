@@ -42,9 +42,9 @@ func (p Position) Newest() manifest.Seen {
 // is safe only if the previous owner never runs again.
 const takeOwnershipHint = "; if that runtime root is gone, take ownership as docs/recovery.md describes"
 
-// ownershipRows returns the states in which this runtime root cannot move the Goal, because it is
-// not the owner, disagrees with PostgreSQL, or has an unfinished adopt.
-func ownershipRows() []Row {
+// statesOfOwnershipProblems returns the states in which this runtime root cannot move the Goal,
+// because it is not the owner, disagrees with PostgreSQL, or has an unfinished adopt.
+func statesOfOwnershipProblems() []Row {
 	return []Row{
 		{ID: "root_copied", Name: "this runtime root is a copy",
 			Means:   "this runtime root was copied, moved or restored, so it does not own the Goal in PostgreSQL",
@@ -55,11 +55,11 @@ func ownershipRows() []Row {
 				if p.seemsWritable() {
 					live = p.authorityStore().Kind
 				}
-				steps := []Way{newStep(commandStatus, live).withPrerequisite("go to the host that owns the Goal: " + p.root.Name + takeOwnershipHint)}
+				steps := []Way{newNextStep(commandStatus, live).withPrerequisite("go to the host that owns the Goal: " + p.root.Name + takeOwnershipHint)}
 				if p.inProgress() && (p.A.inServer || p.Leg == LegBack || p.Reached >= ReachedOpened) {
 					return steps // only the owner can finish or abort this migration
 				}
-				detach := newStep(CommandAdopt, live).accepting(hold.LedElsewhere, p.root.ID)
+				detach := newNextStep(CommandAdopt, live).accepting(hold.LedElsewhere, p.root.ID)
 				detach.Do.Detach = true
 				return append(steps, detach.withPrerequisite("make sure that this is a test copy, and that the original still exists"))
 			}},
@@ -67,24 +67,24 @@ func ownershipRows() []Row {
 			Means:     "adopt was interrupted while it switched stores",
 			Ways:      "`adopt`",
 			applies:   func(p Position) bool { return p.conflict == adoptInterrupted },
-			nextSteps: func(Position) []Way { return []Way{newStep(CommandAdopt, "")} }},
+			nextSteps: func(Position) []Way { return []Way{newNextStep(CommandAdopt, "")} }},
 		{ID: "restore_detected", Name: "restored from before the last step in the server",
 			Means:   "this runtime root and PostgreSQL disagree about the migration: one of them was restored, or a standby took over",
 			Ways:    "`adopt` continues with the store that has every commit; add --detach in a clone",
 			applies: func(p Position) bool { return p.conflict == outOfStep },
 			nextSteps: func(p Position) []Way {
-				detach := newStep(CommandAdopt, "").accepting(hold.LedElsewhere, p.root.ID)
+				detach := newNextStep(CommandAdopt, "").accepting(hold.LedElsewhere, p.root.ID)
 				detach.Do.Detach = true
-				return []Way{newStep(CommandAdopt, ""), detach.withPrerequisite("make sure that this is a clone, and that the original still exists")}
+				return []Way{newNextStep(CommandAdopt, ""), detach.withPrerequisite("make sure that this is a clone, and that the original still exists")}
 			}},
 		{ID: "server_has_goal", Name: "the server has this Goal from another root",
 			Means:   "PostgreSQL has this Goal from another runtime root: this root is an older backup, a new host, or an unrelated project",
 			Ways:    "take ownership after a restore, then `status`; `adopt` with --to joins, with --detach stays separate",
 			applies: func(p Position) bool { return p.conflict == ownedByOtherRoot },
 			nextSteps: func(p Position) []Way {
-				join, detach := newStep(CommandAdopt, authority.KindPostgreSQL), newStep(CommandAdopt, p.authorityStore().Kind)
+				join, detach := newNextStep(CommandAdopt, authority.KindPostgreSQL), newNextStep(CommandAdopt, p.authorityStore().Kind)
 				join.Do.To, detach.Do.Detach = p.joinTarget, true
-				steps := []Way{newStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal" + takeOwnershipHint)}
+				steps := []Way{newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal" + takeOwnershipHint)}
 				if p.Record == RecordNone && p.joinTarget.Tenant != "" {
 					steps = append(steps, join.withPrerequisite("make sure that this is a new host with no work of its own"))
 				}
@@ -95,7 +95,7 @@ func ownershipRows() []Row {
 			Ways:    "`status` on the owning host; `adopt` removes this host's selector",
 			applies: Position.fencedByOwner,
 			nextSteps: func(p Position) []Way {
-				return []Way{newStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.root.Name), newStep(CommandAdopt, "")}
+				return []Way{newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.root.Name), newNextStep(CommandAdopt, "")}
 			}},
 		{ID: "host_left", Name: "this host left a Goal that was taken out of its server",
 			Means: "this host left a shared Goal that moved out of PostgreSQL, so its agents are refused",
@@ -104,16 +104,16 @@ func ownershipRows() []Row {
 				return p.leftServer.Tenant != "" && p.Record == RecordNone && p.Selector == SelectorGone
 			},
 			nextSteps: func(p Position) []Way {
-				rejoin := newStep(CommandAdopt, authority.KindPostgreSQL)
+				rejoin := newNextStep(CommandAdopt, authority.KindPostgreSQL)
 				rejoin.Do.To = Target{Kind: rejoin.Ends, Server: p.leftServer.Server, Tenant: p.leftServer.Tenant}
-				return []Way{newStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.leftServer.Name), rejoin.withPrerequisite("ask the owner to move the Goal back to PostgreSQL")}
+				return []Way{newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.leftServer.Name), rejoin.withPrerequisite("ask the owner to move the Goal back to PostgreSQL")}
 			}},
 	}
 }
 
-// missingCommitOrUnownedRows returns the states in which the authority answers, but may have lost
-// commits that this host saw, or is in PostgreSQL and not owned by this runtime root.
-func missingCommitOrUnownedRows() []Row {
+// statesOfMissingCommitsOrUnowned returns the states in which the authority answers, but may have
+// lost commits that this host saw, or is in PostgreSQL and not owned by this runtime root.
+func statesOfMissingCommitsOrUnowned() []Row {
 	idle := func(p Position) bool { return p.seemsWritable() && !p.inProgress() }
 	return []Row{
 		{ID: "server_commits_missing", Name: "the server lacks commits that were seen",
@@ -122,31 +122,31 @@ func missingCommitOrUnownedRows() []Row {
 			applies: func(p Position) bool { return p.missingCommits != 0 && p.authorityStore().inServer },
 			nextSteps: func(p Position) []Way {
 				kind := p.authorityStore().Kind
-				return []Way{newStep(CommandAdopt, kind), newStep(commandStatus, kind).withPrerequisite("bring back the server that has the missing commits")}
+				return []Way{newNextStep(CommandAdopt, kind), newNextStep(commandStatus, kind).withPrerequisite("bring back the server that has the missing commits")}
 			}},
 		{ID: "commits_missing", Name: "the store lacks commits that were seen",
 			Means:   "an older copy of the store was restored, and agents may hold receipts for missing commits",
 			Ways:    "restore the newer store, then `status`; or `adopt`",
 			applies: func(p Position) bool { return p.missingCommits != 0 },
 			nextSteps: func(p Position) []Way {
-				return []Way{newStep(CommandAdopt, ""), newStep(commandStatus, p.authorityStore().Kind).withPrerequisite("restore the store that has the missing commits")}
+				return []Way{newNextStep(CommandAdopt, ""), newNextStep(commandStatus, p.authorityStore().Kind).withPrerequisite("restore the store that has the missing commits")}
 			}},
 		{ID: "seen_unreadable", Name: "seen.json unreadable",
 			Means:     "seen.json is damaged, so missing commits cannot be detected",
 			Ways:      "`adopt` records the current head",
 			applies:   func(p Position) bool { return p.seenDamaged && p.seemsWritable() && p.Record != RecordUnreadable },
-			nextSteps: func(p Position) []Way { return []Way{newStep(CommandAdopt, p.authorityStore().Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)} }},
 		{ID: "owned_elsewhere", Name: "live in a server, led from another root",
 			Means:     "agents on this host can work, but only the owning runtime root can move the Goal",
 			Ways:      "`status` on the owning host lists the commands",
 			Idle:      true,
 			applies:   func(p Position) bool { return p.Lead == LeadAnother && idle(p) },
-			nextSteps: func(p Position) []Way { return []Way{newStep(commandStatus, p.authorityStore().Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newNextStep(commandStatus, p.authorityStore().Kind)} }},
 		{ID: "unowned", Name: "live in a server, led by nobody",
 			Means:     "LoopX or an earlier release put the Goal in PostgreSQL, and no runtime root owns it yet",
 			Ways:      "`adopt` before a `rollback` or `freeze`",
 			Idle:      true,
 			applies:   func(p Position) bool { return p.Lead == LeadNobody && idle(p) },
-			nextSteps: func(p Position) []Way { return []Way{newStep(CommandAdopt, p.authorityStore().Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)} }},
 	}
 }

@@ -31,7 +31,7 @@ func (p Position) Mends() Mend {
 		return MendFrozen
 	case p.inProgress() || p.Record != RecordGood || p.Selector == SelectsThird || !lost:
 		return MendNothing
-	case p.recordedAuthority().Where == WhereAside || p.recordedAuthority().seemsIntact():
+	case p.authorityInManifest().Where == WhereAside || p.authorityInManifest().seemsIntact():
 		return MendSelector
 	}
 	return MendNothing

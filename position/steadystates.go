@@ -2,21 +2,21 @@ package position
 
 import "github.com/loopx-project/loopx-migrate/hold"
 
-// manifestRows returns the states in which the manifest is missing, unreadable or does not match
-// the selector and the stores, and the state in which the authority is unreachable.
-func manifestRows() []Row {
+// statesOfManifestProblems returns the states in which the manifest is missing, unreadable or does
+// not match the selector and the stores, and the state in which the authority is unreachable.
+func statesOfManifestProblems() []Row {
 	return []Row{
 		{ID: "frozen_without_manifest", Name: "frozen, record missing or unreadable",
 			Means:     "the Goal is frozen, and its manifest is missing or damaged",
 			Ways:      "restore the migration folder, then `status`; or `abort` with --without-record",
 			applies:   func(p Position) bool { return p.Selector == SelectorForeign },
-			nextSteps: stepsWithoutManifest},
+			nextSteps: nextStepsWithoutManifest},
 		{ID: "manifest_unreadable", Name: "record unreadable",
 			Means:   "the manifest of the last migration is damaged; the selector still names the authority",
 			Ways:    "restore the migration folder, then `status`",
 			applies: func(p Position) bool { return p.Record == RecordUnreadable },
 			nextSteps: func(p Position) []Way {
-				status := newStep(commandStatus, "")
+				status := newNextStep(commandStatus, "")
 				if p.seemsWritable() {
 					status.Ends = p.authorityStore().Kind
 				}
@@ -27,9 +27,9 @@ func manifestRows() []Row {
 			Ways:    "make it reachable, then `status` or `resume`",
 			applies: func(p Position) bool { return p.unreachable },
 			nextSteps: func(p Position) []Way {
-				next := newStep(commandStatus, p.selectedStore().Kind)
+				next := newNextStep(commandStatus, p.selectedStore().Kind)
 				if p.interrupted != "" {
-					next = p.resumeStep()
+					next = p.adviseResume()
 				}
 				return []Way{next.withPrerequisite(Spot{Kind: p.selectedStore().Kind, How: HowAway, cause: p.cause}.recoveryAdvice())}
 			}},
@@ -37,29 +37,29 @@ func manifestRows() []Row {
 			Means:     "a third store was made the authority during the migration",
 			Ways:      "`abort` closes the manifest and changes no store",
 			applies:   func(p Position) bool { return p.Leads == EndOther && p.inProgress() },
-			nextSteps: func(p Position) []Way { return []Way{newStep(CommandAbort, p.A.Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAbort, p.A.Kind)} }},
 		{ID: "manifest_before_rollback", Name: "record from before a rollback, A live again",
 			Means:     "an older manifest was restored: it names {target}, but the Goal is back in {source}",
 			Ways:      "`resume` closes the manifest",
 			applies:   func(p Position) bool { return p.Record == RecordBehind && p.Leads == EndA },
-			nextSteps: func(p Position) []Way { return []Way{newStep(CommandResume, p.A.Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandResume, p.A.Kind)} }},
 		{ID: "manifest_outdated", Name: "record older than selector or fence",
 			Means:   "an older manifest was restored, and the migration has gone further than it records",
 			Ways:    "`resume` updates it from the stores; `abort` while frozen",
 			applies: func(p Position) bool { return p.Record == RecordBehind },
 			nextSteps: func(p Position) []Way {
 				if p.Leads == EndB {
-					return []Way{newStep(CommandResume, p.B.Kind)}
+					return []Way{newNextStep(CommandResume, p.B.Kind)}
 				}
 				oldStore, _ := p.oldAndNewStore()
-				return []Way{newStep(CommandResume, oldStore.Kind), p.abortStep()}
+				return []Way{newNextStep(CommandResume, oldStore.Kind), p.adviseAbort()}
 			}},
 	}
 }
 
-// fenceRows returns the states in which the authority has a fence that no recorded migration
-// explains.
-func fenceRows() []Row {
+// statesOfUnexplainedFence returns the states in which the authority has a fence that no recorded
+// migration explains.
+func statesOfUnexplainedFence() []Row {
 	return []Row{
 		{ID: "fence_left_over", Name: "our fence in a store, no record",
 			Means: "a fence left over from an earlier migration makes the authority refuse writes",
@@ -67,40 +67,40 @@ func fenceRows() []Row {
 			applies: func(p Position) bool {
 				return p.Fence == FenceOurs && (p.Record == RecordNone || p.Leads == EndOther)
 			},
-			nextSteps: func(p Position) []Way { return []Way{newStep(CommandAbort, p.authorityStore().Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAbort, p.authorityStore().Kind)} }},
 		{ID: "foreign_fence", Name: "somebody else's fence in the authority",
 			Means:   "another program's fence makes the authority refuse writes",
 			Ways:    "have its owner lift it, then `status`",
 			applies: func(p Position) bool { return p.Fence == FenceForeign },
 			nextSteps: func(p Position) []Way {
-				status := newStep(commandStatus, p.authorityStore().Kind)
+				status := newNextStep(commandStatus, p.authorityStore().Kind)
 				return []Way{status.withPrerequisite("have the program that fenced " + status.Ends.Called() + " lift its fence")}
 			}},
 	}
 }
 
-// stepsWithoutManifest returns the next steps for a frozen Goal whose manifest is lost. The frozen
-// selector contains the selector that it replaced, so abort can do without the manifest if the
-// previous authority is intact and at its default location. A Goal in PostgreSQL needs the
+// nextStepsWithoutManifest returns the next steps for a frozen Goal whose manifest is lost. The
+// frozen selector contains the selector that it replaced, so abort can do without the manifest if
+// the previous authority is intact and at its default location. A Goal in PostgreSQL needs the
 // manifest, which records its ownership.
-func stepsWithoutManifest(p Position) []Way {
-	steps := []Way{newStep(commandStatus, "").withPrerequisite("restore the whole migration folder")}
+func nextStepsWithoutManifest(p Position) []Way {
+	steps := []Way{newNextStep(commandStatus, "").withPrerequisite("restore the whole migration folder")}
 	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.seemsIntact() && !p.A.inServer {
-		abort := newStep(CommandAbort, p.A.Kind)
+		abort := newNextStep(CommandAbort, p.A.Kind)
 		abort.Do.WithoutRecord = true
 		steps = append(steps, abort)
 	}
 	return steps
 }
 
-// liveRows returns the states in which the Goal takes writes and no migration or rollback is in
-// progress.
-func liveRows() []Row {
+// statesOfLiveGoal returns the states in which the Goal takes writes and no migration or rollback
+// is in progress.
+func statesOfLiveGoal() []Row {
 	liveOnTarget := func(p Position) bool {
 		return p.Leg == LegForward && !p.inProgress() && p.Leads == EndB && p.seemsWritable() && p.Selector == SelectsB
 	}
 	rollback := func(p Position) Way {
-		w := newStep(CommandRollback, p.A.Kind).resolvingHolds(p.holds)
+		w := newNextStep(CommandRollback, p.A.Kind).resolvingHolds(p.holds)
 		if p.A.How == HowAway {
 			return w.withPrerequisite(p.A.recoveryAdvice())
 		}
@@ -113,7 +113,7 @@ func liveRows() []Row {
 			applies: func(p Position) bool {
 				return p.seemsWritable() && !p.inProgress() && (p.Record == RecordNone || p.Leads == EndOther)
 			},
-			nextSteps: func(p Position) []Way { return p.startSteps(p.newMigration.To) }},
+			nextSteps: func(p Position) []Way { return p.adviseCutoverOrFreeze(p.newMigration.To) }},
 		{ID: "source_location_taken", Name: "B live, A also at LoopX's place",
 			Means:   "a store appeared at the retired source's location; LoopX ignores it, but it blocks a rollback",
 			Ways:    "move it away or accept the hold, then `rollback`",
@@ -140,40 +140,40 @@ func liveRows() []Row {
 			Ways:      "`cutover` or `freeze` starts a new migration",
 			Idle:      true,
 			applies:   func(p Position) bool { return !p.inProgress() && p.Leads == EndA && p.seemsWritable() },
-			nextSteps: func(p Position) []Way { return p.startSteps(p.newMigration.To) }},
+			nextSteps: func(p Position) []Way { return p.adviseCutoverOrFreeze(p.newMigration.To) }},
 	}
 }
 
-// lostAuthorityRows returns the states in which no migration or rollback is in progress, but LoopX
-// cannot use the store that the manifest names as the authority.
-func lostAuthorityRows() []Row {
+// statesOfLostAuthority returns the states in which no migration or rollback is in progress, but
+// LoopX cannot use the store that the manifest names as the authority.
+func statesOfLostAuthority() []Row {
 	rows := []Row{
 		{ID: "stray_target", Name: "A live by record, something at B's place",
 			Means:   "LoopX finds a store at the target's location, and no selector says whether to use it",
 			Ways:    "move it away, then `status`",
 			applies: func(p Position) bool { return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo },
 			nextSteps: func(p Position) []Way {
-				return []Way{newStep(commandStatus, p.A.Kind).withPrerequisite("move away the file at " + p.B.location)}
+				return []Way{newNextStep(commandStatus, p.A.Kind).withPrerequisite("move away the file at " + p.B.location)}
 			}},
 		{ID: "store_truncated", Name: "the selected store's rows are gone or short",
 			Means: "the selected store is missing, or lacks commits that it had",
 			Ways:  "`resume` or `adopt` recovers a quarantined copy; restore it, then `status`; or `rollback`, accepting the loss",
 			applies: func(p Position) bool {
-				return p.recordedAuthority().isMissing() || p.recordedAuthority().How == HowShorter
+				return p.authorityInManifest().isMissing() || p.authorityInManifest().How == HowShorter
 			},
-			nextSteps: stepsIfTruncated},
+			nextSteps: nextStepsIfTruncated},
 		{ID: "store_replaced", Name: "the selected store's identity changed",
 			Means:     "the selected store was restored, replaced by a copy, or given a new identity",
 			Ways:      "`adopt`; or restore the right store, then `status`",
-			applies:   func(p Position) bool { return p.recordedAuthority().How == HowAnother },
-			nextSteps: func(p Position) []Way { return p.recordedAuthority().stepsIfReplaced() }},
+			applies:   func(p Position) bool { return p.authorityInManifest().How == HowAnother },
+			nextSteps: func(p Position) []Way { return p.authorityInManifest().nextStepsIfReplaced() }},
 		{ID: "selector_lost", Name: "live by record, selector gone or unreadable",
 			Means: "the migration has ended, but the selector is missing or unreadable",
 			Ways:  "`resume` verifies the store and rewrites the selector",
 			applies: func(p Position) bool {
-				return p.Selector != SelectsThird && p.freezeRecorded && p.recordedAuthority().seemsIntact()
+				return p.Selector != SelectsThird && p.freezeRecorded && p.authorityInManifest().seemsIntact()
 			},
-			nextSteps: func(p Position) []Way { return []Way{newStep(CommandResume, p.recordedAuthority().Kind)} }},
+			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandResume, p.authorityInManifest().Kind)} }},
 	}
 	for i, row := range rows {
 		rows[i].applies = func(p Position) bool { return !p.inProgress() && p.Record != RecordNone && row.applies(p) }
@@ -181,53 +181,53 @@ func lostAuthorityRows() []Row {
 	return rows
 }
 
-// recordedAuthority returns the store that is the authority according to the manifest. It is
+// authorityInManifest returns the store that is the authority according to the manifest. It is
 // meaningful only if no migration or rollback is in progress.
-func (p Position) recordedAuthority() Spot {
+func (p Position) authorityInManifest() Spot {
 	if p.Leg == LegForward {
 		return p.B
 	}
 	return p.A
 }
 
-// stepsIfReplaced returns the next steps if the store is not the one that the selector names.
+// nextStepsIfReplaced returns the next steps if the store is not the one that the selector names.
 // Besides restoring the right store, it offers adopt for a store whose history diverged, and for
 // PostgreSQL, which remembers its earlier identities.
-func (s Spot) stepsIfReplaced() []Way {
-	restore := newStep(commandStatus, s.Kind).withPrerequisite("put back the store whose identity is " + string(s.expectedID))
+func (s Spot) nextStepsIfReplaced() []Way {
+	restore := newNextStep(commandStatus, s.Kind).withPrerequisite("put back the store whose identity is " + string(s.expectedID))
 	if s.inServer && s.otherIdentity || s.diverged {
-		return []Way{newStep(CommandAdopt, s.Kind), restore}
+		return []Way{newNextStep(CommandAdopt, s.Kind), restore}
 	}
 	return []Way{restore}
 }
 
-func stepsIfTruncated(p Position) []Way {
-	s := p.recordedAuthority()
-	backup := newStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdvice())
+func nextStepsIfTruncated(p Position) []Way {
+	s := p.authorityInManifest()
+	backup := newNextStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdvice())
 	switch {
 	case s.Where == WhereAside:
-		backup = newStep(CommandResume, s.Kind)
+		backup = newNextStep(CommandResume, s.Kind)
 	case p.Leg != LegForward:
-		return s.withAdoptIfShorter(backup)
+		return s.addAdoptIfCommitsLost(backup)
 	}
-	return []Way{backup, newStep(CommandRollback, p.A.Kind).accepting(hold.TargetRewound, s.lastCursorText())}
+	return []Way{backup, newNextStep(CommandRollback, p.A.Kind).accepting(hold.TargetRewound, s.lastCursorText())}
 }
 
-// blockedRows returns the state that applies if no other does: LoopX finds no authority, and no
-// migration is the cause.
-func blockedRows() []Row {
+// statesOfOtherwiseBlockedGoal returns the state that applies if no other does: LoopX finds no
+// authority, and no migration is the cause.
+func statesOfOtherwiseBlockedGoal() []Row {
 	return []Row{{ID: "loopx_blocked", Name: "blocked, and not by a migration",
 		Means:   "LoopX finds no authority: its selector, writer fence or store is missing or damaged",
 		Ways:    "repair the reported problem, then `status`",
 		applies: func(Position) bool { return true },
 		nextSteps: func(p Position) []Way {
 			s := p.selectedStore()
-			status := newStep(commandStatus, s.Kind)
+			status := newNextStep(commandStatus, s.Kind)
 			if s.inServer && s.otherIdentity || s.diverged {
-				return s.stepsIfReplaced()
+				return s.nextStepsIfReplaced()
 			}
 			if s.Kind != "" && s.isUnusable() {
-				return []Way{status.withPrerequisite(s.adviceWithRestore())}
+				return []Way{status.withPrerequisite(s.recoveryAdviceWithRestore())}
 			}
 			return []Way{status.withPrerequisite("repair what LoopX needs: " + p.Authority.Detail)}
 		}}}

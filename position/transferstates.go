@@ -4,28 +4,28 @@ import "github.com/loopx-project/loopx-migrate/authority"
 
 const commandRestore = "restore"
 
-// transferRows returns the states of a Goal that was handed over, or whose restore or hand-over is
-// unfinished. The values of Position.transfer are defined in internal/transfer/record.
-func transferRows() []Row {
+// statesOfRestoreOrHandOver returns the states of a Goal that was handed over, or whose restore or
+// hand-over is unfinished. The values of Position.transfer are defined in internal/transfer/record.
+func statesOfRestoreOrHandOver() []Row {
 	return []Row{
 		{ID: "restore_interrupted", Name: "restore interrupted",
 			Means:     "a restore from a backup was interrupted",
 			Ways:      "`resume`",
 			applies:   func(p Position) bool { return p.transfer == "restoring" },
-			nextSteps: func(Position) []Way { return []Way{newStep(CommandResume, authority.KindSQLite)} }},
+			nextSteps: func(Position) []Way { return []Way{newNextStep(CommandResume, authority.KindSQLite)} }},
 		{ID: "hand_over_revived", Name: "handed over, and writable again",
 			Means:   "the Goal was handed over in a backup, but its store takes writes again; if that backup was restored, there are two copies",
 			Ways:    "`abort`, accepting the hold",
 			applies: func(p Position) bool { return p.transfer == "handed_over" && p.confirmedWritable() },
 			nextSteps: func(p Position) []Way {
-				return []Way{newStep(CommandAbort, p.A.Kind).withPrerequisite("stop the agents here, and make sure that no other machine has the Goal")}
+				return []Way{newNextStep(CommandAbort, p.A.Kind).withPrerequisite("stop the agents here, and make sure that no other machine has the Goal")}
 			}},
 		{ID: "handed_over", Name: "handed over",
 			Means:   "the Goal was handed over in a backup, and no longer runs here",
 			Ways:    "`restore` the backup that hands the Goal back; or `abort`, accepting the hold",
 			applies: func(p Position) bool { return p.transfer == "handed_over" },
 			nextSteps: func(p Position) []Way {
-				return []Way{newStep(CommandAbort, p.A.Kind).withPrerequisite("make sure that no other machine has the Goal; to move it back from one, use restore")}
+				return []Way{newNextStep(CommandAbort, p.A.Kind).withPrerequisite("make sure that no other machine has the Goal; to move it back from one, use restore")}
 			}},
 		{ID: "hand_over_interrupted", Name: "hand-over interrupted",
 			Means:   "a hand-over, or its abort, was interrupted",
@@ -33,16 +33,16 @@ func transferRows() []Row {
 			applies: func(p Position) bool { return p.transfer != "" },
 			nextSteps: func(p Position) []Way {
 				if p.transfer == "taking_back" {
-					return []Way{newStep(CommandResume, p.A.Kind)}
+					return []Way{newNextStep(CommandResume, p.A.Kind)}
 				}
-				return []Way{newStep(CommandResume, ""), newStep(CommandAbort, p.A.Kind)}
+				return []Way{newNextStep(CommandResume, ""), newNextStep(CommandAbort, p.A.Kind)}
 			}},
 	}
 }
 
-// adviceWithRestore is like recoveryAdvice, but also offers the restore command if that can replace
-// the store.
-func (s Spot) adviceWithRestore() string {
+// recoveryAdviceWithRestore is like recoveryAdvice, but also offers the restore command if that can
+// replace the store.
+func (s Spot) recoveryAdviceWithRestore() string {
 	if s.inServer || s.How == HowAway {
 		return s.recoveryAdvice()
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// appendInto appends commits to the database that a rollback is rebuilding, which assigns its own
-// revisions. It continues where an interrupted run stopped.
-func (g *Goal) appendInto(ctx context.Context, to Ref, rows Rows) (err error) {
+// appendCommitsToDatabase appends commits to the database that a rollback is rebuilding, which
+// assigns its own revisions. It continues where an interrupted run stopped.
+func (g *Goal) appendCommitsToDatabase(ctx context.Context, to Ref, rows Rows) (err error) {
 	candidate, err := g.Stores.Candidate(ctx, to)
 	if err != nil {
 		return err
@@ -21,7 +21,7 @@ func (g *Goal) appendInto(ctx context.Context, to Ref, rows Rows) (err error) {
 	if err != nil {
 		return err
 	}
-	for tx, err := range g.readRows(ctx, rows, at) {
+	for tx, err := range g.readVerifiedCommits(ctx, rows, at) {
 		if err != nil {
 			return err
 		}
@@ -43,9 +43,10 @@ func checkEndCursor(got, end authority.Cursor) error {
 	return hold.Refuse(hold.KindUnproved, "export_short", "the source ends at cursor %s, the target at %s", got, end)
 }
 
-// readRows yields the commits of rows.From that follow the given cursor, up to rows.Through, and
-// verifies them as it reads. Reading starts at the nearest position that was verified before.
-func (g *Goal) readRows(ctx context.Context, rows Rows, after authority.Cursor) iter.Seq2[authority.Transaction, error] {
+// readVerifiedCommits yields the commits of rows.From that follow the given cursor, up to
+// rows.Through, and verifies them as it reads. Reading starts at the nearest position that was
+// verified before.
+func (g *Goal) readVerifiedCommits(ctx context.Context, rows Rows, after authority.Cursor) iter.Seq2[authority.Transaction, error] {
 	var from *authority.Bookmark
 	for _, b := range rows.Proved {
 		if b.Cursor > 0 && b.Cursor <= after && (from == nil || b.Cursor > from.Cursor) {

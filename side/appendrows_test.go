@@ -37,7 +37,7 @@ func TestRowsEndAtTheBoundCursorOrWhereTheReaderStops(t *testing.T) {
 		store := &growing{}
 		g := &Goal{Stores: oneStore{store: store}}
 		var got []authority.Cursor
-		g.readRows(t.Context(), Rows{Through: 5}, 2)(func(row authority.Transaction, err error) bool {
+		g.readVerifiedCommits(t.Context(), Rows{Through: 5}, 2)(func(row authority.Transaction, err error) bool {
 			got = append(got, row.Cursor)
 			return err == nil && row.Cursor != stopAt
 		})

@@ -39,9 +39,9 @@ func (g *Goal) withCachedAudit(ctx context.Context, ref Ref, cursor authority.Cu
 	}) == nil
 }
 
-// cachedLineage returns the lineage from an earlier audit by this process, if the store is
+// cachedHistorySummary returns the lineage from an earlier audit by this process, if the store is
 // unchanged and ends at cursor.
-func (g *Goal) cachedLineage(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
+func (g *Goal) cachedHistorySummary(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
 	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
 		l = view.Lineage()
 		return nil
@@ -49,9 +49,9 @@ func (g *Goal) cachedLineage(ctx context.Context, ref Ref, cursor authority.Curs
 	return l, ok
 }
 
-// cachedProof is like cachedLineage, but also returns the head, and requires the history to contain
-// the last commit of source.
-func (g *Goal) cachedProof(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
+// cachedVerification is like cachedHistorySummary, but also returns the head, and requires the
+// history to contain the last commit of source.
+func (g *Goal) cachedVerification(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
 	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
 		page, err := view.Scan(ctx, source.Cursor-1, 1)
 		if err != nil || len(page.Transactions) != 1 || page.Transactions[0].Revision != source.Revision {

@@ -28,16 +28,16 @@ type baseStore struct {
 // Traits reports that a file can be read and pre-copied while the Goal is live.
 func (s baseStore) Traits() Traits { return Traits{Follows: true, Ahead: true} }
 
-func (s baseStore) defaultRef(access Access) Ref {
+func (s baseStore) defaultLocationRef(access Access) Ref {
 	ref := s.g.Ref(s.binding.Kind, access)
-	ref.Identity, ref.Format, ref.Proved = s.binding.Identity, s.binding.Format, s.verifiedThrough()
+	ref.Identity, ref.Format, ref.Proved = s.binding.Identity, s.binding.Format, s.lastVerifiedCursor()
 	return ref
 }
 
-// verifiedThrough returns the last cursor known to be verified. That is the one in the manifest's
-// binding or, for the store that the running command takes out of use, the one that its plan
-// verified, if later.
-func (s baseStore) verifiedThrough() authority.Cursor {
+// lastVerifiedCursor returns the last cursor known to be verified. That is the one in the
+// manifest's binding or, for the store that the running command takes out of use, the one that its
+// plan verified, if later.
+func (s baseStore) lastVerifiedCursor() authority.Cursor {
 	leaves := s.end == Source && s.m.Promotion == nil || s.end == Target && s.m.Rollback != nil
 	if !leaves || s.m.Intent == nil {
 		return s.binding.Cursor
@@ -47,7 +47,7 @@ func (s baseStore) verifiedThrough() authority.Cursor {
 
 // Ref returns a reference to the file in the given location.
 func (s baseStore) Ref(place Place, access Access) (Ref, error) {
-	ref := s.defaultRef(access)
+	ref := s.defaultLocationRef(access)
 	path, err := s.pathAt(place)
 	ref.Path = path
 	return ref, err
@@ -55,7 +55,7 @@ func (s baseStore) Ref(place Place, access Access) (Ref, error) {
 
 // pathAt returns the store's path in the given location.
 func (s baseStore) pathAt(place Place) (string, error) {
-	inPlace, id := s.defaultRef(AccessUntouched).Path, s.m.MigrationID
+	inPlace, id := s.defaultLocationRef(AccessUntouched).Path, s.m.MigrationID
 	base := filepath.Base(inPlace)
 	switch {
 	case place == OwnPlace:
@@ -63,7 +63,7 @@ func (s baseStore) pathAt(place Place) (string, error) {
 	case place == Retired:
 		return filepath.Join(s.g.Folder.Retired(id), base), nil
 	case place == Discarded:
-		return s.quarantinePath(s.attemptName() + "-"), nil
+		return s.quarantinePath(s.attemptIDForFileNames() + "-"), nil
 	case place == Quarantine:
 		return s.quarantinePath(""), nil
 	case s.end == Source:
@@ -76,12 +76,12 @@ func (s baseStore) pathAt(place Place) (string, error) {
 }
 
 func (s baseStore) quarantinePath(prefix string) string {
-	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), prefix+filepath.Base(s.defaultRef(AccessUntouched).Path))
+	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), prefix+filepath.Base(s.defaultLocationRef(AccessUntouched).Path))
 }
 
-// attemptName identifies the current attempt at a migration or rollback, so that the files that
-// different attempts discard get different names.
-func (s baseStore) attemptName() string {
+// attemptIDForFileNames identifies the current attempt at a migration or rollback, so that the
+// files that different attempts discard get different names.
+func (s baseStore) attemptIDForFileNames() string {
 	if s.end == Source && s.m.Intent != nil {
 		return "export-" + authority.DigestOf([]byte(s.m.Intent.OperationID)).String()[:16]
 	}
@@ -111,7 +111,7 @@ func (s baseStore) Now(access Access) (Ref, error) {
 
 // Taken returns the path of the default location if any file is there.
 func (s baseStore) Taken(context.Context) (string, error) {
-	inPlace := s.defaultRef(AccessUntouched).Path
+	inPlace := s.defaultLocationRef(AccessUntouched).Path
 	there, err := Exists(inPlace)
 	if !there {
 		return "", err
@@ -190,17 +190,17 @@ func (s baseStore) Enter(context.Context) error {
 	if err != nil {
 		return err
 	}
-	inPlace := s.defaultRef(AccessUntouched).Path
+	inPlace := s.defaultLocationRef(AccessUntouched).Path
 	built, err := Exists(staged)
 	if err != nil {
 		return err
 	}
-	if built && s.end == Source && acceptedRetiredWrite(s.m, s.g.Place.Rel(inPlace)) {
-		if err := moveOnce(inPlace, s.quarantinePath("found-")); err != nil {
+	if built && s.end == Source && acceptsWriteToRetiredStore(s.m, s.g.Place.Rel(inPlace)) {
+		if err := moveWithoutOverwrite(inPlace, s.quarantinePath("found-")); err != nil {
 			return err
 		}
 	}
-	return moveOnce(staged, inPlace)
+	return moveWithoutOverwrite(staged, inPlace)
 }
 
 // Leave moves the store out of staging, or out of the default location if it was installed there.
@@ -216,9 +216,9 @@ func (s baseStore) moveTo(to Place, installed func() (bool, error)) error {
 	if err != nil {
 		return err
 	}
-	inPlace := s.defaultRef(AccessUntouched).Path
+	inPlace := s.defaultLocationRef(AccessUntouched).Path
 	if to == Retired {
-		return moveOnce(inPlace, path)
+		return moveWithoutOverwrite(inPlace, path)
 	}
 	from, err := s.pathAt(Staged)
 	if err != nil {
@@ -238,28 +238,28 @@ func (s baseStore) moveTo(to Place, installed func() (bool, error)) error {
 	if from == path {
 		return nil
 	}
-	if path, err = s.freeDestination(from, path, to); err != nil {
+	if path, err = s.chooseUnusedPath(from, path, to); err != nil {
 		return err
 	}
 	for _, suffix := range []string{"", "-wal", "-shm"} { // an interrupted copy leaves SQLite's log files behind
-		if err := moveOnce(from+suffix, path+suffix); err != nil {
+		if err := moveWithoutOverwrite(from+suffix, path+suffix); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// freeDestination returns path, or another name in the quarantine if path is taken. That happens
+// chooseUnusedPath returns path, or another name in the quarantine if path is taken. That happens
 // when a manifest from before a rollback was restored over the runtime root. Only a staged copy is
 // diverted from Quarantine to Discarded, because it has no commits of its own.
-func (s baseStore) freeDestination(from, path string, to Place) (string, error) {
+func (s baseStore) chooseUnusedPath(from, path string, to Place) (string, error) {
 	staged, errStaged := Exists(from)
 	taken, errTaken := Exists(path)
-	if to == Quarantine && staged && taken && from != s.defaultRef(AccessUntouched).Path {
+	if to == Quarantine && staged && taken && from != s.defaultLocationRef(AccessUntouched).Path {
 		return s.pathAt(Discarded)
 	}
 	if to == Discarded && staged && taken { // a resumed command is being undone for the second time
-		return s.quarantinePath(s.attemptName() + "-" + strconv.FormatInt(s.g.now().UnixMilli(), 10) + "-"), nil
+		return s.quarantinePath(s.attemptIDForFileNames() + "-" + strconv.FormatInt(s.g.now().UnixMilli(), 10) + "-"), nil
 	}
 	return path, errors.Join(errStaged, errTaken)
 }
@@ -273,7 +273,7 @@ func (s baseStore) List(_ context.Context, place Place) error {
 	if err != nil {
 		return err
 	}
-	return s.recordQuarantinedFile(path)
+	return s.addQuarantinedFileToManifest(path)
 }
 
 // isInstalled reports whether the file at the default location is this store. A rollback moves the
@@ -283,7 +283,7 @@ func (s baseStore) isInstalled(ctx context.Context) (bool, error) {
 	if s.end == Source {
 		return s.m.Phase == manifest.PhaseExported, nil
 	}
-	ref := s.defaultRef(AccessUntouched)
+	ref := s.defaultLocationRef(AccessUntouched)
 	if there, err := Exists(ref.Path); err != nil || !there {
 		return false, err
 	}
@@ -301,7 +301,7 @@ func (s baseStore) Return(context.Context) error {
 	if err != nil {
 		return err
 	}
-	return moveOnce(path, s.defaultRef(AccessUntouched).Path)
+	return moveWithoutOverwrite(path, s.defaultLocationRef(AccessUntouched).Path)
 }
 
 // Settle quarantines the retired source after a rollback has installed a copy of it.
@@ -313,19 +313,20 @@ func (s baseStore) Settle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := moveOnce(retired, s.quarantinePath("retired-")); err != nil {
+	if err := moveWithoutOverwrite(retired, s.quarantinePath("retired-")); err != nil {
 		return err
 	}
 	for _, name := range []string{"retired-", "found-"} {
-		if err := recordUnreadable(ctx, s.g, s.m, s.binding.Kind, s.recordQuarantinedFile(s.quarantinePath(name))); err != nil {
+		if err := addUnreadableStoreIncident(ctx, s.g, s.m, s.binding.Kind, s.addQuarantinedFileToManifest(s.quarantinePath(name))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// recordQuarantinedFile adds a quarantined file and its digest to the manifest, if the file exists.
-func (s baseStore) recordQuarantinedFile(path string) error {
+// addQuarantinedFileToManifest adds a quarantined file and its digest to the manifest, if the file
+// exists.
+func (s baseStore) addQuarantinedFileToManifest(path string) error {
 	digest, size, err := DigestFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -333,13 +334,13 @@ func (s baseStore) recordQuarantinedFile(path string) error {
 	if err != nil {
 		return err
 	}
-	s.recordQuarantined(manifest.Quarantined{Where: s.g.Place.Rel(path), SHA256: digest, Bytes: size})
+	s.addQuarantineToManifest(manifest.Quarantined{Where: s.g.Place.Rel(path), SHA256: digest, Bytes: size})
 	return nil
 }
 
-// recordQuarantined adds q to the manifest's quarantine list, unless its location is already
+// addQuarantineToManifest adds q to the manifest's quarantine list, unless its location is already
 // listed.
-func (s baseStore) recordQuarantined(q manifest.Quarantined) {
+func (s baseStore) addQuarantineToManifest(q manifest.Quarantined) {
 	if slices.ContainsFunc(s.m.Quarantine, func(listed manifest.Quarantined) bool { return listed.Where == q.Where }) {
 		return
 	}
@@ -350,9 +351,9 @@ func (s baseStore) recordQuarantined(q manifest.Quarantined) {
 	s.m.Quarantine = append(s.m.Quarantine, q)
 }
 
-// moveOnce renames a file without overwriting another. It does nothing if from does not exist, so
-// it can be repeated after a crash.
-func moveOnce(from, to string) error {
+// moveWithoutOverwrite renames a file without overwriting another. It does nothing if from does not
+// exist, so it can be repeated after a crash.
+func moveWithoutOverwrite(from, to string) error {
 	there, err := Exists(to)
 	if err != nil {
 		return err
@@ -376,11 +377,11 @@ func moveOnce(from, to string) error {
 // Rebuilds reports whether the operator accepted, for this rollback, that the retired source was
 // written to. The source is then rebuilt from the target's whole history, which gives a journal the
 // same revisions as before.
-func Rebuilds(m *manifest.Manifest) bool { return acceptedRetiredWrite(m, "") }
+func Rebuilds(m *manifest.Manifest) bool { return acceptsWriteToRetiredStore(m, "") }
 
-// acceptedRetiredWrite reports whether the operator accepted a write to the retired source for this
-// rollback. If record is not empty, the acceptance must name it.
-func acceptedRetiredWrite(m *manifest.Manifest, record string) bool {
+// acceptsWriteToRetiredStore reports whether the operator accepted a write to the retired source
+// for this rollback. If record is not empty, the acceptance must name it.
+func acceptsWriteToRetiredStore(m *manifest.Manifest, record string) bool {
 	var operation string
 	switch {
 	case m.Rollback != nil:

@@ -46,7 +46,7 @@ func (g *Goal) compareStores(ctx context.Context, options parity.Options, names 
 		defer Closing(&arms[i], &err)
 		compared[i] = arms[i].Arm
 	}
-	compareAsMarkdown(compared)
+	limitArmsToMarkdownFields(compared)
 	if err := errors.Join(errs...); err != nil {
 		return parity.Report{}, err
 	}
@@ -67,14 +67,14 @@ func Unqualified(report *parity.Report) error {
 	case report == nil || report.Verdict == parity.Qualified:
 		return nil
 	case report.Verdict == parity.InsufficientEvidence:
-		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", describeMissingCoverage(report.Coverage))
+		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", describeMissingRequiredOperations(report.Coverage))
 	}
 	return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ")
 }
 
-// describeMissingCoverage says which required operations or kinds of event a comparison did not
-// find.
-func describeMissingCoverage(c parity.CoverageFacts) string {
+// describeMissingRequiredOperations says which required operations or kinds of event a comparison
+// did not find.
+func describeMissingRequiredOperations(c parity.CoverageFacts) string {
 	var lacks []string
 	if c.Operations < c.MinimumOperations {
 		lacks = append(lacks, fmt.Sprintf("only %d of the %d required operations were committed after cursor %s", c.Operations, c.MinimumOperations, c.Since))
@@ -140,9 +140,9 @@ func headLoader(view authority.View) func(context.Context) (authority.Canonical,
 	}
 }
 
-// compareAsMarkdown limits the comparison of all arms to what Markdown files can express, if one
-// arm is Markdown files.
-func compareAsMarkdown(arms []parity.Arm) {
+// limitArmsToMarkdownFields limits the comparison of all arms to what Markdown files can express,
+// if one arm is Markdown files.
+func limitArmsToMarkdownFields(arms []parity.Arm) {
 	if !slices.ContainsFunc(arms, func(a parity.Arm) bool { return a.Head != nil }) {
 		return
 	}

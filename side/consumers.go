@@ -32,7 +32,7 @@ func Consumers(g *Goal, m *manifest.Manifest, head authority.Head) (all []manife
 	if shown, found := Displayed(g, m, head); found {
 		all = append(all, manifest.Consumer{Name: Display, Cursor: shown})
 	}
-	if cursor, found := runHistoryCursor(filepath.Join(g.Place.Root(), "goals", g.Place.GoalID(), "runs", "index.jsonl")); found {
+	if cursor, found := newestCursorInRunHistory(filepath.Join(g.Place.Root(), "goals", g.Place.GoalID(), "runs", "index.jsonl")); found {
 		all = append(all, manifest.Consumer{Name: RunHistory, Cursor: min(cursor, head.Cursor)})
 	}
 	return all
@@ -62,7 +62,7 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 	case all:
 		return head.Cursor, true
 	case len(marks) == 0:
-		at, found := importCursor(g.Folder, m, authority.DigestOf(state))
+		at, found := cursorOfStateFileImport(g.Folder, m, authority.DigestOf(state))
 		if found && at != head.Cursor && legacy.Brings(state, g.Place.GoalID(), head.Projection) {
 			at = head.Cursor
 		}
@@ -75,10 +75,10 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 	return shown, true
 }
 
-// importCursor returns the cursor of the latest import of a state file with this digest. It also
-// searches closed manifests, because the Goal may have been migrated again since.
-func importCursor(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) (at authority.Cursor, found bool) {
-	for _, r := range importManifests(f, m) {
+// cursorOfStateFileImport returns the cursor of the latest import of a state file with this digest.
+// It also searches closed manifests, because the Goal may have been migrated again since.
+func cursorOfStateFileImport(f *manifest.Folder, m *manifest.Manifest, state authority.Digest) (at authority.Cursor, found bool) {
+	for _, r := range manifestsOfMarkdownImports(f, m) {
 		if r.Kept.State == state && r.Source.Cursor > at {
 			at, found = r.Source.Cursor, true
 		}
@@ -86,9 +86,9 @@ func importCursor(f *manifest.Folder, m *manifest.Manifest, state authority.Dige
 	return at, found
 }
 
-// importManifests returns the current and closed manifests of the migrations that imported Markdown
-// files.
-func importManifests(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
+// manifestsOfMarkdownImports returns the current and closed manifests of the migrations that
+// imported Markdown files.
+func manifestsOfMarkdownImports(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
 	records := []*manifest.Manifest{m}
 	if now, err := f.Load(); err == nil { // m may belong to a planned migration, and differ from the saved manifest
 		records = append(records, now.Manifest)
@@ -117,11 +117,11 @@ func cursorOfRevision(revision authority.Revision) authority.Cursor {
 	return cursor
 }
 
-// runHistoryCursor returns the newest commit that the run history names. It reads only the end of
-// the file, which grows with every run.
-func runHistoryCursor(index string) (authority.Cursor, bool) {
+// newestCursorInRunHistory returns the newest commit that the run history names. It reads only the
+// end of the file, which grows with every run.
+func newestCursorInRunHistory(index string) (authority.Cursor, bool) {
 	const end = 1 << 20
-	text, err := lastBytes(index, end)
+	text, err := readFileTail(index, end)
 	if err != nil {
 		return 0, false
 	}
@@ -143,7 +143,7 @@ func runHistoryCursor(index string) (authority.Cursor, bool) {
 	return 0, false
 }
 
-func lastBytes(path string, n int64) (_ []byte, err error) {
+func readFileTail(path string, n int64) (_ []byte, err error) {
 	file, err := system.Open(path)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (hol
 	if !is {
 		return nil
 	}
-	database := old.defaultRef(AccessUntouched).Path
+	database := old.defaultLocationRef(AccessUntouched).Path
 	last := system.DatabaseUsers(database)
 	stay := slices.Clone(last)
 	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {

@@ -15,12 +15,12 @@ import (
 // the target is taken out of use.
 
 func (s baseStore) displacedPath() string {
-	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.defaultRef(AccessUntouched).Path))
+	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.defaultLocationRef(AccessUntouched).Path))
 }
 
-// findObstacle returns the path of a store at the default location that the target may not
-// displace, because it is not a prefix of the source's history. It returns "" if there is none.
-func (s baseStore) findObstacle(ctx context.Context, inPlace Ref) (string, error) {
+// findStoreBlockingInstall returns the path of a store at the default location that the target may
+// not displace, because it is not a prefix of the source's history. It returns "" if there is none.
+func (s baseStore) findStoreBlockingInstall(ctx context.Context, inPlace Ref) (string, error) {
 	where, err := s.Taken(ctx)
 	if where == "" || err != nil {
 		return where, err
@@ -43,7 +43,7 @@ func (s baseStore) installFrom(ctx context.Context, from string) error {
 	if there, err := Exists(from); err != nil || !there {
 		return err
 	}
-	inPlace := s.defaultRef(AccessWrite)
+	inPlace := s.defaultLocationRef(AccessWrite)
 	inPlace.Identity = "" // the old store has another identity
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
@@ -52,10 +52,10 @@ func (s baseStore) installFrom(ctx context.Context, from string) error {
 			return err
 		}
 	}
-	if err := moveOnce(inPlace.Path, s.displacedPath()); err != nil {
+	if err := moveWithoutOverwrite(inPlace.Path, s.displacedPath()); err != nil {
 		return err
 	}
-	return moveOnce(from, inPlace.Path)
+	return moveWithoutOverwrite(from, inPlace.Path)
 }
 
 // installFromQuarantine moves a quarantined target back to the default location.
@@ -81,7 +81,7 @@ func canDisplace(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 
 // restoreDisplaced moves the old store that the target displaced back to the default location.
 func (s baseStore) restoreDisplaced() error {
-	return moveOnce(s.displacedPath(), s.defaultRef(AccessUntouched).Path)
+	return moveWithoutOverwrite(s.displacedPath(), s.defaultLocationRef(AccessUntouched).Path)
 }
 
 // Begins reports whether the history of first is a prefix of the history of whole, or equal to it.
@@ -104,9 +104,9 @@ func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
 
 // Taken names a database at the default location, unless the target may displace it.
 func (s sqliteStore) Taken(ctx context.Context) (string, error) {
-	inPlace := s.defaultRef(AccessUntouched)
+	inPlace := s.defaultLocationRef(AccessUntouched)
 	inPlace.Identity = ""
-	return s.findObstacle(ctx, inPlace)
+	return s.findStoreBlockingInstall(ctx, inPlace)
 }
 
 // Enter installs the database. A target displaces any old database that LoopX left at the default

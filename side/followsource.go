@@ -24,7 +24,7 @@ func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	if last := len(m.Verdicts) - 1; last < 0 || !m.Verdicts[last].Passed {
 		return nil, nil
 	}
-	candidate = recordedProof(m.Target)
+	candidate = verificationFromManifest(m.Target)
 	read := *candidate
 	read.Identity, read.Logical, read.End = m.Source.Identity, m.Copied.TargetDigest, m.Copied.Bookmark
 	return &read, candidate
@@ -76,8 +76,8 @@ func Changed(ctx context.Context, g *Goal, m *manifest.Manifest) string {
 	return mark
 }
 
-// recordedProof returns the verification result that the manifest recorded for a store.
-func recordedProof(b manifest.Binding) *Proof {
+// verificationFromManifest returns the verification result that the manifest recorded for a store.
+func verificationFromManifest(b manifest.Binding) *Proof {
 	return &Proof{Fields: b.FieldManifest, Lineage: authority.Lineage{Format: b.Format, Identity: b.Identity, Transactions: b.Transactions,
 		Events: b.Events, Receipts: b.Receipts, Bytes: b.Bytes, Logical: b.LogicalDigest, End: b.End}}
 }
@@ -90,7 +90,7 @@ func CatchUp(ctx context.Context, g *Goal, m *manifest.Manifest) error {
 	if err != nil {
 		return err
 	}
-	target, earlier := g.Store(m, Target), recordedProof(m.Target)
+	target, earlier := g.Store(m, Target), verificationFromManifest(m.Target)
 	if !candidateUnchanged(ctx, g, m) {
 		earlier = nil
 	}

@@ -102,7 +102,7 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole 
 	}
 	from := &m.Source.End
 	if whole {
-		if known, ok := g.cachedLineage(ctx, ref, m.Source.Cursor); ok && known.Logical == m.Source.LogicalDigest {
+		if known, ok := g.cachedHistorySummary(ctx, ref, m.Source.Cursor); ok && known.Logical == m.Source.LogicalDigest {
 			return nil, nil
 		}
 		from = nil

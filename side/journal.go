@@ -71,7 +71,7 @@ func (s journalStore) Taken(ctx context.Context) (string, error) {
 	if s.binding.Identity != "" && identity != "" && identity != s.binding.Identity {
 		return s.g.Place.Rel(inPlace.IdentityFile), nil
 	}
-	return s.findObstacle(ctx, inPlace)
+	return s.findStoreBlockingInstall(ctx, inPlace)
 }
 
 // folderIdentity returns the identity that the journals of a folder share, or "" if there is none
@@ -135,40 +135,41 @@ func (s journalStore) Load(ctx context.Context, rows Rows) (lineage authority.Li
 		}
 		return s.g.CopyInto(ctx, rows, staged)
 	}
-	err = s.loadRollbackCopy(ctx, rows)
+	err = s.buildRollbackCopy(ctx, rows)
 	if errors.Is(err, errTornRollbackCopy) {
 		staged, failed := s.pathAt(Staged)
 		if err = failed; err == nil {
 			err = atomicfile.Remove(staged)
 		}
 		if err == nil {
-			err = s.loadRollbackCopy(ctx, rows)
+			err = s.buildRollbackCopy(ctx, rows)
 		}
 	}
 	return lineage, err
 }
 
-func (s journalStore) loadRollbackCopy(ctx context.Context, rows Rows) error {
+func (s journalStore) buildRollbackCopy(ctx context.Context, rows Rows) error {
 	export, err := s.stageRetiredCopy()
 	if err != nil {
 		return err
 	}
 	export.Identity = ""
-	if rewritesJournal(s.m) {
-		export.Format = rewriteFormat(s.m)
+	if rollbackConvertsJournal(s.m) {
+		export.Format = journalFormatAfterConversion(s.m)
 	}
 	return s.g.With(ctx, export, func(journal History) error {
 		if extender, able := journal.(Extender); able && rows.Onto != nil {
-			return s.extendRollbackCopy(ctx, extender, rows)
+			return s.appendAfterVerifiedEnd(ctx, extender, rows)
 		}
 		return s.appendToRollbackCopy(ctx, journal, rows)
 	})
 }
 
-// extendRollbackCopy appends only the commits that came after the staged journal was last verified.
-func (s journalStore) extendRollbackCopy(ctx context.Context, journal Extender, rows Rows) error {
+// appendAfterVerifiedEnd appends only the commits that came after the staged journal was last
+// verified.
+func (s journalStore) appendAfterVerifiedEnd(ctx context.Context, journal Extender, rows Rows) error {
 	end := rows.Onto.End
-	revisions, err := journal.Extend(ctx, end, s.g.readRows(ctx, rows, end.Cursor))
+	revisions, err := journal.Extend(ctx, end, s.g.readVerifiedCommits(ctx, rows, end.Cursor))
 	if err != nil {
 		return err
 	}
@@ -183,7 +184,7 @@ func (s journalStore) appendToRollbackCopy(ctx context.Context, journal History,
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonProtocolViolation {
 		return errors.Join(errTornRollbackCopy, err)
 	}
-	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || rewritesJournal(s.m)) && class == authority.ClassMissing) {
+	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || rollbackConvertsJournal(s.m)) && class == authority.ClassMissing) {
 		return err
 	}
 	if head.Cursor == rows.Through {
@@ -194,7 +195,7 @@ func (s journalStore) appendToRollbackCopy(ctx context.Context, journal History,
 		return hold.Refuse(hold.KindRefused, "source_cannot_append", "the %s store takes no bulk append", s.binding.Kind)
 	}
 	at := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	revisions, err := appender.Append(ctx, at, s.g.readRows(ctx, rows, head.Cursor))
+	revisions, err := appender.Append(ctx, at, s.g.readVerifiedCommits(ctx, rows, head.Cursor))
 	if err != nil {
 		return err
 	}
@@ -214,7 +215,7 @@ func (s journalStore) Enter(ctx context.Context) error {
 	if there, err := Exists(staged); err != nil || !there {
 		return err // an interrupted run has already moved it
 	}
-	if err := s.g.Stores.AdoptIdentity(s.defaultRef(AccessUntouched)); err != nil {
+	if err := s.g.Stores.AdoptIdentity(s.defaultLocationRef(AccessUntouched)); err != nil {
 		return err
 	}
 	return s.installFrom(ctx, staged)
@@ -255,7 +256,7 @@ func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, lon
 	if onto.Kind != authority.KindFile || onto.Bytes+longest <= g.Stores.JournalLimit() {
 		return nil, nil
 	}
-	err := g.measureJournal(ctx, rows, onto)
+	err := g.checkJournalFits(ctx, rows, onto)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonCapacity {
 		detail := "the journal would be longer than LoopX can read, 512 MiB of text"
 		if onto.Format == authority.FormatFileV0 {
@@ -266,7 +267,7 @@ func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, lon
 	return nil, err
 }
 
-func (g *Goal) measureJournal(ctx context.Context, rows Ref, onto manifest.Binding) error {
+func (g *Goal) checkJournalFits(ctx context.Context, rows Ref, onto manifest.Binding) error {
 	var journal Measure
 	var newest authority.Canonical
 	return g.With(ctx, rows, func(store History) error {

@@ -9,10 +9,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// rewriteFormat returns the format to which the running rollback converts the journal, or "" if the
-// format stays. A converted journal is rebuilt from the target's whole history, and has the same
-// revisions as before.
-func rewriteFormat(m *manifest.Manifest) authority.Format {
+// journalFormatAfterConversion returns the format to which the running rollback converts the
+// journal, or "" if the format stays. A converted journal is rebuilt from the target's whole
+// history, and has the same revisions as before.
+func journalFormatAfterConversion(m *manifest.Manifest) authority.Format {
 	switch {
 	case m.Intent == nil:
 	case m.Intent.UpgradeJournal:
@@ -23,7 +23,7 @@ func rewriteFormat(m *manifest.Manifest) authority.Format {
 	return ""
 }
 
-func rewritesJournal(m *manifest.Manifest) bool { return rewriteFormat(m) != "" }
+func rollbackConvertsJournal(m *manifest.Manifest) bool { return journalFormatAfterConversion(m) != "" }
 
 // Returning returns the source as a rollback's plan must measure it. A journal whose format is
 // upgraded counts as empty, because it receives every commit and not only the new ones.

@@ -62,7 +62,9 @@ func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fenc
 		}
 		return g.engageFence(ctx, inPlace, fence)
 	}
-	return nil // Return handles a journal; with Markdown files, LoopX 0.5 counts epochs itself and forgets ended leases
+	// The other stores need nothing here. A journal skipped its epochs earlier, in the function
+	// [Return]. With Markdown files, LoopX 0.5 counts epochs itself and forgets ended leases.
+	return nil
 }
 
 // acceptsLoss reports whether the operator accepted a loss of commits for the running command.
@@ -72,9 +74,10 @@ func acceptsLoss(m *manifest.Manifest) bool {
 	})
 }
 
-// issuedEpochs returns the highest lease epoch of each Todo in the store that is being abandoned.
-// It combines the store's head, if readable, with the epochs that this host saw there earlier.
-func issuedEpochs(ctx context.Context, g *Goal, m *manifest.Manifest) map[string]int64 {
+// highestAbandonedEpochs returns the highest lease epoch of each Todo in the store that is being
+// abandoned. It combines the store's head, if readable, with the epochs that this host saw there
+// earlier.
+func highestAbandonedEpochs(ctx context.Context, g *Goal, m *manifest.Manifest) map[string]int64 {
 	abandoned, pinned := Target, m.Target
 	if m.Rollback != nil {
 		abandoned, pinned = Source, m.Source
@@ -104,7 +107,7 @@ type epochSkip struct {
 
 // newEpochSkip returns the commit that skips the lease epochs of the store that is being abandoned.
 func newEpochSkip(ctx context.Context, g *Goal, m *manifest.Manifest) epochSkip {
-	return epochSkip{g, epochSkipID(m.Intent.OperationID), issuedEpochs(ctx, g, m)}
+	return epochSkip{g, epochSkipID(m.Intent.OperationID), highestAbandonedEpochs(ctx, g, m)}
 }
 
 func epochSkipID(operation string) string {
@@ -160,7 +163,7 @@ func (e epochSkip) commitTo(ctx context.Context, to Ref) error {
 // keeps out agents on other hosts. The Goal becomes a candidate, takes the commit from the
 // importer, and is fenced again. An interrupted run may have left it a candidate.
 func (e epochSkip) commitBehindFence(ctx context.Context, s postgresStore, fence string) error {
-	to := s.defaultRef(AccessWrite)
+	to := s.defaultLocationRef(AccessWrite)
 	to.CandidateID = fence
 	return s.withServer(ctx, func(store History, server Standing) error {
 		now, err := store.Load(ctx)
@@ -172,7 +175,7 @@ func (e epochSkip) commitBehindFence(ctx context.Context, s postgresStore, fence
 			if err := server.RecallCandidate(ctx, fence, authority.Applied{Cursor: now.Cursor, Revision: now.Revision}); err != nil {
 				return err
 			}
-			if err := appendOne(ctx, e.g, to, tx); err != nil {
+			if err := appendOneCommit(ctx, e.g, to, tx); err != nil {
 				return err
 			}
 			end = tx.Cursor
@@ -185,7 +188,7 @@ func (e epochSkip) commitBehindFence(ctx context.Context, s postgresStore, fence
 	})
 }
 
-func appendOne(ctx context.Context, g *Goal, to Ref, tx authority.Transaction) (err error) {
+func appendOneCommit(ctx context.Context, g *Goal, to Ref, tx authority.Transaction) (err error) {
 	candidate, err := g.Stores.Candidate(ctx, to)
 	if err != nil {
 		return err

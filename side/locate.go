@@ -49,10 +49,10 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 	}
 	if inPlace.Path == "" {
 		result.At = []Place{OwnPlace}
-		return queryStore(ctx, g, inPlace, result, m)
+		return queryStoreStatus(ctx, g, inPlace, result, m)
 	}
 	var found []Ref
-	for _, place := range possiblePlaces(m, end) {
+	for _, place := range possibleStoreLocations(m, end) {
 		ref, err := store.Ref(place, AccessUntouched)
 		there := false
 		if err == nil {
@@ -77,12 +77,12 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 	case 1:
 		result.Name = g.Where(found[0])
 	}
-	return queryStore(ctx, g, found[0], result, m)
+	return queryStoreStatus(ctx, g, found[0], result, m)
 }
 
-// possiblePlaces lists the locations in which the source or the target may be in the manifest's
-// phase, with the default location last.
-func possiblePlaces(m *manifest.Manifest, end End) []Place {
+// possibleStoreLocations lists the locations in which the source or the target may be in the
+// manifest's phase, with the default location last.
+func possibleStoreLocations(m *manifest.Manifest, end End) []Place {
 	switch {
 	case end == Target:
 		return []Place{Staged, Quarantine, OwnPlace}
@@ -92,9 +92,9 @@ func possiblePlaces(m *manifest.Manifest, end End) []Place {
 	return []Place{Retired, OwnPlace}
 }
 
-// queryStore fills in result from one cheap query of the store. For a server it also checks whether
-// m records the last change that this runtime root made to the Goal's fence or owner.
-func queryStore(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest.Manifest) Stand {
+// queryStoreStatus fills in result from one cheap query of the store. For a server it also checks
+// whether m records the last change that this runtime root made to the Goal's fence or owner.
+func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest.Manifest) Stand {
 	known, _ := g.Folder.Seen() // damage to this file is reported separately, and is not the store's fault
 	ref.Marked = known.Cursor
 	glance, err := g.Stores.Glance(ctx, ref)

@@ -38,7 +38,7 @@ func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
 				newest.Epochs = head.Of(now.Projection).Epochs()
 			}
 		}
-		_ = Outcomes{g}.withTrail(ctx, s.TenantID, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
+		_ = Outcomes{g}.withServerLog(ctx, s.TenantID, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
 			newest.Operations, err = t.Newest(ctx, rememberedOperations)
 			return err
 		})
@@ -80,16 +80,16 @@ func ReserveRest(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error
 	if err != nil {
 		return 0, err
 	}
-	operations := operationsAfter(ctx, g, lost, pinned)
+	operations := operationIDsAfterCursor(ctx, g, lost, pinned)
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
 	return Reserve(ctx, g, survivor, operations)
 }
 
-// operationsAfter returns the operation ids of a store's commits after cursor, as far as they can
-// be read.
-func operationsAfter(ctx context.Context, g *Goal, ref Ref, cursor authority.Cursor) (operations []string) {
+// operationIDsAfterCursor returns the operation ids of a store's commits after cursor, as far as
+// they can be read.
+func operationIDsAfterCursor(ctx context.Context, g *Goal, ref Ref, cursor authority.Cursor) (operations []string) {
 	_ = g.With(ctx, ref, func(store History) error {
 		for more := true; more; {
 			page, err := store.Scan(ctx, cursor, rememberedOperations)

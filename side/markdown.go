@@ -44,7 +44,7 @@ func (s markdownStore) preRollbackCopyPath() string {
 // That reference names no archive, because only their head is compared.
 func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
 	ref := Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Identity: s.binding.Identity}
-	ref.Live.FirstRules = s.usesFirstRules()
+	ref.Live.FirstRules = s.importedByFirstRelease()
 	if place == Staged {
 		ref.Path = s.stagedCopyPath()
 		return ref, nil
@@ -179,7 +179,7 @@ func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func
 
 func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
 	s.m.Kept, err = s.g.WriteKept(s.frozenCopyPath(), kept)
-	if err == nil { // this release made the copy; cache that, so that usesFirstRules need not read it during the downtime
+	if err == nil { // this release made the copy; cache that, so that importedByFirstRelease need not read it during the downtime
 		lastImportRules.Store(&importRules{kept: s.m.Kept.SHA256})
 	}
 	return err
@@ -238,13 +238,13 @@ func SuggestMode(g *Goal) string {
 
 // LoadFiles reads the live Markdown files, whatever their size. It does not report loopx-migrate
 // itself as the holder of their lock.
-func (g *Goal) LoadFiles() (legacy.Files, error) { return g.loadFiles(legacy.LoadUnlimited) }
+func (g *Goal) LoadFiles() (legacy.Files, error) { return g.loadMarkdownFiles(legacy.LoadUnlimited) }
 
 // AdmitFiles is LoadFiles for a migration that has not begun: it refuses files that exceed the size
 // limits.
-func (g *Goal) AdmitFiles() (legacy.Files, error) { return g.loadFiles(legacy.Load) }
+func (g *Goal) AdmitFiles() (legacy.Files, error) { return g.loadMarkdownFiles(legacy.Load) }
 
-func (g *Goal) loadFiles(load func(authority.Place, string, map[string]string) (legacy.Files, error)) (legacy.Files, error) {
+func (g *Goal) loadMarkdownFiles(load func(authority.Place, string, map[string]string) (legacy.Files, error)) (legacy.Files, error) {
 	if g.Registration.StateFile == "" {
 		return legacy.Files{}, hold.Refuse(hold.KindUsage, "state_file_required",
 			"the path of the Goal's state file is unknown: give --registry or --state-file")

@@ -18,10 +18,10 @@ type importRules struct {
 // lastImportRules saves a command from importing the same files again in each of its steps.
 var lastImportRules atomic.Pointer[importRules]
 
-// usesFirstRules reports whether the Markdown files were imported by the rules of the first
+// importedByFirstRelease reports whether the Markdown files were imported by the rules of the first
 // release. That release recorded no version of its rules, so this applies them to the saved copy
 // and compares the digest of the head.
-func (s markdownStore) usesFirstRules() bool {
+func (s markdownStore) importedByFirstRelease() bool {
 	if s.m.Kept == nil || s.m.Mode != nil || s.m.Source.HeadDigest.IsZero() {
 		return false
 	}

@@ -29,7 +29,7 @@ func FilesAreNewer(g *Goal, m *manifest.Manifest, stored authority.Digest) bool 
 	}
 	kept, errKept := readSavedCopy(s.frozenCopyPath(), m.Kept.SHA256)
 	live, errLive := g.LoadFiles()
-	if errKept != nil || errLive != nil || live.Digest() == m.Kept.Files || renderedCursor(live.State) != 0 {
+	if errKept != nil || errLive != nil || live.Digest() == m.Kept.Files || lastRenderedCursor(live.State) != 0 {
 		return false
 	}
 	live.Mode = kept.Files.Mode

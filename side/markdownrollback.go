@@ -32,10 +32,10 @@ type rollbackFiles struct {
 	restoredLeases []string
 }
 
-// renderRollback renders head into the Markdown files, in memory. The holds report what Markdown
-// cannot express and what the operator must accept. If head cannot be rendered at all, the result
-// has no files.
-func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles, err error) {
+// renderFilesForRollback renders head into the Markdown files, in memory. The holds report what
+// Markdown cannot express and what the operator must accept. If head cannot be rendered at all, the
+// result has no files.
+func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollbackFiles, err error) {
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
 		return r, &hold.Refusal{Kind: hold.KindUnproved, Reason: "kept_files_damaged",
@@ -50,11 +50,11 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 			Detail: "the Markdown files hold newer work, and the store is as it was imported; if accepted, the files stay as they are"}}
 		return r, nil
 	}
-	r.live.FirstRules = s.usesFirstRules()
+	r.live.FirstRules = s.importedByFirstRelease()
 	known := append(r.live.Declarations(), kept.Files.Declarations()...)
 	base := r.live
 	base.Mode = kept.Files.Mode
-	base.State, base.StateMissing, r.holds = s.chooseBaseState(kept.Files, r.live, head, known)
+	base.State, base.StateMissing, r.holds = s.chooseStateFileToRenderInto(kept.Files, r.live, head, known)
 	if !sameLeases(kept.Files, r.live) {
 		names, written := restoreLeases(&base, kept.Files)
 		r.restoredLeases, r.holds = names, append(r.holds, written)
@@ -71,7 +71,7 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 	if !bytes.Equal(r.result.State, r.live.State) {
 		r.holds = append(r.holds, Irreplaceable(s.g)...)
 	}
-	if strays := legacy.Strays(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, coversStateEdit) {
+	if strays := legacy.Strays(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, holdCoversEditedStateFile) {
 		r.holds = append(r.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: fmt.Sprintf("%d Todo(s) in the state file are not in the store (first at line %d); "+
 				"if accepted, they are left out, and the current file is saved in the migration folder", len(strays), strays[0])})
@@ -82,13 +82,15 @@ func (s markdownStore) renderRollback(head authority.Canonical) (r rollbackFiles
 
 const stateFileEdited = "state_file_edited"
 
-func coversStateEdit(h hold.Hold) bool { return h.Code == stateFileEdited || h.Code == NewerFilesKept }
+func holdCoversEditedStateFile(h hold.Hold) bool {
+	return h.Code == stateFileEdited || h.Code == NewerFilesKept
+}
 
-// chooseBaseState chooses the state file into which a rollback renders the head. It prefers the
-// live file, without the Todo sections rendered since the promotion, because its prose may have
-// been edited. It falls back to the saved copy if the live file has lost Todo lines that were never
-// imported, or cannot take the head. The fallback is a hold if the prose differs.
-func (s markdownStore) chooseBaseState(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
+// chooseStateFileToRenderInto chooses the state file into which a rollback renders the head. It
+// prefers the live file, without the Todo sections rendered since the promotion, because its prose
+// may have been edited. It falls back to the saved copy if the live file has lost Todo lines that
+// were never imported, or cannot take the head. The fallback is a hold if the prose differs.
+func (s markdownStore) chooseStateFileToRenderInto(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
 	kept.State = legacy.WithLineEndsOf(live.State, kept.State)
 	if string(live.State) == string(kept.State) {
 		return live.State, live.StateMissing, nil
@@ -123,13 +125,13 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	if !isMarkdown {
 		return found, nil
 	}
-	rollback, err := s.renderRollback(head.Projection)
+	rollback, err := s.renderFilesForRollback(head.Projection)
 	if err != nil {
 		return nil, err
 	}
-	if changed := g.findStrayWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, coversStateEdit) {
+	if changed := g.findStrayWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, holdCoversEditedStateFile) {
 		found = append(found, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
-			Detail: "an edit of the state file " + describeStray(legacy.Stray{Changed: changed}) +
+			Detail: "an edit of the state file " + describeStrayWork(legacy.Stray{Changed: changed}) +
 				"; if accepted, the store's version wins, and the current file is saved in the migration folder"})
 	}
 	room, err := g.checkRollbackSpace(rollback, head.Projection)
@@ -153,7 +155,7 @@ func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	rollback, err := s.renderRollback(head.Projection)
+	rollback, err := s.renderFilesForRollback(head.Projection)
 	if err != nil {
 		return authority.Lineage{}, err
 	}

@@ -55,7 +55,7 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	if err != nil || snap.Manifest.Knows(c.Principal, c.OperationID) {
 		return nil, nil //nolint:nilerr // the command reports an unreadable manifest when it reads it
 	}
-	e := g.serverEntry(ctx, cmp.Or(g.tenantOf(snap.Manifest), g.Tenant), c)
+	e := g.findInServerLog(ctx, cmp.Or(g.tenantOf(snap.Manifest), g.Tenant), c)
 	if e == nil || e.Exit == nil && e.Fingerprint == content {
 		return nil, nil
 	}
@@ -68,10 +68,10 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	return o, nil
 }
 
-// serverEntry returns the server's log entry for an operation. It returns nil on any error, so that
-// only the migration folder counts while the server is unreachable.
-func (g Outcomes) serverEntry(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
-	_ = g.withTrail(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
+// findInServerLog returns the server's log entry for an operation. It returns nil on any error, so
+// that only the migration folder counts while the server is unreachable.
+func (g Outcomes) findInServerLog(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
+	_ = g.withServerLog(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
 		e, err = t.Entry(ctx, c.Principal, c.OperationID)
 		if err != nil {
 			e = nil
@@ -89,14 +89,14 @@ func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outco
 		o.Tenant = g.tenantOf(snap.Manifest)
 	}
 	if o.Tenant != "" {
-		g.sendOutcomes(ctx, snap.Manifest, o)
+		g.sendMissingToServer(ctx, snap.Manifest, o)
 	}
 	return g.Folder.StoreOutcome(c, o)
 }
 
-// sendOutcomes sends the server every outcome that it may lack. Errors are ignored, because the
-// command has already taken effect and the next command sends the outcomes again.
-func (g Outcomes) sendOutcomes(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
+// sendMissingToServer sends the server every outcome that it may lack. Errors are ignored, because
+// the command has already taken effect and the next command sends the outcomes again.
+func (g Outcomes) sendMissingToServer(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
 	before, err := g.Folder.Outcomes()
 	if err != nil {
 		before = nil // an older outcome cannot be trusted, so send only the newest
@@ -112,14 +112,14 @@ func (g Outcomes) sendOutcomes(ctx context.Context, m *manifest.Manifest, newest
 	if m == nil {
 		m = &manifest.Manifest{}
 	}
-	_ = g.withTrail(context.WithoutCancel(ctx), newest.Tenant, ownerIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
+	_ = g.withServerLog(context.WithoutCancel(ctx), newest.Tenant, ownerIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
 		return t.Keep(ctx, answers)
 	})
 }
 
-// withTrail opens the Goal in its server, whatever the server's identity, and calls do with its
+// withServerLog opens the Goal in its server, whatever the server's identity, and calls do with its
 // command log. It does nothing if no server or tenant is known.
-func (g Outcomes) withTrail(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
+func (g Outcomes) withServerLog(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
 	url, err := g.serverURL()
 	if err != nil || url == "" || tenant == "" {
 		return err

@@ -89,15 +89,15 @@ func checkManifestCurrent(ctx context.Context, g *Goal, snap manifest.Snapshot) 
 	if err == nil {
 		return nil
 	}
-	if reason := hold.AsRefusal(err).Reason; reason == hold.Outdated || reason == hold.LedElsewhere && leavesServer(snap.Manifest) {
+	if reason := hold.AsRefusal(err).Reason; reason == hold.Outdated || reason == hold.LedElsewhere && isMovingOutOfServer(snap.Manifest) {
 		return err
 	}
 	return nil
 }
 
-// leavesServer reports whether an unfinished migration or rollback is moving the Goal out of a
-// server.
-func leavesServer(m *manifest.Manifest) bool {
+// isMovingOutOfServer reports whether an unfinished migration or rollback is moving the Goal out of
+// a server.
+func isMovingOutOfServer(m *manifest.Manifest) bool {
 	if m.Rollback != nil {
 		return m.Target.Tenant != "" && m.Phase != manifest.PhaseRolledBack
 	}
@@ -113,7 +113,7 @@ func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 		if !is || m.Lead == nil {
 			continue
 		}
-		ref := s.defaultRef(AccessUntouched)
+		ref := s.defaultLocationRef(AccessUntouched)
 		seen, err := g.Stores.Glance(ctx, ref)
 		if err == nil && seen.Lead == ref.Lead.Root && seen.LeadStep == m.Lead.Step {
 			m.Lead.Done(seen.LeadEpoch)

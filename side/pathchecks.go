@@ -61,21 +61,21 @@ func OtherProject(g *Goal, m *manifest.Manifest) error {
 	}
 	// The paths also differ after the project was moved, or was copied together with the runtime
 	// root. Then the content decides.
-	if moved := host.RuntimeRoot != g.Place.Root() || !pathname.Exists(host.StateFile); moved && g.descendsFromImport(m) {
+	if moved := host.RuntimeRoot != g.Place.Root() || !pathname.Exists(host.StateFile); moved && g.stateFileMayStemFromImport(m) {
 		return nil
 	}
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: "two_state_files", Err: fmt.Errorf("imported: %s\nnamed now: %s", host.StateFile, named),
 		Sentence: "the store of this Goal id was made from another project's state file: run the command in that project, or remove that file if it is a leftover copy"}
 }
 
-// descendsFromImport reports whether the state file may be a later version of one that was
+// stateFileMayStemFromImport reports whether the state file may be a later version of one that was
 // imported. It returns true if there is nothing to compare with.
-func (g *Goal) descendsFromImport(m *manifest.Manifest) bool {
+func (g *Goal) stateFileMayStemFromImport(m *manifest.Manifest) bool {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err != nil {
 		return true
 	}
-	all := importManifests(g.Folder, m)
+	all := manifestsOfMarkdownImports(g.Folder, m)
 	for _, one := range all {
 		kept, err := readSavedCopy(filepath.Join(g.Place.Root(), filepath.FromSlash(one.Kept.Where)), one.Kept.SHA256)
 		if err != nil || legacy.Related(kept.Files.State, state) {

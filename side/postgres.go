@@ -33,7 +33,7 @@ func (s postgresStore) pinnedHead() authority.Applied {
 	return authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
 }
 
-func (s postgresStore) defaultRef(access Access) Ref {
+func (s postgresStore) defaultLocationRef(access Access) Ref {
 	url, err := s.g.serverURL()
 	if err != nil {
 		url = "" // opening the reference then reports that no server is known
@@ -45,7 +45,7 @@ func (s postgresStore) defaultRef(access Access) Ref {
 // Ref returns the same reference for every location except Quarantine, because a Goal does not move
 // within the server.
 func (s postgresStore) Ref(place Place, access Access) (Ref, error) {
-	ref := s.defaultRef(access)
+	ref := s.defaultLocationRef(access)
 	if place == Quarantine {
 		return s.quarantineRef(s.lastQuarantineID()), nil
 	}
@@ -67,7 +67,7 @@ func (s postgresStore) findQuarantine(ctx context.Context, now Ref) (Ref, error)
 	if s.m.Phase != manifest.PhaseRolledBack || s.end == Source || now.Quarantine != "" {
 		return now, nil
 	}
-	id, err := Ask(ctx, s.g.Stores, s.defaultRef(AccessUntouched), func(store History, ctx context.Context) (string, error) {
+	id, err := Ask(ctx, s.g.Stores, s.defaultLocationRef(AccessUntouched), func(store History, ctx context.Context) (string, error) {
 		owned, able := store.(Led)
 		if !able {
 			return "", nil
@@ -78,7 +78,7 @@ func (s postgresStore) findQuarantine(ctx context.Context, now Ref) (Ref, error)
 }
 
 func (s postgresStore) withServer(ctx context.Context, do func(History, Standing) error) error {
-	return s.g.withFencer(ctx, s.defaultRef(AccessWrite), func(store History, fencer Fencer) error {
+	return s.g.withFenceableStore(ctx, s.defaultLocationRef(AccessWrite), func(store History, fencer Fencer) error {
 		server, able := fencer.(Standing)
 		if !able {
 			return hold.Refuse(hold.KindRefused, "store_cannot_stand", "the %s store has no candidates", s.binding.Kind)
@@ -89,7 +89,7 @@ func (s postgresStore) withServer(ctx context.Context, do func(History, Standing
 
 // Taken names the tenant if the server already has a Goal with this id there.
 func (s postgresStore) Taken(ctx context.Context) (string, error) {
-	_, err := Ask(ctx, s.g.Stores, s.defaultRef(AccessUntouched), History.Load)
+	_, err := Ask(ctx, s.g.Stores, s.defaultLocationRef(AccessUntouched), History.Load)
 	if errors.Is(err, authority.ErrMissing) {
 		return "", nil
 	}
@@ -107,7 +107,7 @@ func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 		if len(rows.Proved) == 0 {
 			access = AccessCreate // nothing was copied before, so try to create the candidate without looking for one first
 		}
-		return s.g.CopyInto(ctx, rows, s.defaultRef(access))
+		return s.g.CopyInto(ctx, rows, s.defaultLocationRef(access))
 	}
 	err := s.withServer(ctx, func(_ History, server Standing) error {
 		return server.RecallCandidate(ctx, s.fenceID(), s.pinnedHead())
@@ -115,18 +115,18 @@ func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	return authority.Lineage{}, s.g.appendInto(ctx, s.defaultRef(AccessWrite), rows)
+	return authority.Lineage{}, s.g.appendCommitsToDatabase(ctx, s.defaultLocationRef(AccessWrite), rows)
 }
 
 // Close fences the Goal by changing its fence row.
 func (s postgresStore) Close(ctx context.Context, fence string, _ func() error) error {
-	return s.g.With(ctx, s.defaultRef(AccessWrite), func(store History) error {
+	return s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
 		if direct, able := store.(interface {
 			EngageFenceAtHead(ctx context.Context, fenceID string) error
 		}); able {
 			return direct.EngageFenceAtHead(ctx, fence)
 		}
-		return s.g.engageFence(ctx, s.defaultRef(AccessWrite), fence)
+		return s.g.engageFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 	})
 }
 
@@ -138,7 +138,7 @@ func AwaitServer(ctx context.Context, store Store) error {
 	if !is {
 		return nil
 	}
-	return s.g.With(ctx, s.defaultRef(AccessWrite), func(store History) error {
+	return s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
 		if owned, able := store.(Led); able {
 			return owned.Leads(ctx)
 		}
@@ -165,7 +165,7 @@ func (s postgresStore) Enter(ctx context.Context) error {
 // that it ends at the cursor that the manifest records.
 func (s postgresStore) Open(ctx context.Context, fence string) error {
 	if fence != "" {
-		return s.g.liftFence(ctx, s.defaultRef(AccessWrite), fence)
+		return s.g.liftFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 	}
 	end := s.binding.Cursor
 	if s.end == Source && s.m.Rollback != nil {
@@ -192,7 +192,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 	case to == Retired:
 		return nil
 	case to == Staged:
-		return s.recallCandidate(ctx)
+		return s.demoteToCandidate(ctx)
 	case s.end == Source:
 		return s.refenceSource(ctx)
 	}
@@ -236,7 +236,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 		if err != nil || engaged {
 			return err
 		}
-		return s.recordQuarantinedRows(ctx, kept) // record it now: no fence remains by which List could find it
+		return s.addQuarantinedGoalToManifest(ctx, kept) // record it now: no fence remains by which List could find it
 	})
 }
 
@@ -256,13 +256,13 @@ func (s postgresStore) List(ctx context.Context, place Place) error {
 		if err != nil || kept == "" {
 			return err
 		}
-		return s.recordQuarantinedRows(ctx, kept)
+		return s.addQuarantinedGoalToManifest(ctx, kept)
 	})
 }
 
-// recallCandidate makes the Goal a candidate again. It does nothing if the Goal has no commits,
+// demoteToCandidate makes the Goal a candidate again. It does nothing if the Goal has no commits,
 // because a fence row without a Goal would be mistaken for a candidate to continue.
-func (s postgresStore) recallCandidate(ctx context.Context) error {
+func (s postgresStore) demoteToCandidate(ctx context.Context) error {
 	return s.withServer(ctx, func(store History, server Standing) error {
 		if _, err := store.Load(ctx); errors.Is(err, authority.ErrMissing) {
 			return nil
@@ -283,7 +283,7 @@ func (s postgresStore) refenceSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := s.g.Prove(ctx, s.defaultRef(AccessUntouched), nil, authority.Bookmark{})
+	p, err := s.g.Prove(ctx, s.defaultLocationRef(AccessUntouched), nil, authority.Bookmark{})
 	if err != nil {
 		return err
 	}
@@ -320,7 +320,7 @@ func (s postgresStore) Settle(ctx context.Context) error {
 	if s.end == Source {
 		return nil
 	}
-	_ = s.g.With(ctx, s.defaultRef(AccessWrite), func(store History) error {
+	_ = s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
 		if owned, able := store.(Led); able {
 			return owned.Confirm(ctx)
 		}
@@ -331,7 +331,7 @@ func (s postgresStore) Settle(ctx context.Context) error {
 
 // quarantineRef returns a reference to the quarantined Goal with the given id.
 func (s postgresStore) quarantineRef(id string) Ref {
-	ref := s.defaultRef(AccessUntouched)
+	ref := s.defaultLocationRef(AccessUntouched)
 	ref.CandidateID, ref.Quarantine = "", id
 	return ref
 }
@@ -346,17 +346,18 @@ func (s postgresStore) lastQuarantineID() string {
 	return ""
 }
 
-func (s postgresStore) recordQuarantinedRows(ctx context.Context, kept string) error {
-	at, seal, err := lastSeal(ctx, s.g, s.quarantineRef(kept))
+func (s postgresStore) addQuarantinedGoalToManifest(ctx context.Context, kept string) error {
+	at, seal, err := readLastChecksum(ctx, s.g, s.quarantineRef(kept))
 	if err != nil {
 		return err
 	}
-	s.recordQuarantined(manifest.Quarantined{Where: string(s.binding.Kind) + ":" + kept, SHA256: seal, Cursor: at})
+	s.addQuarantineToManifest(manifest.Quarantined{Where: string(s.binding.Kind) + ":" + kept, SHA256: seal, Cursor: at})
 	return nil
 }
 
-// lastSeal opens a store in a server and returns the last checksum of its chain, with the cursor.
-func lastSeal(ctx context.Context, g *Goal, ref Ref) (at authority.Cursor, seal authority.Digest, err error) {
+// readLastChecksum opens a store in a server and returns the last checksum of its chain, with the
+// cursor.
+func readLastChecksum(ctx context.Context, g *Goal, ref Ref) (at authority.Cursor, seal authority.Digest, err error) {
 	err = g.With(ctx, ref, func(store History) (err error) {
 		sealed, able := store.(Sealed)
 		if !able {

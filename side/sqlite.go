@@ -17,12 +17,12 @@ type sqliteStore struct{ baseStore }
 
 // Close fences the database with triggers.
 func (s sqliteStore) Close(ctx context.Context, fence string, _ func() error) error {
-	return s.g.engageFence(ctx, s.defaultRef(AccessWrite), fence)
+	return s.g.engageFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 }
 
 // Open drops the fence's triggers.
 func (s sqliteStore) Open(ctx context.Context, fence string) error {
-	inPlace := s.defaultRef(AccessWrite)
+	inPlace := s.defaultLocationRef(AccessWrite)
 	if there, err := Exists(inPlace.Path); err != nil || !there || fence == "" {
 		return err
 	}
@@ -42,7 +42,7 @@ func (s sqliteStore) Load(ctx context.Context, rows Rows) (authority.Lineage, er
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	return authority.Lineage{}, s.g.appendInto(ctx, export, rows)
+	return authority.Lineage{}, s.g.appendCommitsToDatabase(ctx, export, rows)
 }
 
 // stageRetiredCopy copies the retired source to staging for a rollback, unless the copy exists. If
@@ -53,7 +53,7 @@ func (s baseStore) stageRetiredCopy() (Ref, error) {
 	if err != nil {
 		return ref, err
 	}
-	if Rebuilds(s.m) || rewritesJournal(s.m) {
+	if Rebuilds(s.m) || rollbackConvertsJournal(s.m) {
 		ref.Access = AccessCreate
 		return ref, atomicfile.MkdirAll(filepath.Dir(ref.Path), 0o700)
 	}
@@ -77,7 +77,7 @@ func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 			return err
 		}
 	}
-	inPlace := s.defaultRef(AccessWrite)
+	inPlace := s.defaultLocationRef(AccessWrite)
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
 	} else if mine && there {
@@ -91,8 +91,8 @@ func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 	return s.restoreDisplaced()
 }
 
-// withFencer opens a store that has a fence of its own, calls do and closes the store.
-func (g *Goal) withFencer(ctx context.Context, ref Ref, do func(History, Fencer) error) error {
+// withFenceableStore opens a store that has a fence of its own, calls do and closes the store.
+func (g *Goal) withFenceableStore(ctx context.Context, ref Ref, do func(History, Fencer) error) error {
 	return g.With(ctx, ref, func(store History) error {
 		fencer, able := store.(Fencer)
 		if !able {
@@ -105,7 +105,7 @@ func (g *Goal) withFencer(ctx context.Context, ref Ref, do func(History, Fencer)
 // engageFence engages a store's own fence at its current head. If a writer commits between reading
 // the head and engaging the fence, it tries again with the new head.
 func (g *Goal) engageFence(ctx context.Context, ref Ref, fence string) error {
-	return g.withFencer(ctx, ref, func(store History, fencer Fencer) (err error) {
+	return g.withFenceableStore(ctx, ref, func(store History, fencer Fencer) (err error) {
 		const tries = 10
 		for range tries {
 			head, failed := store.Load(ctx)
@@ -123,7 +123,7 @@ func (g *Goal) engageFence(ctx context.Context, ref Ref, fence string) error {
 
 // liftFence lifts the fence with the given id, or any engaged fence if the id is empty.
 func (g *Goal) liftFence(ctx context.Context, ref Ref, fence string) error {
-	return g.withFencer(ctx, ref, func(_ History, fencer Fencer) error {
+	return g.withFenceableStore(ctx, ref, func(_ History, fencer Fencer) error {
 		id, engaged, err := fencer.Fence(ctx)
 		if err != nil || !engaged {
 			return err

@@ -52,13 +52,13 @@ func List(ctx context.Context, g *Goal, m *manifest.Manifest, store Store, place
 	if err != nil {
 		return err
 	}
-	return recordUnreadable(ctx, g, m, ref.Kind, store.List(ctx, place))
+	return addUnreadableStoreIncident(ctx, g, m, ref.Kind, store.List(ctx, place))
 }
 
-// recordUnreadable turns the error from reading a quarantined store into an incident in the
-// manifest. The store is still kept and the Goal works without it, so the error must not leave a
-// command unfinished.
-func recordUnreadable(ctx context.Context, g *Goal, m *manifest.Manifest, kind authority.Kind, err error) error {
+// addUnreadableStoreIncident turns the error from reading a quarantined store into an incident in
+// the manifest. The store is still kept and the Goal works without it, so the error must not leave
+// a command unfinished.
+func addUnreadableStoreIncident(ctx context.Context, g *Goal, m *manifest.Manifest, kind authority.Kind, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authori
 		return nil
 	}
 	return []hold.Hold{{Code: WorkOutside, Record: "state_file", Acceptable: true, Local: g.Registration.StateFile,
-		Detail: "the Markdown files hold work that the store lacks: " + describeStray(stray)}}
+		Detail: "the Markdown files hold work that the store lacks: " + describeStrayWork(stray)}}
 }
 
 func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
@@ -32,7 +32,7 @@ func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head au
 	if err != nil || len(head.Projection) == 0 {
 		return legacy.Stray{}
 	}
-	if _, untouched := importCursor(g.Folder, nil, authority.DigestOf(files.State)); untouched {
+	if _, untouched := cursorOfStateFileImport(g.Folder, nil, authority.DigestOf(files.State)); untouched {
 		files.State = nil // the state file is as imported, so only leases can be new
 	}
 	if legacy.StrayWork(files, g.now(), head.Projection).None() {
@@ -41,12 +41,12 @@ func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head au
 	// LoopX commits before it renders. If the store has newer commits than head, the files may
 	// rightly show them.
 	ref := Beside(g, live)
-	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && renderedCursor(files.State) > head.Cursor {
+	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && lastRenderedCursor(files.State) > head.Cursor {
 		return legacy.Stray{}
 	}
 	heads := []authority.Canonical{head.Projection}
 	err = g.With(ctx, ref, func(store History) error {
-		for _, cursor := range g.baselineCursors(files.State) {
+		for _, cursor := range g.cursorsOfUneditedFiles(files.State) {
 			if cursor == 0 || cursor >= head.Cursor {
 				continue
 			}
@@ -66,8 +66,8 @@ func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head au
 	return legacy.StrayWork(files, g.now(), heads...)
 }
 
-// renderedCursor returns the commit from which a state file was last rendered, or 0.
-func renderedCursor(state []byte) (cursor authority.Cursor) {
+// lastRenderedCursor returns the commit from which a state file was last rendered, or 0.
+func lastRenderedCursor(state []byte) (cursor authority.Cursor) {
 	marks, _ := legacy.Watermarks(state) // an unreadable file counts as never rendered
 	for _, mark := range marks {
 		cursor = max(cursor, cursorOfRevision(mark.Revision))
@@ -75,17 +75,17 @@ func renderedCursor(state []byte) (cursor authority.Cursor) {
 	return cursor
 }
 
-// baselineCursors returns the older commits that unedited Markdown files may still show: the last
-// import and the last rendering. An import by LoopX itself is commit 1.
-func (g *Goal) baselineCursors(state []byte) []authority.Cursor {
+// cursorsOfUneditedFiles returns the older commits that unedited Markdown files may still show: the
+// last import and the last rendering. An import by LoopX itself is commit 1.
+func (g *Goal) cursorsOfUneditedFiles(state []byte) []authority.Cursor {
 	last := authority.Cursor(1)
-	for _, m := range importManifests(g.Folder, nil) {
+	for _, m := range manifestsOfMarkdownImports(g.Folder, nil) {
 		last = max(last, m.Source.Cursor)
 	}
-	return slices.Compact([]authority.Cursor{last, renderedCursor(state)})
+	return slices.Compact([]authority.Cursor{last, lastRenderedCursor(state)})
 }
 
-func describeStray(s legacy.Stray) string {
+func describeStrayWork(s legacy.Stray) string {
 	const named = 3
 	var parts []string
 	for _, kind := range []struct {

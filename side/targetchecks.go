@@ -57,9 +57,10 @@ func (g *Goal) checkDiskSpace(needed uint64, purpose string) ([]hold.Hold, error
 	return []hold.Hold{{Code: "no_space", Record: g.Place.Rel(g.Folder.Dir()), Detail: "the disk is too full for " + purpose + ": " + space.String()}}, nil
 }
 
-// rowChecker returns a function that reports what the target cannot represent exactly of a commit.
-// The function must see all commits in order, because some stores limit the total size.
-func (g *Goal) rowChecker(target manifest.Binding, goal string) func(authority.Row) []hold.Hold {
+// commitCheckerForTarget returns a function that reports what the target cannot represent exactly
+// of a commit. The function must see all commits in order, because some stores limit the total
+// size.
+func (g *Goal) commitCheckerForTarget(target manifest.Binding, goal string) func(authority.Row) []hold.Hold {
 	switch target.Kind {
 	case authority.KindSQLite:
 		return hold.UnholdableInSQLite

@@ -84,17 +84,17 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 	}
 	prefix := &prefixCheck{through: through, rows: authority.NewLogicalHash()}
 	p.Lineage, err = g.AuditAgain(ctx, store, from, func(row authority.Row) error {
-		prefix.addRow(row)
+		prefix.hashCommit(row)
 		p.Head = append(p.Head[:0], row.Projection...)
 		return nil
 	})
-	if err == nil && (!prefix.matches() || p.End.Cursor < through.Cursor) {
+	if err == nil && (!prefix.matchesManifest() || p.End.Cursor < through.Cursor) {
 		err = hold.Refuse(hold.KindUnproved, "history_rewritten",
 			"the history up to cursor %s has changed since the plan was made", through.Cursor)
 	}
 	p.Fields = head.FieldManifest(p.Head)
 	if earlier != nil {
-		p.Lineage = joinLineages(earlier.Lineage, p.Lineage)
+		p.Lineage = joinHistorySummaries(earlier.Lineage, p.Lineage)
 		if len(p.Head) == 0 {
 			p.Fields, p.Head = earlier.Fields, earlier.Head
 		}
@@ -119,9 +119,9 @@ func explainDamagedCandidate(candidate authority.Kind, err error) error {
 		Sentence: "the copy was damaged or changed since it was made; abort and begin again"}
 }
 
-// joinLineages combines the lineage of a verified prefix with that of the rest of the history. An
-// audit that starts at a bookmark counts only the commits that it read.
-func joinLineages(before, tail authority.Lineage) authority.Lineage {
+// joinHistorySummaries combines the lineage of a verified prefix with that of the rest of the
+// history. An audit that starts at a bookmark counts only the commits that it read.
+func joinHistorySummaries(before, tail authority.Lineage) authority.Lineage {
 	if tail.Transactions == uint64(tail.End.Cursor) {
 		return tail // the audit read the whole history after all
 	}
@@ -140,7 +140,7 @@ type prefixCheck struct {
 	fromStart bool                   // the audit began at the first commit, not at a bookmark
 }
 
-func (p *prefixCheck) addRow(row authority.Row) {
+func (p *prefixCheck) hashCommit(row authority.Row) {
 	p.fromStart = p.fromStart || row.Cursor == 1
 	if p.fromStart && row.Cursor <= p.through.Cursor {
 		p.rows.Add(row)
@@ -150,9 +150,9 @@ func (p *prefixCheck) addRow(row authority.Row) {
 	}
 }
 
-// matches returns false if the history was read from the start and differs from the recorded
-// prefix.
-func (p *prefixCheck) matches() bool {
+// matchesManifest returns false if the history was read from the start and differs from the
+// recorded prefix.
+func (p *prefixCheck) matchesManifest() bool {
 	if !p.fromStart || p.through.Cursor == 0 {
 		return true
 	}
@@ -164,7 +164,7 @@ func (p *prefixCheck) matches() bool {
 // Through verifies a store, and returns the digest of its commits up to cursor and the lineage of
 // its whole history. The digest is zero if the history ends before cursor.
 func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d authority.Digest, l authority.Lineage, err error) {
-	if known, ok := g.cachedLineage(ctx, ref, cursor); ok {
+	if known, ok := g.cachedHistorySummary(ctx, ref, cursor); ok {
 		return known.Logical, known, nil
 	}
 	rows := authority.NewLogicalHash()
@@ -245,7 +245,7 @@ func DigestFile(path string) (d authority.Digest, size int64, err error) {
 // must equal logical.
 func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cursor authority.Cursor, logical authority.Digest) (p Proof, err error) {
 	g.Tell(Progress{Act: "verify", Arm: string(ref.Kind)})
-	if known, ok := g.cachedProof(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {
+	if known, ok := g.cachedVerification(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {
 		return known, nil
 	}
 	rows := authority.NewLogicalHash()

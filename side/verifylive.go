@@ -22,7 +22,7 @@ type LiveProof struct {
 // commits that it lacks. The result's At is the commit whose cursor equals through, or the last
 // commit if through is zero.
 func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (found LiveProof, err error) {
-	checkRow := g.rowChecker(onto, inPlace.Goal)
+	checkRow := g.commitCheckerForTarget(onto, inPlace.Goal)
 	rows := authority.NewLogicalHash()
 	err = g.With(ctx, inPlace, func(store History) error {
 		found.Lineage, err = g.Audit(ctx, store, nil, func(row authority.Row) error {

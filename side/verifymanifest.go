@@ -112,7 +112,7 @@ func wasPruned(m *manifest.Manifest, end End, ref Ref) bool {
 func verifyQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
 	found := SideProof{Side: "quarantine", Kind: q.Kind, Where: q.Where}
 	if id, rows := strings.CutPrefix(q.Where, string(q.Kind)+":"); rows {
-		return verifyQuarantinedRows(ctx, g, quarantineRef(g, m, q.Kind, id), q, found)
+		return verifyQuarantineInServer(ctx, g, quarantineRef(g, m, q.Kind, id), q, found)
 	}
 	digest, size, err := DigestFile(filepath.Join(g.Place.Root(), filepath.FromSlash(q.Where)))
 	switch {
@@ -139,10 +139,10 @@ func quarantineRef(g *Goal, m *manifest.Manifest, kind authority.Kind, id string
 	return postgresStore{baseStore{g: g, m: m, binding: b}}.quarantineRef(id)
 }
 
-// verifyQuarantinedRows verifies a Goal that is quarantined in a server. The audit checks every row
-// against the chain of checksums. Comparing the last checksum with the manifest also exposes rows
-// that were rewritten together with their checksums.
-func verifyQuarantinedRows(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, found SideProof) (_ SideProof, err error) {
+// verifyQuarantineInServer verifies a Goal that is quarantined in a server. The audit checks every
+// row against the chain of checksums. Comparing the last checksum with the manifest also exposes
+// rows that were rewritten together with their checksums.
+func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, found SideProof) (_ SideProof, err error) {
 	store, err := g.Stores.Open(ctx, ref)
 	if err != nil {
 		return found, err
@@ -159,7 +159,7 @@ func verifyQuarantinedRows(ctx context.Context, g *Goal, ref Ref, q manifest.Qua
 	case err != nil:
 		return found, err
 	}
-	at, seal, err := lastSeal(ctx, g, ref)
+	at, seal, err := readLastChecksum(ctx, g, ref)
 	found.RetainedPrefix = lineage.End.Cursor
 	switch {
 	case err != nil:

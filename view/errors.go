@@ -15,7 +15,7 @@ import (
 // Refusal classifies any error of a command by exit status and reason code. It handles the errors
 // of package evidence itself, and passes all others to [hold.AsRefusal].
 func Refusal(err error) *hold.Refusal {
-	if refusal := evidenceRefusal(err); refusal != nil {
+	if refusal := classifyEvidenceError(err); refusal != nil {
 		return refusal
 	}
 	return hold.AsRefusal(err)
@@ -53,8 +53,9 @@ func Where(err error) map[string]any {
 	return where
 }
 
-// evidenceRefusal classifies an error of package evidence. It returns nil for any other error.
-func evidenceRefusal(err error) *hold.Refusal {
+// classifyEvidenceError classifies an error of package evidence. It returns nil for any other
+// error.
+func classifyEvidenceError(err error) *hold.Refusal {
 	var bundle *evidence.BundleError
 	var private *evidence.PrivateError
 	var full *evidence.NotEmptyError

@@ -15,7 +15,7 @@ import (
 // shows when LoopX last checked each Goal, if there is a LoopX to check with.
 func Goals(found []goals.State) screen.Table {
 	table := screen.Table{Head: []string{"goal", "store", "agents can work", "LoopX checked"}}
-	if !slices.ContainsFunc(found, func(goal goals.State) bool { return goal.Health != nil && lastChecked(goal.Health) != "" }) {
+	if !slices.ContainsFunc(found, func(goal goals.State) bool { return goal.Health != nil && formatLastLoopXCheckTime(goal.Health) != "" }) {
 		table.Head = table.Head[:3]
 	}
 	for _, goal := range found {
@@ -24,14 +24,14 @@ func Goals(found []goals.State) screen.Table {
 		if h.Joined { // a joined host's selector names PostgreSQL, whichever store the serving host uses
 			store = "another host"
 		}
-		table.Mark(h.Answer == "no", []string{goal.Goal, store, h.Answer, lastChecked(h)}[:len(table.Head)]...)
+		table.Mark(h.Answer == "no", []string{goal.Goal, store, h.Answer, formatLastLoopXCheckTime(h)}[:len(table.Head)]...)
 	}
 	return table
 }
 
-// lastChecked formats the time at which LoopX last checked a Goal. It returns "" if there is no
-// LoopX to check with.
-func lastChecked(h *cutover.Health) string {
+// formatLastLoopXCheckTime formats the time at which LoopX last checked a Goal. It returns "" if
+// there is no LoopX to check with.
+func formatLastLoopXCheckTime(h *cutover.Health) string {
 	switch r := h.LoopX; {
 	case r == nil || r.Version == "":
 		return ""

@@ -16,7 +16,7 @@ func Holds(holds []hold.Hold, details bool) screen.Table {
 	}
 	table := screen.Table{Title: "Holds", Head: []string{"hold", "record", "blocks", "detail"}}
 	for _, h := range holds {
-		table.Mark(!h.Accepted, h.Code, h.Record, acceptanceText(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), wording.Hold(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})+adviceSuffix(h))
+		table.Mark(!h.Accepted, h.Code, h.Record, describeHoldAcceptance(h, "yes; --accept "+h.Code+":"+h.Record, "yes"), wording.Hold(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})+formatHoldAdvice(h))
 	}
 	return table
 }
@@ -27,23 +27,23 @@ func Kinds(title string, holds []hold.Hold) screen.Table {
 	table := screen.Table{Title: title}
 	for _, kind := range hold.ByKind(holds) {
 		h := kind.Holds[0]
-		table.Mark(!h.Accepted, h.Code, acceptanceText(h, "may be accepted", "must be resolved")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+adviceSuffix(h))
+		table.Mark(!h.Accepted, h.Code, describeHoldAcceptance(h, "may be accepted", "must be resolved")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+formatHoldAdvice(h))
 	}
 	return table
 }
 
-// adviceSuffix returns the error catalogue's advice for a hold, to be appended to its row. An
+// formatHoldAdvice returns the error catalogue's advice for a hold, to be appended to its row. An
 // accepted hold gets none.
-func adviceSuffix(h hold.Hold) string {
+func formatHoldAdvice(h hold.Hold) string {
 	if text := reason.Of(h.Code).Remedy; text != "" && !h.Accepted {
 		return ". " + text
 	}
 	return ""
 }
 
-// acceptanceText returns "accepted" for an accepted hold, the text acceptable for a hold that may
-// be accepted, and the text final for any other.
-func acceptanceText(h hold.Hold, acceptable, final string) string {
+// describeHoldAcceptance returns "accepted" for an accepted hold, the text acceptable for a hold
+// that may be accepted, and the text final for any other.
+func describeHoldAcceptance(h hold.Hold, acceptable, final string) string {
 	switch {
 	case h.Accepted:
 		return "accepted"
@@ -60,7 +60,7 @@ func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 	if details {
 		table := screen.Table{Title: "findings", Head: []string{"finding", "severity", "where", "value", "detail"}}
 		for _, f := range g.Findings {
-			table.Add(f.Code, f.Weight.String(), findingLocation(f), f.Value, f.Detail)
+			table.Add(f.Code, f.Weight.String(), formatFindingLocation(f), f.Value, f.Detail)
 		}
 		return table
 	}

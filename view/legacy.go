@@ -24,7 +24,7 @@ func LegacyFacts(g *legacy.Goal) map[string]any {
 	}
 	findings := make([]map[string]any, len(g.Findings))
 	for i, f := range g.Findings {
-		findings[i] = findingFacts(f)
+		findings[i] = markdownFindingAsJSON(f)
 	}
 	outside := []map[string]any{}
 	for _, row := range g.Outside() {
@@ -34,7 +34,7 @@ func LegacyFacts(g *legacy.Goal) map[string]any {
 		"clock": g.Clock.UTC().Format(time.RFC3339), "files_digest": g.Files.Digest()}
 }
 
-func findingFacts(f legacy.Finding) map[string]any {
+func markdownFindingAsJSON(f legacy.Finding) map[string]any {
 	facts := map[string]any{"code": f.Code, "weight": f.Weight.String(), "detail": f.Detail}
 	for name, value := range map[string]string{"todo_id": f.TodoID, "file": f.File, "key": f.Key} {
 		if value != "" {
@@ -53,12 +53,12 @@ func findingFacts(f legacy.Finding) map[string]any {
 // Legacy shows how many Todos and leases the Markdown files contain.
 func Legacy(g *legacy.Goal) screen.Table {
 	counts := g.Counts()
-	return screen.Pairs("Markdown files (the authority)", "user Todos", countsText(counts.Active[legacy.RoleUser]), "agent Todos", countsText(counts.Active[legacy.RoleAgent]),
-		"archived", countsText(counts.Archived), "not migrated", strconv.Itoa(counts.Outside), "leases", countsText(counts.Leases),
+	return screen.Pairs("Markdown files (the authority)", "user Todos", formatCountsByStatus(counts.Active[legacy.RoleUser]), "agent Todos", formatCountsByStatus(counts.Active[legacy.RoleAgent]),
+		"archived", formatCountsByStatus(counts.Archived), "not migrated", strconv.Itoa(counts.Outside), "leases", formatCountsByStatus(counts.Leases),
 		"clock", g.Clock.UTC().Format(time.RFC3339), "digest", g.Files.Digest().String())
 }
 
-func findingLocation(f legacy.Finding) string {
+func formatFindingLocation(f legacy.Finding) string {
 	place := f.TodoID
 	if f.File != "" {
 		place += " " + f.File
@@ -72,7 +72,7 @@ func findingLocation(f legacy.Finding) string {
 	return place
 }
 
-func countsText(counts map[string]int) string {
+func formatCountsByStatus(counts map[string]int) string {
 	text := ""
 	for _, status := range slices.Sorted(maps.Keys(counts)) {
 		text += fmt.Sprintf(", %d %s", counts[status], status)

@@ -36,7 +36,7 @@ func MigrationFacts(m *manifest.Manifest) map[string]any {
 func Migration(s cutover.Status) screen.Table {
 	m := s.Manifest
 	table := screen.Pairs("MIGRATION "+m.MigrationID, "state", s.State, "phase", string(m.Phase),
-		"source", recordedStoreText(m.Source), "target", recordedStoreText(m.Target))
+		"source", describeManifestStore(m.Source), "target", describeManifestStore(m.Target))
 	if m.Intent != nil {
 		table.Mark(true, "unfinished", m.Intent.Command+", operation "+m.Intent.OperationID)
 	}
@@ -62,7 +62,7 @@ func Migration(s cutover.Status) screen.Table {
 	return table
 }
 
-func recordedStoreText(b manifest.Binding) string {
+func describeManifestStore(b manifest.Binding) string {
 	text := cmp.Or(string(b.Identity), string(b.Kind))
 	if b.Cursor != 0 {
 		text += " through cursor " + b.Cursor.String()

@@ -24,7 +24,7 @@ func Facts(table screen.Table, facts map[string]string) screen.Table {
 // Plan shows a preview: first what the operator needs for the decision, then the holds. With
 // details it adds the steps, and the store identities and cursors that the plan depends on.
 func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
-	tables := []screen.Table{planOverview(p)}
+	tables := []screen.Table{planOverviewTable(p)}
 	// A hold about lost commits is shown in full even when it is accepted: it says what is lost.
 	holds := slices.DeleteFunc(slices.Clone(p.Holds), func(h hold.Hold) bool { return h.Accepted && !hold.ByRecord(h.Code) })
 	if details && len(p.Holds) > 0 {
@@ -42,15 +42,15 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	if !details {
 		return tables
 	}
-	source, target := plannedStoreText(p.Source, "at"), plannedStoreText(p.Target, "at")
+	source, target := describeStoreInPlan(p.Source, "at"), describeStoreInPlan(p.Target, "at")
 	if p.Target.Copied != 0 {
-		source = plannedStoreText(p.Source, "followed since")
+		source = describeStoreInPlan(p.Source, "followed since")
 	}
 	return append(tables, numbered, screen.Pairs("Plan", "migration", p.MigrationID, "operation", p.OperationID,
 		"phase", string(p.Phase), "source", source, "target", target, "digest", digest))
 }
 
-func planOverview(p cutover.Plan) screen.Table {
+func planOverviewTable(p cutover.Plan) screen.Table {
 	title := wording.Action(p.Command) + " " + p.GoalID
 	if from, to := wording.Direction(p); from != "" && to != "" && (wording.Moves(p.Command) || wording.Stepwise(p)) {
 		title += ": " + wording.Store(from) + " -> " + wording.Store(to)
@@ -73,7 +73,7 @@ func planOverview(p cutover.Plan) screen.Table {
 	return t
 }
 
-func plannedStoreText(s cutover.PlanSide, preposition string) string {
+func describeStoreInPlan(s cutover.PlanSide, preposition string) string {
 	if s.Kind == "" {
 		return ""
 	}

@@ -53,7 +53,7 @@ func (p *Progress) Sign(s side.Progress) screen.Sign {
 		if !p.started {
 			p.started, p.initialStore = true, selected
 		}
-		p.advanceStep(s, frozen, selected != p.initialStore)
+		p.advanceStepNumber(s, frozen, selected != p.initialStore)
 		sign.State = "Goal is LIVE"
 		if frozen {
 			sign.State = "Goal is FROZEN"
@@ -63,17 +63,17 @@ func (p *Progress) Sign(s side.Progress) screen.Sign {
 		sign.Step = fmt.Sprintf("[%d/%d]", p.step, stepCount)
 	}
 	p.comparing = s.Beside || p.comparing && s.Act == "verify" && p.step < 4
-	sign.Act = p.activityText(s.Act)
+	sign.Act = p.describeActivity(s.Act)
 	if s.Act == "copy" {
 		sign.Onto = "to " + authority.Kind(s.Arm).Called()
 	}
-	sign.Done, sign.Total = p.countRows(sign.Act, s)
+	sign.Done, sign.Total = p.countCommitsDone(sign.Act, s)
 	return sign
 }
 
-// advanceStep moves on to the step that an event belongs to. The step number never decreases.
+// advanceStepNumber moves on to the step that an event belongs to. The step number never decreases.
 // switched reports whether the selector has changed since the first event.
-func (p *Progress) advanceStep(s side.Progress, frozen, switched bool) {
+func (p *Progress) advanceStepNumber(s side.Progress, frozen, switched bool) {
 	step := 1
 	switch p.Command {
 	case cutover.CommandFreeze:
@@ -99,7 +99,7 @@ func (p *Progress) advanceStep(s side.Progress, frozen, switched bool) {
 	p.step = max(p.step, step)
 }
 
-func (p *Progress) activityText(act string) string {
+func (p *Progress) describeActivity(act string) string {
 	switch {
 	case act == "copy":
 		return "copying"
@@ -111,9 +111,9 @@ func (p *Progress) activityText(act string) string {
 	return act
 }
 
-// countRows returns the progress of an activity, which is that of its slowest store. All stores
-// have the same number of rows, so a finished activity supplies the total for the next one.
-func (p *Progress) countRows(activity string, s side.Progress) (done, total uint64) {
+// countCommitsDone returns the progress of an activity, which is that of its slowest store. All
+// stores have the same number of rows, so a finished activity supplies the total for the next one.
+func (p *Progress) countCommitsDone(activity string, s side.Progress) (done, total uint64) {
 	if activity != p.activity {
 		p.Rows = max(p.Rows, p.maxRows)
 		p.activity, p.rowsDone = activity, map[string]uint64{}

@@ -36,7 +36,7 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 		}
 		arms.Add(a.Name, strings.TrimSpace(a.Driver+" "+a.DriverVersion), transactions, a.HeadDigest.String()[:12], logical)
 	}
-	return append([]screen.Table{top, arms, timesTable(r)}, append(checkTables(r), notCheckedTable(r))...)
+	return append([]screen.Table{top, arms, rehearsalDurationsTable(r)}, append(rehearsalVerdictTables(r), skippedChecksTable(r))...)
 }
 
 func yesOrNo(b bool) string {
@@ -46,7 +46,7 @@ func yesOrNo(b bool) string {
 	return "NO"
 }
 
-func timesTable(r *evidence.Rehearsal) screen.Table {
+func rehearsalDurationsTable(r *evidence.Rehearsal) screen.Table {
 	table := screen.Table{Title: "times", Head: []string{"arm", "phase", "ms", "what"}}
 	for _, p := range r.Phases {
 		what := ""
@@ -69,7 +69,7 @@ func timesTable(r *evidence.Rehearsal) screen.Table {
 	return table
 }
 
-func checkTables(r *evidence.Rehearsal) []screen.Table {
+func rehearsalVerdictTables(r *evidence.Rehearsal) []screen.Table {
 	checks := screen.Table{Title: "checks", Head: []string{"by", "check", "arms", "outcome", "compared", "differences"}}
 	differences := screen.Table{Title: "differences", Head: []string{"check", "what", "arm", "where"}}
 	for _, v := range r.Verdicts {
@@ -93,7 +93,7 @@ func checkTables(r *evidence.Rehearsal) []screen.Table {
 	return tables
 }
 
-func notCheckedTable(r *evidence.Rehearsal) screen.Table {
+func skippedChecksTable(r *evidence.Rehearsal) screen.Table {
 	table := screen.Table{Title: "not checked"}
 	if len(r.NotChecked) == 0 {
 		table.Rows = []screen.Row{{Cells: []string{"nothing", "every check could run"}}}

@@ -29,7 +29,7 @@ func Soak(r soak.Report) []screen.Table {
 		elapsed += fmt.Sprintf("; ACCELERATED %d times, so the days are simulated", r.Accelerate)
 	}
 	about := screen.Pairs("SOAK on "+r.Store.Called(), "state", state, "verdict", string(r.Verdict), "day", fmt.Sprintf("%d of %d", r.Day, r.Days),
-		"running time", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "not counted", gapsText(r, soak.WasStopped, soak.WasSuspended), "wall clock", gapsText(r, soak.ClockSet),
+		"running time", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "not counted", summarizeSoakGaps(r, soak.WasStopped, soak.WasSuspended), "wall clock", summarizeSoakGaps(r, soak.ClockSet),
 		"operations", fmt.Sprintf("%d acknowledged, %d refused, %d unanswered", r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered]),
 		"ledger", "sha256:"+r.Ledger)
 	if c := r.Check; c != nil {
@@ -38,7 +38,7 @@ func Soak(r soak.Report) []screen.Table {
 	events := screen.Table{Title: "EVENTS", Head: []string{"event", "passed", "failed", "missing", "next"}}
 	for _, e := range soak.Events() {
 		failed := r.Count(e.Name, soak.Failed)
-		events.Mark(failed > 0, e.Name, strconv.Itoa(r.Count(e.Name, soak.Passed)), strconv.Itoa(failed), strconv.Itoa(r.Count(e.Name, soak.Missing)), nextEventText(r, e.Name))
+		events.Mark(failed > 0, e.Name, strconv.Itoa(r.Count(e.Name, soak.Passed)), strconv.Itoa(failed), strconv.Itoa(r.Count(e.Name, soak.Missing)), describeNextSoakEvent(r, e.Name))
 	}
 	return []screen.Table{about, events, soakProblemsTable(r)}
 }
@@ -56,7 +56,7 @@ func soakProblemsTable(r soak.Report) screen.Table {
 	return table
 }
 
-func nextEventText(r soak.Report, event string) string {
+func describeNextSoakEvent(r soak.Report, event string) string {
 	for _, c := range r.Next {
 		if c.Event == event {
 			return fmt.Sprintf("day %d, in %s", c.Day, formatSeconds(c.In))
@@ -65,8 +65,9 @@ func nextEventText(r soak.Report, event string) string {
 	return ""
 }
 
-// gapsText sums the gaps in a soak test's running time, separately for each of the given kinds.
-func gapsText(r soak.Report, kinds ...soak.GapKind) string {
+// summarizeSoakGaps sums the gaps in a soak test's running time, separately for each of the given
+// kinds.
+func summarizeSoakGaps(r soak.Report, kinds ...soak.GapKind) string {
 	var all []string
 	for _, kind := range kinds {
 		var seconds float64

@@ -8,10 +8,10 @@ import (
 
 func TestSoakGaps(t *testing.T) {
 	r := soak.Report{Gaps: []soak.Gap{{Kind: soak.WasStopped, Length: 40}, {Kind: soak.ClockSet, Length: -3600}, {Kind: soak.WasStopped, Length: 20}, {Kind: soak.ClockSet, Length: 3600}}}
-	if got := gapsText(r, soak.WasStopped, soak.WasSuspended); got != "1 min stopped" {
+	if got := summarizeSoakGaps(r, soak.WasStopped, soak.WasSuspended); got != "1 min stopped" {
 		t.Errorf("%q", got)
 	}
-	if got := gapsText(r, soak.ClockSet); got != "2 h 0 min clock set" {
+	if got := summarizeSoakGaps(r, soak.ClockSet); got != "2 h 0 min clock set" {
 		t.Errorf("%q", got)
 	}
 }

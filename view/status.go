@@ -61,7 +61,7 @@ func (s Seen) Facts() []any {
 	}
 	h := s.Health
 	if h.Running.PID != 0 {
-		facts = append(facts, "running", map[string]any{"command": runningCommand(h.Running), "process": h.Running.PID})
+		facts = append(facts, "running", map[string]any{"command": lockHolderCommand(h.Running), "process": h.Running.PID})
 	}
 	if h.Rollback != (side.Room{}) {
 		facts = append(facts, "way_back", map[string]any{"commits_left": h.Rollback.Commits, "journal_full_percent": h.Rollback.Full})

@@ -53,7 +53,7 @@ func Tonight(goal string, s cutover.Status) Night {
 		n.state = stateLive
 	}
 	if h.Live || n.state == stateFrozen {
-		n.since = stateSince(s)
+		n.since = timeStateBegan(s)
 	}
 	if n.idle = s.Idle; n.idle {
 		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() })
@@ -65,7 +65,7 @@ func Tonight(goal string, s cutover.Status) Night {
 		n.nextSteps = nil
 	}
 	for _, w := range h.Warnings {
-		n.Notes = append(n.Notes, screen.Clean(warningText(w)))
+		n.Notes = append(n.Notes, screen.Clean(formatWarning(w)))
 	}
 	if r := h.LoopX; r != nil && h.Live && r.Doubt == "" && r.Version != "" && !strings.Contains(h.Summary, r.Summary) && !r.Unusable() {
 		n.Notes = append(n.Notes, screen.Clean(Sentence(r.Summary)))
@@ -73,7 +73,7 @@ func Tonight(goal string, s cutover.Status) Night {
 	return n
 }
 
-func warningText(w cutover.Warning) string {
+func formatWarning(w cutover.Warning) string {
 	if w.Path != "" {
 		return Sentence(w.Summary) + " File: " + w.Path
 	}
@@ -84,9 +84,9 @@ func (n Night) selectorFrozen() bool {
 	return n.pos.Selector == position.SelectorFrozen || n.pos.Selector == position.SelectorForeign
 }
 
-// stateSince returns when the Goal entered its present state: when it was frozen, or when its store
-// became the authority. It returns the zero time if the manifest does not say.
-func stateSince(s cutover.Status) time.Time {
+// timeStateBegan returns when the Goal entered its present state: when it was frozen, or when its
+// store became the authority. It returns the zero time if the manifest does not say.
+func timeStateBegan(s cutover.Status) time.Time {
 	m, p := s.Manifest, s.Position
 	switch {
 	case m == nil || p.Selector == position.SelectorForeign || p.Leads == position.EndOther:
@@ -164,7 +164,7 @@ func (n Night) Screen(now time.Time, commands []string, color bool) []string {
 	}
 	headline := strings.Split(screen.Wrap(state+rest, screen.Width), "\n")
 	headline[0] = screen.Paint(screen.Bold+code, state, color) + strings.TrimPrefix(headline[0], state)
-	return append(append(headline[:1], indentLines(headline[1:])...), indentLines(n.bodyLines(commands))...)
+	return append(append(headline[:1], indentLines(headline[1:])...), indentLines(n.linesBelowHeadline(commands))...)
 }
 
 func indentLines(lines []string) []string {
@@ -174,12 +174,12 @@ func indentLines(lines []string) []string {
 	return lines
 }
 
-// bodyLines returns the text below the headline: what happened, the notes, and each next step with
-// its command. commands has one entry for each next step.
-func (n Night) bodyLines(commands []string) []string {
+// linesBelowHeadline returns the text below the headline: what happened, the notes, and each next
+// step with its command. commands has one entry for each next step.
+func (n Night) linesBelowHeadline(commands []string) []string {
 	situation := Sentence(n.pos.Means())
 	if running := n.health.Running; running.PID != 0 {
-		situation = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C in its terminal.", runningCommand(running), running.PID)
+		situation = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C in its terminal.", lockHolderCommand(running), running.PID)
 	} else if n.health.Joined {
 		situation = "Another host serves the Goal, and only that host can move it or back it up."
 	} else if n.health.Display.Elsewhere != "" {
@@ -200,23 +200,23 @@ func (n Night) bodyLines(commands []string) []string {
 	widest, fits := 0, true
 	for _, w := range n.nextSteps {
 		if w.Need == "" {
-			widest = max(widest, len(n.stepLabel(w)))
+			widest = max(widest, len(n.describeNextStep(w)))
 		}
 	}
 	for i, w := range n.nextSteps {
 		fits = fits && (w.Need != "" || 2+widest+1+len(commands[i]) <= screen.Width)
 	}
 	for i, w := range n.nextSteps {
-		switch name := n.stepLabel(w); {
+		switch name := n.describeNextStep(w); {
 		case w.Need != "" && w.Do.Command == "status":
 			if i > 0 {
 				lines = append(lines, "or")
 			}
-			lines = append(lines, prerequisiteLines(w.Need)...)
+			lines = append(lines, wrapPrerequisite(w.Need)...)
 			lines = append(lines, "then:  "+commands[i])
 		case w.Need != "":
 			lines = append(lines, name)
-			for _, line := range append(prerequisiteLines(w.Need), "then:  "+commands[i]) {
+			for _, line := range append(wrapPrerequisite(w.Need), "then:  "+commands[i]) {
 				lines = append(lines, "  "+line)
 			}
 		case fits:
@@ -228,12 +228,12 @@ func (n Night) bodyLines(commands []string) []string {
 	return lines
 }
 
-func runningCommand(h lockfile.Holder) string {
+func lockHolderCommand(h lockfile.Holder) string {
 	return strings.TrimPrefix(h.Operation, "loopx-migrate ")
 }
 
-// prerequisiteLines wraps the description of what the operator must do before a command can work.
-func prerequisiteLines(need string) []string {
+// wrapPrerequisite wraps the description of what the operator must do before a command can work.
+func wrapPrerequisite(need string) []string {
 	return strings.Split("first: "+strings.ReplaceAll(screen.Wrap(need, screen.Width-11), "\n", "\n       "), "\n")
 }
 
@@ -244,8 +244,8 @@ func (n Night) Ways() []position.Way { return n.nextSteps }
 // not be empty.
 func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
-// stepLabel says what a next step does, and which store is the authority afterwards.
-func (n Night) stepLabel(w position.Way) string {
+// describeNextStep says what a next step does, and which store is the authority afterwards.
+func (n Night) describeNextStep(w position.Way) string {
 	outcome := ""
 	switch {
 	case w.Do.Command == "leave":
@@ -258,10 +258,10 @@ func (n Night) stepLabel(w position.Way) string {
 	case w.Do.Command != position.CommandAdopt:
 		outcome = ", ends frozen"
 	}
-	return n.actionLabel(w.Do) + outcome + ":"
+	return n.describeCommand(w.Do) + outcome + ":"
 }
 
-func (n Night) actionLabel(r position.Request) string {
+func (n Night) describeCommand(r position.Request) string {
 	switch r.Command {
 	case "status":
 		return "check again"
@@ -274,11 +274,11 @@ func (n Night) actionLabel(r position.Request) string {
 	case position.CommandCutover:
 		return "migrate"
 	case position.CommandAdopt:
-		return n.adoptLabel(r)
+		return n.describeAdopt(r)
 	case position.CommandRollback:
 		return "roll back"
 	case position.CommandAbort:
-		return n.abortLabel()
+		return n.describeAbort()
 	case position.CommandResume:
 		if n.pos.Walk == position.WalkTurning {
 			return "finish"
@@ -290,7 +290,7 @@ func (n Night) actionLabel(r position.Request) string {
 	return "continue"
 }
 
-func (n Night) abortLabel() string {
+func (n Night) describeAbort() string {
 	switch {
 	case n.pos.Leads == position.EndOther:
 		return "close the migration"
@@ -302,7 +302,7 @@ func (n Night) abortLabel() string {
 	return "revert"
 }
 
-func (n Night) adoptLabel(r position.Request) string {
+func (n Night) describeAdopt(r position.Request) string {
 	switch {
 	case r.To.Tenant != "":
 		return "join the shared Goal"

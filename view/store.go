@@ -57,7 +57,7 @@ func StoreFacts(s cutover.StoreInspection) map[string]any {
 	LineageFacts(facts, s.Lineage)
 	todos, leases := HeadCounts(s.Head.Projection)
 	facts["todos"], facts["leases"] = todos, leases
-	if limit := planningLimitNotes(s); len(limit) > 0 {
+	if limit := noteTodosTooLargeForLoopX(s); len(limit) > 0 {
 		facts["notes"] = limit
 	}
 	facts["nokv"] = map[string]any{"fits": s.NoKV.Full == 0, "bytes": s.NoKV.Length(), "limit": authority.NoKVLimit, "full_at_cursor": s.NoKV.Ends().String()}
@@ -82,12 +82,12 @@ func Store(s cutover.StoreInspection) screen.Table {
 		title += " (the authority)"
 	}
 	if s.Defect != nil {
-		return screen.Pairs(title, "where", s.Where, "verified", "NO: "+defectText(s.Defect))
+		return screen.Pairs(title, "where", s.Where, "verified", "NO: "+describeStoreDefect(s.Defect))
 	}
 	todos, leases := HeadCounts(s.Head.Projection)
 	table := Lineage(title, s.Where, s.Lineage)
 	table.Add("head", screen.Count(todos, "Todo")+", "+screen.Count(leases, "lease"))
-	for _, limit := range planningLimitNotes(s) {
+	for _, limit := range noteTodosTooLargeForLoopX(s) {
 		table.Add(limit.Code, limit.Detail)
 	}
 	fits := "fits, until about cursor " + s.NoKV.Ends().String()
@@ -98,10 +98,10 @@ func Store(s cutover.StoreInspection) screen.Table {
 	return table
 }
 
-// planningLimitNotes reports Todos that are too large in total for LoopX's planning. For a Goal
-// that is already in a store this is a note, not a hold: LoopX refuses to plan there too, so a
+// noteTodosTooLargeForLoopX reports Todos that are too large in total for LoopX's planning. For a
+// Goal that is already in a store this is a note, not a hold: LoopX refuses to plan there too, so a
 // migration makes nothing worse.
-func planningLimitNotes(s cutover.StoreInspection) []hold.Hold {
+func noteTodosTooLargeForLoopX(s cutover.StoreInspection) []hold.Hold {
 	if !s.Authority {
 		return nil
 	}
@@ -115,12 +115,12 @@ func Lineage(title, where string, l authority.Lineage) screen.Table {
 		"revision", string(l.End.Revision), "rows", fmt.Sprintf("%d transactions, %d events, %d receipts", l.Transactions, l.Events, l.Receipts),
 		"logical digest", l.Logical.String(), "size", fmt.Sprintf("%d bytes", l.Bytes), "verified", "yes, every row")
 	for _, f := range l.Findings {
-		table.Add("finding", findingText(f))
+		table.Add("finding", describeStoreFinding(f))
 	}
 	return table
 }
 
-func findingText(f authority.Finding) string {
+func describeStoreFinding(f authority.Finding) string {
 	text := codeWithMeaning(f.Code)
 	if f.Cursor != 0 {
 		text += " at cursor " + f.Cursor.String()
@@ -139,8 +139,8 @@ func codeWithMeaning(code string) string {
 	return strings.TrimSuffix(code+": "+strings.TrimSuffix(reason.Of(code).Meaning, "."), ": ")
 }
 
-// defectText says what is wrong with a store, and where.
-func defectText(err error) string {
+// describeStoreDefect says what is wrong with a store, and where.
+func describeStoreDefect(err error) string {
 	where := Where(err)
 	text := Refusal(err).Sentence + " (" + Refusal(err).Reason + ")"
 	for _, key := range []string{"cursor", "operation_id", "field"} {

@@ -27,12 +27,12 @@ var shareableTodoFields = []string{"todo_id", "role", "status", "priority", "arc
 // Todo shows a Todo and its lease as they were read from a candidate, not from the authority.
 func Todo(t follow.Todo) []screen.Table {
 	copied := screen.Pairs("COPY in "+t.Kind.Called()+", not the authority", "cursor", t.Cursor.String(), "head", t.Head.String())
-	return []screen.Table{copied, fieldsTable("TODO", t.Record), fieldsTable("LEASE", t.Lease)}
+	return []screen.Table{copied, jsonFieldsTable("TODO", t.Record), jsonFieldsTable("LEASE", t.Lease)}
 }
 
-// fieldsTable shows the fields of a JSON record, except those that are null, an empty string or an
-// empty list.
-func fieldsTable(title string, record authority.Canonical) screen.Table {
+// jsonFieldsTable shows the fields of a JSON record, except those that are null, an empty string or
+// an empty list.
+func jsonFieldsTable(title string, record authority.Canonical) screen.Table {
 	table := screen.Table{Title: title}
 	for name, value := range canonical.Members(record) {
 		if text := canonical.Text(value); text != "" {
