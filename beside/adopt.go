@@ -129,15 +129,15 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 		return a, err
 	}
 	if len(a.plan.Holds) == 0 && a.action != actionJoin {
-		return a, a.nothingToAdopt()
+		return a, a.nothingToAdoptError()
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
 	return a, err
 }
 
-// nothingToAdopt refuses an adoption that found no difference, and says so if PostgreSQL was not
-// checked.
-func (a *adoption) nothingToAdopt() error {
+// nothingToAdoptError refuses an adoption that found no difference, and says so if PostgreSQL was
+// not checked.
+func (a *adoption) nothingToAdoptError() error {
 	if a.serverState.Identity == "" && !a.req.Detach {
 		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "this runtime root shows no sign of a restore. PostgreSQL was not checked: "+
 			"if the Goal was ever there, give --postgres and --tenant")
@@ -153,7 +153,7 @@ func (a *adoption) examineGoal(ctx context.Context) error {
 		return err
 	}
 	if a.req.Detach && !here {
-		a.planDetach()
+		a.planDetachFromOwner()
 		return nil
 	}
 	status, err := a.flow.Status(reconcile.Thoroughly(ctx))
@@ -168,11 +168,11 @@ func (a *adoption) examineGoal(ctx context.Context) error {
 	a.damaged = p.A.Damaged || p.B.Damaged
 	if a.req.Detach {
 		if a.conflict || a.isStaleClone(ctx) {
-			a.planDetach()
+			a.planDetachFromOwner()
 		}
 		return nil
 	}
-	if err := a.loadSeen(); err != nil {
+	if err := a.loadLastSeenCommit(); err != nil {
 		return err
 	}
 	if a.resetSeen { // a damaged seen.json alone is no reason to suspect a store
@@ -181,20 +181,20 @@ func (a *adoption) examineGoal(ctx context.Context) error {
 	if a.serverRef.Tenant != "" && (a.knownIdentity != "" || a.conflict && !a.resuming || a.req.TakeLead || a.host.Place != nil && a.suspect) {
 		return a.examineServer(ctx, here)
 	}
-	return a.examineLocal(ctx)
+	return a.examineLocalStores(ctx)
 }
 
-// examineLocal plans with the local stores only, because the Goal has no server or this runtime
-// root may not change it.
-func (a *adoption) examineLocal(ctx context.Context) error {
+// examineLocalStores plans with the local stores only, because the Goal has no server or this
+// runtime root may not change it.
+func (a *adoption) examineLocalStores(ctx context.Context) error {
 	a.serverRef, a.serverState = side.Ref{}, authority.Glance{}
 	if !a.suspect {
 		return nil
 	}
-	return a.planReconciliation(ctx)
+	return a.planWhichCopyContinues(ctx)
 }
 
-func (a *adoption) planDetach() {
+func (a *adoption) planDetachFromOwner() {
 	owner := manifest.Place{ID: a.serverRef.Tenant, Name: "another runtime root"}
 	if a.host.Place != nil {
 		owner = *a.host.Place
@@ -243,33 +243,33 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 		if err := a.planTakeover(ctx); err != nil {
 			return err
 		}
-	case a.suspect && (!a.conflict || a.resuming) && !a.selectsServer():
-		return a.examineLocal(ctx)
+	case a.suspect && (!a.conflict || a.resuming) && !a.selectorNamesServer():
+		return a.examineLocalStores(ctx)
 	default:
 		return a.examineAsNonOwner(ctx)
 	}
 	if a.suspect {
-		err = a.planReconciliation(ctx)
-	} else if a.selectsServer() {
-		err = a.checkSeenCommits(ctx, a.serverRef)
+		err = a.planWhichCopyContinues(ctx)
+	} else if a.selectorNamesServer() {
+		err = a.holdIfSeenCommitsLost(ctx, a.serverRef)
 	}
 	if err != nil {
 		return err
 	}
-	return a.planSealing(ctx)
+	return a.planMissingChecksums(ctx)
 }
 
 // examineAsNonOwner plans for a host that uses a Goal which another host owns. Such a host may
 // accept missing commits, unsealed rows or a new identity, but cannot change which store is the
 // authority.
 func (a *adoption) examineAsNonOwner(ctx context.Context) error {
-	if err := a.checkSeenCommits(ctx, a.serverRef); err != nil {
+	if err := a.holdIfSeenCommitsLost(ctx, a.serverRef); err != nil {
 		return err
 	}
 	if len(a.plan.Holds) == 0 {
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal is owned by %s", a.serverState.LeadName)
 	}
-	return a.planSealing(ctx)
+	return a.planMissingChecksums(ctx)
 }
 
 // planTakeover plans to take ownership from another runtime root. The manifest is trusted only if
@@ -287,7 +287,7 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 		a.addHold("owner_step_unfinished", id, state.LeadName+" fenced the Goal in the server for a migration that this runtime root does not know; "+
 			undetectableLossDetail, "end that migration")
 	}
-	if a.suspect || state.Candidate == "" || a.selectsServer() || !a.flow.InStore(a.observed) {
+	if a.suspect || state.Candidate == "" || a.selectorNamesServer() || !a.flow.InStore(a.observed) {
 		return nil
 	}
 	// The server does not count an import as a step, so even with a current manifest the candidate
@@ -347,10 +347,10 @@ func (a *adoption) updateSelectorIdentity(ctx context.Context) error {
 	return errors.Join(fence.Select(a.flow.Place, *selected), lock.Release())
 }
 
-// planSealing verifies the Goal in the server and adds a hold if some commits have no checksum
-// (seal). LoopX writes such commits where this program's triggers are not installed, or do not know
-// the commit's form.
-func (a *adoption) planSealing(ctx context.Context) error {
+// planMissingChecksums verifies the Goal in the server and adds a hold if some commits have no
+// checksum (seal). LoopX writes such commits where this program's triggers are not installed, or do
+// not know the commit's form.
+func (a *adoption) planMissingChecksums(ctx context.Context) error {
 	if a.action == actionReconcile || a.serverState.End.Cursor == 0 || a.serverRef.Tenant == storename.ServiceTenant {
 		return nil // already verified, empty, or verified by the host that runs the service
 	}
@@ -383,22 +383,22 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	// root saves its new id only after the server has accepted its claim, and the selector keeps
 	// the database's old identity until the end.
 	markFinished := func(context.Context) error { return a.flow.Folder.EndAdoption() }
-	steps := []func(context.Context) error{a.claimAndSeal, a.reserveLostOperations, a.skipLostEpochs, a.updateManifest, a.saveHost, a.updateSelectorIdentity}
+	steps := []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.blockLostOperationIDs, a.skipLostLeaseEpochs, a.updateManifest, a.saveHostSettings, a.updateSelectorIdentity}
 	switch a.action {
 	case actionJoin:
-		steps = []func(context.Context) error{a.saveHost, func(ctx context.Context) error { return a.joinServer(ctx, op) }}
+		steps = []func(context.Context) error{a.saveHostSettings, func(ctx context.Context) error { return a.joinServer(ctx, op) }}
 	case actionLeave:
-		steps = []func(context.Context) error{a.saveHost, a.leaveServer}
+		steps = []func(context.Context) error{a.saveHostSettings, a.leaveServer}
 	case actionReconcile:
-		steps = []func(context.Context) error{a.claimAndSeal, a.markStarted, a.saveHost, a.reserveLostOperations, a.rebuildStore,
+		steps = []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.markStarted, a.saveHostSettings, a.blockLostOperationIDs, a.rebuildStore,
 			func(ctx context.Context) error { return a.switchAuthority(ctx, op) },
-			a.skipLostEpochs, a.updateManifest, a.claimAndSeal, a.updateSelectorIdentity}
+			a.skipLostLeaseEpochs, a.updateManifest, a.takeOwnershipAndAddChecksums, a.updateSelectorIdentity}
 		if !a.takesOver && a.serverState.Lead != "" {
 			steps = steps[1:]
 		}
 	}
 	if a.mustClaim && a.serverState.Lead == "" { // save the id first: if a crash lost it, an operator's role could not claim again
-		steps = append([]func(context.Context) error{a.saveHost}, steps...)
+		steps = append([]func(context.Context) error{a.saveHostSettings}, steps...)
 	}
 	for _, do := range append(steps, markFinished) {
 		if err := do(ctx); err != nil {
@@ -420,7 +420,7 @@ func (a *adoption) ensureRootID() error {
 	return a.flow.Folder.Bind(&a.host, a.flow.Now())
 }
 
-func (a *adoption) saveHost(context.Context) error {
+func (a *adoption) saveHostSettings(context.Context) error {
 	if a.host.Place == nil {
 		return nil
 	}
@@ -432,32 +432,32 @@ func (a *adoption) saveHost(context.Context) error {
 	return a.flow.Folder.SaveHost(a.host)
 }
 
-// survivingStore returns the store that agents use after the adoption.
-func (a *adoption) survivingStore() side.Ref {
+// authorityAfterAdoption returns the store that agents use after the adoption.
+func (a *adoption) authorityAfterAdoption() side.Ref {
 	if a.action == actionReconcile && a.chosen.Ref.Tenant == "" {
 		return a.flow.Goal().Ref(a.chosen.Ref.Kind, side.AccessWrite)
 	}
 	return a.serverRef
 }
 
-// reserveLostOperations makes PostgreSQL refuse the ids of lost operations, so that a retry is not
+// blockLostOperationIDs makes PostgreSQL refuse the ids of lost operations, so that a retry is not
 // applied twice.
-func (a *adoption) reserveLostOperations(ctx context.Context) (err error) {
+func (a *adoption) blockLostOperationIDs(ctx context.Context) (err error) {
 	// The chosen copy may be in quarantine, where the server does not see its operations. Those are
 	// not lost.
 	a.lostOperations = slices.DeleteFunc(a.lostOperations, func(id string) bool { return slices.Contains(a.chosen.Operations, id) })
-	a.reserved, err = side.Reserve(ctx, a.flow.Goal(), a.survivingStore(), a.lostOperations)
+	a.reserved, err = side.Reserve(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.lostOperations)
 	return err
 }
 
-// skipLostEpochs raises the lease epochs in the authority above those of lost commits, so that none
-// is issued twice.
-func (a *adoption) skipLostEpochs(ctx context.Context) error {
+// skipLostLeaseEpochs raises the lease epochs in the authority above those of lost commits, so that
+// none is issued twice.
+func (a *adoption) skipLostLeaseEpochs(ctx context.Context) error {
 	unwritable := a.action == actionKeep && (!a.serverState.Open || a.serverState.End.Cursor == 0)
-	if len(a.lostEpochs) == 0 || unwritable || a.storeTraits(a.survivingStore().Kind).Files {
+	if len(a.lostEpochs) == 0 || unwritable || a.storeTraits(a.authorityAfterAdoption().Kind).Files {
 		return nil
 	}
-	return side.PassOver(ctx, a.flow.Goal(), a.survivingStore(), a.req.OperationID, a.lostEpochs)
+	return side.PassOver(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.req.OperationID, a.lostEpochs)
 }
 
 // updateManifest clears an obsolete seen.json, records the accepted holds and any new identity in
@@ -484,7 +484,7 @@ func (a *adoption) updateManifest(context.Context) error {
 		accepted.OperationID = a.req.OperationID
 		m.Accepted = append(m.Accepted, accepted)
 	}
-	if a.mustClaim && a.serverIsOlder() {
+	if a.mustClaim && a.serverIsBehindManifest() {
 		m.Lead = manifest.NewLead() // the manifest counts steps that the restored server has lost
 	}
 	saved, err := a.flow.Folder.Save(a.snap, m)
@@ -494,7 +494,7 @@ func (a *adoption) updateManifest(context.Context) error {
 	return a.flow.Folder.Close(saved)
 }
 
-func (a *adoption) claimAndSeal(ctx context.Context) error {
+func (a *adoption) takeOwnershipAndAddChecksums(ctx context.Context) error {
 	if !a.mustClaim && !a.sealsRows {
 		return nil
 	}

@@ -58,8 +58,8 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 		a.addHold(storeDamaged, kind, name+isDamaged+"; "+a.describeCopy(a.chosen)+" has "+saved, "stop using the damaged store")
 	}
 	if r.Missing > 0 {
-		a.noteLost(a.lastSeen.Operations, a.lastSeen.Epochs)
-		a.noteLost(nil, r.Store.Epochs)
+		a.noteLostOperationsAndEpochs(a.lastSeen.Operations, a.lastSeen.Epochs)
+		a.noteLostOperationsAndEpochs(nil, r.Store.Epochs)
 		a.addHold(hold.CommitsLost, r.Store.Claimed.String(), fmt.Sprintf("%s commit(s) of %s cannot be recovered: "+
 			"no copy has the first one intact, and the others depend on it; agents may hold receipts for them", r.Missing, name), "continue without those commits")
 	}
@@ -112,9 +112,9 @@ func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
 	return err
 }
 
-// repairedThrough returns the cursor up to which planRepair has already reported lost commits, or 0
-// if it reported none.
-func (a *adoption) repairedThrough() authority.Cursor {
+// lastCursorReportedLost returns the cursor up to which planRepair has already reported lost
+// commits, or 0 if it reported none.
+func (a *adoption) lastCursorReportedLost() authority.Cursor {
 	if a.repair.Missing == 0 {
 		return 0
 	}

@@ -32,7 +32,7 @@ func (a *adoption) planJoin(ctx context.Context) error {
 	if m != nil {
 		return refuseJoin("this host has migrated the Goal itself")
 	}
-	unused, err := a.unusedStores(ctx, o)
+	unused, err := a.requireLocalStoresUnused(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -50,15 +50,15 @@ func (a *adoption) planJoin(ctx context.Context) error {
 	a.serverState, a.action, a.host.Left = state, actionJoin, nil
 	a.plan.Target.Identity = state.Identity
 	for _, ref := range unused {
-		a.addEffect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.flow.Place.Rel(a.flow.Folder.Quarantine(joinQuarantine)))
+		a.addPlanEffect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.flow.Place.Rel(a.flow.Folder.Quarantine(joinQuarantine)))
 	}
 	const effect = "point this host's selector at the server; the Todos in its Markdown files are then ignored"
 	// Earlier releases always raised this hold. It is still raised when it is accepted, so that
 	// scripts which accept it keep working.
-	if a.hasLegacyWork() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
+	if a.hasLiveMarkdownTodos() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
 		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+state.LeadName+"; this host can use it, but never move it", effect)
 	} else {
-		a.addEffect(effect)
+		a.addPlanEffect(effect)
 	}
 	return nil
 }
@@ -69,10 +69,10 @@ func refuseJoin(why string) error {
 	return hold.Refuse(hold.KindRefused, "goal_is_here", "%s; adopt --to is for a host that has not worked on it", why)
 }
 
-// unusedStores returns the local stores, and refuses unless all of them are without Todos and
-// leases, as after loopx bootstrap. It allows what an interrupted join leaves behind: a selector
-// that names the server while a local store remains or the writer fence is missing.
-func (a *adoption) unusedStores(ctx context.Context, o fence.Observation) (unused []side.Ref, err error) {
+// requireLocalStoresUnused returns the local stores, and refuses unless all of them are without
+// Todos and leases, as after loopx bootstrap. It allows what an interrupted join leaves behind: a
+// selector that names the server while a local store remains or the writer fence is missing.
+func (a *adoption) requireLocalStoresUnused(ctx context.Context, o fence.Observation) (unused []side.Ref, err error) {
 	switch s := o.Selector.Selection; {
 	case o.Selector.State == fence.SelectorAbsent:
 	case s == nil:
@@ -90,7 +90,7 @@ func (a *adoption) unusedStores(ctx context.Context, o fence.Observation) (unuse
 		if err != nil && !errors.Is(err, authority.ErrMissing) {
 			return nil, err
 		}
-		if err == nil && !isEmptyState(head.Projection) {
+		if err == nil && !hasNoTodosOrLeases(head.Projection) {
 			return nil, refuseJoin("this host has its own work on the Goal in " + kind.Called())
 		}
 		unused = append(unused, ref)
@@ -98,15 +98,15 @@ func (a *adoption) unusedStores(ctx context.Context, o fence.Observation) (unuse
 	return unused, nil
 }
 
-// isEmptyState reports whether a head has empty lists of Todos and leases. It is false for a head
-// of any other form.
-func isEmptyState(state authority.Canonical) bool {
+// hasNoTodosOrLeases reports whether a head has empty lists of Todos and leases. It is false for a
+// head of any other form.
+func hasNoTodosOrLeases(state authority.Canonical) bool {
 	return string(canonical.Member(state, "todos")) == "[]" && string(canonical.Member(state, "leases")) == "[]"
 }
 
-// hasLegacyWork reports whether the state file is not fenced and has Todos. If that cannot be
-// determined, it is true.
-func (a *adoption) hasLegacyWork() bool {
+// hasLiveMarkdownTodos reports whether the state file is not fenced and has Todos. If that cannot
+// be determined, it is true.
+func (a *adoption) hasLiveMarkdownTodos() bool {
 	if a.observed.Observation.WriterFence.State == fence.WriterFenceEngaged {
 		return false
 	}
@@ -133,7 +133,7 @@ func (a *adoption) replaceUnusedStores(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	unused, err := a.unusedStores(ctx, o)
+	unused, err := a.requireLocalStoresUnused(ctx, o)
 	if err != nil {
 		return err
 	}

@@ -50,9 +50,9 @@ const (
 	restorePrefix = "restore-"
 )
 
-// survey holds the Goal's status and all its manifests, which decide whether a leftover is still
-// needed.
-type survey struct {
+// leftoverSurvey holds the Goal's status and all its manifests, which decide whether a leftover is
+// still needed.
+type leftoverSurvey struct {
 	flow      *cutover.Flow
 	observed  cutover.Seen
 	status    cutover.Status
@@ -63,15 +63,15 @@ type survey struct {
 // Leftovers lists the files that the Goal's migrations, restores and adoptions left behind. It
 // changes nothing.
 func Leftovers(ctx context.Context, f *cutover.Flow) ([]Leftover, error) {
-	s, err := newSurvey(ctx, f)
+	s, err := newLeftoverSurvey(ctx, f)
 	if err != nil {
 		return nil, err
 	}
 	return s.listLeftovers(ctx, func(string) bool { return true })
 }
 
-func newSurvey(ctx context.Context, f *cutover.Flow) (s *survey, err error) {
-	s = &survey{flow: f, manifests: map[string]*manifest.Manifest{}}
+func newLeftoverSurvey(ctx context.Context, f *cutover.Flow) (s *leftoverSurvey, err error) {
+	s = &leftoverSurvey{flow: f, manifests: map[string]*manifest.Manifest{}}
 	if s.observed, err = f.Look(ctx); err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func newSurvey(ctx context.Context, f *cutover.Flow) (s *survey, err error) {
 
 // listLeftovers returns the leftovers with the wanted names, each with its size and any reason to
 // keep it.
-func (s *survey) listLeftovers(ctx context.Context, wanted func(name string) bool) (all []Leftover, err error) {
+func (s *leftoverSurvey) listLeftovers(ctx context.Context, wanted func(name string) bool) (all []Leftover, err error) {
 	for _, folder := range []string{frozenDir, quarantineDir, retiredDir, stagingDir} {
 		ids, err := s.leftoverIDs(folder)
 		if err != nil {
@@ -104,7 +104,7 @@ func (s *survey) listLeftovers(ctx context.Context, wanted func(name string) boo
 			if !wanted(l.Name) {
 				continue
 			}
-			if err := s.collectFiles(&l); err != nil {
+			if err := s.collectRemovableFiles(&l); err != nil {
 				return nil, err
 			}
 			if l.Bytes == 0 && l.Name != s.rollbackSourceName() {
@@ -113,7 +113,7 @@ func (s *survey) listLeftovers(ctx context.Context, wanted func(name string) boo
 			if l.Needed, err = s.reasonToKeep(ctx, &l); err != nil {
 				return nil, err
 			}
-			if l.What = l.description(); l.Needed == "" && s.servesRollback(&l) {
+			if l.What = l.description(); l.Needed == "" && s.isNeededForRollback(&l) {
 				l.Needed, l.Hold = "a rollback needs it", holdRollbackGivenUp
 			}
 			all = append(all, l)
@@ -125,7 +125,7 @@ func (s *survey) listLeftovers(ctx context.Context, wanted func(name string) boo
 // leftoverIDs lists the entries of one subfolder of the migration folder. It includes the source of
 // the current migration even if that was deleted by hand, so that prune can still give up the
 // rollback.
-func (s *survey) leftoverIDs(folder string) (ids []string, err error) {
+func (s *leftoverSurvey) leftoverIDs(folder string) (ids []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(s.flow.Folder.Dir(), folder))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -139,23 +139,23 @@ func (s *survey) leftoverIDs(folder string) (ids []string, err error) {
 	return ids, nil
 }
 
-func (s *survey) canRollBack() bool {
+func (s *leftoverSurvey) canRollBack() bool {
 	return s.current != nil && s.current.Phase == manifest.PhasePromoted && !s.current.Final()
 }
 
-func (s *survey) servesRollback(l *Leftover) bool {
+func (s *leftoverSurvey) isNeededForRollback(l *Leftover) bool {
 	return s.canRollBack() && l.migration == s.current && (l.folder == retiredDir || l.folder == frozenDir)
 }
 
 // hasHealthProblem reports whether status found a problem that a rollback may solve.
-func (s *survey) hasHealthProblem() bool {
+func (s *leftoverSurvey) hasHealthProblem() bool {
 	h := s.status.Health
 	return h.Answer == "no" || slices.ContainsFunc(h.Warnings, func(w cutover.Warning) bool { return w.Reason == side.WorkOutside })
 }
 
 // rollbackSourceName returns the name of the leftover that a rollback would start from. It is empty
 // if no rollback is possible or the source is in PostgreSQL.
-func (s *survey) rollbackSourceName() string {
+func (s *leftoverSurvey) rollbackSourceName() string {
 	switch {
 	case !s.canRollBack() || s.current.Source.Tenant != "":
 		return ""
@@ -165,10 +165,10 @@ func (s *survey) rollbackSourceName() string {
 	return retiredDir + "/" + s.current.MigrationID
 }
 
-// collectFiles fills in the files and folders that removing l deletes, with their size and age. The
-// Markdown files saved in frozen/ are never deleted, because they have prose and Todo lines that no
-// store has. Pruning such a leftover only gives up the rollback.
-func (s *survey) collectFiles(l *Leftover) error {
+// collectRemovableFiles fills in the files and folders that removing l deletes, with their size and
+// age. The Markdown files saved in frozen/ are never deleted, because they have prose and Todo
+// lines that no store has. Pruning such a leftover only gives up the rollback.
+func (s *leftoverSurvey) collectRemovableFiles(l *Leftover) error {
 	if _, err := os.Lstat(l.dir); errors.Is(err, fs.ErrNotExist) || l.folder == frozenDir {
 		return nil
 	}
@@ -199,7 +199,7 @@ func (s *survey) collectFiles(l *Leftover) error {
 // mayRemove reports whether prune may delete a file of l. The user's own files that a restore
 // replaced or a rollback wrote are kept, because no store has their prose. So is the identity file
 // of a candidate journal, which is needed to read that journal wherever it is moved.
-func (s *survey) mayRemove(l *Leftover, path string) bool {
+func (s *leftoverSurvey) mayRemove(l *Leftover, path string) bool {
 	name, place := path[len(l.dir)+1:], s.flow.Place
 	switch {
 	case path == s.stagedIdentityFile(l), name == filepath.Join("return", "files.json"):
@@ -210,7 +210,7 @@ func (s *survey) mayRemove(l *Leftover, path string) bool {
 	return true
 }
 
-func (s *survey) stagedIdentityFile(l *Leftover) string {
+func (s *leftoverSurvey) stagedIdentityFile(l *Leftover) string {
 	return filepath.Join(s.flow.Folder.Staging(l.id), filepath.Base(s.flow.Place.StoreIdentity()))
 }
 
@@ -230,7 +230,7 @@ func (l *Leftover) description() string {
 
 // reasonToKeep says why a leftover must be kept even if the rollback is given up, or returns "".
 // Anything that cannot be verified to be redundant is kept.
-func (s *survey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) {
+func (s *leftoverSurvey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) {
 	needsNoManifest := strings.HasPrefix(l.id, restorePrefix) || strings.HasPrefix(l.id, "adopt-") || l.id == joinQuarantine
 	switch m := s.current; {
 	case s.status.State == "handed_over":
@@ -241,14 +241,14 @@ func (s *survey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) 
 		return "a command is unfinished", nil
 	case m != nil && l.migration == m && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted:
 		return "its migration is open", nil
-	case l.migration != nil && l.migration != m && s.mayBecomeCurrent(l.migration):
+	case l.migration != nil && l.migration != m && s.mayBecomeCurrentMigration(l.migration):
 		return "it may be needed for a rollback: no later migration is known to be promoted", nil
 	case !s.status.Position.Live():
 		return "the Goal is not live; run status", nil
-	case s.servesRollback(l) && s.hasHealthProblem():
+	case s.isNeededForRollback(l) && s.hasHealthProblem():
 		return "status reports a problem that a rollback may solve", nil
 	}
-	if why, err := s.keepIfLinked(l); why != "" || err != nil {
+	if why, err := s.reasonToKeepLinked(l); why != "" || err != nil {
 		return why, err
 	}
 	if l.Name == s.rollbackSourceName() {
@@ -257,17 +257,17 @@ func (s *survey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) 
 		}
 	}
 	for _, path := range l.files {
-		if why, err := s.keepIfOnlyCopy(ctx, l, path); why != "" || err != nil {
+		if why, err := s.reasonToKeepOnlyCopy(ctx, l, path); why != "" || err != nil {
 			return why, err
 		}
 	}
 	return "", nil
 }
 
-// mayBecomeCurrent reports whether a closed migration may become the current one again, so that it
-// could be rolled back. That happens if an abort of its successor was killed before reinstating it,
-// or if an older manifest was restored.
-func (s *survey) mayBecomeCurrent(closed *manifest.Manifest) bool {
+// mayBecomeCurrentMigration reports whether a closed migration may become the current one again, so
+// that it could be rolled back. That happens if an abort of its successor was killed before
+// reinstating it, or if an older manifest was restored.
+func (s *leftoverSurvey) mayBecomeCurrentMigration(closed *manifest.Manifest) bool {
 	if closed.Final() {
 		return false
 	}
@@ -282,12 +282,14 @@ func (s *survey) mayBecomeCurrent(closed *manifest.Manifest) bool {
 	return s.current != nil && s.current.Previous == closed.MigrationID || namesAuthority(closed) && !namesAuthority(s.current)
 }
 
-func (s *survey) authorityRef() side.Ref { return side.Beside(s.flow.Goal(), s.observed.Authority()) }
+func (s *leftoverSurvey) authorityRef() side.Ref {
+	return side.Beside(s.flow.Goal(), s.observed.Authority())
+}
 
-// keepIfLinked returns a reason to keep l if it contains a symbolic link or the authority's own
-// file. Links are copied along with a runtime root, and the original root may still need their
+// reasonToKeepLinked returns a reason to keep l if it contains a symbolic link or the authority's
+// own file. Links are copied along with a runtime root, and the original root may still need their
 // targets.
-func (s *survey) keepIfLinked(l *Leftover) (string, error) {
+func (s *leftoverSurvey) reasonToKeepLinked(l *Leftover) (string, error) {
 	authorityFile, _ := os.Stat(s.authorityRef().Path) // nil for PostgreSQL, which has no file
 	for _, path := range append([]string{filepath.Dir(l.dir)}, l.files...) {
 		switch info, err := os.Lstat(path); {
@@ -305,7 +307,7 @@ func (s *survey) keepIfLinked(l *Leftover) (string, error) {
 
 // authorityHasHistory verifies the authority from its first commit, and reports whether its commits
 // up to the given cursor have the given digest.
-func (s *survey) authorityHasHistory(ctx context.Context, end authority.Cursor, history authority.Digest) (bool, error) {
+func (s *leftoverSurvey) authorityHasHistory(ctx context.Context, end authority.Cursor, history authority.Digest) (bool, error) {
 	if !s.flow.InStore(s.observed) {
 		return false, nil
 	}
@@ -313,9 +315,9 @@ func (s *survey) authorityHasHistory(ctx context.Context, end authority.Cursor, 
 	return err == nil && digest == history, err
 }
 
-// keepIfOnlyCopy returns a reason to keep a file that may hold data which the authority lacks, or
-// "".
-func (s *survey) keepIfOnlyCopy(ctx context.Context, l *Leftover, path string) (string, error) {
+// reasonToKeepOnlyCopy returns a reason to keep a file that may hold data which the authority
+// lacks, or "".
+func (s *leftoverSurvey) reasonToKeepOnlyCopy(ctx context.Context, l *Leftover, path string) (string, error) {
 	g := s.flow.Goal()
 	ref := side.Ref{Goal: s.flow.Place.GoalID(), Path: path, Access: side.AccessUntouched}
 	switch {
@@ -325,10 +327,10 @@ func (s *survey) keepIfOnlyCopy(ctx context.Context, l *Leftover, path string) (
 		if ref.Kind, ref.IdentityFile = authority.KindFile, s.stagedIdentityFile(l); !pathname.Exists(ref.IdentityFile) {
 			ref.IdentityFile = s.flow.Place.StoreIdentity()
 		}
-	case isTransient(path), strings.HasSuffix(path, ".sqlite-shm"):
+	case isLockOrTempFile(path), strings.HasSuffix(path, ".sqlite-shm"):
 		return "", nil
 	case strings.HasSuffix(path, ".sqlite-wal"), strings.HasSuffix(path, ".sqlite-journal"):
-		return keepIfOrphanedLog(path)
+		return reasonToKeepSQLiteLog(path)
 	default:
 		return filepath.Base(path) + " is not a store", nil
 	}
@@ -341,7 +343,7 @@ func (s *survey) keepIfOnlyCopy(ctx context.Context, l *Leftover, path string) (
 		return "", err
 	case verified.End.Cursor == 0, s.isAbortedImport(ctx, l.migration, verified):
 		return "", nil
-	case l.id == joinQuarantine && verified.End.Cursor == 1 && isEmptyState(verified.Head): // as loopx bootstrap made it
+	case l.id == joinQuarantine && verified.End.Cursor == 1 && hasNoTodosOrLeases(verified.Head): // as loopx bootstrap made it
 		return "", nil
 	case !s.flow.InStore(s.observed):
 		return "the Goal is in Markdown files, which keep no history", nil
@@ -352,9 +354,9 @@ func (s *survey) keepIfOnlyCopy(ctx context.Context, l *Leftover, path string) (
 	return "", nil
 }
 
-// isTransient reports whether a file is a lock or an unfinished write. Neither can hold an
+// isLockOrTempFile reports whether a file is a lock or an unfinished write. Neither can hold an
 // acknowledged commit.
-func isTransient(path string) bool {
+func isLockOrTempFile(path string) bool {
 	return parts.Transient(filepath.Base(path), func() []byte {
 		text, err := system.ReadFile(path)
 		if err != nil {
@@ -364,9 +366,9 @@ func isTransient(path string) bool {
 	})
 }
 
-// keepIfOrphanedLog returns a reason to keep a non-empty SQLite log whose database is missing. Any
-// other log is verified together with its database.
-func keepIfOrphanedLog(path string) (string, error) {
+// reasonToKeepSQLiteLog returns a reason to keep a non-empty SQLite log whose database is missing.
+// Any other log is verified together with its database.
+func reasonToKeepSQLiteLog(path string) (string, error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() == 0 || pathname.Exists(path[:strings.LastIndexByte(path, '-')]) {
 		return "", err
@@ -377,7 +379,7 @@ func keepIfOrphanedLog(path string) (string, error) {
 // isAbortedImport reports whether a store holds only an aborted import of Markdown files, possibly
 // preceded by commits that the archive of an earlier rollback also has. The authority never
 // contains that import, but no agent has a receipt for it, so the store can be removed.
-func (s *survey) isAbortedImport(ctx context.Context, m *manifest.Manifest, store side.Proof) bool {
+func (s *leftoverSurvey) isAbortedImport(ctx context.Context, m *manifest.Manifest, store side.Proof) bool {
 	if m == nil || m.Kept == nil || m.Phase != manifest.PhaseAborted || m.Promotion != nil {
 		return false
 	}

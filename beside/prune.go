@@ -20,7 +20,7 @@ const holdRollbackGivenUp = "rollback_given_up"
 
 // pruning is one run of the prune command.
 type pruning struct {
-	*survey
+	*leftoverSurvey
 	req    cutover.Request
 	chosen []Leftover
 	plan   cutover.Plan
@@ -32,7 +32,7 @@ type pruning struct {
 // to them, but does not delete them.
 func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []string) (cutover.Result, error) {
 	r.Command, r.Free = CommandPrune, slices.Compact(slices.Sorted(slices.Values(names)))
-	p := &pruning{survey: &survey{flow: f}, req: r}
+	p := &pruning{leftoverSurvey: &leftoverSurvey{flow: f}, req: r}
 	return f.Once(ctx, r, cutover.Deed{Plan: p.makePlan, Found: p.resumeAfterKill, Do: p.execute})
 }
 
@@ -70,11 +70,11 @@ func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 // selectLeftovers examines the named leftovers, and refuses if one is needed for anything but a
 // rollback.
 func (p *pruning) selectLeftovers(ctx context.Context) error {
-	s, err := newSurvey(ctx, p.flow)
+	s, err := newLeftoverSurvey(ctx, p.flow)
 	if err != nil {
 		return err
 	}
-	p.survey = s
+	p.leftoverSurvey = s
 	if p.chosen, err = s.listLeftovers(ctx, func(name string) bool { return slices.Contains(p.req.Free, name) }); err != nil {
 		return err
 	}
@@ -118,14 +118,14 @@ func (p *pruning) execute(_ context.Context, op cutover.Operation) (cutover.Resu
 		facts["rollback"] = "given up"
 	}
 	if p.current != nil && slices.ContainsFunc(p.chosen, func(l Leftover) bool { return l.migration == p.current }) {
-		if err := p.recordStep(op, facts); err != nil {
+		if err := p.recordInManifest(op, facts); err != nil {
 			return cutover.Result{}, err
 		}
 	}
 	return cutover.Result{Facts: facts}, p.removeFiles()
 }
 
-func (p *pruning) recordStep(op cutover.Operation, facts map[string]string) error {
+func (p *pruning) recordInManifest(op cutover.Operation, facts map[string]string) error {
 	m, now := p.current, p.flow.Now()
 	for _, accepted := range p.plan.Accepted {
 		accepted.OperationID = op.OperationID

@@ -14,14 +14,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planReconciliation compares every copy of the Goal and plans to continue with the one that has
-// all commits. Commits that the chosen copy lacks become holds.
-func (a *adoption) planReconciliation(ctx context.Context) (err error) {
+// planWhichCopyContinues compares every copy of the Goal and plans to continue with the one that
+// has all commits. Commits that the chosen copy lacks become holds.
+func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if a.resuming {
-		a.noteLost(nil, a.lastSeen.Epochs)
+		a.noteLostOperationsAndEpochs(nil, a.lastSeen.Epochs)
 	}
 	if a.isSimpleFailover() && !a.damaged {
-		return a.checkSeenCommits(ctx, a.serverRef)
+		return a.holdIfSeenCommitsLost(ctx, a.serverRef)
 	}
 	copies, err := a.readCopies(ctx)
 	if err != nil {
@@ -39,14 +39,14 @@ func (a *adoption) planReconciliation(ctx context.Context) (err error) {
 		}
 	}
 	a.action, a.resetSeen = actionReconcile, true
-	a.addEffect("continue with " + a.describeCopy(a.chosen) + "; every other copy is taken out of use and kept")
+	a.addPlanEffect("continue with " + a.describeCopy(a.chosen) + "; every other copy is taken out of use and kept")
 	for _, i := range diverged {
 		a.addDivergenceHold(a.copies[i])
 	}
 	if a.closesManifest = a.snap.Manifest != nil && !a.manifestStaysValid(); a.closesManifest {
-		a.addEffect("close the manifest: that migration can no longer be rolled back; use cutover to move the Goal")
+		a.addPlanEffect("close the manifest: that migration can no longer be rolled back; use cutover to move the Goal")
 	}
-	if err := a.checkRecordedCommits(ctx); err != nil {
+	if err := a.holdIfRecordedCommitsLost(ctx); err != nil {
 		return err
 	}
 	if len(a.plan.Holds) == 0 {
@@ -80,24 +80,24 @@ const undetectableLossDetail = "lost commits can be detected only if this host s
 // commits, as after an ordinary failover. The copies then need no comparison.
 func (a *adoption) isSimpleFailover() bool {
 	m := a.snap.Manifest
-	return a.selectsServer() && a.serverState.Open && a.serverState.End.Cursor > 0 && (m == nil ||
-		m.Phase == manifest.PhasePromoted && m.Intent == nil && m.Target.Tenant != "" && m.Target.Cursor <= a.serverState.End.Cursor && !a.serverIsOlder())
+	return a.selectorNamesServer() && a.serverState.Open && a.serverState.End.Cursor > 0 && (m == nil ||
+		m.Phase == manifest.PhasePromoted && m.Intent == nil && m.Target.Tenant != "" && m.Target.Cursor <= a.serverState.End.Cursor && !a.serverIsBehindManifest())
 }
 
-func (a *adoption) selectsServer() bool {
+func (a *adoption) selectorNamesServer() bool {
 	s := a.observed.Observation.Selector.Selection
 	return s != nil && s.TenantID != "" && !a.storeTraits(a.observed.Verdict.Kind).Files
 }
 
-// serverIsOlder reports whether the server lacks steps that the manifest records, as after a
-// restore of the database.
-func (a *adoption) serverIsOlder() bool {
+// serverIsBehindManifest reports whether the server lacks steps that the manifest records, as after
+// a restore of the database.
+func (a *adoption) serverIsBehindManifest() bool {
 	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
 }
 
 // trustsServerCopy reports whether the server's copy is trusted over the local ones: this runtime
 // root has to claim the Goal, and the server shows no sign of a restore.
-func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsOlder() }
+func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsBehindManifest() }
 
 // readCopies reads and verifies every copy of the Goal. The first of several equal copies is
 // chosen, so they are sorted with the one that disturbs the fewest agents first.
@@ -114,7 +114,7 @@ func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	if err == nil && (a.serverState.End.Cursor > 0 || serverCopyRef.Quarantine != "") {
 		var inServer reconcile.Copy
 		inServer, err = reconcile.Examine(ctx, g, serverCopyRef)
-		if inServer.Selected = a.selectsServer(); inServer.End() > 0 || inServer.Damaged {
+		if inServer.Selected = a.selectorNamesServer(); inServer.End() > 0 || inServer.Damaged {
 			copies = append(copies, inServer)
 		}
 	}
@@ -145,14 +145,14 @@ func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 		return
 	}
 	shared := c.Shared(a.chosen.History)
-	a.noteLost(c.Operations[shared:], c.Epochs)
+	a.noteLostOperationsAndEpochs(c.Operations[shared:], c.Epochs)
 	a.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %s commit(s) after cursor %s that are not in %s; agents may hold receipts for them",
 		a.describeCopy(c), c.End()-shared, shared, a.describeCopy(a.chosen)), "leave those commits in the unused copy; nothing is merged")
 }
 
-// noteLost collects operations that must not run again, and lease epochs that must not be issued
-// again.
-func (a *adoption) noteLost(operations []string, epochs map[string]int64) {
+// noteLostOperationsAndEpochs collects operations that must not run again, and lease epochs that
+// must not be issued again.
+func (a *adoption) noteLostOperationsAndEpochs(operations []string, epochs map[string]int64) {
 	a.lostOperations = append(a.lostOperations, operations...)
 	for todo, epoch := range epochs {
 		a.lostEpochs[todo] = max(a.lostEpochs[todo], epoch)
@@ -185,9 +185,9 @@ func (a *adoption) manifestStaysValid() bool {
 	return m.Phase.Closed() && a.chosen.Ref.Kind == m.Source.Kind
 }
 
-// checkRecordedCommits adds a hold if the manifest or seen.json records commits that the chosen
-// copy lacks.
-func (a *adoption) checkRecordedCommits(ctx context.Context) error {
+// holdIfRecordedCommitsLost adds a hold if the manifest or seen.json records commits that the
+// chosen copy lacks.
+func (a *adoption) holdIfRecordedCommitsLost(ctx context.Context) error {
 	if a.chosen.Unfenced {
 		return nil
 	}
@@ -196,25 +196,25 @@ func (a *adoption) checkRecordedCommits(ctx context.Context) error {
 		inUse := c.Ref.Tenant != "" && c.Ref.Quarantine == "" || reconcile.InPlace(a.flow.Goal(), c.Ref)
 		recovered := c.End() < a.lastSeen.Cursor && c.End() < end
 		if inUse && !recovered && c.Ref.Identity == a.lastSeen.Identity && a.lastSeen.Cursor >= max(1, last.Cursor) {
-			if err := a.checkSeenCommits(ctx, c.Ref); err != nil {
+			if err := a.holdIfSeenCommitsLost(ctx, c.Ref); err != nil {
 				return err
 			}
 		}
 	}
 	switch known := max(a.lastSeen.Cursor, last.Cursor); {
-	case len(a.plan.Holds) > before, known <= a.repairedThrough():
+	case len(a.plan.Holds) > before, known <= a.lastCursorReportedLost():
 	case known > end:
-		a.noteLost(a.lastSeen.Operations, a.lastSeen.Epochs)
-		a.addHold(hold.CommitsMissing, end.String(), missingCommitsDetail(known-end, known)+a.noteServiceLosses(ctx, a.chosen.Ref, end), skipMissingEffect)
+		a.noteLostOperationsAndEpochs(a.lastSeen.Operations, a.lastSeen.Epochs)
+		a.addHold(hold.CommitsMissing, end.String(), describeMissingCommits(known-end, known)+a.noteLostEpochsOfJoinedHosts(ctx, a.chosen.Ref, end), skipMissingEffect)
 	case !a.chosen.Has(last.Cursor, last.LogicalDigest):
-		a.noteLost(a.lastSeen.Operations, a.lastSeen.Epochs)
-		a.addHold(hold.CommitsMissing, last.Cursor.String(), missingCommitsDetail(1, last.Cursor), skipMissingEffect)
+		a.noteLostOperationsAndEpochs(a.lastSeen.Operations, a.lastSeen.Epochs)
+		a.addHold(hold.CommitsMissing, last.Cursor.String(), describeMissingCommits(1, last.Cursor), skipMissingEffect)
 	}
 	return nil
 }
 
-// checkSeenCommits adds a hold if a store no longer has commits that this host saw in it.
-func (a *adoption) checkSeenCommits(ctx context.Context, ref side.Ref) error {
+// holdIfSeenCommitsLost adds a hold if a store no longer has commits that this host saw in it.
+func (a *adoption) holdIfSeenCommitsLost(ctx context.Context, ref side.Ref) error {
 	ref.Marked = a.lastSeen.Cursor
 	state, err := a.flow.Stores.Glance(ctx, ref)
 	if err != nil {
@@ -224,8 +224,8 @@ func (a *adoption) checkSeenCommits(ctx context.Context, ref side.Ref) error {
 	if err != nil || n == 0 {
 		return err
 	}
-	a.noteLost(operations, a.lastSeen.Epochs)
-	detail := missingCommitsDetail(n, a.lastSeen.Cursor) + a.noteServiceLosses(ctx, ref, a.lastSeen.Cursor-min(n, a.lastSeen.Cursor))
+	a.noteLostOperationsAndEpochs(operations, a.lastSeen.Epochs)
+	detail := describeMissingCommits(n, a.lastSeen.Cursor) + a.noteLostEpochsOfJoinedHosts(ctx, ref, a.lastSeen.Cursor-min(n, a.lastSeen.Cursor))
 	a.resetSeen = true
 	record := min(state.End.Cursor, a.lastSeen.Cursor).String() // unchanged by later commits, so an acceptance stays valid
 	if ref.Path != "" && !a.storeTraits(ref.Kind).Bare {        // for SQLite, existing scripts accept this code
@@ -238,7 +238,7 @@ func (a *adoption) checkSeenCommits(ctx context.Context, ref side.Ref) error {
 
 const skipMissingEffect = "continue without the missing commits; an agent that repeats one may have it applied again"
 
-func missingCommitsDetail(n, through authority.Cursor) string {
+func describeMissingCommits(n, through authority.Cursor) string {
 	return fmt.Sprintf("at least %s commit(s) up to cursor %s are missing; agents may hold receipts for them", n, through)
 }
 
@@ -246,9 +246,9 @@ func (a *adoption) storeTraits(kind authority.Kind) side.Traits {
 	return reconcile.Traits(a.flow.Goal(), kind)
 }
 
-// loadSeen reads seen.json, which records the newest commit that this host saw. It adds a hold if
-// the file is damaged.
-func (a *adoption) loadSeen() (err error) {
+// loadLastSeenCommit reads seen.json, which records the newest commit that this host saw. It adds a
+// hold if the file is damaged.
+func (a *adoption) loadLastSeenCommit() (err error) {
 	a.lastSeen, err = a.flow.Folder.Seen()
 	if _, damaged := errors.AsType[*manifest.TamperedError](err); !damaged {
 		return err

@@ -8,16 +8,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// noteServiceLosses notes the lease epochs that joined hosts may have obtained through this host's
-// service in lost commits; kept is the last commit that the store still has. It returns the end of
-// the hold's detail, which names those hosts, or "" if there are none.
-func (a *adoption) noteServiceLosses(ctx context.Context, ref side.Ref, kept authority.Cursor) (hosts string) {
+// noteLostEpochsOfJoinedHosts notes the lease epochs that joined hosts may have obtained through
+// this host's service in lost commits; kept is the last commit that the store still has. It returns
+// the end of the hold's detail, which names those hosts, or "" if there are none.
+func (a *adoption) noteLostEpochsOfJoinedHosts(ctx context.Context, ref side.Ref, kept authority.Cursor) (hosts string) {
 	loss := gateway.LossAfter(a.flow.Place, kept)
 	if loss.Hosts() == "" {
 		return ""
 	}
 	if head, err := side.Ask(ctx, a.flow.Stores, ref, side.History.Load); err == nil { // a store that is still to be rebuilt has no head
-		a.noteLost(nil, loss.Epochs(head.Projection))
+		a.noteLostOperationsAndEpochs(nil, loss.Epochs(head.Projection))
 	}
 	return loss.Hosts()
 }

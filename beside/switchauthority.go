@@ -25,7 +25,7 @@ const (
 	actionLeave                        // the owner moved the Goal out of the server, so the selector is removed
 )
 
-func (a *adoption) addEffect(text string) { a.plan.Effects = append(a.plan.Effects, text) }
+func (a *adoption) addPlanEffect(text string) { a.plan.Effects = append(a.plan.Effects, text) }
 
 // withOwnedStore opens a store for calls that concern the Goal's owner. It refuses a kind of store
 // that has no owner.
@@ -63,7 +63,7 @@ func (a *adoption) switchAuthority(ctx context.Context, op cutover.Operation) er
 			return err
 		}
 	}
-	if err := a.withWriterLocks(ctx, func() error { return a.selectChosenCopy(ctx, op) }); err != nil || !choseServer || a.serverState.Open {
+	if err := a.withWriterLocks(ctx, func() error { return a.pointSelectorAtChosenCopy(ctx, op) }); err != nil || !choseServer || a.serverState.Open {
 		return err
 	}
 	return a.withServer(ctx, a.unfenceServer)
@@ -114,15 +114,16 @@ func (a *adoption) adoptionID() string {
 	return "adopt-" + authority.DigestOf([]byte(a.req.OperationID)).String()[:16]
 }
 
-// selectChosenCopy points LoopX at the chosen copy. It quarantines the other local stores at their
-// default locations, unless the chosen copy was already selected and the manifest stays valid.
-func (a *adoption) selectChosenCopy(ctx context.Context, op cutover.Operation) error {
+// pointSelectorAtChosenCopy points LoopX at the chosen copy. It quarantines the other local stores
+// at their default locations, unless the chosen copy was already selected and the manifest stays
+// valid.
+func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Operation) error {
 	to, m := a.chosen.Ref, a.snap.Manifest
 	if err := a.requireNoNewCommits(ctx); err != nil {
 		return err
 	}
 	if !a.chosen.Selected && !a.storeTraits(to.Kind).Files {
-		if err := a.selectStore(to, op); err != nil {
+		if err := a.writeSelectorAndWriterFence(to, op); err != nil {
 			return err
 		}
 	}
@@ -197,12 +198,12 @@ func (a *adoption) installLocalStore(ctx context.Context) error {
 func (a *adoption) publishServerSelector(ctx context.Context, op cutover.Operation) error {
 	server := a.serverRef
 	server.Identity = a.serverState.Identity
-	return a.withWriterLocks(ctx, func() error { return a.selectStore(server, op) })
+	return a.withWriterLocks(ctx, func() error { return a.writeSelectorAndWriterFence(server, op) })
 }
 
-// selectStore writes the selector and then engages the writer fence. Until the fence is engaged,
-// LoopX uses the Markdown files regardless of the selector.
-func (a *adoption) selectStore(ref side.Ref, op cutover.Operation) error {
+// writeSelectorAndWriterFence writes the selector and then engages the writer fence. Until the
+// fence is engaged, LoopX uses the Markdown files regardless of the selector.
+func (a *adoption) writeSelectorAndWriterFence(ref side.Ref, op cutover.Operation) error {
 	err := fence.Select(a.flow.Place, fence.Selection{Provider: ref.Kind, GoalID: a.flow.Place.GoalID(), StoreIdentity: ref.Identity, TenantID: ref.Tenant})
 	if err != nil || fence.ReadWriterFence(a.flow.Place).State == fence.WriterFenceEngaged {
 		return err

@@ -28,7 +28,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if result.Plan != nil {
 		checked = nil // a preview's report describes the planned store, not the current one
 	}
-	s, statusErr := f.status(statusCtx, checked)
+	s, statusErr := f.buildStatus(statusCtx, checked)
 	h := s.Health
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
 		// Replace the next steps only if an otherwise idle Goal has a problem that stops agents. An
@@ -47,7 +47,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	} else if result.begunOperation != "" {
 		r.OperationID = result.begunOperation
 		result.Effect = cmp.Or(ending.Effect(r, s.Manifest, s.Position), result.Effect)
-		if _, runsSteps := stepCommands()[r.Command]; statusErr != nil || !runsSteps {
+		if _, runsSteps := migrationCommands()[r.Command]; statusErr != nil || !runsSteps {
 			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
 		}
 	}

@@ -12,10 +12,10 @@ import (
 // authorize refuses the Flow's user unless that user currently has a grant to change the Goal.
 func (f *Flow) authorize() error { return side.Authorize(f.Goal(), f.Principal) }
 
-// handleDenial returns the refusal for a user without a grant. If the operation id is new, it
+// refuseWithoutGrant returns the refusal for a user without a grant. If the operation id is new, it
 // stores the refusal as the outcome. If the id is known, it writes nothing and reveals nothing of
 // the stored outcome.
-func (op Operation) handleDenial(ctx context.Context, err error) error {
+func (op Operation) refuseWithoutGrant(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
 	if refusal.Reason != hold.Denied {
 		return err // the grants could not be read, which is no denial
@@ -45,7 +45,7 @@ func (f *Flow) Permitted(ctx context.Context, r Request) error {
 		return err
 	}
 	if err := f.authorize(); err != nil {
-		return op.handleDenial(ctx, err)
+		return op.refuseWithoutGrant(ctx, err)
 	}
 	_, _, err = op.replayOutcome(ctx)
 	return err

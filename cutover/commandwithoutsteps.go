@@ -36,26 +36,26 @@ type Operation struct {
 // Once previews or executes the command d. An execution checks the grant, replays a stored outcome
 // if there is one, takes the operator lock, requires the previewed plan, and stores the outcome.
 func (f *Flow) Once(ctx context.Context, r Request, d Deed) (Result, error) {
-	if err := f.admitRequest(r); err != nil {
+	if err := f.validateAndSetDefaults(r); err != nil {
 		return Result{}, err
 	}
 	var result Result
 	var err error
 	if r.Execute {
-		result, err = f.executeGuarded(ctx, r, func(op Operation) (Result, error) {
-			return op.executeOnce(ctx, r, d)
+		result, err = f.executeUnderOperatorLock(ctx, r, func(op Operation) (Result, error) {
+			return op.executeAndStoreOutcome(ctx, r, d)
 		})
 	} else if plan, failed := d.Plan(ctx); failed != nil {
 		err = failed
 	} else if denied, failed := side.Denied(f.Goal(), f.Principal); failed != nil {
 		err = failed
 	} else {
-		result, err = f.previewResult(r, plan, denied...)
+		result, err = f.buildPreviewResult(r, plan, denied...)
 	}
 	return f.addNextSteps(ctx, r, result, err)
 }
 
-func (op Operation) executeOnce(ctx context.Context, r Request, d Deed) (Result, error) {
+func (op Operation) executeAndStoreOutcome(ctx context.Context, r Request, d Deed) (Result, error) {
 	if d.Found != nil {
 		if found, err := d.Found(ctx, op); err != nil {
 			return Result{}, err
@@ -68,31 +68,32 @@ func (op Operation) executeOnce(ctx context.Context, r Request, d Deed) (Result,
 		err = errors.Join(Held(plan), SamePlan(plan, r))
 	}
 	if err != nil {
-		return Result{}, op.storeIfFinal(ctx, err)
+		return Result{}, op.storeErrorIfFinal(ctx, err)
 	}
 	result, err := d.Do(ctx, op)
 	if err != nil {
 		if result.begunOperation == "" && !hold.AsRefusal(err).Kind.Decided() {
 			result.begunOperation = op.OperationID
 		}
-		return Result{begunOperation: result.begunOperation, Effect: result.Effect}, op.storeIfFinalRefusal(ctx, err)
+		return Result{begunOperation: result.begunOperation, Effect: result.Effect}, op.storeExplicitRefusal(ctx, err)
 	}
 	return op.storeSuccess(ctx, result)
 }
 
-// storeIfFinalRefusal is storeIfFinal for explicit refusals only. A store's own error is never
-// stored, whatever its kind, so that the same command can be retried.
-func (op Operation) storeIfFinalRefusal(ctx context.Context, err error) error {
+// storeExplicitRefusal is storeErrorIfFinal for explicit refusals only. A store's own error is
+// never stored, whatever its kind, so that the same command can be retried.
+func (op Operation) storeExplicitRefusal(ctx context.Context, err error) error {
 	var decided *hold.Refusal
 	if !errors.As(err, &decided) {
 		return err
 	}
-	return op.storeIfFinal(ctx, decided)
+	return op.storeErrorIfFinal(ctx, decided)
 }
 
-// previewResult builds a preview's result: the plan, its holds, and the command that executes it.
-// The holds in more are listed first, because clearing the others would not help while they remain.
-func (f *Flow) previewResult(r Request, plan Plan, more ...hold.Hold) (Result, error) {
+// buildPreviewResult builds a preview's result: the plan, its holds, and the command that executes
+// it. The holds in more are listed first, because clearing the others would not help while they
+// remain.
+func (f *Flow) buildPreviewResult(r Request, plan Plan, more ...hold.Hold) (Result, error) {
 	digest, err := plan.Digest()
 	if err != nil {
 		return Result{}, err
@@ -119,7 +120,7 @@ func (f *Flow) previewResult(r Request, plan Plan, more ...hold.Hold) (Result, e
 // PreviewCopy builds the preview's result for a command outside any migration, such as a copy or an
 // export. It does not check the grant; the caller does.
 func (f *Flow) PreviewCopy(r Request, plan Plan) (Result, error) {
-	result, err := f.previewResult(r, plan)
+	result, err := f.buildPreviewResult(r, plan)
 	result.Phase = ""
 	return result, err
 }

@@ -31,7 +31,7 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 // performCompare records the comparison's verdict and, if it passed, advances an imported migration
 // to the phase verified.
 func (r *run) performCompare(ctx context.Context) error {
-	if err := r.recordVerdict(ctx); err != nil {
+	if err := r.recordParityVerdict(ctx); err != nil {
 		return err
 	}
 	if r.m.Phase == manifest.PhaseImported {
@@ -40,10 +40,10 @@ func (r *run) performCompare(ctx context.Context) error {
 	return nil
 }
 
-// recordVerdict adds the comparison's verdict to the manifest, and returns an error if it did not
-// pass. It compares the stores first unless this run already has a report, as it does from the
+// recordParityVerdict adds the comparison's verdict to the manifest, and returns an error if it did
+// not pass. It compares the stores first unless this run already has a report, as it does from the
 // plan.
-func (r *run) recordVerdict(ctx context.Context) error {
+func (r *run) recordParityVerdict(ctx context.Context) error {
 	if r.report == nil {
 		report, err := side.Parity(ctx, r.g, r.m, r.request.Parity)
 		if err != nil {

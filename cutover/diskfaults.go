@@ -12,10 +12,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// syncUnfinished flushes the folders that an interrupted command may have changed. If that fails,
-// an abort flushes only the folders that the old store needs: a fault in one of the others may be
-// the reason for the abort.
-func (r *run) syncUnfinished(m *manifest.Manifest) error {
+// flushInterruptedWrites flushes the folders that an interrupted command may have changed. If that
+// fails, an abort flushes only the folders that the old store needs: a fault in one of the others
+// may be the reason for the abort.
+func (r *run) flushInterruptedWrites(m *manifest.Manifest) error {
 	err := side.Harden(r.g, m)
 	if err == nil || r.request.Command != CommandAbort {
 		return err
@@ -41,7 +41,7 @@ func (r *run) syncUnfinished(m *manifest.Manifest) error {
 // lose data is not done this way, because the loss must be recorded first.
 func (r *run) abortWithoutSaving(ctx context.Context, plan Plan, unsaved error) error {
 	cause := hold.AsRefusal(unsaved)
-	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || r.direction().frozenAfterMismatch() {
+	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || r.direction().isFrozenAfterMismatch() {
 		return unsaved
 	}
 	kind := r.direction().fromKind
@@ -52,10 +52,10 @@ func (r *run) abortWithoutSaving(ctx context.Context, plan Plan, unsaved error) 
 		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + "); repeat it once that is corrected"}
 }
 
-// requireFrozen refuses to resume a freeze, import, compare or promote after abortWithoutSaving has
-// unfrozen the Goal: the source may have taken commits since. A cutover or a rollback finishes the
-// undo instead.
-func (r *run) requireFrozen(ctx context.Context) error {
+// checkNotUnfrozenByAbort refuses to resume a freeze, import, compare or promote after
+// abortWithoutSaving has unfrozen the Goal: the source may have taken commits since. A cutover or a
+// rollback finishes the undo instead.
+func (r *run) checkNotUnfrozenByAbort(ctx context.Context) error {
 	switch r.request.Command {
 	case CommandAbort, CommandCutover, CommandRollback:
 		return nil

@@ -48,7 +48,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err != nil { // the authority is verified; only the retired source is in doubt
 		return d.finishWithoutRetiredSource(err)
 	}
-	d.run.m.Translation = &manifest.Revisions{Rule: revisionRule(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
+	d.run.m.Translation = &manifest.Revisions{Rule: describeRevisionRule(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
 	if err := d.run.f.Folder.WriteTranslation(d.run.m.MigrationID, list); err != nil {
 		return err
 	}
@@ -60,9 +60,9 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	return nil
 }
 
-// revisionRule describes, for the manifest, how the target derives a commit's revision from its
-// cursor.
-func revisionRule(target manifest.Binding, store side.Store) string {
+// describeRevisionRule describes, for the manifest, how the target derives a commit's revision from
+// its cursor.
+func describeRevisionRule(target manifest.Binding, store side.Store) string {
 	if store.Traits().Bare {
 		return "file:<cursor>:<24 hex of SHA-256 over goal, previous revision, store identity and transaction>"
 	}
@@ -141,21 +141,21 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 		Sentence: "the new store was read again after publication and is not what was verified; the Goal is frozen", Err: found}
 }
 
-// promotionFrozenAgain reports whether the Goal was frozen again because the promoted target failed
-// verification. It relies on the selector, which is frozen before the manifest records the
+// isRefrozenAfterPromotion reports whether the Goal was frozen again because the promoted target
+// failed verification. It relies on the selector, which is frozen before the manifest records the
 // incident.
-func (f *Flow) promotionFrozenAgain(m *manifest.Manifest) bool {
-	return m.Promotion != nil && !m.Promotion.FullReread && m.Rollback == nil && frozenByMigration(fence.ReadSelector(f.Place), m)
+func (f *Flow) isRefrozenAfterPromotion(m *manifest.Manifest) bool {
+	return m.Promotion != nil && !m.Promotion.FullReread && m.Rollback == nil && isFrozenByMigration(fence.ReadSelector(f.Place), m)
 }
 
-// frozenAfterMismatch reports whether the new store was published and freezeAfterMismatch then
+// isFrozenAfterMismatch reports whether the new store was published and freezeAfterMismatch then
 // froze the Goal again.
-func (d direction) frozenAfterMismatch() bool {
+func (d direction) isFrozenAfterMismatch() bool {
 	m := d.run.m
-	return d.run.f.promotionFrozenAgain(m) || d.rollback && m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() && frozenByMigration(fence.ReadSelector(d.run.f.Place), m)
+	return d.run.f.isRefrozenAfterPromotion(m) || d.rollback && m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() && isFrozenByMigration(fence.ReadSelector(d.run.f.Place), m)
 }
 
-func republishError() error {
+func refuseToPublishAgain() error {
 	return hold.Refuse(hold.KindUnproved, "incident",
 		"the new store failed verification after its publication, and is not published again; the Goal is frozen")
 }
@@ -167,7 +167,7 @@ func (d direction) finishSupersededPromotion(row string) error {
 		Detail: "another store was the authority when the promotion was finished: " + row, At: d.run.f.Now()})
 	d.run.m.Promotion.FullReread = true
 	d.run.facts["authority"] = "moved on: " + row
-	return d.run.unlock()
+	return d.run.releaseLoopXLocks()
 }
 
 // finishWithoutRetiredSource finishes a promotion whose retired source no longer verifies, and
@@ -211,7 +211,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 		return err
 	}
 	if d.to.Traits().Ahead {
-		d.recordSeenHead(ctx, inPlace)
+		d.recordHeadAfterRollback(ctx, inPlace)
 	}
 	back := d.run.m.Rollback
 	back.StallMillis = stallMillis(back.FrozenAt, back.RestoredAt)
@@ -245,15 +245,15 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason, At: d.run.f.Now()})
 		return nil
 	case err == nil && report.Verdict != parity.Qualified:
-		return exportDiffersError()
+		return rollbackCopyDiffersError()
 	}
 	return err
 }
 
-// recordSeenHead records the newest commit of a journal or SQLite store after a rollback, before
-// the manifest is closed. The manifest lacks that revision, so after a crash nothing else could
-// tell the store from an older backup that was restored and written to.
-func (d direction) recordSeenHead(ctx context.Context, ref side.Ref) {
+// recordHeadAfterRollback records the newest commit of a journal or SQLite store after a rollback,
+// before the manifest is closed. The manifest lacks that revision, so after a crash nothing else
+// could tell the store from an older backup that was restored and written to.
+func (d direction) recordHeadAfterRollback(ctx context.Context, ref side.Ref) {
 	if now, err := d.run.g.Stores.Glance(ctx, ref); err == nil {
 		seen := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark}
 		if d.to.Traits().Bare {

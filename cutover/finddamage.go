@@ -47,9 +47,9 @@ func (f *Flow) findDamageAfterCommand(ctx context.Context, executed string, fail
 	}
 }
 
-// worthVerifying reports whether to read the stores in full. Reading only the newest commit misses
-// damage in older rows.
-func (f *Flow) worthVerifying(ctx context.Context, record position.Record, seen position.Sight) bool {
+// shouldVerifyInFull reports whether to read the stores in full. Reading only the newest commit
+// misses damage in older rows.
+func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, seen position.Sight) bool {
 	p, m := position.Locate(record, seen), record.Manifest
 	switch running := lockfile.Running(f.Folder.OperatorLock()).PID; {
 	case p.A.How == position.HowAway && !damage.Is(seen.A.Err), p.B.How == position.HowAway && !damage.Is(seen.B.Err):
@@ -61,12 +61,12 @@ func (f *Flow) worthVerifying(ctx context.Context, record position.Record, seen 
 	case m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled && max(m.Source.Cursor, m.Target.Cursor) > 0:
 		return max(m.Source.Bytes, m.Target.Bytes) <= quickBytes
 	}
-	return !p.Authority.Blocked && reconcile.Traits(f.Goal(), p.Authority.Kind).Bare && f.smallJournalFails(ctx)
+	return !p.Authority.Blocked && reconcile.Traits(f.Goal(), p.Authority.Kind).Bare && f.isSmallDamagedJournal(ctx)
 }
 
-// smallJournalFails reports whether the live journal is small enough to check and is damaged. LoopX
-// refuses a whole journal for one damaged row.
-func (f *Flow) smallJournalFails(ctx context.Context) bool {
+// isSmallDamagedJournal reports whether the live journal is small enough to check and is damaged.
+// LoopX refuses a whole journal for one damaged row.
+func (f *Flow) isSmallDamagedJournal(ctx context.Context) bool {
 	journal := f.Goal().Ref(authority.KindFile, side.AccessUntouched)
 	if info, err := os.Stat(journal.Path); err != nil || info.Size() > quickBytes {
 		return false
@@ -80,7 +80,7 @@ func (f *Flow) smallJournalFails(ctx context.Context) bool {
 func (f *Flow) findDamage(ctx context.Context, record position.Record, seen *position.Sight) bool {
 	a, b := record.Stores(seen.Observation)
 	seen.A.Verified = reconcile.Traits(f.Goal(), a.Kind).Files // any look at Markdown files reads them in full
-	if !f.worthVerifying(ctx, record, *seen) {
+	if !f.shouldVerifyInFull(ctx, record, *seen) {
 		return false
 	}
 	g, m := f.Goal(), record.Manifest
@@ -107,11 +107,11 @@ func (f *Flow) findDamage(ctx context.Context, record position.Record, seen *pos
 			}
 		}
 	}
-	seen.Repair = possibleRepair(ctx, g, m, copies)
+	seen.Repair = assessRepairability(ctx, g, m, copies)
 	return true
 }
 
-func possibleRepair(ctx context.Context, g *side.Goal, m *manifest.Manifest, copies []reconcile.Copy) position.Repair {
+func assessRepairability(ctx context.Context, g *side.Goal, m *manifest.Manifest, copies []reconcile.Copy) position.Repair {
 	sound, damaged := reconcile.Separate(m, copies)
 	var base reconcile.Copy
 	for _, c := range sound {
@@ -137,7 +137,7 @@ func (pl planner) refuseAvoidableLoss(ctx context.Context, ends string) error {
 	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
 		return nil
 	}
-	record, seen, err := pl.f.observeConsistently(ctx)
+	record, seen, err := pl.f.observeGoalUntilStable(ctx)
 	if err != nil {
 		return err
 	}

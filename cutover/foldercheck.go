@@ -19,9 +19,10 @@ import (
 // the same folder if a file is only written.
 type renameRoute struct{ from, to string }
 
-// renameRoutes lists the folders that the steps write to while the Goal is frozen. It omits those
-// of LoopX's locks and of the selector, because taking the locks and freezing already test them.
-func (d direction) renameRoutes() (routes []renameRoute, err error) {
+// listFolderMoves lists the folders that the steps write to while the Goal is frozen. It omits
+// those of LoopX's locks and of the selector, because taking the locks and freezing already test
+// them.
+func (d direction) listFolderMoves() (routes []renameRoute, err error) {
 	folder := func(store side.Store, place side.Place) string {
 		ref, failed := store.Ref(place, side.AccessUntouched)
 		if failed != nil {
@@ -48,10 +49,10 @@ func (d direction) renameRoutes() (routes []renameRoute, err error) {
 	return routes, err
 }
 
-// tryDestinations moves a test file along each rename route while agents still work. It leaves the
+// testFolderMoves moves a test file along each rename route while agents still work. It leaves the
 // folders that it creates, because creating them during the downtime would cost a flush each.
-func (d direction) tryDestinations() error {
-	routes, err := d.renameRoutes()
+func (d direction) testFolderMoves() error {
+	routes, err := d.listFolderMoves()
 	if err != nil {
 		return err
 	}
@@ -79,9 +80,9 @@ func (d direction) writeJournalIdentity() error {
 	return d.run.g.Stores.AdoptIdentity(ref)
 }
 
-// addDestinationHolds adds a hold for each problem with a folder or lock file that would stop the
+// addFolderAndLockHolds adds a hold for each problem with a folder or lock file that would stop the
 // command and can be found without writing.
-func (pl planner) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) []hold.Hold {
+func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest) []hold.Hold {
 	add := func(code, path, detail string) {
 		found := hold.Hold{Code: code, Record: pl.f.Place.Rel(path), Local: path, Detail: detail}
 		same := func(h hold.Hold) bool { return h.Code == code && (h.Local == path || code == differentFileSystems) }
@@ -91,23 +92,23 @@ func (pl planner) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) [
 	}
 	d := pl.f.newRun(manifest.Snapshot{Manifest: m}, pl.r).direction()
 	folders := []string{filepath.Join(pl.f.Folder.Dir(), "outcomes"), filepath.Dir(pl.f.Place.Selector())}
-	for _, target := range append(d.lockTargets(), pl.f.Folder.OperatorLock()) {
+	for _, target := range append(d.listPathsToLock(), pl.f.Folder.OperatorLock()) {
 		folders = append(folders, filepath.Dir(target))
 		if file := lockfile.Unusable(target); file != "" {
 			add("place_taken", file, "this lock file is a link or a folder, or has a second name: remove it while no agent works")
 		}
 	}
-	routes, _ := d.renameRoutes() // fails only for a target outside the runtime root, which never gets as far as a freeze
+	routes, _ := d.listFolderMoves() // fails only for a target outside the runtime root, which never gets as far as a freeze
 	for _, r := range routes {
 		folders = append(folders, r.from, r.to)
-		if from, to := nearestEntry(r.from), nearestEntry(r.to); !system.SameMount(from, to) {
+		if from, to := nearestExistingPath(r.from), nearestExistingPath(r.to); !system.SameMount(from, to) {
 			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+": put both on one file system")
 		}
 	}
 	// Previews are also made on read-only snapshots. An execution there fails at its first lock.
 	snapshot := system.ReadOnlyMount(pl.f.Place.Root())
 	for _, folder := range folders {
-		path := nearestEntry(folder)
+		path := nearestExistingPath(folder)
 		if info, err := os.Stat(path); err != nil || !info.IsDir() {
 			add("place_taken", path, "the migration needs a folder here: move the file or the broken link away")
 		} else if !snapshot && system.Unwritable(path) {
@@ -119,9 +120,9 @@ func (pl planner) addDestinationHolds(holds []hold.Hold, m *manifest.Manifest) [
 
 const differentFileSystems = "different_file_systems"
 
-// lockTargets returns the paths that run.lock would lock. Like run.lock, it omits optional ones
-// whose folder does not exist.
-func (d direction) lockTargets() []string {
+// listPathsToLock returns the paths that takeLoopXLocks would lock. Like that method, it omits
+// optional ones whose folder does not exist.
+func (d direction) listPathsToLock() []string {
 	f := d.run.f
 	targets := fence.LockTargets(f.Place, f.Registration.StateFile)
 	if !d.from.Traits().Files && !d.to.Traits().Files {
@@ -135,8 +136,9 @@ func (d direction) lockTargets() []string {
 	return targets
 }
 
-// nearestEntry is path or its closest ancestor that has a directory entry, even a broken link.
-func nearestEntry(path string) string {
+// nearestExistingPath is path or its closest ancestor that has a directory entry, even a broken
+// link.
+func nearestExistingPath(path string) string {
 	for {
 		if _, err := os.Lstat(path); err == nil || filepath.Dir(path) == path {
 			return path

@@ -31,11 +31,11 @@ func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 			return c.plan, err
 		},
 		Found: func(ctx context.Context, op Operation) (*Result, error) {
-			receipt, found, err := findHeadChangeReceipt(ctx, f, storeOperationID(op))
+			receipt, found, err := findHeadChangeReceipt(ctx, f, headChangeOperationID(op))
 			if err != nil || !found {
 				return nil, err
 			}
-			return &Result{Facts: receiptFacts(receipt)}, nil
+			return &Result{Facts: describeReceipt(receipt)}, nil
 		},
 		Do: func(ctx context.Context, op Operation) (Result, error) {
 			return executeHeadChange(ctx, f, r, op)
@@ -61,8 +61,8 @@ func executeHeadChange(ctx context.Context, f *Flow, r Request, op Operation) (r
 	if err != nil {
 		return Result{}, err
 	}
-	receipt, err := commitHeadChange(ctx, f, c, storeOperationID(op))
-	return Result{Facts: receiptFacts(receipt)}, err
+	receipt, err := commitHeadChange(ctx, f, c, headChangeOperationID(op))
+	return Result{Facts: describeReceipt(receipt)}, err
 }
 
 // headChange is a planned upgrade-head or rebind transaction.
@@ -122,7 +122,7 @@ func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (hea
 	}
 	request.OperationID = previewOperationID
 	if _, err := coordination.UpgradeHead(head.Projection, request, f.Now()); err != nil {
-		return c, headChangeError(err)
+		return c, classifyHeadChangeError(err)
 	}
 	c.plan.Effects = []string{"rebuild the history of claims from the receipts and compare it with the current claims",
 		"commit the head in schema v1, bound to " + string(r.Store) + ", as one transaction with its receipt"}
@@ -146,7 +146,7 @@ func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChan
 	}
 	request.OperationID = previewOperationID
 	if _, err := coordination.Rebind(head.Projection, request, f.Now()); err != nil {
-		return c, headChangeError(err)
+		return c, classifyHeadChangeError(err)
 	}
 	c.plan.MigrationID, c.plan.Manifest = m.MigrationID, seen.Snapshot.Digest
 	c.plan.Effects = []string{"commit the head bound to " + string(identity) + " as one transaction, with a receipt that names migration " + m.MigrationID + " and its manifest",
@@ -157,9 +157,9 @@ func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChan
 // previewOperationID is a placeholder for the operation id while a head change is only planned.
 const previewOperationID = "loopx-migrate:preview"
 
-// storeOperationID returns the operation id that a head change has in the store. It is derived from
-// the user and the request's fingerprint too, because a store has no fields for them.
-func storeOperationID(op Operation) string {
+// headChangeOperationID returns the operation id that a head change has in the store. It is derived
+// from the user and the request's fingerprint too, because a store has no fields for them.
+func headChangeOperationID(op Operation) string {
 	var text []byte
 	for _, part := range []string{op.Principal, op.GoalID, op.OperationID, op.Fingerprint.String()} {
 		text = fmt.Appendf(text, "%d:%s", len(part), part)
@@ -204,12 +204,13 @@ func commitHeadChange(ctx context.Context, f *Flow, c headChange, operation stri
 	if applied.Refusal == nil {
 		return applied.Receipt, nil
 	}
-	return receipt, headChangeError(errors.Join(applied.Refusal, applied.Err))
+	return receipt, classifyHeadChangeError(errors.Join(applied.Refusal, applied.Err))
 }
 
-// headChangeError converts an error of package coordination. A rejected head or request becomes a
-// final refusal. An unreachable store or an unknown result does not, so the command can be retried.
-func headChangeError(err error) error {
+// classifyHeadChangeError converts an error of package coordination. A rejected head or request
+// becomes a final refusal. An unreachable store or an unknown result does not, so the command can
+// be retried.
+func classifyHeadChangeError(err error) error {
 	var refusal *coordination.Refusal
 	var head *coordination.HeadError
 	switch {
@@ -225,14 +226,14 @@ func headChangeError(err error) error {
 	case coordination.Conflict:
 		result.Kind = hold.KindConflict
 	default:
-		return headChangeFailure(result, refusal)
+		return classifyHeadCommitFailure(result, refusal)
 	}
 	return result
 }
 
-// headChangeFailure classifies a failure that is neither a rejection nor a conflict: as a store's
-// error, an invalid head, or a commit whose result is unknown.
-func headChangeFailure(result *hold.Refusal, refusal *coordination.Refusal) error {
+// classifyHeadCommitFailure classifies a failure that is neither a rejection nor a conflict: as a
+// store's error, an invalid head, or a commit whose result is unknown.
+func classifyHeadCommitFailure(result *hold.Refusal, refusal *coordination.Refusal) error {
 	var store *authority.Error
 	switch {
 	case errors.As(result.Err, &store) && refusal.Reason != coordination.ReasonUnproved:
@@ -245,7 +246,7 @@ func headChangeFailure(result *hold.Refusal, refusal *coordination.Refusal) erro
 	return result
 }
 
-func receiptFacts(r coordination.Receipt) map[string]string {
+func describeReceipt(r coordination.Receipt) map[string]string {
 	facts := map[string]string{"transaction_operation_id": r.OperationID, "accepted_authority_revision": fmt.Sprint(r.AuthorityRevision),
 		"store_binding": string(r.Binding), "previous_store_binding": string(r.PreviousBinding), "previous_schema_version": r.PreviousSchema,
 		"migration_id": r.MigrationID, "manifest_digest": r.ManifestDigest, "receipt_sha256": authority.DigestOf(r.Canonical()).String()}

@@ -114,9 +114,9 @@ func Unexamined(goal string, err error) Health {
 	return h
 }
 
-// downgrade sets the answer if it is worse than the current one ("no" is worse than "unknown"), and
-// reports whether it did. Otherwise it adds the cause as a warning.
-func (h *Health) downgrade(answer, reason, cause string) (decides bool) {
+// worsenAnswer sets the answer if it is worse than the current one ("no" is worse than "unknown"),
+// and reports whether it did. Otherwise it adds the cause as a warning.
+func (h *Health) worsenAnswer(answer, reason, cause string) (decides bool) {
 	if h.Answer == no || h.Answer == answer {
 		h.warn(reason, cause)
 		return false
@@ -139,7 +139,7 @@ func (h *Health) warn(reason, summary string) {
 // names the thing that was not examined, such as "the store".
 func (h *Health) markUnexamined(what string, err error) {
 	r := hold.AsRefusal(err)
-	if h.downgrade(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
+	if h.worsenAnswer(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
 		h.err = &hold.Refusal{Kind: max(r.Kind, hold.KindUnproved), Reason: r.Reason, Sentence: h.Summary, Err: err}
 	}
 }
@@ -158,50 +158,50 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	h.Running = lockfile.Running(f.Folder.OperatorLock())
 	if writable.ServerDown(seen.Observation.SelectedErr) && h.Answer == unknown {
 		cause := h.Cause
-		h.downgrade(no, h.Reason, "its server is unreachable")
+		h.worsenAnswer(no, h.Reason, "its server is unreachable")
 		h.Cause = cause
 	}
-	if x.checkService(); h.Joined && h.err != nil {
+	if x.diagnoseServiceFailure(); h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
-	x.checkLocks()
-	x.checkRetiredStores()
+	x.warnOfStuckLocks()
+	x.warnOfRetiredStoreWrites()
 	var head authority.Head
 	if !seen.Verdict.Blocked && s.Position.Live() {
-		head = x.checkStore(ctx)
+		head = x.checkStoreTakesWrites(ctx)
 	} else if h.Agents == position.AgentsUnknown && f.InStore(seen) {
 		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) { // LoopX cannot read it either
-			h.downgrade(no, h.Reason, "its store is damaged")
+			h.worsenAnswer(no, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
 	}
 	if s.Position.Row().ID != "restore_interrupted" { // resume writes the state file
 		x.checkStateFile(ctx, head)
 	}
-	x.checkInstallation(ctx, head, checked)
+	x.checkLoopXCanUseGoal(ctx, head, checked)
 	if h.Answer == yes && seen.Authority().Tenant != "" && !plain.Works(ctx, f.LoopX) {
 		h.Summary += " through loopx-migrate exec or gateway"
 	}
 	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0
 }
 
-// markBlocked records that the authority would refuse a write, and makes removing the obstacle the
-// first next step.
-func (x examination) markBlocked(f writable.Finding) {
+// markWritesBlocked records that the authority would refuse a write, and makes removing the
+// obstacle the first next step.
+func (x examination) markWritesBlocked(f writable.Finding) {
 	h := &x.Health
-	if !h.Live && h.Answer != no || !h.downgrade(no, f.Code, f.Cause) {
+	if !h.Live && h.Answer != no || !h.worsenAnswer(no, f.Code, f.Cause) {
 		return
 	}
 	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
-	x.setNextStep(f.Remedy, Request{Command: "status"})
+	x.suggestNextStep(f.Remedy, Request{Command: "status"})
 	last := len(x.Next) - 1 // the obstacle would stop the other next steps too
 	x.Next = append([]Way{x.Next[last]}, x.Next[:last]...)
 }
 
-// setNextStep adds a next step: need is what the operator has to do first, and then is the command
-// to run afterwards. The step replaces all others if the Goal is idle or takes no writes. Otherwise
-// the first two existing steps are kept ahead of it.
-func (x examination) setNextStep(need string, then Request) {
+// suggestNextStep adds a next step: need is what the operator has to do first, and then is the
+// command to run afterwards. The step replaces all others if the Goal is idle or takes no writes.
+// Otherwise the first two existing steps are kept ahead of it.
+func (x examination) suggestNextStep(need string, then Request) {
 	step, row := x.Position.Remedy(need, then), x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {
 		x.Next = nil
@@ -209,22 +209,22 @@ func (x examination) setNextStep(need string, then Request) {
 	x.Next, x.Idle = append(x.Next[:min(2, len(x.Next))], step), false
 }
 
-func (x examination) checkLocks() {
+func (x examination) warnOfStuckLocks() {
 	h := &x.Health
 	h.Locks = x.f.StuckLocks()
 	told := map[int]bool{}
 	for _, lock := range h.Locks {
 		if !told[lock.PID] {
-			h.Warnings = append(h.Warnings, lockWarning(lock))
+			h.Warnings = append(h.Warnings, describeStuckLock(lock))
 		}
 		told[lock.PID] = told[lock.PID] || lock.Cause == lockfile.Suspended || lock.Cause == lockfile.SuspendedCommand
 		if h.Live && lock.Cause != lockfile.Invisible && lock.Cause != lockfile.SuspendedCommand {
-			x.markBlocked(writable.Finding{Code: "lock_stuck", Cause: fmt.Sprintf("a lock of process %d keeps writers out", lock.PID), Remedy: "release that lock"})
+			x.markWritesBlocked(writable.Finding{Code: "lock_stuck", Cause: fmt.Sprintf("a lock of process %d keeps writers out", lock.PID), Remedy: "release that lock"})
 		}
 	}
 }
 
-func (x examination) checkRetiredStores() {
+func (x examination) warnOfRetiredStoreWrites() {
 	h := &x.Health
 	for _, trip := range x.Tripped {
 		h.warn(hold.RetiredWritten, "a retired store was written to: "+trip.Detail)
@@ -234,16 +234,16 @@ func (x examination) checkRetiredStores() {
 	}
 }
 
-// checkStore reads the head as LoopX would, and tests whether a commit would be accepted. The
-// returned head is zero for Markdown files and if it cannot be read.
-func (x examination) checkStore(ctx context.Context) (head authority.Head) {
+// checkStoreTakesWrites reads the head as LoopX would, and tests whether a commit would be
+// accepted. The returned head is zero for Markdown files and if it cannot be read.
+func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.Head) {
 	h, g, live := &x.Health, x.f.Goal(), x.seen.Authority()
 	var err error
 	if x.f.InStore(x.seen) {
 		head, err = x.f.loadHead(ctx, side.Beside(g, live))
 	}
 	if damage.Is(err) {
-		x.markBlocked(writable.Finding{Code: string(authority.ReasonProtocolViolation), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
+		x.markWritesBlocked(writable.Finding{Code: string(authority.ReasonProtocolViolation), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
 		h.Agents = position.AgentsNothing
 		return head
 	}
@@ -253,7 +253,7 @@ func (x examination) checkStore(ctx context.Context) (head authority.Head) {
 	}
 	switch {
 	case report.Obstacle != nil:
-		x.markBlocked(*report.Obstacle)
+		x.markWritesBlocked(*report.Obstacle)
 	case err != nil:
 		h.markUnexamined("the store", err)
 		return head
@@ -268,11 +268,11 @@ func (x examination) checkStore(ctx context.Context) (head authority.Head) {
 	for _, text := range h.Shared.Warnings() {
 		h.warn("", text)
 	}
-	x.checkRollbackRoom(ctx)
+	x.checkRollbackJournalSize(ctx)
 	return head
 }
 
-func (x examination) checkRollbackRoom(ctx context.Context) {
+func (x examination) checkRollbackJournalSize(ctx context.Context) {
 	h := &x.Health
 	var err error
 	if h.Rollback, err = side.BackRoom(ctx, x.f.Goal(), x.Manifest); err != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// checkInstallation examines whether the project's LoopX can use the Goal. checked, the report of a
-// check that was just made, takes precedence over the recorded one; it may be nil.
-func (x examination) checkInstallation(ctx context.Context, head authority.Head, checked *loopx.Report) {
+// checkLoopXCanUseGoal examines whether the project's LoopX can use the Goal. checked, the report
+// of a check that was just made, takes precedence over the recorded one; it may be nil.
+func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.Head, checked *loopx.Report) {
 	h := &x.Health
 	if x.f.LoopX == nil {
 		return
 	}
-	known := x.f.knownLoopXReport(ctx, x.seen, head.Projection)
-	if checked == nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal && h.Answer == yes && !knownIncompatible(known) {
-		checked = x.f.askLoopX(ctx, x.seen)
+	known := x.f.lookUpLoopXCompatibility(ctx, x.seen, head.Projection)
+	if checked == nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal && h.Answer == yes && !isLoopXKnownIncompatible(known) {
+		checked = x.f.testLoopXCanWrite(ctx, x.seen)
 	}
 	if known != nil && known.Remedy != "" && checked != nil && checked.Status != loopx.NotChecked && !checked.Unusable() {
 		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
@@ -40,13 +40,13 @@ func (x examination) checkInstallation(ctx context.Context, head authority.Head,
 		return
 	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // LoopX's problem is only a symptom of the missing store
 		h.Answer = ""
-		h.downgrade(no, h.Reason, h.Cause)
+		h.worsenAnswer(no, h.Reason, h.Cause)
 	case known.Status == loopx.NotChecked:
-		if known.Doubt != "" && h.downgrade(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
+		if known.Doubt != "" && h.worsenAnswer(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
 			if known.Reason == legacy.CodeStateUnreadable {
 				recheck = Request{Command: "inspect"}
 			}
-			x.setNextStep("", recheck)
+			x.suggestNextStep("", recheck)
 		}
 	case known.Status == loopx.Failed:
 		if h.err == nil {
@@ -54,8 +54,8 @@ func (x examination) checkInstallation(ctx context.Context, head authority.Head,
 		}
 		fallthrough
 	default:
-		if h.downgrade(no, known.Reason, known.Summary) {
-			x.adviseLoopX(known, recheck)
+		if h.worsenAnswer(no, known.Reason, known.Summary) {
+			x.suggestLoopXFix(known, recheck)
 		}
 		if h.Agents == position.AgentsWork {
 			h.Agents = position.AgentsUnknown // agents may use another installation
@@ -63,28 +63,28 @@ func (x examination) checkInstallation(ctx context.Context, head authority.Head,
 	}
 }
 
-// knownIncompatible reports whether the installed LoopX is already known to be unable to use the
-// Goal, so that it need not be run.
-func knownIncompatible(known *loopx.Report) bool {
+// isLoopXKnownIncompatible reports whether the installed LoopX is already known to be unable to use
+// the Goal, so that it need not be run.
+func isLoopXKnownIncompatible(known *loopx.Report) bool {
 	return known.Unusable() && loopx.IsProblem(known.Reason)
 }
 
-// adviseLoopX names the next step for a LoopX that cannot work on the Goal.
-func (x examination) adviseLoopX(report *loopx.Report, recheck Request) {
+// suggestLoopXFix names the next step for a LoopX that cannot work on the Goal.
+func (x examination) suggestLoopXFix(report *loopx.Report, recheck Request) {
 	steps := x.Position.Ways()
 	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
 		x.Next = steps // a migration solves the problem
 		return
 	}
 	if report.Remedy != "" { // a rollback would not help
-		x.setNextStep(report.Remedy, Request{Command: "status"})
+		x.suggestNextStep(report.Remedy, Request{Command: "status"})
 		return
 	}
 	need := "repair or upgrade LoopX"
 	if report.Reason == loopx.CheckFailed {
 		need = "correct what LoopX reports, or repair its installation"
 	}
-	x.setNextStep(need, recheck)
+	x.suggestNextStep(need, recheck)
 	if i := slices.IndexFunc(steps, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 && len(x.Next) == 1 {
 		x.Next = append(x.Next, steps[i])
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// checkService corrects the health on a host that has joined a shared Goal. Its selector names
-// PostgreSQL, but any failure there concerns the service, the network or this host's token.
-func (x examination) checkService() {
+// diagnoseServiceFailure corrects the health on a host that has joined a shared Goal. Its selector
+// names PostgreSQL, but any failure there concerns the service, the network or this host's token.
+func (x examination) diagnoseServiceFailure() {
 	h := &x.Health
 	if h.Joined = gateway.Joined(x.f.Place); !h.Joined {
 		x.checkJoinedHosts()
@@ -24,7 +24,7 @@ func (x examination) checkService() {
 	if x.seen.Observation.SelectedErr == nil {
 		if x.State == hold.CommitsMissing {
 			h.Summary = "the service has lost commits of " + h.goal + " that this host has seen; agents may hold receipts or leases from them"
-			x.setNextStep("restore the newer store on the serving host", Request{Command: "status"})
+			x.suggestNextStep("restore the newer store on the serving host", Request{Command: "status"})
 			x.Next = append(x.Next, x.Position.Remedy("", Request{Command: CommandAdopt}))
 		}
 		return
@@ -32,7 +32,7 @@ func (x examination) checkService() {
 	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) { // this user cannot read the token, but the agents' user may
 		h.Answer, h.Live, h.Agents, h.err = "", false, position.AgentsUnknown, nil
 		h.markUnexamined("the service", x.seen.Observation.SelectedErr)
-		x.setNextStep("switch to the user that agents run as", Request{Command: "status"})
+		x.suggestNextStep("switch to the user that agents run as", Request{Command: "status"})
 		return
 	}
 	refusal := hold.AsRefusal(x.seen.Observation.SelectedErr)
@@ -52,7 +52,7 @@ func (x examination) checkService() {
 	h.Answer, h.Reason, h.Live, h.Agents = no, refusal.Reason, false, position.AgentsNothing
 	h.Summary = "agents cannot work on " + h.goal + ": " + cause
 	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
-	x.setNextStep(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow its advice"), Request{Command: "status"})
+	x.suggestNextStep(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow its advice"), Request{Command: "status"})
 	if refusal.Reason != "goal_frozen" {
 		x.Next = append(x.Next, x.Position.Remedy("", Request{Command: "leave"}))
 	}

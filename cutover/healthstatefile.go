@@ -22,7 +22,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	if x.seen.Verdict.Blocked || inStore && head.Cursor == 0 {
 		return
 	}
-	d, err := x.f.compareDisplay(ctx, x.seen, head)
+	d, err := x.f.compareStateFileWithHead(ctx, x.seen, head)
 	if d != nil {
 		h.Display = *d
 	}
@@ -32,19 +32,19 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	case project != "" && errors.Is(statErr, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
 		x.reportMissingProject(inStore)
 	case d.Missing:
-		x.markBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
+		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
 	case d.Elsewhere != "":
 		x.reportMissingStore()
 	case x.f.Registration.StateFile == "":
 	case inStore:
-		x.checkDisplay(ctx, head, err)
+		x.checkStateFileIsCurrent(ctx, head, err)
 	case err != nil:
 		h.markUnexamined("the state file", err)
 	}
 	for _, remark := range h.Display.Remarks {
 		h.Warnings = append(h.Warnings, Warning{Reason: remark.Code, Summary: remark.Detail})
 		if remark.Code == "file_too_large" && !inStore && h.Live {
-			x.setNextStep("shorten it, if the Goal is to be migrated", Request{Command: "status"})
+			x.suggestNextStep("shorten it, if the Goal is to be migrated", Request{Command: "status"})
 		}
 		if remark.Code == side.WorkOutside && h.err == nil {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
@@ -58,7 +58,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 func (x examination) reportMissingStore() {
 	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
-	if !h.downgrade(unknown, code, cause) {
+	if !h.worsenAnswer(unknown, code, cause) {
 		return
 	}
 	h.Evidence = append(h.Evidence, "the state file shows the revision "+string(h.Display.Elsewhere))
@@ -79,22 +79,22 @@ func (x examination) reportMissingProject(inStore bool) {
 	remedy := "if the project was moved, correct its repo in the registry; if it was deleted, run `" +
 		screen.Shell([]string{"loopx", "retire-global-goal", "--goal-id", x.f.Place.GoalID(), "--execute"}) + "`"
 	if !inStore {
-		x.markBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
+		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
 		return
 	}
 	x.Health.warn(legacy.CodeStateMissing, cause+", and the store stays in the runtime root: "+remedy)
 	x.Idle = false
 }
 
-// checkDisplay warns if the state file is behind the store or LoopX cannot update it. Agents can
-// still commit in both cases. unread is the error from reading the file, if any.
-func (x examination) checkDisplay(ctx context.Context, head authority.Head, unread error) {
+// checkStateFileIsCurrent warns if the state file is behind the store or LoopX cannot update it.
+// Agents can still commit in both cases. unread is the error from reading the file, if any.
+func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority.Head, unread error) {
 	h := &x.Health
 	d, project := h.Display, Request{Command: CommandProject}
 	stale := func(code, why, need string) {
 		h.warn(code, "LoopX cannot update the state file: "+why)
 		if h.Answer == yes && h.err == nil {
-			x.setNextStep(need, project)
+			x.suggestNextStep(need, project)
 		}
 	}
 	if errors.Is(unread, fs.ErrNotExist) {

@@ -12,9 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// statusRemarks returns the remarks of status on a Goal in a journal or database: work that was
-// written to the Markdown files instead of the store, and obstacles to a rollback.
-func statusRemarks(ctx context.Context, g *side.Goal, seen Seen, head authority.Head) []hold.Hold {
+// findStatusWarnings returns the remarks of status on a Goal in a journal or database: work that
+// was written to the Markdown files instead of the store, and obstacles to a rollback.
+func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head authority.Head) []hold.Hold {
 	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil {
 		return nil // a command may be replacing the files
@@ -27,7 +27,7 @@ func statusRemarks(ctx context.Context, g *side.Goal, seen Seen, head authority.
 			stray.Local = other.Err.Error()
 			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
 				"To keep them, give this Goal another id in its registry"
-		case stateFileMalformed(g): // neither LoopX nor project overwrites such a file
+		case isStateFileMalformed(g): // neither LoopX nor project overwrites such a file
 			stray.Detail += ". To keep it, add it with loopx todo add"
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
 			stray.Detail += ". LoopX's next write discards it. To keep it, run rollback: the store is as it was imported, so the newer files stay"
@@ -35,11 +35,11 @@ func statusRemarks(ctx context.Context, g *side.Goal, seen Seen, head authority.
 			stray.Detail += ". LoopX's next write discards it. To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
 		}
 	}
-	return append(found, rollbackObstacles(g, m)...)
+	return append(found, findRollbackObstacles(g, m)...)
 }
 
-// stateFileMalformed reports whether the state file has a syntax that LoopX refuses.
-func stateFileMalformed(g *side.Goal) bool {
+// isStateFileMalformed reports whether the state file has a syntax that LoopX refuses.
+func isStateFileMalformed(g *side.Goal) bool {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err == nil {
 		_, err = legacy.Parse(state).Read(legacy.Later)
@@ -48,10 +48,10 @@ func stateFileMalformed(g *side.Goal) bool {
 	return is
 }
 
-// unreadableDisplay returns the remarks that can be made without the state file, or err if there
+// warnWithoutStateFile returns the remarks that can be made without the state file, or err if there
 // are none.
-func unreadableDisplay(g *side.Goal, seen Seen, err error) (*Displayed, error) {
-	found := rollbackObstacles(g, seen.Snapshot.Manifest)
+func warnWithoutStateFile(g *side.Goal, seen Seen, err error) (*Displayed, error) {
+	found := findRollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		found = append(found, hold.Hold{Code: "file_too_large", Record: "state_file", Detail: "the state file was not checked: it " + limit.Error()})
 	}
@@ -61,7 +61,7 @@ func unreadableDisplay(g *side.Goal, seen Seen, err error) (*Displayed, error) {
 	return &Displayed{Remarks: found}, nil
 }
 
-func rollbackObstacles(g *side.Goal, m *manifest.Manifest) []hold.Hold {
+func findRollbackObstacles(g *side.Goal, m *manifest.Manifest) []hold.Hold {
 	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() {
 		return nil
 	}

@@ -52,7 +52,7 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 	if err != nil {
 		return Inspection{}, err
 	}
-	record, sight, err := f.observeConsistently(ctx)
+	record, sight, err := f.observeGoalUntilStable(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
@@ -67,26 +67,26 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 		// Holds come from the authority's head. If the Goal is frozen or in Markdown files, they
 		// come from the journal's head instead: that journal is the frozen source, or is there to
 		// be imported.
-		if store.Defect == nil && (store.Authority || !f.InStore(seen) && hasNoFence(f.Goal(), kind)) {
+		if store.Defect == nil && (store.Authority || !f.InStore(seen) && cannotBeFenced(f.Goal(), kind)) {
 			inspection.Holds = append(inspection.Holds, hold.Head(store.Head.Projection, f.Place.GoalID(), store.Lineage.Identity)...)
 		}
 	}
 	if inspection.Nothing, err = f.isUnknownGoal(seen.Observation); err != nil {
 		return inspection, err
 	}
-	if err := f.inspectFiles(seen, &inspection); err != nil {
+	if err := f.inspectMarkdownFiles(seen, &inspection); err != nil {
 		return inspection, err
 	}
 	around, err := hold.Around(f.Place, f.Registration)
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
 	inspection.record, inspection.sight = record, sight
-	inspection.locateWithHolds(append(planner{f: f, seen: seen}.strayFileHolds(), inspection.Holds...))
+	inspection.updateStateAndNextSteps(append(planner{f: f, seen: seen}.strayFileHolds(), inspection.Holds...))
 	return inspection, err
 }
 
-// locateWithHolds recomputes the inspection's state and next commands, given these holds.
-func (i *Inspection) locateWithHolds(holds []hold.Hold) {
+// updateStateAndNextSteps recomputes the inspection's state and next commands, given these holds.
+func (i *Inspection) updateStateAndNextSteps(holds []hold.Hold) {
 	i.sight.Holds, i.sight.HoldsAsked = holds, true
 	i.Position = position.Locate(i.record, i.sight)
 	i.Next = i.Position.Ways()
@@ -96,10 +96,10 @@ func (i *Inspection) locateWithHolds(holds []hold.Hold) {
 // obstacles as that command would. The preview's holds are added to the inspection; any other
 // refusal is returned.
 func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
-	if err := f.tryAddedFields(ctx, inspection); err != nil {
+	if err := f.dropHoldIfLoopXReadsFields(ctx, inspection); err != nil {
 		return err
 	}
-	if len(inspection.Next) == 0 || stepCommands()[inspection.Next[0].Do.Command].plan == nil {
+	if len(inspection.Next) == 0 || migrationCommands()[inspection.Next[0].Do.Command].plan == nil {
 		return nil
 	}
 	next := inspection.Next[0].Do
@@ -117,7 +117,7 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 		return err
 	}
 	against := slices.Clone(refusal.Holds)
-	inspection.locateWithHolds(hold.OncePerRecord(append(against, inspection.Holds...)))
+	inspection.updateStateAndNextSteps(hold.OncePerRecord(append(against, inspection.Holds...)))
 	if next.Command == CommandRollback { // a rollback is optional, and its command already accepts these holds
 		against = slices.DeleteFunc(against, func(h hold.Hold) bool { return h.Acceptable })
 	}
@@ -142,9 +142,9 @@ func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
 	return true, nil
 }
 
-// inspectFiles reads the Markdown files if they are the authority and their location is known, and
-// adds the holds that they would cause.
-func (f *Flow) inspectFiles(seen Seen, found *Inspection) error {
+// inspectMarkdownFiles reads the Markdown files if they are the authority and their location is
+// known, and adds the holds that they would cause.
+func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
 	if seen.Verdict.Blocked || f.InStore(seen) || f.Registration.StateFile == "" {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 	return s, nil
 }
 
-// hasNoFence reports whether a kind of store cannot be fenced, which is true of the journal.
-func hasNoFence(g *side.Goal, kind authority.Kind) bool {
+// cannotBeFenced reports whether a kind of store cannot be fenced, which is true of the journal.
+func cannotBeFenced(g *side.Goal, kind authority.Kind) bool {
 	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits().Bare
 }

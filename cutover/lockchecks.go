@@ -16,7 +16,7 @@ func (d direction) checkNoOtherWriter(ctx context.Context) error {
 	if err := d.run.locks.Check(); err != nil {
 		// The process that took the lock may be writing, so the undo waits for it, even beyond the
 		// stall limit.
-		return errors.Join(err, d.run.unlock(), d.run.lock(context.WithoutCancel(ctx)))
+		return errors.Join(err, d.run.releaseLoopXLocks(), d.run.takeLoopXLocks(context.WithoutCancel(ctx)))
 	}
 	switch traits := d.from.Traits(); {
 	case d.rollback:
@@ -47,8 +47,8 @@ func (f *Flow) StuckLocks() []lockfile.Stuck {
 	return stuck
 }
 
-// lockWarning describes a stuck lock and how to release it.
-func lockWarning(lock lockfile.Stuck) Warning {
+// describeStuckLock describes a stuck lock and how to release it.
+func describeStuckLock(lock lockfile.Stuck) Warning {
 	w := Warning{Reason: "lock_stuck", Path: lock.File}
 	switch {
 	case lock.Cause == lockfile.SuspendedCommand:

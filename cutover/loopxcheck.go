@@ -26,13 +26,13 @@ func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
 	if err != nil || f.LoopX == nil {
 		return nil, ctx.Err() // a damaged manifest is left for Status to report
 	}
-	return f.knownLoopXReport(ctx, seen, nil), ctx.Err()
+	return f.lookUpLoopXCompatibility(ctx, seen, nil), ctx.Err()
 }
 
-// knownLoopXReport says whether the installed LoopX can use the Goal, from the table of releases
-// and the latest recorded check, without running LoopX on the Goal. head is the authority's head,
-// or nil if it has not been read.
-func (f *Flow) knownLoopXReport(ctx context.Context, seen Seen, head authority.Canonical) *loopx.Report {
+// lookUpLoopXCompatibility says whether the installed LoopX can use the Goal, from the table of
+// releases and the latest recorded check, without running LoopX on the Goal. head is the
+// authority's head, or nil if it has not been read.
+func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head authority.Canonical) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	c.Head = head
 	doubt := func(reason, why string) *loopx.Report {
@@ -101,7 +101,7 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	if err != nil || seen.Verdict.Blocked {
 		return nil, ctx.Err()
 	}
-	report := f.runCheck(ctx, c, seen)
+	report := f.testLoopXReadsGoal(ctx, c, seen)
 	if ctx.Err() != nil && report.Status != loopx.Checked { // an interrupted check has not failed
 		return nil, ctx.Err()
 	}
@@ -117,20 +117,20 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	return report, nil
 }
 
-func (f *Flow) runCheck(ctx context.Context, c check.Checker, seen Seen) *loopx.Report {
+func (f *Flow) testLoopXReadsGoal(ctx context.Context, c check.Checker, seen Seen) *loopx.Report {
 	m := seen.Snapshot.Manifest
 	problem, _ := c.Current(ctx, seen.Authority(), seen.Observation) // c.List below reports an unreadable store
 	switch {
 	case f.LoopX.SkipCheck:
 		return c.NotChecked("--no-loopx-check was given")
-	case problem != nil && releaseHoldAccepted(m, c.Release, problem.Code):
+	case problem != nil && isLoopXHoldAccepted(m, c.Release, problem.Code):
 		return c.NotChecked("the hold " + problem.Code + " was accepted: " + problem.Detail)
 	case problem != nil:
 		return c.Report(loopx.Failed, problem.Code, problem.Detail)
-	case releaseHoldAccepted(m, c.Release, loopx.TrialFailed):
+	case isLoopXHoldAccepted(m, c.Release, loopx.TrialFailed):
 		return c.NotChecked("the hold " + loopx.TrialFailed + " was accepted")
 	}
-	if f.locksBusy() {
+	if f.areLocksBusy() {
 		c.Installation = c.Installation.With(loopx.NoDryRun)
 	}
 	report := c.List(ctx, seen.Authority())
@@ -140,9 +140,9 @@ func (f *Flow) runCheck(ctx context.Context, c check.Checker, seen Seen) *loopx.
 	return report
 }
 
-// locksBusy reports whether another command is running or a lock is stuck. LoopX's dry run of a
+// areLocksBusy reports whether another command is running or a lock is stuck. LoopX's dry run of a
 // write would then wait, or take the lock from a holder that it cannot see.
-func (f *Flow) locksBusy() bool {
+func (f *Flow) areLocksBusy() bool {
 	return lockfile.Running(f.Folder.OperatorLock()).PID != 0 || len(f.StuckLocks()) > 0
 }
 
@@ -157,18 +157,18 @@ func (f *Flow) changedByOtherCommand(ctx context.Context, before Seen) bool {
 		!reflect.DeepEqual(seen.Snapshot.Manifest, before.Snapshot.Manifest))
 }
 
-// askLoopX has the installed LoopX test the Goal, normally by a dry run of a write. It returns nil
-// if LoopX was not run or the result is inconclusive. A failure is not recorded, since it may occur
-// only in this user's environment.
-func (f *Flow) askLoopX(ctx context.Context, seen Seen) *loopx.Report {
+// testLoopXCanWrite has the installed LoopX test the Goal, normally by a dry run of a write. It
+// returns nil if LoopX was not run or the result is inconclusive. A failure is not recorded, since
+// it may occur only in this user's environment.
+func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 	c, err := f.findLoopX(ctx)
-	if err != nil || c.Release == "" || f.locksBusy() || releaseHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
+	if err != nil || c.Release == "" || f.areLocksBusy() || isLoopXHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
 		return nil
 	}
 	var report *loopx.Report
 	last, unread := c.Recorded(ctx)
 	if last != nil && !last.Passed { // repeat the full check, since a dry run would miss a failure to list the Goal
-		report = f.runCheck(ctx, c, seen)
+		report = f.testLoopXReadsGoal(ctx, c, seen)
 	} else if report = c.DryRun(ctx, seen.Verdict.Kind); report.Unusable() && f.changedByOtherCommand(ctx, seen) {
 		return nil
 	}
@@ -198,17 +198,17 @@ func (f *Flow) describeMove(result Result) string {
 	return "migrated " + f.Place.GoalID() + " to " + result.Authority().Called()
 }
 
-// addLoopXReport adds to a move's result whether the installed LoopX can use the Goal. After an
-// execution it runs the check, once the outcome is stored and all locks are released. The check is
-// not part of the outcome, so a retry of the command checks again.
-func (f *Flow) addLoopXReport(ctx context.Context, r Request, result Result, err error) (Result, error) {
+// addLoopXCompatibility adds to a move's result whether the installed LoopX can use the Goal. After
+// an execution it runs the check, once the outcome is stored and all locks are released. The check
+// is not part of the outcome, so a retry of the command checks again.
+func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Result, err error) (Result, error) {
 	_, moves := storeMoves[r.Command]
 	switch {
 	case f.LoopX == nil || !moves && r.Command != CommandResume:
 		return result, err
 	case !r.Execute:
 		if result.Plan != nil && moves {
-			result.LoopX = f.plannedLoopXReport(ctx, *result.Plan)
+			result.LoopX = f.predictLoopXCompatibility(ctx, *result.Plan)
 		}
 		return result, err
 	case err != nil || !f.isLatestMove(result):
@@ -231,7 +231,7 @@ func (f *Flow) addLoopXReport(ctx context.Context, r Request, result Result, err
 	if result.LoopX.Unusable() {
 		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", result.LoopX.Summary)
 		if len(result.Next) == 0 || result.Status == "replayed" {
-			if current, failed := f.currentPosition(context.WithoutCancel(ctx)); failed == nil {
+			if current, failed := f.readGoalState(context.WithoutCancel(ctx)); failed == nil {
 				result.Next = current.Ways()
 			}
 		}
@@ -255,9 +255,9 @@ func (f *Flow) isLatestMove(result Result) bool {
 	return err == nil && now.Phase() == result.Phase && now.Manifest.MigrationID == result.MigrationID
 }
 
-// plannedLoopXReport says, for a preview, whether the installed LoopX will be able to use the Goal
-// after plan p.
-func (f *Flow) plannedLoopXReport(ctx context.Context, p Plan) *loopx.Report {
+// predictLoopXCompatibility says, for a preview, whether the installed LoopX will be able to use
+// the Goal after plan p.
+func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	if err != nil {
 		return nil

@@ -12,12 +12,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func (f *Flow) outcomes() side.Outcomes { return side.Outcomes{Goal: f.Goal()} }
+func (f *Flow) outcomeStore() side.Outcomes { return side.Outcomes{Goal: f.Goal()} }
 
-// findRecordedStep returns the manifest that records this operation as completed, if any. That
-// finds a command that was killed before it stored its outcome. Earlier manifests are searched too,
-// since another migration may have begun since.
-func (op Operation) findRecordedStep(seen Seen) (manifest.Snapshot, error) {
+// findCompletionInManifests returns the manifest that records this operation as completed, if any.
+// That finds a command that was killed before it stored its outcome. Earlier manifests are searched
+// too, since another migration may have begun since.
+func (op Operation) findCompletionInManifests(seen Seen) (manifest.Snapshot, error) {
 	if m := seen.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
 		return seen.Snapshot, nil
 	}
@@ -30,9 +30,10 @@ func (op Operation) findRecordedStep(seen Seen) (manifest.Snapshot, error) {
 	return manifest.Snapshot{}, nil
 }
 
-// finishRun stores and returns the outcome of a command that the manifest records as completed in
-// phase. After an abort, it first makes the previous migration's manifest current again.
-func (op Operation) finishRun(ctx context.Context, run *run, phase manifest.Phase) (Result, error) {
+// storeCompletedOutcome stores and returns the outcome of a command that the manifest records as
+// completed in phase. After an abort, it first makes the previous migration's manifest current
+// again.
+func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase manifest.Phase) (Result, error) {
 	if err := op.f.Folder.Reinstate(run.m); err != nil {
 		return Result{}, err
 	}
@@ -41,7 +42,7 @@ func (op Operation) finishRun(ctx context.Context, run *run, phase manifest.Phas
 
 // storeSuccess stores r as the outcome of a successful command, and returns it.
 func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) {
-	err := op.f.outcomes().Keep(ctx, op.Command, manifest.Outcome{
+	err := op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal,
 		GoalID: op.GoalID, Fingerprint: op.Fingerprint, MigrationID: r.MigrationID, Phase: r.Phase, ReasonCode: manifest.Done,
 		Sentence: "done", Facts: r.Facts, At: op.f.Now()})
@@ -50,15 +51,15 @@ func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) 
 }
 
 func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
-	return op.f.outcomes().Keep(ctx, op.Command, manifest.Outcome{
+	return op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal,
 		GoalID: op.GoalID, Fingerprint: op.Fingerprint, Exit: int(r.Kind), ReasonCode: r.Reason, Sentence: r.Sentence, Holds: r.Holds, At: op.f.Now()})
 }
 
-// storeIfFinal stores err as the operation's outcome if it is a final refusal rather than a
+// storeErrorIfFinal stores err as the operation's outcome if it is a final refusal rather than a
 // transient failure, and returns it. Callers use it only when the command has left nothing
 // unfinished.
-func (op Operation) storeIfFinal(ctx context.Context, err error) error {
+func (op Operation) storeErrorIfFinal(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
 	if !refusal.Kind.Decided() {
 		return err
@@ -70,7 +71,7 @@ func (op Operation) storeIfFinal(ctx context.Context, err error) error {
 // changes nothing. Reusing an operation id with other arguments is a conflict. The boolean is false
 // if no outcome is stored, so that the command has to run.
 func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
-	stored, err := op.f.outcomes().Of(ctx, op.Command, op.Fingerprint)
+	stored, err := op.f.outcomeStore().Of(ctx, op.Command, op.Fingerprint)
 	if err != nil || stored == nil {
 		return Result{}, err != nil, err
 	}
@@ -78,7 +79,7 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 		return Result{}, true, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
 			"operation %s was a %s with other content", op.OperationID, stored.Command)
 	}
-	m, err := op.manifestOf(stored)
+	m, err := op.loadManifestOfOutcome(stored)
 	if err == nil && stored.Exit == 0 {
 		err = op.checkStoreNotReplaced(ctx, m, stored.Facts)
 	}
@@ -86,7 +87,7 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 		return Result{}, true, err
 	}
 	result := Result{Command: stored.Command, Status: "replayed", OperationID: stored.OperationID,
-		MigrationID: stored.MigrationID, Phase: stored.Phase, Facts: stored.Facts, Observed: op.currentFacts(ctx)}
+		MigrationID: stored.MigrationID, Phase: stored.Phase, Facts: stored.Facts, Observed: op.describeCurrentState(ctx)}
 	if stored.Exit != 0 {
 		// Earlier releases stored these suffixes as part of the sentence.
 		cause := strings.TrimSuffix(strings.TrimSuffix(stored.Sentence, "; nothing was changed"), "; nothing was done")
@@ -109,10 +110,10 @@ func (f *Flow) replayOrRefuse(ctx context.Context, r Request, refused error) (Re
 	return f.addNextSteps(ctx, r, Result{}, refused)
 }
 
-// manifestOf returns the manifest of an outcome's migration, or nil if the outcome has none on this
-// host. If the manifest contradicts the outcome, one of them was tampered with, and it returns an
-// error.
-func (op Operation) manifestOf(o *manifest.Outcome) (*manifest.Manifest, error) {
+// loadManifestOfOutcome returns the manifest of an outcome's migration, or nil if the outcome has
+// none on this host. If the manifest contradicts the outcome, one of them was tampered with, and it
+// returns an error.
+func (op Operation) loadManifestOfOutcome(o *manifest.Outcome) (*manifest.Manifest, error) {
 	if o.MigrationID == "" || o.Host != "" {
 		return nil, nil
 	}
@@ -141,9 +142,9 @@ func (op Operation) manifestOf(o *manifest.Outcome) (*manifest.Manifest, error) 
 	return snap.Manifest, nil
 }
 
-// currentFacts describes the Goal's current state, to be shown with a replayed outcome. A failure
-// to read the state is reported as a fact and does not fail the replay.
-func (op Operation) currentFacts(ctx context.Context) map[string]string {
+// describeCurrentState describes the Goal's current state, to be shown with a replayed outcome. A
+// failure to read the state is reported as a fact and does not fail the replay.
+func (op Operation) describeCurrentState(ctx context.Context) map[string]string {
 	seen, err := op.f.Look(ctx)
 	if err != nil {
 		return map[string]string{"unreadable": hold.AsRefusal(err).Reason}
@@ -171,10 +172,10 @@ func (f *Flow) newOperation(r Request) (Operation, error) {
 	return Operation{f, command, fingerprint}, err
 }
 
-func intentParity(o ParityOptions) manifest.Parity {
+func parityOptionsToManifest(o ParityOptions) manifest.Parity {
 	return manifest.Parity{MinimumOperations: o.MinimumOperations, RequireEventKinds: o.RequireEventKinds, PageSizes: o.PageSizes}
 }
 
-func parityOf(p manifest.Parity) ParityOptions {
+func parityOptionsFromManifest(p manifest.Parity) ParityOptions {
 	return ParityOptions{MinimumOperations: p.MinimumOperations, RequireEventKinds: p.RequireEventKinds, PageSizes: p.PageSizes}
 }

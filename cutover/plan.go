@@ -74,9 +74,9 @@ func (p *Plan) pinCommit(s *PlanSide, at authority.Bookmark) {
 	}
 }
 
-// liveSide returns the side whose store takes writes before the command: the target in a rollback,
+// liveStore returns the side whose store takes writes before the command: the target in a rollback,
 // otherwise the source.
-func (p Plan) liveSide() PlanSide {
+func (p Plan) liveStore() PlanSide {
 	if p.Command == CommandRollback {
 		return p.Target
 	}
@@ -114,7 +114,7 @@ func (pl planner) newPlan() Plan {
 	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
 		bound := pl.seen.Snapshot.Bound()
 		p.MigrationID, p.Manifest = m.MigrationID, bound.Digest
-		p.Source, p.Target = planSide(m.Source), planSide(bound.Manifest.Target)
+		p.Source, p.Target = describeStoreForPlan(m.Source), describeStoreForPlan(bound.Manifest.Target)
 		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place() // distinguishes a copied runtime root, which has the same manifest
 		return p
 	}
@@ -125,7 +125,7 @@ func (pl planner) newPlan() Plan {
 	return p
 }
 
-func planSide(b manifest.Binding) PlanSide {
+func describeStoreForPlan(b manifest.Binding) PlanSide {
 	return PlanSide{Kind: b.Kind, Identity: b.Identity, Tenant: b.Tenant, Elsewhere: b.Elsewhere, Cursor: b.Cursor, Revision: b.Revision}
 }
 
@@ -145,9 +145,9 @@ func (pl planner) newMigrationID(operationID string) string {
 	return id
 }
 
-// previousPromotion returns the id of the migration whose target is the authority when a new
+// lastPromotedMigrationID returns the id of the migration whose target is the authority when a new
 // migration begins, or "" if there is none.
-func previousPromotion(before manifest.Snapshot) string {
+func lastPromotedMigrationID(before manifest.Snapshot) string {
 	switch m := before.Manifest; {
 	case m == nil:
 	case m.Phase == manifest.PhasePromoted:
@@ -158,9 +158,9 @@ func previousPromotion(before manifest.Snapshot) string {
 	return ""
 }
 
-// rollbackLimitEffect is the plan's warning that an earlier migration can no longer be rolled back,
-// because only the newest one can.
-func rollbackLimitEffect(previous string, source authority.Kind) string {
+// describeLostRollback is the plan's warning that an earlier migration can no longer be rolled
+// back, because only the newest one can.
+func describeLostRollback(previous string, source authority.Kind) string {
 	return "from then on a rollback leads to " + source.Called() + " and no further: migration " + previous + " can never be rolled back again"
 }
 

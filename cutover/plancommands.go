@@ -21,8 +21,8 @@ func (pl planner) planFreeze(ctx context.Context) (Plan, error) {
 	if err := pl.checkSameTarget(); err != nil {
 		return Plan{}, err
 	}
-	p, err := pl.planLiveMove(ctx)
-	p.Effects = slices.Concat(pl.planEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
+	p, err := pl.planFreezeOrCutover(ctx)
+	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	return p, err
 }
 
@@ -31,11 +31,11 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 		if err := pl.checkSameTarget(); err != nil {
 			return Plan{}, err
 		}
-		p, err = pl.planLiveCopy(ctx)
+		p, err = pl.planImportFromLiveSource(ctx)
 	} else {
 		p, err = pl.newPlan(), errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m))
 	}
-	p.Effects = pl.planEffects(p.Source.Kind, p.Target.Kind)
+	p.Effects = pl.describeEffects(p.Source.Kind, p.Target.Kind)
 	if pl.r.Follow {
 		p.Effects = append(p.Effects, "keep copying and comparing new commits until the command is stopped")
 	}
@@ -53,7 +53,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	if state := pl.seen.Observation.WriterFence.State; state != fence.WriterFenceEngaged {
 		return p, hold.Refuse(hold.KindUnproved, "fence_lost", "LoopX's writer fence is %s, so it would not use the promoted store", state)
 	}
-	p.Holds = pl.addDestinationHolds(p.Holds, m)
+	p.Holds = pl.addFolderAndLockHolds(p.Holds, m)
 	source, target := g.Store(m, side.Source), g.Store(m, side.Target)
 	taken, err := target.Taken(ctx)
 	if err != nil {
@@ -73,9 +73,9 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "the manifest records no test write that this fence refused"})
 	}
-	p.Effects = pl.planEffects(m.Source.Kind, m.Target.Kind)
+	p.Effects = pl.describeEffects(m.Source.Kind, m.Target.Kind)
 	if m.Previous != "" {
-		p.Effects = append(p.Effects, rollbackLimitEffect(m.Previous, m.Source.Kind))
+		p.Effects = append(p.Effects, describeLostRollback(m.Previous, m.Source.Kind))
 	}
 	kept, err := source.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
@@ -97,25 +97,25 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 		return Plan{}, err
 	}
 	begun := time.Now()
-	p, err := pl.planLiveMove(ctx)
+	p, err := pl.planFreezeOrCutover(ctx)
 	if p.stallLimit = pl.r.MaxStall; p.stallLimit == 0 {
 		if p.verifiedStore == nil { // Markdown files are read in full several times during the downtime
 			p.stallLimit = (10 * time.Since(begun)).Truncate(time.Second)
 		}
-		p.Summary.Flushes = pl.f.flushCost()
-		p.stallLimit = max(p.stallLimit+defaultStall(p.Summary.Flushes), deadline.MinDefaultStall)
+		p.Summary.Flushes = pl.f.estimateFlushTime()
+		p.stallLimit = max(p.stallLimit+defaultStallLimit(p.Summary.Flushes), deadline.MinDefaultStall)
 	}
 	p.Limits = pl.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stallLimit.Milliseconds(), 10)})
-	p.Effects = slices.Concat(pl.planEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
-	if previous := previousPromotion(pl.seen.Snapshot); previous != "" {
-		p.Effects = append(p.Effects, rollbackLimitEffect(previous, pl.seen.Verdict.Kind))
+	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
+	if previous := lastPromotedMigrationID(pl.seen.Snapshot); previous != "" {
+		p.Effects = append(p.Effects, describeLostRollback(previous, pl.seen.Verdict.Kind))
 	}
 	return p, err
 }
 
 func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	p, m := pl.newPlan(), pl.seen.Snapshot.Manifest
-	if intentAccepts(m, hold.TargetRewound) {
+	if intentAcceptsHold(m, hold.TargetRewound) {
 		return p, hold.Refuse(hold.KindRefused, "already_given_up", "the migration is already being aborted; resume finishes that")
 	}
 	ends, err := pl.f.lastAbandonedCursor(ctx, m)
@@ -130,7 +130,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 			Detail: "only the abandoned store has the commits made after its publication; it is kept in quarantine"}}
 	}
 	source, v := pl.f.Goal().Store(m, side.Source).Traits(), pl.seen.Verdict
-	if m.Promotion != nil && !pl.f.promotionFrozenAgain(m) {
+	if m.Promotion != nil && !pl.f.isRefrozenAfterPromotion(m) {
 		p.Effects = []string{"move the target back and lift its fence", "move the rollback's copy to quarantine, where it is kept",
 			"publish the target's selector again", "the target stays the authority, with every commit it had"}
 		// A rollback to Markdown files is as good as published when only the writer fence is left
@@ -140,14 +140,14 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	}
 	restore, back := "leave the selector as it is", "put the journal back if a promotion had moved it"
 	if m.Fence != nil {
-		restore = restoreSelectorEffect(m.Selector)
+		restore = describeSelectorRestore(m.Selector)
 	}
 	if source.Files {
 		back = "lift this migration's writer fence, as the last step"
 	}
 	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
 	// The selector can name the target even if the target is missing.
-	named := m.Fence != nil && selectsTarget(pl.seen.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
+	named := m.Fence != nil && selectorNamesTarget(pl.seen.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
 	return p, refuseIfPublished(named, "already_published", "the target is already the authority")
 }
 
@@ -160,7 +160,7 @@ func refuseIfPublished(is bool, reason, sentence string) error {
 	return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
 }
 
-func restoreSelectorEffect(s manifest.Selector) string {
+func describeSelectorRestore(s manifest.Selector) string {
 	if s.Present {
 		return "restore the previous selector"
 	}
@@ -169,7 +169,7 @@ func restoreSelectorEffect(s manifest.Selector) string {
 
 func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	p, m, g := pl.newPlan(), pl.seen.Snapshot.Manifest, pl.f.Goal()
-	if !selectsTarget(pl.seen.Observation.Selector, m) {
+	if !selectorNamesTarget(pl.seen.Observation.Selector, m) {
 		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s", pl.seen.Verdict.Row)
 	}
 	installed, err := pl.f.findLoopX(ctx)
@@ -177,7 +177,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if target := g.Stands(ctx, m, side.Target); target.Err == nil && target.End.Cursor < m.Target.Cursor || errors.Is(target.Err, authority.ErrMissing) {
-		p = pl.planRewoundRollback(p, target.End.Cursor)
+		p = pl.planRollbackWithLostCommits(p, target.End.Cursor)
 		err = pl.addRollbackLoopXHolds(ctx, installed, &p, m.Source, nil)
 		return p, err
 	}
@@ -201,7 +201,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}
-	p.Effects = pl.planEffects(m.Target.Kind, m.Source.Kind)
+	p.Effects = pl.describeEffects(m.Target.Kind, m.Source.Kind)
 	if onto.Format != m.Source.Format {
 		format := strings.TrimPrefix(string(onto.Format), "file-")
 		p.Effects = append(p.Effects, "rewrite the whole journal in format "+format)
@@ -213,15 +213,15 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	return p, nil
 }
 
-// planRewoundRollback plans a rollback from a target that is missing or ends before the commit at
-// which it was promoted. The source returns as it was retired, and commits that only the target had
-// are lost.
-func (pl planner) planRewoundRollback(p Plan, ends authority.Cursor) Plan {
+// planRollbackWithLostCommits plans a rollback from a target that is missing or ends before the
+// commit at which it was promoted. The source returns as it was retired, and commits that only the
+// target had are lost.
+func (pl planner) planRollbackWithLostCommits(p Plan, ends authority.Cursor) Plan {
 	m := pl.seen.Snapshot.Manifest
 	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
 		Detail: "the target ends at this cursor, but was promoted at cursor " + m.Target.Cursor.String() + ": it was restored, or its rows are gone"}}
 	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
-		"set aside what is left of the target (it is kept)", restoreSelectorEffect(m.Selector),
+		"set aside what is left of the target (it is kept)", describeSelectorRestore(m.Selector),
 		"commits that only the target had are lost; new leases get higher epochs than any seen in the target"}
 	return p
 }
@@ -247,7 +247,7 @@ func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found
 		return nil, err
 	}
 	around, err := hold.Around(pl.f.Place, pl.f.Registration)
-	holds = hold.OncePerRecord(slices.Concat(pl.addDestinationHolds(holds, m), long, around, found.Oversized))
+	holds = hold.OncePerRecord(slices.Concat(pl.addFolderAndLockHolds(holds, m), long, around, found.Oversized))
 	hold.Sort(holds)
 	return holds, err
 }
@@ -270,18 +270,18 @@ func (pl planner) checkSameTarget() error {
 		"--to differs from the target of migration %s; abort it first, or omit --to", m.MigrationID)
 }
 
-// frozenByMigration reports whether the selector is frozen by migration m.
-func frozenByMigration(v fence.SelectorView, m *manifest.Manifest) bool {
+// isFrozenByMigration reports whether the selector is frozen by migration m.
+func isFrozenByMigration(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorFrozen && v.Frozen.MigrationID == m.MigrationID
 }
 
-// targetSelection returns the selector content that names the migration's target.
-func targetSelection(m *manifest.Manifest) fence.Selection {
+// selectorForTarget returns the selector content that names the migration's target.
+func selectorForTarget(m *manifest.Manifest) fence.Selection {
 	return fence.Selection{Provider: m.Target.Kind, GoalID: m.GoalID, StoreIdentity: m.Target.Identity, TenantID: m.Target.Tenant}
 }
 
-// selectsTarget reports whether the selector names a migration's target.
-func selectsTarget(v fence.SelectorView, m *manifest.Manifest) bool {
+// selectorNamesTarget reports whether the selector names a migration's target.
+func selectorNamesTarget(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorSelection && v.Selection.StoreIdentity == m.Target.Identity
 }
 
@@ -299,7 +299,7 @@ func selectorChangedError(v fence.SelectorView) error {
 
 // checkStillFrozen refuses a command that needs a frozen Goal if migration m's freeze is gone.
 func checkStillFrozen(seen Seen, m *manifest.Manifest) error {
-	if frozenByMigration(seen.Observation.Selector, m) {
+	if isFrozenByMigration(seen.Observation.Selector, m) {
 		return nil
 	}
 	return hold.Refuse(hold.KindUnproved, "fence_lost",

@@ -6,9 +6,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planEffects lists what the command will do with the two stores. The text is part of the plan's
-// digest, so rewording it invalidates previewed plans.
-func (pl planner) planEffects(from, to authority.Kind) []string {
+// describeEffects lists what the command will do with the two stores. The text is part of the
+// plan's digest, so rewording it invalidates previewed plans.
+func (pl planner) describeEffects(from, to authority.Kind) []string {
 	traits := func(kind authority.Kind) side.Traits {
 		return pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
 	}

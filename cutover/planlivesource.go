@@ -14,9 +14,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planLiveSource plans a command whose source still takes writes. The source must be the authority,
-// its history must verify, and it must still contain the commit that the preview pinned.
-func (pl planner) planLiveSource(ctx context.Context) (Plan, error) {
+// planFromLiveSource plans a command whose source still takes writes. The source must be the
+// authority, its history must verify, and it must still contain the commit that the preview pinned.
+func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	p := pl.newPlan()
 	p.Manifest = authority.Digest{}
 	if err := checkSupportedMove(pl.seen, p); err != nil {
@@ -31,7 +31,7 @@ func (pl planner) planLiveSource(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if traits.Files {
-		return pl.planMarkdownSource(ctx, p)
+		return pl.planFromMarkdownFiles(ctx, p)
 	}
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // no cursor: the whole history must fit the target, even if part is copied already
 	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, g.Live(source, side.AccessUntouched), target, pl.r.Through)
@@ -107,7 +107,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	pair := &manifest.Manifest{MigrationID: p.MigrationID, Source: source, Target: target, Retained: p.retained}
 	if storeMoves[p.Command] == side.Leaves {
 		holds = append(holds, side.Leaving(ctx, g, pair, side.Source, found.Newest())...)
-		holds = pl.addDestinationHolds(holds, pair)
+		holds = pl.addFolderAndLockHolds(holds, pair)
 	}
 	taken, err := g.Store(pair, side.Target).Taken(ctx)
 	if err != nil {
@@ -169,10 +169,11 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 	})
 }
 
-// planMarkdownSource plans a command whose source is the live Markdown files. They have no history
-// in which to pin a commit, so the plan pins their holds, and the command takes the files as they
-// are once fenced. A write after the preview is therefore migrated, unless it causes a new hold.
-func (pl planner) planMarkdownSource(ctx context.Context, p Plan) (Plan, error) {
+// planFromMarkdownFiles plans a command whose source is the live Markdown files. They have no
+// history in which to pin a commit, so the plan pins their holds, and the command takes the files
+// as they are once fenced. A write after the preview is therefore migrated, unless it causes a new
+// hold.
+func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, error) {
 	if pl.r.Command == CommandImport {
 		return p, hold.Refuse(hold.KindRefused, "source_not_frozen",
 			"Markdown files have no history to follow while they are live: freeze them first")
@@ -181,14 +182,14 @@ func (pl planner) planMarkdownSource(ctx context.Context, p Plan) (Plan, error) 
 	if err != nil {
 		return p, err
 	}
-	if p.retained, err = pl.verifyRetainedHistory(ctx, pl.seen.Snapshot.Manifest); err != nil {
+	if p.retained, err = pl.verifyArchiveOfLastRollback(ctx, pl.seen.Snapshot.Manifest); err != nil {
 		return p, err
 	}
 	if live.Mode = pl.r.HandoffMode; live.Mode == autoMode {
 		live.Mode = hold.SuggestMode(live)
 	}
 	goal := legacy.Inspect(live, pl.f.Now())
-	p.Mode, p.Notes = hold.ChangeOfMode(goal), markdownNotes(pl.f.Goal(), goal)
+	p.Mode, p.Notes = hold.ChangeOfMode(goal), previewNotesOnMarkdown(pl.f.Goal(), goal)
 	holds, err := pl.markdownHolds(goal)
 	if err != nil {
 		return p, err
@@ -252,10 +253,10 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	return hold.OncePerRecord(holds), nil
 }
 
-// verifyRetainedHistory returns the archive in which the last rollback to Markdown files kept the
-// history, or nil if there is none. The next migration starts from that history, so the archive
+// verifyArchiveOfLastRollback returns the archive in which the last rollback to Markdown files kept
+// the history, or nil if there is none. The next migration starts from that history, so the archive
 // must match its recorded digest.
-func (pl planner) verifyRetainedHistory(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
+func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
 	archive := m.BroughtBack()
 	if archive == nil {
 		return nil, nil

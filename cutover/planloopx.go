@@ -16,41 +16,41 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// projectLoopX returns the LoopX installation as it resolves in the Goal's project folder.
-func (f *Flow) projectLoopX() *loopx.Installation { return f.LoopX.In(f.Registration.Project) }
+// loopXOfProject returns the LoopX installation as it resolves in the Goal's project folder.
+func (f *Flow) loopXOfProject() *loopx.Installation { return f.LoopX.In(f.Registration.Project) }
 
 // findLoopX locates the installed LoopX and returns a checker for it. The checker's Release is
 // empty if LoopX is not installed.
 func (f *Flow) findLoopX(ctx context.Context) (check.Checker, error) {
-	program, err := f.projectLoopX().Find(ctx)
+	program, err := f.loopXOfProject().Find(ctx)
 	if err != nil && ctx.Err() == nil {
 		err = &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
 			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err)}
 	}
-	return check.Checker{Program: program, Installation: f.projectLoopX(), Goal: f.Goal()}, err
+	return check.Checker{Program: program, Installation: f.loopXOfProject(), Goal: f.Goal()}, err
 }
 
-// planLiveMove is planLiveSource for a freeze or a cutover. It adds a hold if the installed LoopX
-// could not use the target.
-func (pl planner) planLiveMove(ctx context.Context) (Plan, error) {
+// planFreezeOrCutover is planFromLiveSource for a freeze or a cutover. It adds a hold if the
+// installed LoopX could not use the target.
+func (pl planner) planFreezeOrCutover(ctx context.Context) (Plan, error) {
 	c, err := pl.f.findLoopX(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
 	if c.Release == "" {
-		return pl.planLiveSource(ctx)
+		return pl.planFromLiveSource(ctx)
 	}
 	unattested, files := pl, pl.f.authorityTraits(pl.seen).Files
 	defer c.AskAhead(ctx, pl.r.To.Kind)()
 	pl.startLoopXEarly(ctx, c, pl.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
-		unattested.r.WritersStopped = false // planLiveSource allows this flag only for Markdown files; addProblemHold handles it here
+		unattested.r.WritersStopped = false // planFromLiveSource allows this flag only for Markdown files; addLoopXProblemHold handles it here
 	}
-	p, err := unattested.planLiveSource(ctx)
+	p, err := unattested.planFromLiveSource(ctx)
 	if err != nil {
 		return p, err
 	}
-	projection, err := pl.liveHead(ctx, p)
+	projection, err := pl.loadLiveHead(ctx, p)
 	if err != nil && Held(p) == nil { // otherwise a hold already explains why the files cannot be read
 		return p, err
 	}
@@ -60,7 +60,7 @@ func (pl planner) planLiveMove(ctx context.Context) (Plan, error) {
 		p.Effects = []string{"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads"}
 	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)
-	pl.addProblemHold(&p, c.Release, problem)
+	pl.addLoopXProblemHold(&p, c.Release, problem)
 	return p, err
 }
 
@@ -75,36 +75,36 @@ func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to autho
 	}
 }
 
-// planLiveCopy is planLiveSource for an import. No agent uses the copy yet, so an incompatible
-// LoopX causes no hold. A successful trial with LoopX still removes the hold about unknown Todo
-// fields.
-func (pl planner) planLiveCopy(ctx context.Context) (Plan, error) {
-	p, err := pl.planLiveSource(ctx)
-	if err != nil || !slices.ContainsFunc(p.Holds, isAddedFieldsHold) {
+// planImportFromLiveSource is planFromLiveSource for an import. No agent uses the copy yet, so an
+// incompatible LoopX causes no hold. A successful trial with LoopX still removes the hold about
+// unknown Todo fields.
+func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
+	p, err := pl.planFromLiveSource(ctx)
+	if err != nil || !slices.ContainsFunc(p.Holds, isUnknownFieldsHold) {
 		return p, err
 	}
 	c, err := pl.f.findLoopX(ctx)
 	if err != nil || c.Release == "" {
 		return p, err
 	}
-	projection, err := pl.liveHead(ctx, p)
+	projection, err := pl.loadLiveHead(ctx, p)
 	if err == nil {
 		_, err = findLoopXProblem(ctx, c, &p, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}, projection, false)
 	}
 	return p, err
 }
 
-// isAddedFieldsHold reports whether h is an unaccepted hold about Todo fields that a newer LoopX
+// isUnknownFieldsHold reports whether h is an unaccepted hold about Todo fields that a newer LoopX
 // added.
-func isAddedFieldsHold(h hold.Hold) bool {
+func isUnknownFieldsHold(h hold.Hold) bool {
 	return h.Code == "contract_unknown" && h.Acceptable && !h.Accepted
 }
 
-// tryAddedFields removes the hold about unknown Todo fields from an inspection if the installed
-// LoopX reads them in a trial, as planning would.
-func (f *Flow) tryAddedFields(ctx context.Context, inspection *Inspection) error {
+// dropHoldIfLoopXReadsFields removes the hold about unknown Todo fields from an inspection if the
+// installed LoopX reads them in a trial, as planning would.
+func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspection) error {
 	live := slices.IndexFunc(inspection.Stores, func(s StoreInspection) bool { return s.Authority })
-	if live < 0 || !slices.ContainsFunc(inspection.Holds, isAddedFieldsHold) {
+	if live < 0 || !slices.ContainsFunc(inspection.Holds, isUnknownFieldsHold) {
 		return nil
 	}
 	c, err := f.findLoopX(ctx)
@@ -115,12 +115,12 @@ func (f *Flow) tryAddedFields(ctx context.Context, inspection *Inspection) error
 	layout := loopx.Layout{Kind: inspection.Stores[live].Kind, Selected: true, Fence: inspection.Observation.WriterFence.Schema}
 	if _, err = findLoopXProblem(ctx, c, &p, layout, inspection.Stores[live].Head.Projection, false); len(p.Holds) < len(inspection.Holds) {
 		inspection.Holds = p.Holds
-		inspection.locateWithHolds(slices.DeleteFunc(inspection.sight.Holds, isAddedFieldsHold))
+		inspection.updateStateAndNextSteps(slices.DeleteFunc(inspection.sight.Holds, isUnknownFieldsHold))
 	}
 	return err
 }
 
-func (pl planner) liveHead(ctx context.Context, p Plan) (authority.Canonical, error) {
+func (pl planner) loadLiveHead(ctx context.Context, p Plan) (authority.Canonical, error) {
 	if p.verifiedStore != nil && len(p.verifiedStore.Head) > 0 {
 		return p.verifiedStore.Head, nil
 	}
@@ -128,10 +128,10 @@ func (pl planner) liveHead(ctx context.Context, p Plan) (authority.Canonical, er
 	if err != nil {
 		return nil, err
 	}
-	return pl.f.loadProjection(ctx, ref)
+	return pl.f.loadHeadState(ctx, ref)
 }
 
-func (f *Flow) loadProjection(ctx context.Context, ref side.Ref) (authority.Canonical, error) {
+func (f *Flow) loadHeadState(ctx context.Context, ref side.Ref) (authority.Canonical, error) {
 	h, err := f.loadHead(ctx, ref)
 	return h.Projection, err
 }
@@ -143,15 +143,15 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 	if err != nil || c.Release == "" {
 		return err
 	}
-	projection, err := pl.f.loadProjection(ctx, source)
+	projection, err := pl.f.loadHeadState(ctx, source)
 	if err != nil && Held(*p) == nil {
 		return err
 	}
 	m := pl.seen.Snapshot.Manifest
 	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema},
 		projection, pl.f.Goal().Store(m, side.Source).Traits().Files)
-	if problem != nil && !releaseHoldAccepted(m, c.Release, problem.Code) {
-		pl.addProblemHold(p, c.Release, problem)
+	if problem != nil && !isLoopXHoldAccepted(m, c.Release, problem.Code) {
+		pl.addLoopXProblemHold(p, c.Release, problem)
 	}
 	return err
 }
@@ -168,7 +168,7 @@ func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p 
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
 	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: pl.seen.Snapshot.Manifest.Selector.Present,
 		Fence: pl.seen.Observation.WriterFence.Schema}, projection, false)
-	pl.addProblemHold(p, c.Release, problem)
+	pl.addLoopXProblemHold(p, c.Release, problem)
 	return err
 }
 
@@ -180,7 +180,7 @@ func findLoopXProblem(ctx context.Context, c check.Checker, p *Plan, layout loop
 	if problem != nil || err != nil || projection == nil {
 		return problem, err
 	}
-	added := slices.IndexFunc(p.Holds, isAddedFieldsHold)
+	added := slices.IndexFunc(p.Holds, isUnknownFieldsHold)
 	if added >= 0 {
 		layout = check.Local(layout)
 	}
@@ -202,13 +202,13 @@ func findLoopXProblem(ctx context.Context, c check.Checker, p *Plan, layout loop
 	return nil, nil
 }
 
-// addProblemHold adds a hold for a problem with the installed LoopX. The hold can be accepted,
+// addLoopXProblemHold adds a hold for a problem with the installed LoopX. The hold can be accepted,
 // since agents may use another installation.
-func (pl planner) addProblemHold(p *Plan, release loopx.Release, problem *loopx.Problem) {
+func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *loopx.Problem) {
 	if problem == nil {
 		return
 	}
-	p.Holds = append(p.Holds, hold.Hold{Code: problem.Code, Record: holdRecord(problem.Code, release, p.GoalID), Detail: problem.Detail, Acceptable: true})
+	p.Holds = append(p.Holds, hold.Hold{Code: problem.Code, Record: loopXHoldSubject(problem.Code, release, p.GoalID), Detail: problem.Detail, Acceptable: true})
 	if release.IgnoresSelector() && !slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.WritersRunning }) {
 		h := hold.Hold{Code: hold.WritersRunning, Record: "operator",
 			Detail: "LoopX " + string(release) + " can write to a frozen Goal: stop every agent that uses it, then confirm it with --writers-stopped"}
@@ -221,21 +221,21 @@ func (pl planner) addProblemHold(p *Plan, release loopx.Release, problem *loopx.
 	hold.Sort(p.Holds)
 }
 
-// holdRecord returns the name under which a hold about LoopX is accepted. It is the release, so
-// that accepting one release accepts no other. The hold about read-only Markdown files uses the
+// loopXHoldSubject returns the name under which a hold about LoopX is accepted. It is the release,
+// so that accepting one release accepts no other. The hold about read-only Markdown files uses the
 // Goal id, because existing scripts accept it by that name.
-func holdRecord(code string, release loopx.Release, goal string) string {
+func loopXHoldSubject(code string, release loopx.Release, goal string) string {
 	if code == loopx.LegacyReadOnly {
 		return goal
 	}
 	return string(release)
 }
 
-// releaseHoldAccepted reports whether a hold about a LoopX release was accepted for the migration
+// isLoopXHoldAccepted reports whether a hold about a LoopX release was accepted for the migration
 // or, if it was rolled back, for the rollback.
-func releaseHoldAccepted(m *manifest.Manifest, release loopx.Release, code string) bool {
+func isLoopXHoldAccepted(m *manifest.Manifest, release loopx.Release, code string) bool {
 	return m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
-		return a.Hold == code && a.Record == holdRecord(code, release, m.GoalID) && (m.Rollback == nil || a.OperationID == m.Rollback.OperationID)
+		return a.Hold == code && a.Record == loopXHoldSubject(code, release, m.GoalID) && (m.Rollback == nil || a.OperationID == m.Rollback.OperationID)
 	})
 }
 
@@ -250,12 +250,12 @@ func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release)
 	return b, err
 }
 
-// chooseFormats records in the manifest which file formats the command will write, so that a
-// resumed command writes the same ones even if LoopX was replaced.
-func (r *run) chooseFormats() {
-	release, intent := r.f.projectLoopX().Found(), r.m.Intent
+// chooseStoreFileFormats records in the manifest which file formats the command will write, so that
+// a resumed command writes the same ones even if LoopX was replaced.
+func (r *run) chooseStoreFileFormats() {
+	release, intent := r.f.loopXOfProject().Found(), r.m.Intent
 	switch {
-	case release == "" || intentAccepts(r.m, hold.TargetRewound):
+	case release == "" || intentAcceptsHold(r.m, hold.TargetRewound):
 	case intent.Command == CommandRollback:
 		if onto, err := sourceAfterRollback(r.m, r.request, release); err == nil && onto.Format != r.m.Source.Format {
 			intent.UpgradeJournal, intent.OldestFormats = onto.Format == authority.FormatFileV1, onto.Format == authority.FormatFileV0

@@ -16,9 +16,9 @@ var findingNotes = map[string]Note{
 	legacy.CodeLeaseExpired:  {"Leases", "some expired without release; stop their agents too"},
 }
 
-// markdownNotes returns a preview's notes about Markdown files: findings that do not block the
-// migration.
-func markdownNotes(g *side.Goal, goal *legacy.Goal) (notes []Note) {
+// previewNotesOnMarkdown returns a preview's notes about Markdown files: findings that do not block
+// the migration.
+func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, f := range goal.Findings {
 		if f.Code == legacy.CodeRowsUnlisted {
 			notes = append(notes, Note{"Not migrated", f.Detail})

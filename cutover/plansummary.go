@@ -29,8 +29,8 @@ type Summary struct {
 	Supersedes string `json:"supersedes,omitempty"`
 }
 
-// optionNotes returns preview notes for options that the plan's other fields do not show.
-func (pl planner) optionNotes() (notes []Note) {
+// previewNotesOnOptions returns preview notes for options that the plan's other fields do not show.
+func (pl planner) previewNotesOnOptions() (notes []Note) {
 	if pl.r.UpgradeJournal {
 		notes = append(notes, Note{"Format", "the journal is rewritten in format v1"})
 	}
@@ -43,7 +43,7 @@ func (pl planner) optionNotes() (notes []Note) {
 func (pl planner) summarizePlan(p Plan) Summary {
 	s := Summary{MaxStall: cmp.Or(p.stallLimit, pl.r.MaxStall), Flushes: p.Summary.Flushes}
 	if s.Flushes == 0 && (p.Command == CommandCutover || p.Command == CommandRollback) {
-		s.Flushes = pl.f.flushCost()
+		s.Flushes = pl.f.estimateFlushTime()
 	}
 	if read := cmp.Or(p.verifiedStore, p.verifiedFiles); read != nil && len(read.Head) > 0 {
 		state := head.Of(read.Head)
@@ -52,7 +52,7 @@ func (pl planner) summarizePlan(p Plan) Summary {
 	}
 	switch p.Command {
 	case CommandCutover:
-		s.Supersedes = previousPromotion(pl.seen.Snapshot)
+		s.Supersedes = lastPromotedMigrationID(pl.seen.Snapshot)
 	case CommandPromote:
 		s.Supersedes = pl.seen.Snapshot.Manifest.Previous
 	}

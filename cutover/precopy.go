@@ -39,7 +39,7 @@ func (r *run) preCopy(ctx context.Context) error {
 	if err := d.copyRemainder(ctx); err != nil { // this also verifies all of a copy that an earlier run left
 		return err
 	}
-	if err := r.recordVerdict(ctx); err != nil {
+	if err := r.recordParityVerdict(ctx); err != nil {
 		return err
 	}
 	begun, copied := time.Now(), r.m.Target.Cursor
@@ -60,10 +60,10 @@ func (r *run) preCopy(ctx context.Context) error {
 	return r.predictStall(ctx, 3, tail, trips)
 }
 
-// prepareFromFiles does the work that needs most disk flushes in a cutover from Markdown files,
-// before the freeze: it saves a copy of the files and creates an empty local target. The copy's
-// digest reaches the manifest later, together with the fence.
-func (d direction) prepareFromFiles(ctx context.Context) error {
+// prepareMarkdownCutover does the work that needs most disk flushes in a cutover from Markdown
+// files, before the freeze: it saves a copy of the files and creates an empty local target. The
+// copy's digest reaches the manifest later, together with the fence.
+func (d direction) prepareMarkdownCutover(ctx context.Context) error {
 	files, is := d.from.(interface{ KeepAhead() error })
 	if !is || d.run.m.Fence != nil { // a resumed run may have fenced the files already
 		return nil
@@ -171,7 +171,7 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 		return err
 	}
 	if r.report = &report; report.Verdict != parity.Qualified {
-		return exportDiffersError()
+		return rollbackCopyDiffersError()
 	}
 	r.newVerified, r.preCompared = &built, true
 	return nil
@@ -209,7 +209,7 @@ func (r *run) pinnedCommit() authority.Bookmark {
 // is recorded. If a step fails, the freeze is undone at once.
 func (r *run) performFreeze(ctx context.Context) error {
 	if r.m.Phase == manifest.PhasePlanned {
-		err := r.direction().tryDestinations()
+		err := r.direction().testFolderMoves()
 		if err == nil {
 			err = r.runStepsThrough(ctx, StepBound)
 		}
@@ -232,8 +232,8 @@ func (r *run) performFreeze(ctx context.Context) error {
 // performPromote runs the remaining steps, which make the candidate the authority and verify both
 // stores again.
 func (r *run) performPromote(ctx context.Context) error {
-	if r.direction().frozenAfterMismatch() {
-		return republishError()
+	if r.direction().isFrozenAfterMismatch() {
+		return refuseToPublishAgain()
 	}
 	return r.runStepsThrough(ctx, StepSettled)
 }
@@ -241,7 +241,7 @@ func (r *run) performPromote(ctx context.Context) error {
 // verifyBothStores verifies both histories in full before promote moves any store. A cutover
 // verifies them before the freeze instead, because its downtime must not grow with the history.
 func (r *run) verifyBothStores(ctx context.Context) error {
-	if r.m.Phase != manifest.PhaseVerified || !frozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
+	if r.m.Phase != manifest.PhaseVerified || !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
 		return nil // an interrupted run has already published the target
 	}
 	for end, bound := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {

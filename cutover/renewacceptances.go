@@ -18,17 +18,17 @@ import (
 // state file: never lost commits, ownership or running writers. If an earlier migration's data
 // cannot be read, the operator is asked again.
 func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewed []manifest.Accepted) {
-	now := acceptableRecords(goal)
+	now := acceptableFindings(goal)
 	if len(now) == 0 {
 		return nil
 	}
 	earlier := map[recordText]manifest.Accepted{}
 	for _, id := range pl.seen.closedIDs {
 		if closed, err := pl.f.Folder.LoadClosed(id); err == nil {
-			pl.addAccepted(earlier, closed.Manifest)
+			pl.addEarlierAcceptances(earlier, closed.Manifest)
 		}
 	}
-	pl.addAccepted(earlier, pl.seen.Snapshot.Manifest)
+	pl.addEarlierAcceptances(earlier, pl.seen.Snapshot.Manifest)
 	for i, h := range holds {
 		if accepted, same := earlier[now[holdName{h.Code, h.Record}]]; same && h.Acceptable {
 			accepted.Record, accepted.OperationID = h.Record, "" // the name may contain a line number, which may have changed
@@ -38,9 +38,9 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 	return renewed
 }
 
-// addAccepted adds the acceptances of migration m to the map, keyed by the text that each concerned
-// when the state file was frozen. m may be nil.
-func (pl planner) addAccepted(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
+// addEarlierAcceptances adds the acceptances of migration m to the map, keyed by the text that each
+// concerned when the state file was frozen. m may be nil.
+func (pl planner) addEarlierAcceptances(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
 	if m == nil || m.Kept == nil {
 		return
 	}
@@ -52,7 +52,7 @@ func (pl planner) addAccepted(to map[recordText]manifest.Accepted, m *manifest.M
 	if err != nil {
 		return
 	}
-	then := acceptableRecords(legacy.Inspect(kept.Files, pl.f.Now()))
+	then := acceptableFindings(legacy.Inspect(kept.Files, pl.f.Now()))
 	for _, accepted := range m.Accepted {
 		if record, found := then[holdName{accepted.Hold, accepted.Record}]; found {
 			to[record] = accepted
@@ -65,10 +65,10 @@ type holdName struct{ code, record string }
 // recordText identifies a finding in the state file by its kind and the text that it concerns.
 type recordText struct{ code, key, text string }
 
-// acceptableRecords returns the findings in a state file that an operator may accept. A finding's
+// acceptableFindings returns the findings in a state file that an operator may accept. A finding's
 // text runs from its Todo's line through its own line and the indented lines after it. If the
 // finding names no line, its text is the whole file.
-func acceptableRecords(goal *legacy.Goal) map[holdName]recordText {
+func acceptableFindings(goal *legacy.Goal) map[holdName]recordText {
 	findings := slices.DeleteFunc(goal.Holds(), func(f legacy.Finding) bool {
 		return f.Weight != legacy.Acceptable || f.Code == legacy.CodeWriterDied
 	})

@@ -47,10 +47,10 @@ func (f *Flow) liftFenceFromAuthority(ctx context.Context, r Request) (Result, e
 // performRepair takes LoopX's locks, examines the Goal again under them, and runs the repair that
 // it needs.
 func (r *run) performRepair(ctx context.Context) error {
-	if err := r.lock(ctx); err != nil {
+	if err := r.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
-	current, err := r.f.currentPosition(ctx)
+	current, err := r.f.readGoalState(ctx)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (r *run) recordMissedPromotion(ctx context.Context) error {
 	if bound, err := side.BindAgain(ctx, r.g, r.snap); !bound {
 		return err
 	}
-	r.recoverFreezeRecord(fence.ReadSelector(r.f.Place))
+	r.addMissingFreezeToManifest(fence.ReadSelector(r.f.Place))
 	if err := r.verifyAgainstManifest(ctx, side.Target, r.m.Target); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (r *run) recordMissedPromotion(ctx context.Context) error {
 // undoUnrecordedFreeze makes the old store writable again after a freeze that an outdated manifest
 // does not record.
 func (r *run) undoUnrecordedFreeze(ctx context.Context) error {
-	r.recoverFreezeRecord(fence.ReadSelector(r.f.Place))
+	r.addMissingFreezeToManifest(fence.ReadSelector(r.f.Place))
 	if err := r.undoSteps(ctx, side.Staged); err != nil {
 		return err
 	}
@@ -112,10 +112,10 @@ func (r *run) undoUnrecordedFreeze(ctx context.Context) error {
 	return r.saveManifest()
 }
 
-// recoverFreezeRecord adds a freeze to a manifest that lacks it. The frozen selector tells whether
-// a migration or a rollback froze the Goal, and holds the previous selector. The current time
-// replaces the unknown time of the freeze.
-func (r *run) recoverFreezeRecord(v fence.SelectorView) {
+// addMissingFreezeToManifest adds a freeze to a manifest that lacks it. The frozen selector tells
+// whether a migration or a rollback froze the Goal, and holds the previous selector. The current
+// time replaces the unknown time of the freeze.
+func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 	back := v.State == fence.SelectorFrozen && strings.HasSuffix(v.Frozen.FenceID, ":rollback")
 	switch at := r.f.Now(); {
 	case back && r.m.Rollback == nil:
@@ -150,7 +150,7 @@ func (r *run) republishSelector(ctx context.Context) error {
 		return err
 	}
 	if end == side.Target {
-		return fence.Select(r.f.Place, targetSelection(r.m))
+		return fence.Select(r.f.Place, selectorForTarget(r.m))
 	}
 	return fence.Restore(r.f.Place, r.m.Selector)
 }
@@ -191,8 +191,8 @@ func (r *run) liftLeftoverFence(ctx context.Context) error {
 	return nil
 }
 
-// verifyFrozenSource finds the store that a frozen selector replaced, without the manifest, and verifies it
-// at its default location. It touches no server.
+// verifyFrozenSource finds the store that a frozen selector replaced, without the manifest, and
+// verifies it at its default location. It touches no server.
 func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.Binding, error) {
 	g := f.Goal()
 	o, err := g.Observe(ctx)
@@ -240,7 +240,7 @@ func (f *Flow) abortWithoutManifest(ctx context.Context, r Request) (*Deed, erro
 	if r.Command != CommandAbort {
 		return nil, nil
 	}
-	p, err := f.currentPosition(ctx)
+	p, err := f.readGoalState(ctx)
 	if err != nil {
 		return nil, err
 	}

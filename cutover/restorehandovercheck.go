@@ -6,8 +6,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 )
 
-// transferState returns the state of the Goal's open restore or hand-over, or "" if there is none.
-func (f *Flow) transferState() (string, error) {
+// restoreOrHandOverState returns the state of the Goal's open restore or hand-over, or "" if there
+// is none.
+func (f *Flow) restoreOrHandOverState() (string, error) {
 	open, err := record.Open(f.Folder)
 	if open == nil {
 		return "", err
@@ -15,9 +16,9 @@ func (f *Flow) transferState() (string, error) {
 	return open.State, nil
 }
 
-// checkNoOpenTransfer refuses a command that could unfence or move a store while a restore or a
-// hand-over is open.
-func (f *Flow) checkNoOpenTransfer(r Request) error {
+// checkNoOpenRestoreOrHandOver refuses a command that could unfence or move a store while a restore
+// or a hand-over is open.
+func (f *Flow) checkNoOpenRestoreOrHandOver(r Request) error {
 	if !r.WithoutRecord && slices.Contains([]string{"restore", "export", CommandResume, CommandAbort, CommandGrant, CommandRevoke}, r.Command) {
 		return nil
 	}

@@ -20,7 +20,7 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
 		Do:   func(ctx context.Context, _ Operation) (Result, error) { return f.executeResume(ctx, r) },
 	})
-	return f.addLoopXReport(ctx, r, result, err)
+	return f.addLoopXCompatibility(ctx, r, result, err)
 }
 
 // planResume plans to finish the interrupted command. If there is none, it plans to repair a
@@ -38,7 +38,7 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 		p.Effects = []string{"finish " + m.Intent.Command + ", begun by operation " + m.Intent.OperationID}
 		return p, f.useRecordedStateFile(seen, r)
 	}
-	current, err := f.currentPosition(ctx)
+	current, err := f.readGoalState(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -56,7 +56,7 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 		return Result{}, err
 	}
 	if snap.Manifest == nil { // only a leftover fence is repaired without a manifest
-		current, err := f.currentPosition(ctx)
+		current, err := f.readGoalState(ctx)
 		if err != nil {
 			return Result{}, err
 		}
@@ -67,12 +67,12 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 	}
 	if snap.Manifest.Intent == nil {
 		run := f.newRun(snap, r)
-		err := errors.Join(run.performRepair(ctx), run.unlock())
+		err := errors.Join(run.performRepair(ctx), run.releaseLoopXLocks())
 		return Result{MigrationID: run.m.MigrationID, Phase: run.m.Phase, Facts: run.facts}, err
 	}
 	intent := *snap.Manifest.Intent
 	interrupted := Request{Command: intent.Command, OperationID: intent.OperationID, Execute: true, PlanDigest: "sha256:" + intent.PlanDigest.String(),
-		Parity: parityOf(intent.Parity), MaxStall: time.Duration(intent.MaxStallMillis) * time.Millisecond}
+		Parity: parityOptionsFromManifest(intent.Parity), MaxStall: time.Duration(intent.MaxStallMillis) * time.Millisecond}
 	id := manifest.Command{Kind: intent.Command, OperationID: intent.OperationID, Principal: intent.Principal, GoalID: f.Place.GoalID()}
-	return Operation{f, id, intent.Fingerprint}.executeSteps(ctx, stepCommands()[intent.Command], interrupted)
+	return Operation{f, id, intent.Fingerprint}.executeSteps(ctx, migrationCommands()[intent.Command], interrupted)
 }

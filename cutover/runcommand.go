@@ -48,23 +48,23 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	}
 	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant})
 	p.Effects = append(p.Effects, affected...)
-	p.Notes = append(p.Notes, pl.optionNotes()...)
+	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
 	for _, text := range affected {
 		p.Notes = append(p.Notes, Note{"Server", text})
 	}
 	return p, err
 }
 
-// stepCommands returns the commands that run migration steps, by name.
-func stepCommands() map[string]stepCommand {
+// migrationCommands returns the commands that run migration steps, by name.
+func migrationCommands() map[string]stepCommand {
 	return map[string]stepCommand{
 		CommandFreeze:   {plan: planner.planFreeze, prepare: (*run).verifySource, needsLocks: true, perform: (*run).performFreeze},
 		CommandImport:   {plan: planner.planImport, perform: (*run).performImport},
 		CommandCompare:  {plan: planner.planCompare, perform: (*run).performCompare},
 		CommandPromote:  {plan: planner.planPromote, prepare: (*run).verifyBothStores, needsLocks: true, perform: (*run).performPromote},
 		CommandAbort:    {plan: planner.planAbort, needsLocks: true, perform: (*run).performAbort},
-		CommandCutover:  {plan: planner.planCutover, perform: (*run).performMove},
-		CommandRollback: {plan: planner.planRollback, perform: (*run).performMove},
+		CommandCutover:  {plan: planner.planCutover, perform: (*run).performCutoverOrRollback},
+		CommandRollback: {plan: planner.planRollback, perform: (*run).performCutoverOrRollback},
 	}
 }
 
@@ -75,11 +75,11 @@ var storeMoves = map[string]side.Moves{CommandFreeze: side.Leaves, CommandCutove
 // Run previews or executes freeze, import, compare, promote, abort, cutover or rollback. The result
 // lists the possible next commands.
 func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
-	c, known := stepCommands()[r.Command]
+	c, known := migrationCommands()[r.Command]
 	if !known {
 		return Result{}, hold.Refuse(hold.KindUsage, "unknown_command", "there is no step %q", r.Command)
 	}
-	if err := f.admitRequest(r); err != nil {
+	if err := f.validateAndSetDefaults(r); err != nil {
 		return Result{}, err
 	}
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
@@ -95,14 +95,14 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	var result Result
 	var err error
 	if r.Execute {
-		result, err = f.executeGuarded(ctx, r, func(op Operation) (Result, error) {
+		result, err = f.executeUnderOperatorLock(ctx, r, func(op Operation) (Result, error) {
 			return op.executeSteps(ctx, c, r)
 		})
 	} else {
 		result, err = f.previewCommand(ctx, c, r)
 	}
 	result, err = f.addNextSteps(ctx, r, result, err)
-	result, err = f.addLoopXReport(ctx, r, result, err)
+	result, err = f.addLoopXCompatibility(ctx, r, result, err)
 	if left := endLoopX(); left != nil {
 		result.Notes = append(result.Notes, Note{Label: "Warning", Text: "could not clean up after LoopX: " + hold.FirstLine(left)})
 	}
@@ -126,25 +126,25 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 		return Result{}, err
 	}
 	plan.Summary = planner{f, seen, r}.summarizePlan(plan)
-	result, err := f.previewResult(r, plan, denied...)
+	result, err := f.buildPreviewResult(r, plan, denied...)
 	result.Phase = seen.Snapshot.Phase()
 	if len(result.Next) > 0 && plan.Manifest.IsZero() {
-		result.Next[0].Do.Through, result.Next[0].Do.MaxStall = max(plan.liveSide().Cursor, plan.Target.Copied), cmp.Or(plan.stallLimit, r.MaxStall)
+		result.Next[0].Do.Through, result.Next[0].Do.MaxStall = max(plan.liveStore().Cursor, plan.Target.Copied), cmp.Or(plan.stallLimit, r.MaxStall)
 	}
 	return result, err
 }
 
-// executeGuarded calls do under the operator lock, which admits one loopx-migrate command to a Goal
-// at a time. A user without a grant is refused even if an outcome is stored; otherwise a stored
-// outcome is returned instead of calling do. Both are checked again under the lock. Revoke takes
-// that lock too, so the grant lasts until the command ends.
-func (f *Flow) executeGuarded(ctx context.Context, r Request, do func(Operation) (Result, error)) (Result, error) {
+// executeUnderOperatorLock calls do under the operator lock, which admits one loopx-migrate command
+// to a Goal at a time. A user without a grant is refused even if an outcome is stored; otherwise a
+// stored outcome is returned instead of calling do. Both are checked again under the lock. Revoke
+// takes that lock too, so the grant lasts until the command ends.
+func (f *Flow) executeUnderOperatorLock(ctx context.Context, r Request, do func(Operation) (Result, error)) (Result, error) {
 	op, err := f.newOperation(r)
 	if err != nil {
 		return Result{}, err
 	}
 	if err := f.authorize(); err != nil {
-		return Result{}, op.handleDenial(ctx, err)
+		return Result{}, op.refuseWithoutGrant(ctx, err)
 	}
 	if result, done, err := op.replayOutcome(ctx); done {
 		return result, err
@@ -154,7 +154,7 @@ func (f *Flow) executeGuarded(ctx context.Context, r Request, do func(Operation)
 		return Result{}, err
 	}
 	if err := f.authorize(); err != nil { // the grant was revoked while waiting for the lock
-		return Result{}, errors.Join(op.storeIfFinal(ctx, err), unlock())
+		return Result{}, errors.Join(op.storeErrorIfFinal(ctx, err), unlock())
 	}
 	if result, done, err := op.replayOutcome(ctx); done {
 		return result, errors.Join(err, unlock())
@@ -204,21 +204,21 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 			return Result{}, err
 		}
 		run.facts = step.Facts
-		return op.finishRun(ctx, run, step.Phase)
+		return op.storeCompletedOutcome(ctx, run, step.Phase)
 	}
 	if run.m.Leads() { // assigns an owner if an older release wrote the manifest without one
-		err = errors.Join(run.saveHostRecord(), run.saveManifest())
+		err = errors.Join(run.saveHostPaths(), run.saveManifest())
 	}
 	if err == nil {
 		err = c.perform(run, ctx)
 	}
-	if err := errors.Join(err, run.unlock()); err != nil {
+	if err := errors.Join(err, run.releaseLoopXLocks()); err != nil {
 		return Result{Report: run.report, Facts: run.facts}, op.reportFailure(ctx, err, run)
 	}
 	if err := op.recordCompletion(run); err != nil {
 		return Result{}, op.reportFailure(ctx, err, run)
 	}
-	return op.finishRun(ctx, run, run.m.Phase)
+	return op.storeCompletedOutcome(ctx, run, run.m.Phase)
 }
 
 // reportFailure returns the error that a failed command ends with. If the command changed nothing
@@ -227,7 +227,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 func (op Operation) reportFailure(ctx context.Context, err error, run *run) error {
 	err = run.explainFullDisk(err)
 	if run == nil || run.m == nil || run.m.Intent == nil {
-		return op.storeIfFinalRefusal(ctx, err)
+		return op.storeExplicitRefusal(ctx, err)
 	}
 	refusal := hold.AsRefusal(err)
 	if refusal.Kind == hold.KindInterrupted {
@@ -257,7 +257,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	if err != nil {
 		return nil, err
 	}
-	recorded, err := op.findRecordedStep(seen)
+	recorded, err := op.findCompletionInManifests(seen)
 	if err != nil {
 		return nil, err
 	}
@@ -268,18 +268,18 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 		return nil, err
 	}
 	run := op.f.newRun(seen.Snapshot, r)
-	if m := seen.Snapshot.Manifest; m != nil && m.Intent != nil && !overridesIntent(r, m.Intent) {
+	if m := seen.Snapshot.Manifest; m != nil && m.Intent != nil && !mayOverrideIntent(r, m.Intent) {
 		side.TakeUp(ctx, run.g, m)
-		if err := errors.Join(checkSameIntent(m.Intent, r, op.Fingerprint), run.syncUnfinished(m)); err != nil {
+		if err := errors.Join(checkSameIntent(m.Intent, r, op.Fingerprint), run.flushInterruptedWrites(m)); err != nil {
 			return nil, err
 		}
-		if err := run.requireFrozen(ctx); err != nil {
+		if err := run.checkNotUnfrozenByAbort(ctx); err != nil {
 			return run, err
 		}
 		run.resumedAt = op.f.Now()
 		return run, run.prepareAndLock(ctx, c)
 	}
-	plan, err := op.f.confirmPlan(ctx, c, r, seen)
+	plan, err := op.f.checkPlanMatchesPreview(ctx, c, r, seen)
 	if err != nil {
 		return nil, err
 	}
@@ -290,14 +290,14 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	if err := run.prepareAndLock(ctx, c); err != nil {
 		return nil, err
 	}
-	err = errors.Join(op.f.checkAuthorityUnchanged(ctx, seen), run.syncUnfinished(seen.Snapshot.Manifest))
+	err = errors.Join(op.f.checkAuthorityUnchanged(ctx, seen), run.flushInterruptedWrites(seen.Snapshot.Manifest))
 	if err == nil {
 		if err = run.recordIntent(plan, op.Fingerprint); err != nil && r.Command == CommandAbort {
 			err = run.abortWithoutSaving(ctx, plan, err)
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(err, run.unlock())
+		return nil, errors.Join(err, run.releaseLoopXLocks())
 	}
 	return run, nil
 }
@@ -308,13 +308,13 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 		return manifest.Binding{Kind: s.Kind, Identity: s.Identity, Tenant: s.Tenant, Elsewhere: s.Elsewhere}
 	}
 	return &manifest.Manifest{SchemaVersion: manifest.SchemaVersion, MigrationID: plan.MigrationID, GoalID: plan.GoalID, Lead: before.Lead(),
-		Phase: manifest.PhasePlanned, Source: bind(plan.Source), Previous: previousPromotion(before), Target: bind(plan.Target),
+		Phase: manifest.PhasePlanned, Source: bind(plan.Source), Previous: lastPromotedMigrationID(before), Target: bind(plan.Target),
 		Retained: plan.retained}
 }
 
-// confirmPlan makes the plan again, and returns an error if it differs from the preview or has open
-// holds.
-func (f *Flow) confirmPlan(ctx context.Context, c stepCommand, r Request, seen Seen) (Plan, error) {
+// checkPlanMatchesPreview makes the plan again, and returns an error if it differs from the preview
+// or has open holds.
+func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Request, seen Seen) (Plan, error) {
 	if err := f.checkMayBegin(r, seen); err != nil {
 		return Plan{}, err
 	}
@@ -349,9 +349,9 @@ func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
 	return nil
 }
 
-// overridesIntent reports whether a command may begin although another one is unfinished. Only
+// mayOverrideIntent reports whether a command may begin although another one is unfinished. Only
 // abort may, because it undoes whatever the other command did.
-func overridesIntent(r Request, intent *manifest.Intent) bool {
+func mayOverrideIntent(r Request, intent *manifest.Intent) bool {
 	return r.Command == CommandAbort && intent.Command != CommandAbort
 }
 
@@ -382,7 +382,7 @@ func (f *Flow) checkMayBegin(r Request, seen Seen) error {
 		return Unfinished(m)
 	}
 	// In any phase, abort may undo this migration's freeze or an unfinished rollback.
-	undoable := m != nil && (frozenByMigration(seen.Observation.Selector, m) || m.Intent != nil && m.Intent.Command == CommandRollback)
+	undoable := m != nil && (isFrozenByMigration(seen.Observation.Selector, m) || m.Intent != nil && m.Intent.Command == CommandRollback)
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {
 		return f.useRecordedStateFile(seen, r)
 	}

@@ -8,20 +8,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// otherCommand returns the name of the loopx-migrate command that is running on the Goal, or "".
-// Adopt and prune ask for the status while they hold the operator lock, so a command of this
+// findRunningCommand returns the name of the loopx-migrate command that is running on the Goal, or
+// "". Adopt and prune ask for the status while they hold the operator lock, so a command of this
 // process counts only if it runs migration steps.
-func (f *Flow) otherCommand() string {
+func (f *Flow) findRunningCommand() string {
 	holder := lockfile.Running(f.Folder.OperatorLock())
 	name := strings.TrimPrefix(holder.Operation, "loopx-migrate ")
-	if holder.PID == os.Getpid() && !isStepCommand(name) {
+	if holder.PID == os.Getpid() && !runsMigrationSteps(name) {
 		return ""
 	}
 	return name
 }
 
-func isStepCommand(command string) bool {
-	_, is := stepCommands()[command]
+func runsMigrationSteps(command string) bool {
+	_, is := migrationCommands()[command]
 	return is || command == CommandResume
 }
 

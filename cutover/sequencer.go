@@ -100,11 +100,11 @@ func (r *run) prepareAndLock(ctx context.Context, c stepCommand) error {
 	if !c.needsLocks {
 		return nil
 	}
-	return r.lock(ctx)
+	return r.takeLoopXLocks(ctx)
 }
 
-// lock keeps LoopX's writers out until unlock.
-func (r *run) lock(ctx context.Context) error {
+// takeLoopXLocks keeps LoopX's writers out until releaseLoopXLocks.
+func (r *run) takeLoopXLocks(ctx context.Context) error {
 	if r.locks != nil {
 		return nil
 	}
@@ -119,9 +119,9 @@ func (r *run) lock(ctx context.Context) error {
 	return err
 }
 
-// unlock releases LoopX's locks and any readers that wait on the selector. Readers that were not
-// forwarded to a store are refused.
-func (r *run) unlock() error {
+// releaseLoopXLocks releases LoopX's locks and any readers that wait on the selector. Readers that
+// were not forwarded to a store are refused.
+func (r *run) releaseLoopXLocks() error {
 	if r.resumeReaders != nil {
 		r.resumeReaders(nil)
 	}
@@ -146,7 +146,7 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 		return err
 	}
 	if r.m.Leads() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
-		if err := r.saveHostRecord(); err != nil {
+		if err := r.saveHostPaths(); err != nil {
 			return err
 		}
 	}
@@ -160,12 +160,12 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	}
 	r.m.Begin(manifest.Intent{Command: r.request.Command, OperationID: r.request.OperationID, Fingerprint: fingerprint,
 		Principal: r.f.Principal, PlanDigest: planDigest, MaxStallMillis: r.request.MaxStall.Milliseconds(),
-		Through: plan.pinned, Parity: intentParity(r.request.Parity), UpgradeJournal: r.request.UpgradeJournal, At: r.f.Now()})
-	r.chooseFormats()
+		Through: plan.pinned, Parity: parityOptionsToManifest(r.request.Parity), UpgradeJournal: r.request.UpgradeJournal, At: r.f.Now()})
+	r.chooseStoreFileFormats()
 	return r.saveManifest()
 }
 
-func (r *run) saveHostRecord() error {
+func (r *run) saveHostPaths() error {
 	host, err := r.f.Folder.LoadHost()
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (r *run) runStepsThrough(ctx context.Context, last string) error {
 // completedStage returns how far the steps have come, from the manifest's phase and the selector.
 // Steps after that stage may be partly done; each one detects that itself.
 func (r *run) completedStage(ctx context.Context) position.Reached {
-	if r.direction().newStoreSelected(ctx) {
+	if r.direction().selectorNamesNewStore(ctx) {
 		return position.ReachedExchanged
 	}
 	stages := map[manifest.Phase]position.Reached{manifest.PhaseFrozen: position.ReachedClosed, manifest.PhaseTargetFenced: position.ReachedClosed,
@@ -243,13 +243,13 @@ func (r *run) completedStage(ctx context.Context) position.Reached {
 	return stages[r.m.Phase]
 }
 
-// newStoreSelected reports whether the selector leads LoopX to the new store. In a rollback, a
+// selectorNamesNewStore reports whether the selector leads LoopX to the new store. In a rollback, a
 // missing selector may be the restored original state or may have been deleted by hand. It counts
 // as restored only if the target has left its default location.
-func (d direction) newStoreSelected(ctx context.Context) bool {
+func (d direction) selectorNamesNewStore(ctx context.Context) bool {
 	v := fence.ReadSelector(d.run.f.Place)
 	if !d.rollback {
-		return selectsTarget(v, d.run.m)
+		return selectorNamesTarget(v, d.run.m)
 	}
 	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported || !isOriginalSelector(v, d.run.m) {
 		return false
@@ -259,41 +259,41 @@ func (d direction) newStoreSelected(ctx context.Context) bool {
 	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.OwnPlace) || gone
 }
 
-// performMove runs the pre-copy and all steps of a cutover or a rollback, within the stall limit.
-// Any failure before the new store is published is undone at once, so that agents do not wait for
-// an absent operator.
-func (r *run) performMove(ctx context.Context) error {
+// performCutoverOrRollback runs the pre-copy and all steps of a cutover or a rollback, within the
+// stall limit. Any failure before the new store is published is undone at once, so that agents do
+// not wait for an absent operator.
+func (r *run) performCutoverOrRollback(ctx context.Context) error {
 	if r.undoWasInterrupted(ctx) {
 		return r.finishUndo(ctx)
 	}
-	if intentAccepts(r.m, hold.TargetRewound) {
-		return r.rollBackToRetired(ctx)
+	if intentAcceptsHold(r.m, hold.TargetRewound) {
+		return r.rollBackWithoutCopying(ctx)
 	}
-	if r.direction().frozenAfterMismatch() { // an undo would drop the commits that the new store took
-		return republishError()
+	if r.direction().isFrozenAfterMismatch() { // an undo would drop the commits that the new store took
+		return refuseToPublishAgain()
 	}
 	watched := ctx
-	if r.completedStage(ctx) == position.ReachedLive && !frozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
+	if r.completedStage(ctx) == position.ReachedLive && !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
 		if err := r.preCopy(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
-		if err := r.direction().tryDestinations(); err != nil {
+		if err := r.direction().testFolderMoves(); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
 		if err := r.direction().writeJournalIdentity(); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
-		if err := r.direction().prepareFromFiles(ctx); err != nil {
+		if err := r.direction().prepareMarkdownCutover(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
-		r.timer, watched = startStall(ctx, r.request.MaxStall, r.roundTrip)
+		r.timer, watched = startStallTimer(ctx, r.request.MaxStall, r.roundTrip)
 		defer r.timer.stop()
 		r.g.Watch = func(p side.Progress) {
 			r.timer.noteProgress()
 			r.f.Goal().Tell(p)
 		}
 	}
-	err := r.restoreFreeze(ctx)
+	err := r.refreezeForResume(ctx)
 	if err == nil {
 		err = r.runStepsThrough(watched, StepSelected)
 	}
@@ -303,19 +303,19 @@ func (r *run) performMove(ctx context.Context) error {
 		}
 		return r.direction().verifyAndFinish(ctx)
 	}
-	if r.m.Intent == nil || r.direction().newStoreSelected(context.WithoutCancel(ctx)) {
+	if r.m.Intent == nil || r.direction().selectorNamesNewStore(context.WithoutCancel(ctx)) {
 		return err // already undone, or published and therefore too late to undo
 	}
 	return r.undoAndExplain(ctx, err)
 }
 
-// restoreFreeze prepares to resume a run that was interrupted while the Goal was frozen. It takes
-// LoopX's locks again, and freezes the selector again in case it was removed meanwhile.
-func (r *run) restoreFreeze(ctx context.Context) error {
+// refreezeForResume prepares to resume a run that was interrupted while the Goal was frozen. It
+// takes LoopX's locks again, and freezes the selector again in case it was removed meanwhile.
+func (r *run) refreezeForResume(ctx context.Context) error {
 	if at := r.completedStage(ctx); at == position.ReachedLive || at >= position.ReachedExchanged {
 		return nil
 	}
-	if err := r.lock(ctx); err != nil {
+	if err := r.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
 	return r.direction().freezeSelector(ctx)

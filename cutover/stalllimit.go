@@ -35,15 +35,15 @@ const (
 	maxDefaultStall = 7 * time.Second
 )
 
-// flushCost estimates how long the disk flushes during the downtime will take, by timing a flush on
-// the Goal's disk.
-func (f *Flow) flushCost() time.Duration {
+// estimateFlushTime estimates how long the disk flushes during the downtime will take, by timing a
+// flush on the Goal's disk.
+func (f *Flow) estimateFlushTime() time.Duration {
 	return flushesPerStall * faultio.FlushTime(side.Nearest(f.Folder.Dir()))
 }
 
-// defaultStall returns the stall limit for a cutover without --max-stall. It is in whole seconds,
-// so that repeated previews give the same plan.
-func defaultStall(flushes time.Duration) time.Duration {
+// defaultStallLimit returns the stall limit for a cutover without --max-stall. It is in whole
+// seconds, so that repeated previews give the same plan.
+func defaultStallLimit(flushes time.Duration) time.Duration {
 	return min(time.Second+(3*flushes).Truncate(time.Second), maxDefaultStall)
 }
 
@@ -61,8 +61,9 @@ type stallTimer struct {
 	releases []context.CancelFunc
 }
 
-// startStall starts the timer. The returned context is for the steps that the limit may cancel.
-func startStall(ctx context.Context, limit, roundTrip time.Duration) (*stallTimer, context.Context) {
+// startStallTimer starts the timer. The returned context is for the steps that the limit may
+// cancel.
+func startStallTimer(ctx context.Context, limit, roundTrip time.Duration) (*stallTimer, context.Context) {
 	t := &stallTimer{limit: limit, grace: max(serverGrace, graceTrips*roundTrip)}
 	if limit != 0 {
 		ends, release := context.WithTimeoutCause(ctx, limit, errStall)
@@ -92,9 +93,9 @@ func (t *stallTimer) noteProgress() {
 	}
 }
 
-// finishAnyway lets the remaining local steps run past the limit. A run calls it at the point where
+// allowOverrun lets the remaining local steps run past the limit. A run calls it at the point where
 // an undo would take longer than those steps. It accepts a nil timer.
-func (t *stallTimer) finishAnyway() {
+func (t *stallTimer) allowOverrun() {
 	if t != nil {
 		t.unwatch()
 	}
@@ -121,9 +122,9 @@ func (t *stallTimer) contextUntil(at time.Time) context.Context {
 	return ends
 }
 
-// undoContext returns a context that limits how long an undo waits for a server. The undo's local
-// work is never cut short. It accepts a nil timer.
-func (t *stallTimer) undoContext(ctx context.Context) context.Context {
+// contextForUndo returns a context that limits how long an undo waits for a server. The undo's
+// local work is never cut short. It accepts a nil timer.
+func (t *stallTimer) contextForUndo(ctx context.Context) context.Context {
 	if t == nil {
 		return ctx
 	}
@@ -141,18 +142,18 @@ func (t *stallTimer) unfenceWithRetry(ctx context.Context, open func(context.Con
 	due := t.dueTime()
 	// The second attempt gets more of the time, since it has to connect.
 	err := open(deadline.With(ctx, t.contextUntil(due.Add(t.grace/4-time.Until(due)/2))))
-	if abandonedWait(err) != nil {
+	if asServerTimeout(err) != nil {
 		err = open(deadline.Final(ctx, t.contextUntil(due.Add(t.grace))))
 	}
-	if wait := abandonedWait(err); wait != nil {
+	if wait := asServerTimeout(err); wait != nil {
 		return writersBlockedError("PostgreSQL is the Goal's store now, but could not be opened for writes", wait)
 	}
 	return err
 }
 
-// abandonedWait returns the details if err comes from giving up a wait for a server, and nil
+// asServerTimeout returns the details if err comes from giving up a wait for a server, and nil
 // otherwise.
-func abandonedWait(err error) *deadline.Error {
+func asServerTimeout(err error) *deadline.Error {
 	wait, _ := errors.AsType[*deadline.Error](err)
 	return wait
 }
@@ -164,7 +165,7 @@ func writersBlockedError(state string, wait *deadline.Error) error {
 // explainFailure replaces err by a refusal that names its cause, if that is the stall limit or a
 // blocking PostgreSQL session. It accepts a nil timer.
 func (t *stallTimer) explainFailure(err error) error {
-	wait := abandonedWait(err)
+	wait := asServerTimeout(err)
 	switch {
 	case t.expired():
 		what := fmt.Sprintf("the write stall exceeded %d ms", t.limit.Milliseconds())

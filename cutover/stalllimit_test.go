@@ -13,7 +13,7 @@ import (
 
 func TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		timer, watched := startStall(t.Context(), 0, 0)
+		timer, watched := startStallTimer(t.Context(), 0, 0)
 		defer timer.stop()
 		for range 10 {
 			time.Sleep(29 * time.Second)
@@ -40,18 +40,18 @@ func TestSilentServerIsGivenUpWithinTwoSecondsOfTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 5 * time.Second
 		begun := time.Now()
-		timer, watched := startStall(t.Context(), limit, 80*time.Millisecond)
+		timer, watched := startStallTimer(t.Context(), limit, 80*time.Millisecond)
 		defer timer.stop()
 		if err := silence(watched); time.Since(begun) != limit {
 			t.Errorf("a step ended after %s: %v", time.Since(begun), err)
 		}
-		undo := timer.undoContext(t.Context())
+		undo := timer.contextForUndo(t.Context())
 		if err := silence(undo); time.Since(begun) >= limit+2*time.Second || undo.Err() != nil {
 			t.Errorf("the undo's wait ended after %s (%v), its local work with %v", time.Since(begun), err, undo.Err())
 		}
 
 		begun = time.Now()
-		timer, _ = startStall(t.Context(), limit, 80*time.Millisecond)
+		timer, _ = startStallTimer(t.Context(), limit, 80*time.Millisecond)
 		defer timer.stop()
 		why := hold.AsRefusal(timer.unfenceWithRetry(t.Context(), silence))
 		if time.Since(begun) >= limit+2*time.Second || why.Kind != hold.KindUnproved {

@@ -34,7 +34,7 @@ type Status struct {
 }
 
 // Status examines the Goal and changes nothing. With an error, the answer of Health is "unknown".
-func (f *Flow) Status(ctx context.Context) (Status, error) { return f.status(ctx, nil) }
+func (f *Flow) Status(ctx context.Context) (Status, error) { return f.buildStatus(ctx, nil) }
 
 // Check runs [Flow.CheckLoopX], including LoopX's dry run of a write, and then returns the status.
 // A failed check is reported in Health, not as an error.
@@ -45,16 +45,16 @@ func (f *Flow) Check(ctx context.Context) (Status, error) {
 	if checked == nil && err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
-	return f.status(ctx, checked)
+	return f.buildStatus(ctx, checked)
 }
 
-func (f *Flow) status(ctx context.Context, checked *loopx.Report) (Status, error) {
-	running := f.otherCommand()
-	record, seen, err := f.observeConsistently(ctx)
+func (f *Flow) buildStatus(ctx context.Context, checked *loopx.Report) (Status, error) {
+	running := f.findRunningCommand()
+	record, seen, err := f.observeGoalUntilStable(ctx)
 	if err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
-	if running = cmp.Or(f.otherCommand(), running); isStepCommand(running) {
+	if running = cmp.Or(f.findRunningCommand(), running); runsMigrationSteps(running) {
 		ignoreStoresInTransit(record, &seen)
 	} else {
 		f.findDamage(ctx, record, &seen)
@@ -88,9 +88,9 @@ func goalNotFoundError() error {
 		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")
 }
 
-// currentPosition reads the Goal's current state.
-func (f *Flow) currentPosition(ctx context.Context) (Position, error) {
-	record, seen, err := f.observeConsistently(ctx)
+// readGoalState reads the Goal's current state.
+func (f *Flow) readGoalState(ctx context.Context) (Position, error) {
+	record, seen, err := f.observeGoalUntilStable(ctx)
 	return position.Locate(record, seen), err
 }
 
@@ -100,24 +100,24 @@ func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
 	if err := side.Leads(ctx, f.Goal(), storeMoves[r.Command]); err != nil {
 		return err
 	}
-	p, err := f.currentPosition(ctx)
+	p, err := f.readGoalState(ctx)
 	if err != nil {
 		return err
 	}
 	return p.Refusal(r)
 }
 
-// observeConsistently gathers the input of position.Locate. It takes no lock, and a migration that
-// advances meanwhile would look like a restored backup, so it starts again if the manifest or the
-// selector changed.
-func (f *Flow) observeConsistently(ctx context.Context) (position.Record, position.Sight, error) {
+// observeGoalUntilStable gathers the input of position.Locate. It takes no lock, and a migration
+// that advances meanwhile would look like a restored backup, so it starts again if the manifest or
+// the selector changed.
+func (f *Flow) observeGoalUntilStable(ctx context.Context) (position.Record, position.Sight, error) {
 	const tries = 20
 	for try := 1; ; try++ {
 		snap, unreadable := f.Folder.Load()
 		if _, newer := errors.AsType[*versioned.NewerError](unreadable); newer {
 			return position.Record{}, position.Sight{}, unreadable
 		}
-		record, seen, err := f.observeOnce(ctx, snap, unreadable)
+		record, seen, err := f.observeGoalOnce(ctx, snap, unreadable)
 		if err != nil || try == tries {
 			return record, seen, err
 		}
@@ -130,9 +130,9 @@ func (f *Flow) observeConsistently(ctx context.Context) (position.Record, positi
 	}
 }
 
-// observeOnce reads the selector, the fences and the newest commit of each store. err is the error
-// from loading the manifest, if any.
-func (f *Flow) observeOnce(ctx context.Context, snap manifest.Snapshot, err error) (position.Record, position.Sight, error) {
+// observeGoalOnce reads the selector, the fences and the newest commit of each store. err is the
+// error from loading the manifest, if any.
+func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err error) (position.Record, position.Sight, error) {
 	record := position.Record{Manifest: snap.Manifest, Err: err}
 	if err != nil {
 		record.Manifest = nil
@@ -147,7 +147,7 @@ func (f *Flow) observeOnce(ctx context.Context, snap manifest.Snapshot, err erro
 	if seen.Known, err = f.Folder.Known(); err != nil {
 		return record, seen, err
 	}
-	if seen.Transfer, err = f.transferState(); err != nil {
+	if seen.Transfer, err = f.restoreOrHandOverState(); err != nil {
 		return record, seen, err
 	}
 	a, b := record.Stores(o)
@@ -156,11 +156,11 @@ func (f *Flow) observeOnce(ctx context.Context, snap manifest.Snapshot, err erro
 		m = &manifest.Manifest{Source: a, Target: b, Lead: snap.Lead()} // the manifest is missing or describes other stores
 	}
 	if b.Kind != "" {
-		seen.B = toGlance(g.Stands(ctx, m, side.Target), m.Target)
+		seen.B = toPositionObservation(g.Stands(ctx, m, side.Target), m.Target)
 	}
-	seen.A = toGlance(g.Stands(ctx, m, side.Source), m.Source) // read second, so that a copy in progress never looks longer than its source
+	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source) // read second, so that a copy in progress never looks longer than its source
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
-		seen.Server = toGlance(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
+		seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
 		if seen.Server.Fence == "" {
 			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
 		}
@@ -178,8 +178,9 @@ func (f *Flow) suggestedMigration(live manifest.Binding) Request {
 	return r
 }
 
-// toGlance converts an observation of a store into the form that position.Locate takes.
-func toGlance(s side.Stand, b manifest.Binding) position.Glance {
+// toPositionObservation converts an observation of a store into the form that position.Locate
+// takes.
+func toPositionObservation(s side.Stand, b manifest.Binding) position.Glance {
 	places := map[side.Place]position.Where{side.OwnPlace: position.WhereHome, side.Staged: position.WhereStaged, side.Retired: position.WhereAside, side.Quarantine: position.WhereAside}
 	g := position.Glance{Where: position.WhereNowhere, Name: s.Name, Asked: s.Asked, Err: s.Err, Identity: s.Identity, End: s.End, Fence: s.Fence, Lacks: s.Lacks, Lead: s.Lead, LeadName: s.LeadName, Went: s.Went, Mark: s.Mark, Other: s.Other, Ahead: s.Ahead,
 		Missing: s.Missing, Rewound: s.Rewound, Superseded: s.Superseded}
@@ -208,7 +209,7 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 		refusal := hold.AsRefusal(err)
 		reason, holds = refusal.Reason, refusal.Holds
 	}
-	record, seen, failed := f.observeConsistently(context.WithoutCancel(ctx))
+	record, seen, failed := f.observeGoalUntilStable(context.WithoutCancel(ctx))
 	if failed != nil {
 		return result, err // the result is valid without next commands
 	}

@@ -20,14 +20,14 @@ import (
 // recordStart is step 1. It takes LoopX's locks and records the coming freeze in the manifest. The
 // downtime counts from here, even across a crash.
 func (d direction) recordStart(ctx context.Context) error {
-	writer, agentsWait := d.chooseProber()
+	writer, agentsWait := d.chooseTestWriter()
 	d.run.prober, d.run.agentsWait = fence.Ready(ctx, writer), agentsWait
-	if err := d.run.lock(ctx); err != nil {
+	if err := d.run.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
 	now, id := fence.ReadSelector(d.run.f.Place), d.run.m.Intent.OperationID
 	switch {
-	case d.rollback && !selectsTarget(now, d.run.m) && !frozenByMigration(now, d.run.m):
+	case d.rollback && !selectorNamesTarget(now, d.run.m) && !isFrozenByMigration(now, d.run.m):
 		return selectorChangedError(now)
 	case d.rollback && d.run.m.Rollback == nil:
 		d.run.m.Rollback = &manifest.Rollback{OperationID: id, FenceID: d.fenceID, FrozenAt: d.run.f.Now()}
@@ -51,7 +51,7 @@ func (d direction) recordStart(ctx context.Context) error {
 // freezeSelector is step 2. It publishes the frozen selector, which names no store.
 func (d direction) freezeSelector(ctx context.Context) error {
 	if d.run.agentsWait {
-		return d.suspendSelector(ctx)
+		return d.freezeSelectorSoReadersWait(ctx)
 	}
 	frozen, err := fence.FrozenBy(d.run.m)
 	if err != nil {
@@ -67,7 +67,7 @@ func (d direction) fenceOldStore(ctx context.Context) error {
 	if err := d.from.Close(ctx, d.fenceID, d.run.saveManifest); err != nil || d.run.agentsWait {
 		return err
 	}
-	return d.run.unlock()
+	return d.run.releaseLoopXLocks()
 }
 
 // recordLastCommit is step 4. It verifies the fenced old store and records its last commit in the
@@ -85,7 +85,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	case !d.rollback:
 		// Unknown Todo fields are copied exactly, and the plan has already settled whether LoopX
 		// reads them.
-		holds = slices.DeleteFunc(hold.Head(verified.Head, d.run.f.Place.GoalID(), verified.Identity), isAddedFieldsHold)
+		holds = slices.DeleteFunc(hold.Head(verified.Head, d.run.f.Place.GoalID(), verified.Identity), isUnknownFieldsHold)
 	}
 	if left := hold.Unaccepted(holds, d.run.m.Accepted, false); len(left) > 0 {
 		refusal := hold.Refuse(hold.KindRefused, left[0].Code,
@@ -209,7 +209,7 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 		}
 	}
 	if d.to.Traits().Files {
-		if err := d.run.lock(ctx); err != nil { // held until the files are writable again
+		if err := d.run.takeLoopXLocks(ctx); err != nil { // held until the files are writable again
 			return err
 		}
 	}
@@ -230,7 +230,7 @@ func (d direction) compareStores(ctx context.Context) error {
 		return d.compareForRollback(ctx)
 	}
 	if !d.run.preCompared {
-		if err := d.run.recordVerdict(ctx); err != nil {
+		if err := d.run.recordParityVerdict(ctx); err != nil {
 			return err
 		}
 	}
@@ -252,7 +252,7 @@ func (d direction) compareForRollback(ctx context.Context) error {
 			return err
 		}
 		if whole.End.Cursor != from.Cursor || whole.Logical != from.LogicalDigest {
-			return exportDiffersError()
+			return rollbackCopyDiffersError()
 		}
 		d.run.newVerified = &whole
 	default:
@@ -265,7 +265,7 @@ func (d direction) compareForRollback(ctx context.Context) error {
 			return err
 		}
 		if d.run.report = &report; report.Verdict != parity.Qualified {
-			return exportDiffersError()
+			return rollbackCopyDiffersError()
 		}
 	}
 	digest, err := manifest.DigestOf(d.run.report)
@@ -278,7 +278,7 @@ func (d direction) compareForRollback(ctx context.Context) error {
 	return d.run.saveManifest()
 }
 
-func exportDiffersError() error {
+func rollbackCopyDiffersError() error {
 	return hold.Refuse(hold.KindUnproved, "export_differs", "the rollback's copy differs from the target, which still has every commit")
 }
 
@@ -288,7 +288,7 @@ func exportDiffersError() error {
 // on top of the existing ones, and builds them again if those have changed since.
 func (d direction) installNewStore(ctx context.Context) error {
 	if d.from.Traits().Bare || d.from.Traits().Files || d.to.Traits().Files {
-		if err := d.run.lock(ctx); err != nil {
+		if err := d.run.takeLoopXLocks(ctx); err != nil {
 			return err
 		}
 	}
@@ -339,7 +339,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 		return err
 	}
 	if d.rollback && d.from.Traits().Fixed {
-		d.run.timer.finishAnyway() // the undo would move the whole history back
+		d.run.timer.allowOverrun() // the undo would move the whole history back
 	}
 	if err := d.checkOldStoreUnchanged(ctx); err != nil {
 		return err
@@ -358,7 +358,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 		return d.run.g.Holds(ctx, inPlace, verified)
 	}
 	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
-	if err := d.run.g.EndsAsBound(ctx, inPlace, verified); abandonedWait(err) != nil {
+	if err := d.run.g.EndsAsBound(ctx, inPlace, verified); asServerTimeout(err) != nil {
 		return err
 	} else if err != nil {
 		return hold.Refuse(hold.KindUnproved, "read_back_differs",
@@ -380,10 +380,10 @@ func (d direction) publishSelector(ctx context.Context) error {
 	if d.rollback {
 		err = fence.Restore(d.run.f.Place, d.run.m.Selector)
 	} else {
-		err = fence.Select(d.run.f.Place, targetSelection(d.run.m))
+		err = fence.Select(d.run.f.Place, selectorForTarget(d.run.m))
 	}
 	if err == nil {
-		d.run.forwardReaders(d.to)
+		d.run.sendWaitingReadersTo(d.to)
 	}
 	return err
 }
@@ -397,9 +397,9 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 			return err
 		}
 		d.run.m.Rollback.RestoredAt = d.run.f.Now()
-		return d.run.unlock()
+		return d.run.releaseLoopXLocks()
 	}
-	now, err := d.observePublished(ctx)
+	now, err := d.readBackSelector(ctx)
 	if err != nil {
 		return err
 	}
@@ -414,18 +414,18 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 		if err := d.to.Open(ctx, ""); err != nil {
 			return err
 		}
-		if err := d.run.unlock(); err != nil { // writers need not wait for the manifest to be saved
+		if err := d.run.releaseLoopXLocks(); err != nil { // writers need not wait for the manifest to be saved
 			return err
 		}
 		return d.recordPromotion()
 	}
-	return d.run.unlock()
+	return d.run.releaseLoopXLocks()
 }
 
-// observePublished reads the selector back after its publication. It does not query a server that
+// readBackSelector reads the selector back after its publication. It does not query a server that
 // this run has just read back, because the transaction that lifts the fence checks the server's
 // identity.
-func (d direction) observePublished(ctx context.Context) (fence.Observation, error) {
+func (d direction) readBackSelector(ctx context.Context) (fence.Observation, error) {
 	if d.run.timer == nil || !d.to.Traits().Fixed {
 		return d.run.g.Observe(ctx)
 	}
@@ -454,7 +454,7 @@ func (d direction) verifyBehindFence(ctx context.Context) (p side.Proof, err err
 	}()
 	defer func() {
 		if found, failed := try(); err == nil {
-			err = d.checkProbeRefused(found, failed)
+			err = d.checkTestWriteRefused(found, failed)
 		}
 	}()
 	if t := d.from.Traits(); t.Bare || t.Files {
@@ -465,14 +465,14 @@ func (d direction) verifyBehindFence(ctx context.Context) (p side.Proof, err err
 		if p, err = d.run.g.ProveOpen(ctx, store, d.run.oldVerified, d.run.m.Intent.Through); err != nil {
 			return err
 		}
-		return d.probeStoreFence(ctx, store, p.Newest())
+		return d.testWriteAgainstFence(ctx, store, p.Newest())
 	})
 	return p, err
 }
 
-// checkProbeRefused records the test writer's result, and returns an error unless the freeze is
+// checkTestWriteRefused records the test writer's result, and returns an error unless the freeze is
 // what refused the write. A write that succeeded is recorded as an incident.
-func (d direction) checkProbeRefused(found manifest.Probe, err error) error {
+func (d direction) checkTestWriteRefused(found manifest.Probe, err error) error {
 	if err != nil {
 		return err
 	}
@@ -488,7 +488,7 @@ func (d direction) checkProbeRefused(found manifest.Probe, err error) error {
 	return nil
 }
 
-func (d direction) probeStoreFence(ctx context.Context, store side.History, head authority.Head) (err error) {
+func (d direction) testWriteAgainstFence(ctx context.Context, store side.History, head authority.Head) (err error) {
 	if len(head.Projection) == 0 { // the verification resumed at the last commit, and read no row
 		if head, err = store.Load(ctx); err != nil {
 			return err

@@ -22,7 +22,7 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	d := r.direction()
 	defer func() {
 		if err == nil && r.facts["left_behind"] == "" { // unlock first, so that writers do not wait while the new store is read
-			err = errors.Join(r.unlock(), side.List(ctx, r.g, r.m, d.to, to))
+			err = errors.Join(r.releaseLoopXLocks(), side.List(ctx, r.g, r.m, d.to, to))
 		}
 	}()
 	if d.recordedFenceID() == "" { // no freeze is recorded, so the authority has not changed
@@ -33,11 +33,11 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 		return err
 	}
 	v := fence.ReadSelector(r.f.Place)
-	sourcePublished := d.rollback && d.newStoreSelected(ctx) // the rollback had published the source, which is now lost
-	if !frozenByMigration(v, r.m) && !d.selectsOldStore(v) && !sourcePublished && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
+	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx) // the rollback had published the source, which is now lost
+	if !isFrozenByMigration(v, r.m) && !d.selectorNamesOldStore(v) && !sourcePublished && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
 		return selectorChangedError(v) // a missing or unreadable selector names no third store, so it may be replaced once the old store is verified
 	}
-	bounded := r.timer.undoContext(ctx)
+	bounded := r.timer.contextForUndo(ctx)
 	if err := d.restoreOldStore(bounded); err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	// therefore be let back in before that server is cleaned up.
 	unfreezeFirst := r.timer != nil && d.to.Traits().Fixed
 	if unfreezeFirst {
-		if err := errors.Join(d.unfreezeOldStore(ctx), r.unlock()); err != nil || to == side.Staged {
+		if err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks()); err != nil || to == side.Staged {
 			return err
 		}
 	}
@@ -144,14 +144,14 @@ func (d direction) recordedFenceID() string {
 func (d direction) unfreezeOldStore(ctx context.Context) error {
 	publish := d.restoreSourceSelector
 	if d.rollback {
-		publish = func() error { return fence.Select(d.run.f.Place, targetSelection(d.run.m)) }
+		publish = func() error { return fence.Select(d.run.f.Place, selectorForTarget(d.run.m)) }
 	}
 	if err := publish(); err != nil {
 		return err
 	}
 	err := d.from.Open(ctx, d.fenceID)
 	if d.run.oldStoreWritable = err == nil; d.run.oldStoreWritable {
-		d.run.forwardReaders(d.from)
+		d.run.sendWaitingReadersTo(d.from)
 	}
 	return err
 }
@@ -178,7 +178,7 @@ func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 	r.commitInDoubt = errors.Is(failure, authority.ErrAmbiguous)
 	why, expired := r.timer.explainFailure(failure), r.timer.expired()
 	err := r.undoAndClearIntent(ctx, why)
-	switch wait := abandonedWait(err); {
+	switch wait := asServerTimeout(err); {
 	case wait != nil && !r.oldStoreWritable && r.direction().recordedFenceID() != "":
 		return writersBlockedError("the "+r.request.Command+" was aborted, but PostgreSQL could not be opened for writes again", wait)
 	case wait != nil && r.oldStoreWritable:
@@ -206,7 +206,7 @@ func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 		return err
 	}
 	r.recordUndo(hold.AsRefusal(why).Reason)
-	return errors.Join(r.unlock(), r.clearIntent())
+	return errors.Join(r.releaseLoopXLocks(), r.clearIntent())
 }
 
 // recordUndo removes the undone steps' results from the manifest, and records why they were undone.
@@ -220,13 +220,13 @@ func (r *run) undoWasInterrupted(ctx context.Context) bool {
 	frozenPhases := map[manifest.Phase]bool{manifest.PhaseFrozen: true, manifest.PhaseImported: true, manifest.PhaseVerified: true,
 		manifest.PhaseTargetFenced: true, manifest.PhaseExported: true}
 	v, d := fence.ReadSelector(r.f.Place), r.direction()
-	return frozenPhases[r.m.Phase] && !d.newStoreSelected(ctx) && d.selectsOldStore(v)
+	return frozenPhases[r.m.Phase] && !d.selectorNamesNewStore(ctx) && d.selectorNamesOldStore(v)
 }
 
-// selectsOldStore reports whether the selector leads LoopX to the old store.
-func (d direction) selectsOldStore(v fence.SelectorView) bool {
+// selectorNamesOldStore reports whether the selector leads LoopX to the old store.
+func (d direction) selectorNamesOldStore(v fence.SelectorView) bool {
 	if d.rollback {
-		return selectsTarget(v, d.run.m)
+		return selectorNamesTarget(v, d.run.m)
 	}
 	source := d.run.m.Source // restoreSourceSelector may have named the source explicitly
 	return isOriginalSelector(v, d.run.m) || v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
@@ -241,7 +241,7 @@ func (r *run) finishUndo(ctx context.Context) error {
 		candidate = "the copy is set aside"
 	}
 	if d.to.Traits().Files { // agents may be writing the state file that the undo puts back
-		if err := r.lock(ctx); err != nil {
+		if err := r.takeLoopXLocks(ctx); err != nil {
 			return err
 		}
 	}
@@ -257,11 +257,11 @@ func (r *run) finishUndo(ctx context.Context) error {
 // with all its commits.
 func (r *run) performAbort(ctx context.Context) error {
 	v := fence.ReadSelector(r.f.Place)
-	if frozenByMigration(v, r.m) {
-		r.recoverFreezeRecord(v) // the manifest may predate the freeze
+	if isFrozenByMigration(v, r.m) {
+		r.addMissingFreezeToManifest(v) // the manifest may predate the freeze
 	}
 	d := r.direction()
-	if r.m.Fence != nil && v.State == fence.SelectorSelection && !selectsTarget(v, r.m) && !isOriginalSelector(v, r.m) && !d.selectsOldStore(v) {
+	if r.m.Fence != nil && v.State == fence.SelectorSelection && !selectorNamesTarget(v, r.m) && !isOriginalSelector(v, r.m) && !d.selectorNamesOldStore(v) {
 		r.m.Phase, r.m.Previous = manifest.PhaseAborted, "" // a third store is the authority: close the manifest and touch no store
 		r.facts["authority"] = string(v.Selection.Provider)
 		return nil
@@ -316,8 +316,8 @@ func (d direction) checkNoCommitsLost(ctx context.Context) error {
 func (f *Flow) lastAbandonedCursor(ctx context.Context, m *manifest.Manifest) (string, error) {
 	end, bound, lost := side.Target, m.Target.Cursor, false
 	switch back := m.Rollback; {
-	case f.promotionFrozenAgain(m):
-	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().newStoreSelected(ctx):
+	case f.isRefrozenAfterPromotion(m):
+	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
 		end, bound = side.Source, back.RolledBackFrom.Cursor
 		lost = m.Intent == nil || m.Intent.Command != CommandAbort // an interrupted abort may have set the store aside itself
 	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported:
@@ -338,18 +338,18 @@ func (f *Flow) lastAbandonedCursor(ctx context.Context, m *manifest.Manifest) (s
 	return store.End.Cursor.String(), nil
 }
 
-// intentAccepts reports whether the unfinished command in the manifest accepted a hold with this
-// code.
-func intentAccepts(m *manifest.Manifest, code string) bool {
+// intentAcceptsHold reports whether the unfinished command in the manifest accepted a hold with
+// this code.
+func intentAcceptsHold(m *manifest.Manifest, code string) bool {
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
 		return a.OperationID == m.Intent.OperationID && a.Hold == code
 	})
 }
 
-// rollBackToRetired rolls back from a target that has lost commits. It undoes the promotion and
-// copies nothing, so the source returns exactly as it was retired.
-func (r *run) rollBackToRetired(ctx context.Context) error {
-	if err := r.lock(ctx); err != nil {
+// rollBackWithoutCopying rolls back from a target that has lost commits. It undoes the promotion
+// and copies nothing, so the source returns exactly as it was retired.
+func (r *run) rollBackWithoutCopying(ctx context.Context) error {
+	if err := r.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
 	back := &manifest.Rollback{OperationID: r.m.Intent.OperationID, FenceID: r.direction().fenceID, FrozenAt: r.f.Now(), RolledBackFrom: r.m.Source}

@@ -52,16 +52,16 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 		if found, err := sharedgoal.FindValidations(ctx, f.Goal(), d.head.Projection); err != nil {
 			return Result{}, err
 		} else if len(found.Offered) > 0 {
-			return f.installValidations(ctx, r, found.Offered)
+			return f.installValidationCommands(ctx, r, found.Offered)
 		}
 	}
 	if err != nil {
 		return Result{}, err
 	}
-	plan := planProject(f, r, d)
+	plan := planStateFileUpdate(f, r, d)
 	switch {
 	case !r.Execute && !d.after.Changed:
-		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
+		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: describeStateFileUpdate(d)}, nil
 	case !r.Execute:
 		return f.PreviewCopy(r, plan)
 	case d.after.Changed:
@@ -70,9 +70,9 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 		}
 	}
 	if !d.after.Changed {
-		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: displayFacts(d)}, nil
+		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: describeStateFileUpdate(d)}, nil
 	}
-	return writeDisplay(ctx, f, r, d)
+	return executeStateFileUpdate(ctx, f, r, d)
 }
 
 // renderStateFile reads the authority's head and the state file, and renders the new file in
@@ -108,11 +108,11 @@ func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, load func(cont
 	if err := side.OtherProject(f.Goal(), seen.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), seen.Authority(), d.head)) > 0 {
 		return d, err
 	}
-	return d, d.renderSections(f.Goal())
+	return d, d.renderTodoSections(f.Goal())
 }
 
-// renderSections computes the new state file, and refuses if the old one could not be replaced.
-func (d *rendering) renderSections(g *side.Goal) (err error) {
+// renderTodoSections computes the new state file, and refuses if the old one could not be replaced.
+func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 	base := d.before.State
 	found := legacy.Inspect(legacy.Files{State: base}, time.Time{})
 	for _, finding := range found.Findings {
@@ -128,10 +128,10 @@ func (d *rendering) renderSections(g *side.Goal) (err error) {
 	// Rows under another heading are left to the user: new sections would show those Todos twice.
 	if missing, is := errors.AsType[*legacy.RenderError](err); is && missing.Reason == "section_missing" && !hasRows {
 		d.rebuilt = true
-		d.after, err = show(withSection(base))
+		d.after, err = show(appendEmptyTodoSection(base))
 	}
 	if err != nil || !d.after.Changed {
-		return renderError(err)
+		return classifyRenderError(err)
 	}
 	if holds := side.Irreplaceable(g); len(holds) > 0 {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: holds[0].Code, Sentence: holds[0].Detail, Err: errors.New(holds[0].Local)}
@@ -139,8 +139,8 @@ func (d *rendering) renderSections(g *side.Goal) (err error) {
 	return nil
 }
 
-// withSection appends an empty Todo section to a state file.
-func withSection(state []byte) []byte {
+// appendEmptyTodoSection appends an empty Todo section to a state file.
+func appendEmptyTodoSection(state []byte) []byte {
 	section := []byte("## " + legacy.HeadingAgent + "\n")
 	if len(state) > 0 && !bytes.HasSuffix(state, []byte("\n")) {
 		section = append([]byte("\n"), section...)
@@ -179,13 +179,13 @@ func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 			return nil, err
 		}
 	}
-	return f.compareDisplay(ctx, seen, head)
+	return f.compareStateFileWithHead(ctx, seen, head)
 }
 
-func (f *Flow) compareDisplay(ctx context.Context, seen Seen, head authority.Head) (*Displayed, error) {
+func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head authority.Head) (*Displayed, error) {
 	state, err := legacy.ReadState(f.Registration.StateFile)
 	if !f.InStore(seen) && f.Registration.StateFile != "" {
-		if remark := tooLargeToMove(f.Goal()); remark != nil {
+		if remark := warnIfMarkdownTooLarge(f.Goal()); remark != nil {
 			return &Displayed{Remarks: remark}, nil
 		}
 	}
@@ -193,7 +193,7 @@ func (f *Flow) compareDisplay(ctx context.Context, seen Seen, head authority.Hea
 	case !f.InStore(seen) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
 		return &Displayed{Missing: true}, nil
 	case err != nil:
-		return unreadableDisplay(f.Goal(), seen, err)
+		return warnWithoutStateFile(f.Goal(), seen, err)
 	case !f.InStore(seen):
 		if marks, err := legacy.Watermarks(state); err == nil && len(marks) > 0 {
 			return &Displayed{Elsewhere: marks[0].Revision}, nil
@@ -201,16 +201,16 @@ func (f *Flow) compareDisplay(ctx context.Context, seen Seen, head authority.Hea
 		return nil, nil
 	}
 	d := &Displayed{Served: seen.Authority().Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
-	d.Remarks = statusRemarks(ctx, f.Goal(), seen, head)
+	d.Remarks = findStatusWarnings(ctx, f.Goal(), seen, head)
 	if shown, found := side.Displayed(f.Goal(), seen.Snapshot.Manifest, head); found {
 		d.Committed, d.Shown = head.Cursor, shown
 	}
 	return d, nil
 }
 
-// tooLargeToMove returns a remark for status if the Markdown files exceed the size that can be
-// migrated.
-func tooLargeToMove(g *side.Goal) []hold.Hold {
+// warnIfMarkdownTooLarge returns a remark for status if the Markdown files exceed the size that can
+// be migrated.
+func warnIfMarkdownTooLarge(g *side.Goal) []hold.Hold {
 	_, err := g.AdmitFiles()
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		return []hold.Hold{{Code: "file_too_large", Record: limit.Name, Detail: "the Goal is too large to migrate: " + limit.Sentence()}}
@@ -218,9 +218,9 @@ func tooLargeToMove(g *side.Goal) []hold.Hold {
 	return nil
 }
 
-// renderError turns a failure to render the state file into a refusal. LoopX leaves the file
-// unchanged in these cases too.
-func renderError(err error) error {
+// classifyRenderError turns a failure to render the state file into a refusal. LoopX leaves the
+// file unchanged in these cases too.
+func classifyRenderError(err error) error {
 	var render *legacy.RenderError
 	var syntax *legacy.SyntaxError
 	switch {
@@ -251,32 +251,34 @@ func stateFileBackupPath(f *Flow, seen Seen, files legacy.Files) string {
 	return filepath.Join(f.Folder.Frozen(migration), "before-project-"+authority.DigestOf(files.State).String()[:16]+".json")
 }
 
-func planProject(f *Flow, r Request, d rendering) Plan {
+func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
 		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String()}}
-	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + displayState(d)}
+	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
 	if d.rebuilt {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
 	}
 	for _, row := range d.after.Vanished {
-		p.Effects = append(p.Effects, droppedRowEffect(row))
+		p.Effects = append(p.Effects, describeDroppedTodoLine(row))
 	}
 	p.Effects = append(p.Effects, "keep the state file as it is now in "+f.Place.Rel(d.backupPath))
 	p.Effects = append(p.Effects, "every byte outside the sections stays; the store is not touched")
 	return p
 }
 
-// droppedRowEffect is the plan's entry for a row that rendering removes from the state file. A row
-// added by hand has no id, and a plan must not contain Todo text, so the line number identifies it.
-func droppedRowEffect(row *legacy.Row) string {
+// describeDroppedTodoLine is the plan's entry for a row that rendering removes from the state file.
+// A row added by hand has no id, and a plan must not contain Todo text, so the line number
+// identifies it.
+func describeDroppedTodoLine(row *legacy.Row) string {
 	todo := cmp.Or(row.TodoID, "a Todo without an id")
 	return "drop " + todo + " from the file, because the store does not have it (line " + strconv.Itoa(row.Line) + ")"
 }
 
-// displayState says whether the state file's Todo sections are missing, current, stale or edited by
-// hand. They count as edited if they are marked with the head's revision and still differ from it.
-func displayState(d rendering) string {
+// classifyStateFile says whether the state file's Todo sections are missing, current, stale or
+// edited by hand. They count as edited if they are marked with the head's revision and still differ
+// from it.
+func classifyStateFile(d rendering) string {
 	marks, err := legacy.Watermarks(d.before.State)
 	switch {
 	case err != nil || len(marks) == 0:
@@ -292,14 +294,14 @@ func displayState(d rendering) string {
 	return "edited by hand"
 }
 
-func displayFacts(d rendering) map[string]string {
+func describeStateFileUpdate(d rendering) map[string]string {
 	return map[string]string{"cursor": d.head.Cursor.String(), "provider_revision": string(d.head.Revision),
-		"todos": strconv.Itoa(d.after.Todos), "display": displayState(d), "prose_sha256": d.after.Narrative.String()}
+		"todos": strconv.Itoa(d.after.Todos), "display": classifyStateFile(d), "prose_sha256": d.after.Narrative.String()}
 }
 
-// writeDisplay replaces the state file under LoopX's locks and reads it back. It refuses if the
-// file or the head has changed since d was rendered.
-func writeDisplay(ctx context.Context, f *Flow, r Request, d rendering) (_ Result, err error) {
+// executeStateFileUpdate replaces the state file under LoopX's locks and reads it back. It refuses
+// if the file or the head has changed since d was rendered.
+func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, d rendering) (_ Result, err error) {
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: f.Registration.StateFile, Wait: f.LockWait, Operation: "loopx-migrate " + r.Command})
 	if err != nil {
 		return Result{}, err
@@ -312,7 +314,7 @@ func writeDisplay(ctx context.Context, f *Flow, r Request, d rendering) (_ Resul
 	if string(again.before.State) != string(d.before.State) || again.head.Revision != d.head.Revision {
 		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "the store or the state file has changed since the preview")
 	}
-	if err := replaceDisplay(f, r, d); err != nil {
+	if err := backUpAndReplaceStateFile(f, r, d); err != nil {
 		return Result{begunOperation: r.OperationID}, err
 	}
 	if again, err = renderStateFile(ctx, f); err != nil {
@@ -321,14 +323,14 @@ func writeDisplay(ctx context.Context, f *Flow, r Request, d rendering) (_ Resul
 	if again.after.Changed || again.after.Narrative != d.after.Narrative {
 		return Result{begunOperation: r.OperationID}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
 	}
-	facts := displayFacts(again)
+	facts := describeStateFileUpdate(again)
 	facts["kept"] = f.Place.Rel(d.backupPath)
 	return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: facts}, nil
 }
 
-// replaceDisplay saves the old state file before replacing it, because text that people wrote
-// inside the Todo sections exists nowhere else.
-func replaceDisplay(f *Flow, r Request, d rendering) error {
+// backUpAndReplaceStateFile saves the old state file before replacing it, because text that people
+// wrote inside the Todo sections exists nowhere else.
+func backUpAndReplaceStateFile(f *Flow, r Request, d rendering) error {
 	before := legacy.Files{Goal: f.Place.GoalID(), State: d.before.State}
 	if _, err := f.Goal().WriteKept(d.backupPath, legacy.Kept{Files: before, OperationID: r.OperationID}); err != nil {
 		return err

@@ -37,7 +37,7 @@ func (f *Flow) Validate(r Request) error {
 	if err := cmp.Or(hold.Selectable(r.To.Kind), checkOperationID(r.OperationID)); err != nil {
 		return err
 	}
-	return f.checkLabelsShareable(r.Accept)
+	return f.checkLabelsHaveNoPrivateText(r.Accept)
 }
 
 var operationShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._:-]{0,128}$`) })
@@ -50,9 +50,9 @@ func checkOperationID(id string) error {
 	return hold.Refuse(hold.KindUsage, "operation_id_invalid", "an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
 }
 
-// checkLabelsShareable refuses an actor, owner or reason with private text, such as a path. Once in
-// the manifest, it would make every later evidence report of the migration fail.
-func (f *Flow) checkLabelsShareable(accepted []manifest.Accepted) error {
+// checkLabelsHaveNoPrivateText refuses an actor, owner or reason with private text, such as a path.
+// Once in the manifest, it would make every later evidence report of the migration fail.
+func (f *Flow) checkLabelsHaveNoPrivateText(accepted []manifest.Accepted) error {
 	if f.Actor == "" && len(accepted) == 0 {
 		return nil
 	}
@@ -71,8 +71,8 @@ func (f *Flow) checkLabelsShareable(accepted []manifest.Accepted) error {
 	return err
 }
 
-// admitRequest checks the Flow and the request, and fills in the Flow's optional fields.
-func (f *Flow) admitRequest(r Request) error {
+// validateAndSetDefaults checks the Flow and the request, and fills in the Flow's optional fields.
+func (f *Flow) validateAndSetDefaults(r Request) error {
 	if f.Folder == nil || f.Stores == nil {
 		return hold.Refuse(hold.KindUsage, "usage", "a Flow needs Place, Folder and Stores; migrate.Open sets them")
 	}
@@ -82,7 +82,7 @@ func (f *Flow) admitRequest(r Request) error {
 	if f.Probes == nil {
 		f.Probes = func(arm authority.Kind) fence.Prober { return simulatedWriter{f, arm} }
 	}
-	return cmp.Or(f.Validate(r), f.checkNoOpenTransfer(r))
+	return cmp.Or(f.Validate(r), f.checkNoOpenRestoreOrHandOver(r))
 }
 
 // simulatedWriter tests a fence from inside this process.

@@ -18,15 +18,15 @@ const (
 	validationOffered = "validation_offered"
 )
 
-// offerRecord returns the name under which an offered validation command is accepted with --accept.
-// It is long enough that no host can craft two commands with the same name.
-func offerRecord(offer sharedgoal.Offer) string { return offer.Digest[:32] }
+// validationHoldSubject returns the name under which an offered validation command is accepted with
+// --accept. It is long enough that no host can craft two commands with the same name.
+func validationHoldSubject(offer sharedgoal.Offer) string { return offer.Digest[:32] }
 
-// installValidations runs project on a host that lacks validation commands which other hosts offer.
-// LoopX runs a Todo's validation command when an agent completes that Todo. The plan pins only
-// those commands, so that new commits do not invalidate it while a person reviews them.
-func (f *Flow) installValidations(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
-	plan, chosen, err := f.planValidations(r, offers)
+// installValidationCommands runs project on a host that lacks validation commands which other hosts
+// offer. LoopX runs a Todo's validation command when an agent completes that Todo. The plan pins
+// only those commands, so that new commits do not invalidate it while a person reviews them.
+func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
+	plan, chosen, err := f.planValidationCommands(r, offers)
 	if err != nil {
 		return Result{}, err
 	}
@@ -52,9 +52,9 @@ func (f *Flow) installValidations(ctx context.Context, r Request, offers []share
 	// project or status explains it.
 	result := Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
 	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
-		result.Facts = displayFacts(d)
+		result.Facts = describeStateFileUpdate(d)
 	} else if err == nil && !d.rebuilt && len(d.after.Vanished) == 0 {
-		if written, err := writeDisplay(ctx, f, r, d); err == nil {
+		if written, err := executeStateFileUpdate(ctx, f, r, d); err == nil {
 			result = written
 		}
 	}
@@ -62,12 +62,12 @@ func (f *Flow) installValidations(ctx context.Context, r Request, offers []share
 	return result, nil
 }
 
-// planValidations raises a hold for each offered validation command. If the request accepts some of
-// them, the plan omits the others.
-func (f *Flow) planValidations(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
+// planValidationCommands raises a hold for each offered validation command. If the request accepts
+// some of them, the plan omits the others.
+func (f *Flow) planValidationCommands(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
 	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
 	for _, offer := range offers {
-		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: offerRecord(offer), Acceptable: true,
+		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: validationHoldSubject(offer), Acceptable: true,
 			Detail: "LoopX would run this command when an agent here completes its Todo"})
 	}
 	if plan.Accepted, err = hold.Accept(plan.Holds, r.Accept); err != nil {
@@ -80,7 +80,7 @@ func (f *Flow) planValidations(r Request, offers []sharedgoal.Offer) (plan Plan,
 			continue
 		}
 		chosen = append(chosen, offer)
-		plan.Effects = append(plan.Effects, "install the validation command "+offerRecord(offer)+" of "+todos+": "+offer.Command.String())
+		plan.Effects = append(plan.Effects, "install the validation command "+validationHoldSubject(offer)+" of "+todos+": "+offer.Command.String())
 	}
 	if len(plan.Accepted) > 0 {
 		plan.Holds = slices.DeleteFunc(plan.Holds, func(h hold.Hold) bool { return !h.Accepted })

@@ -19,11 +19,11 @@ const maxIdleWait = 2 * time.Second
 // blocks on the frozen selector or on LoopX's locks.
 type simulatedProbeSource interface{ Model() fence.Prober }
 
-// chooseProber chooses the writer that tests the freeze, and decides whether agents wait for this
-// run instead of being refused. Waiting writers block on LoopX's locks, and readers on the
+// chooseTestWriter chooses the writer that tests the freeze, and decides whether agents wait for
+// this run instead of being refused. Waiting writers block on LoopX's locks, and readers on the
 // selector. A test write by LoopX itself would block too, so agents wait only if a simulated writer
 // can do the test.
-func (d direction) chooseProber() (writer fence.Prober, agentsWait bool) {
+func (d direction) chooseTestWriter() (writer fence.Prober, agentsWait bool) {
 	writer = d.run.f.Probes(d.fromKind)
 	// Agents do not wait if a server is involved: a server can delay a run for a long time, and the
 	// hook in LoopX's processes does the waiting instead. Nor do they wait in a rollback to
@@ -40,35 +40,36 @@ func (d direction) chooseProber() (writer fence.Prober, agentsWait bool) {
 	case simulatedProbeSource:
 		// The simulated writer suffices for a LoopX release that is known to obey the frozen
 		// selector. For any other release, only a test write by LoopX itself can show that.
-		if r := d.run.f.projectLoopX().Found(); (r.Known() || r.Read()) && !r.IgnoresSelector() {
+		if r := d.run.f.loopXOfProject().Found(); (r.Known() || r.Read()) && !r.IgnoresSelector() {
 			return writer.Model(), true
 		}
 	}
 	return writer, false
 }
 
-// suspendSelector freezes the selector so that new readers wait, and lets reads finish that began
-// under the old selector.
-func (d direction) suspendSelector(ctx context.Context) (err error) {
+// freezeSelectorSoReadersWait freezes the selector so that new readers wait, and lets reads finish
+// that began under the old selector.
+func (d direction) freezeSelectorSoReadersWait(ctx context.Context) (err error) {
 	runtimes := make(chan []int, 1)
-	go func() { runtimes <- system.Processes(isAgentRuntime) }()
+	go func() { runtimes <- system.Processes(isLoopXBackgroundProcess) }()
 	d.run.resumeReaders, err = fence.Suspend(d.run.f.Place, d.run.m)
 	if err == nil && !d.from.Traits().Files { // Markdown files are not moved, so reads in flight are safe
-		awaitIdle(ctx, <-runtimes, min(time.Until(d.run.timer.dueTime())/2, maxIdleWait))
+		awaitProcessesIdle(ctx, <-runtimes, min(time.Until(d.run.timer.dueTime())/2, maxIdleWait))
 	}
 	return err
 }
 
-// isAgentRuntime reports whether a command line is that of LoopX's background process, which reads
-// the stores for agents. It excludes the processes that loopx-migrate starts for its own checks.
-func isAgentRuntime(args []byte) bool {
+// isLoopXBackgroundProcess reports whether a command line is that of LoopX's background process,
+// which reads the stores for agents. It excludes the processes that loopx-migrate starts for its
+// own checks.
+func isLoopXBackgroundProcess(args []byte) bool {
 	return bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) && !bytes.Contains(args, []byte("loopx-migrate-loopx-"))
 }
 
-// awaitIdle waits until each process has been idle once. A read by LoopX takes no lock and opens
-// the store by name several times, so it would fail if the store moved. A read never sleeps, so an
-// idle process has none in flight.
-func awaitIdle(ctx context.Context, pids []int, limit time.Duration) {
+// awaitProcessesIdle waits until each process has been idle once. A read by LoopX takes no lock and
+// opens the store by name several times, so it would fail if the store moved. A read never sleeps,
+// so an idle process has none in flight.
+func awaitProcessesIdle(ctx context.Context, pids []int, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for pids = slices.DeleteFunc(pids, system.Idle); len(pids) > 0; pids = slices.DeleteFunc(pids, system.Idle) {
@@ -80,9 +81,9 @@ func awaitIdle(ctx context.Context, pids []int, limit time.Duration) {
 	}
 }
 
-// forwardReaders releases the readers that wait on the frozen selector, and directs them to a
+// sendWaitingReadersTo releases the readers that wait on the frozen selector, and directs them to a
 // store. The selector on disk must already lead there durably.
-func (r *run) forwardReaders(to side.Store) {
+func (r *run) sendWaitingReadersTo(to side.Store) {
 	if r.resumeReaders == nil {
 		return
 	}

@@ -49,9 +49,9 @@ func sourceReplacedError(now authority.Identity) error {
 	return refuseToFollow("source_identity_changed", "another store is at the source's location: %s", now)
 }
 
-// waitReason describes a temporary error that the follower waits out. It returns "" for an error
-// that must stop the follower.
-func (f *Follower) waitReason(err error) string {
+// describeTemporaryError describes a temporary error that the follower waits out. It returns "" for
+// an error that must stop the follower.
+func (f *Follower) describeTemporaryError(err error) string {
 	var busy *lockfile.BusyError
 	var store *authority.Error
 	switch {
@@ -60,7 +60,7 @@ func (f *Follower) waitReason(err error) string {
 	case errors.Is(err, manifest.ErrStale):
 		return "another command changed the manifest"
 	case errors.As(err, &store):
-		return f.storeWaitReason(store)
+		return f.describeTemporaryStoreError(store)
 	}
 	if r := hold.AsRefusal(err); r.Kind == hold.KindUnreachable {
 		return r.Sentence
@@ -68,10 +68,10 @@ func (f *Follower) waitReason(err error) string {
 	return ""
 }
 
-// storeWaitReason is waitReason for the error of a store. An unreachable or missing store is waited
-// for indefinitely. An unreadable one may be in the middle of being replaced, so it counts as
-// broken only after unreadableGrace.
-func (f *Follower) storeWaitReason(e *authority.Error) string {
+// describeTemporaryStoreError is describeTemporaryError for the error of a store. An unreachable or
+// missing store is waited for indefinitely. An unreadable one may be in the middle of being
+// replaced, so it counts as broken only after unreadableGrace.
+func (f *Follower) describeTemporaryStoreError(e *authority.Error) string {
 	name := e.Kind.Called()
 	switch {
 	case e.Reason == authority.ReasonWriteUnavailable:

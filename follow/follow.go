@@ -65,7 +65,7 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 		f.progress.Waits = ""
 		if err == nil {
 			step, f.unreadableSince = f.pollSource, time.Time{}
-		} else if f.progress.Waits = f.waitReason(err); f.progress.Waits == "" {
+		} else if f.progress.Waits = f.describeTemporaryError(err); f.progress.Waits == "" {
 			return f.progress, refuseIfDiverged(err)
 		}
 		f.Show(f.progress)
@@ -96,7 +96,7 @@ func (f *Follower) compareAndPoll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.updateProgress(&m)
+	f.readProgressFromManifest(&m)
 	if side.FollowedCandidate(ctx, f.Flow.Goal(), &m) != nil {
 		return f.pollSource(ctx)
 	}
@@ -138,7 +138,7 @@ func (f *Follower) pollSource(ctx context.Context) error {
 	if m.Following == nil { // an older manifest was restored
 		return f.compareAndPoll(ctx)
 	}
-	f.updateProgress(m)
+	f.readProgressFromManifest(m)
 	source, err := f.Flow.Goal().Store(m, side.Source).Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {
 		return err
@@ -156,23 +156,23 @@ func (f *Follower) pollSource(ctx context.Context) error {
 	}
 	f.Show(f.progress)
 	return f.updateManifest(ctx, func(m *manifest.Manifest) (bool, error) {
-		err := side.CatchUp(ctx, f.silentGoal(), m)
+		err := side.CatchUp(ctx, f.goalWithoutProgressOutput(), m)
 		if err == nil {
-			f.updateProgress(m)
+			f.readProgressFromManifest(m)
 		}
 		return err == nil, err
 	})
 }
 
-// updateProgress reads the candidate's progress from the manifest.
-func (f *Follower) updateProgress(m *manifest.Manifest) {
+// readProgressFromManifest reads the candidate's progress from the manifest.
+func (f *Follower) readProgressFromManifest(m *manifest.Manifest) {
 	f.progress.Since, f.progress.Proved = m.Following.Since, m.Copied.Bookmark.Cursor
 	f.progress.Source = max(f.progress.Source, f.progress.Proved)
 }
 
-// silentGoal returns the Goal with progress reporting turned off, so that the copy in each
-// poll prints nothing.
-func (f *Follower) silentGoal() *side.Goal {
+// goalWithoutProgressOutput returns the Goal with progress reporting turned off, so that the copy
+// in each poll prints nothing.
+func (f *Follower) goalWithoutProgressOutput() *side.Goal {
 	g := f.Flow.Goal()
 	g.Watch = nil
 	return g

@@ -123,7 +123,7 @@ func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bo
 		return []Hold{{Code: RehearsalMissing, Record: string(p.To), Acceptable: !d.Required,
 			Detail: "this promotion has no rehearsal; run rehearse, then give its result with --rehearsal"}}, nil
 	}
-	outdated := d.whyOutdated(p)
+	outdated := d.whyRehearsalIsOutdated(p)
 	if outdated == "" {
 		same, err := inSourceHistory(d.Rehearsed)
 		if err != nil {
@@ -149,9 +149,9 @@ var outdatedDetails = map[string]string{
 	"another_history": "the source's history does not contain the commit that was rehearsed",
 }
 
-// whyOutdated returns the key in outdatedDetails of the reason why the rehearsal does not apply to
-// p, or "". It makes only the checks that need no store.
-func (d Demand) whyOutdated(p Promotion) string {
+// whyRehearsalIsOutdated returns the key in outdatedDetails of the reason why the rehearsal does
+// not apply to p, or "". It makes only the checks that need no store.
+func (d Demand) whyRehearsalIsOutdated(p Promotion) string {
 	rehearsal, maxAge := d.Rehearsed, d.MaxAge
 	maxAge = cmp.Or(maxAge, RehearsalMaxAge)
 	switch now := p.At; {

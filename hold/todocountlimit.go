@@ -31,7 +31,7 @@ func PlanningLimit(projection authority.Canonical, goal string) []Hold {
 	sizes := map[string]int{}
 	for _, todo := range head.Of(projection).Todos {
 		m := canonical.MapOf(todo.Text)
-		sizes[m.Text("role")] += bytesInRequest(todo.Text, m)
+		sizes[m.Text("role")] += todoSizeInLoopXRequest(todo.Text, m)
 	}
 	if requestOverhead+max(sizes["agent"], sizes["user"]) <= requestLimit {
 		return nil
@@ -41,21 +41,21 @@ func PlanningLimit(projection authority.Canonical, goal string) []Hold {
 			"its request would exceed 2 MiB; complete and archive some Todos"}}
 }
 
-func bytesInRequest(record authority.Canonical, m canonical.Map) int {
+func todoSizeInLoopXRequest(record authority.Canonical, m canonical.Map) int {
 	if m.Text("archive_state") == "archive" {
 		return 0
 	}
-	note := escapedLength(m["note"])
-	size := escapedLength(record) - escapedLength(m["evidence"]) - note
+	note := escapedJSONLength(m["note"])
+	size := escapedJSONLength(record) - escapedJSONLength(m["evidence"]) - note
 	if m.Text("status") == "done" {
 		return size + doneTodoOverhead
 	}
 	return 2*size + min(note, maxNoteBytes) + openTodoOverhead
 }
 
-// escapedLength returns the length of JSON text after non-ASCII characters are escaped, as LoopX
-// sends it.
-func escapedLength(text []byte) (size int) {
+// escapedJSONLength returns the length of JSON text after non-ASCII characters are escaped, as
+// LoopX sends it.
+func escapedJSONLength(text []byte) (size int) {
 	for _, r := range string(text) {
 		if r < utf8.RuneSelf {
 			size++
