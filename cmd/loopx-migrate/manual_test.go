@@ -54,7 +54,7 @@ func TestManualShowsValidCommands(t *testing.T) {
 
 // The task pages are followed in a shell, in the project's directory. --yes and flags stand in
 // for the answers to --confirm.
-func TestManualTasks(t *testing.T) {
+func TestManualTasks_Slow(t *testing.T) {
 	const legacyAnswers = " --writers-stopped --handoff-mode hard_lease --accept lease_expired_still_active --accept loopx_0_5_1_seen --reason upgraded"
 	for _, task := range []struct {
 		goal, answers, endsIn string
@@ -73,7 +73,7 @@ func TestManualTasks(t *testing.T) {
 			project := filepath.Join(fixture.Copy(t, task.goal), "project")
 			env := append(os.Environ(), "HOME="+t.TempDir(), "LOOPX_MIGRATE_REGISTRY="+project+"/.loopx/registry.json")
 			edits := []string{"--confirm", "--yes", "--for 8h", "--for 1s", " rehearse", " rehearse --operations 20",
-				" cutover", " cutover --max-stall 5m" + task.answers, "-- loopx ", "-- echo "}
+				" cutover", " cutover" + task.answers, "-- loopx ", "-- echo "}
 			if task.endsIn == "PostgreSQL" {
 				db := pgtest.New(t)
 				operator, agents := db.Role(t, "operator"), db.Role(t, "loopx")
