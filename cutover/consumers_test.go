@@ -33,7 +33,8 @@ func (r *rig) after(kind authority.Kind, cursor authority.Cursor) (operations []
 // A consumer of a Goal's commits continues at the same cursor in the next store, and the manifest
 // records that cursor. A state file that lacks commits causes a hold only if LoopX cannot show them
 // later.
-func TestConsumersGoOn(t *testing.T) {
+func TestConsumersGoOn_Slow(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	are := func(display, planned authority.Cursor) {

@@ -82,6 +82,7 @@ func (r *rig) refusesAll(kind hold.Kind, reason string, requests ...cutover.Requ
 // A runtime root is copied at each stage of a migration into the server, and of the rollback. Every
 // command in the copy is told which root is the owner, whether or not the original has continued.
 func TestACopiedRootChangesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	all := []cutover.Request{{Command: cutover.CommandAbort}, onlyRollback(), {Command: cutover.CommandPromote, Accept: unrehearsed()},
@@ -125,7 +126,8 @@ func TestACopiedRootChangesNothing(t *testing.T) {
 
 // A copy of the whole disk does not know that it is one. The server does, as soon as the original
 // has made a change there that the copy's record does not know.
-func TestAClonedDiskIsToldByTheServer(t *testing.T) {
+func TestAClonedDiskIsToldByTheServer_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.verifiedOnServer()
@@ -147,7 +149,8 @@ func TestAClonedDiskIsToldByTheServer(t *testing.T) {
 }
 
 // A copy that is detached lives alone, and the original goes on to the server.
-func TestADetachedCopyLivesAlone(t *testing.T) {
+func TestADetachedCopyLivesAlone_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.verifiedOnServer()
@@ -170,7 +173,8 @@ func TestADetachedCopyLivesAlone(t *testing.T) {
 
 // A Goal that LoopX or an earlier release put into the server has no owner, and its rows have no
 // seals. Once adopted, it can be moved like any other.
-func TestAGoalThatNobodyLeads(t *testing.T) {
+func TestAGoalThatNobodyLeads_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forwardToServer()
@@ -211,7 +215,8 @@ func (r *rig) inServer(statements ...string) {
 
 // A dump is restored into a second database, which gets an identity of its own, as the manual says.
 // One command makes a host continue with that database.
-func TestARotatedIdentityIsAdopted(t *testing.T) {
+func TestARotatedIdentityIsAdopted_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forwardToServer()
@@ -252,7 +257,8 @@ func TestARotatedIdentityIsAdopted(t *testing.T) {
 }
 
 // A clone from before a promotion cannot take the Goal away, even if nothing was committed since.
-func TestACloneOfAnIdleGoalIsToldByTheServer(t *testing.T) {
+func TestACloneOfAnIdleGoalIsToldByTheServer_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.verifiedOnServer()
@@ -267,7 +273,8 @@ func TestACloneOfAnIdleGoalIsToldByTheServer(t *testing.T) {
 
 // An earlier release, which recorded no owner, began a migration. The runtime root that finishes it
 // owns the Goal.
-func TestAnEarlierReleasesMigrationIsLed(t *testing.T) {
+func TestAnEarlierReleasesMigrationIsLed_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.verifiedOnServer()
@@ -296,7 +303,8 @@ func TestAnEarlierReleasesMigrationIsLed(t *testing.T) {
 
 // The owning root is lost after a rollback. Its copy takes ownership, and migrates into the server
 // again.
-func TestTheLeadOfAClosedPlaceIsTaken(t *testing.T) {
+func TestTheLeadOfAClosedPlaceIsTaken_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forwardToServer()
@@ -334,7 +342,8 @@ func TestTheLeadOfAClosedPlaceIsTaken(t *testing.T) {
 
 // The owning root is lost for good during a rollback, while the server is fenced or later. A backup
 // of that root takes ownership, connected as the owner of the tables, and recovers the Goal.
-func TestABackupTakesTheLeadOfARollback(t *testing.T) {
+func TestABackupTakesTheLeadOfARollback_Slow(t *testing.T) {
+	t.Parallel()
 	t.Run("died", func(t *testing.T) {
 		r, c := backupTakesTheLead(t, (*rig).dies)
 		leads, _, err := c.flow.Folder.Root()
@@ -399,6 +408,7 @@ func backupTakesTheLead(t *testing.T, rollback func(*rig, cutover.Request)) (r, 
 // A root is copied and both are promoted. Later the copy's database comes to production's place, by a
 // restore of the wrong backup: the same identity, as many commits, and others.
 func TestACopysDatabaseAtProductionsPlace(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(freezeToSQLite())
 	r.do(cutover.Request{Command: cutover.CommandImport})

@@ -119,6 +119,7 @@ func (r *rig) publishesDamaged(request cutover.Request, kind authority.Kind, spo
 }
 
 func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
+	t.Parallel()
 	eachDamage(t, func(r *rig, _, to authority.Kind, how spoiler) {
 		commits := r.publishesDamaged(cutoverTo(to), to, func() { r.spoil(how, r.home(to), damagedRow) })
 		r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
@@ -135,7 +136,8 @@ func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
 	})
 }
 
-func TestCommitsSincePublicationSurviveADamagedRollback(t *testing.T) {
+func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
+	t.Parallel()
 	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
 		r.do(cutoverTo(to))
 		r.commits(to, "moved", 1)
@@ -145,6 +147,7 @@ func TestCommitsSincePublicationSurviveADamagedRollback(t *testing.T) {
 }
 
 func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
+	t.Parallel()
 	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
 		commits := r.commitsOf(from)
 		before, err := r.flow.Goal().Prove(r.Context(), r.home(from), nil, authority.Bookmark{})
@@ -163,7 +166,8 @@ func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
 	})
 }
 
-func TestDamagedCopyIsGivenUp(t *testing.T) {
+func TestDamagedCopyIsGivenUp_Slow(t *testing.T) {
+	t.Parallel()
 	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
 		commits := r.commitsOf(from)
 		r.compared(to)
@@ -213,6 +217,7 @@ func TestTwoDamagedStoresFillEachOthersGaps(t *testing.T) {
 
 // The damaged row came after the publication, so no other store has it.
 func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		from, to authority.Kind
 		row      int
@@ -235,6 +240,7 @@ func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
 
 // LoopX reads a database's head and not its old rows, so the commits after a damaged one are not given up.
 func TestDatabaseWithoutAnotherCopyIsKeptAsItIs(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.do(cutoverTo(authority.KindSQLite))
 	r.commits(authority.KindSQLite, "later", 3)
@@ -254,6 +260,7 @@ func TestDatabaseWithoutAnotherCopyIsKeptAsItIs(t *testing.T) {
 
 // Status does not read a live Goal in full unasked, but does after a command has met damage, until it is gone.
 func TestStatusRemembersDamage(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.do(cutoverTo(authority.KindSQLite))
 	r.commits(authority.KindSQLite, "later", 2)
@@ -274,7 +281,8 @@ func TestStatusRemembersDamage(t *testing.T) {
 }
 
 // Any byte of a file may be hit, also one that frames the rows.
-func TestAnyDamagedByteOfAFrozenSource(t *testing.T) {
+func TestAnyDamagedByteOfAFrozenSource_Slow(t *testing.T) {
+	t.Parallel()
 	for seed := range fixture.Scale(uint64(12), 600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -313,7 +321,8 @@ func (r *rig) spoilOnServer(cursor int) {
 		fmt.Sprintf(each, "ENABLE ALWAYS"))
 }
 
-func TestDamageInPostgreSQL(t *testing.T) {
+func TestDamageInPostgreSQL_Slow(t *testing.T) {
+	t.Parallel()
 	const pg = authority.KindPostgreSQL
 	served := func(t *testing.T) *rig {
 		t.Parallel()
@@ -359,6 +368,7 @@ func TestDamageInPostgreSQL(t *testing.T) {
 
 // The files that were kept at the freeze have the imported commit.
 func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()
 	request.Command, request.MaxStall = cutover.CommandCutover, cutoverTo(authority.KindSQLite).MaxStall
@@ -368,6 +378,7 @@ func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
 
 // A kill has come between moving the damaged database away and renaming the rebuilt one.
 func TestRebuiltDatabaseIsFoundAfterAKill(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	r.commits(authority.KindSQLite, "late", 2)

@@ -172,6 +172,7 @@ func TestSelectorRemovedByHand(t *testing.T) {
 
 // An abort of an interrupted rollback does not take the authority from the store that has it now.
 func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.dies(onlyRollback())
@@ -189,7 +190,8 @@ func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
 }
 
 // After a pre-copy to another store is aborted, the earlier migration can still be rolled back.
-func TestGivenUpPreCopyKeepsTheWayBack(t *testing.T) {
+func TestGivenUpPreCopyKeepsTheWayBack_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forward()
@@ -213,7 +215,7 @@ func TestHoldDuringThePreCopy(t *testing.T) {
 		r.changed = true
 		r.bound()
 	}
-	r.refused(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}, MaxStall: time.Minute},
+	r.refused(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}},
 		hold.KindRefused, "store_binding")
 	r.authority(authority.KindFile)
 	if err := r.write(authority.KindFile); err != nil {
@@ -273,6 +275,7 @@ func (s unread) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 // A source that was published again, and lost before it was read in full, may have taken commits:
 // giving it up is accepted by name.
 func TestSourceLostAfterItsReturn(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	good := r.flow.Stores
@@ -292,6 +295,7 @@ func TestSourceLostAfterItsReturn(t *testing.T) {
 // A target that was published, and lost before it was read in full, is not given up: the selector
 // names it. Put back, it is continued.
 func TestTargetLostAfterItsPublication(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(freezeToSQLite())
 	r.do(cutover.Request{Command: cutover.CommandImport})
@@ -322,6 +326,7 @@ func (s blind) Glance(ctx context.Context, ref side.Ref) (authority.Glance, erro
 
 // A repair of the manifest waits for LoopX's writers, and changes nothing while they hold a lock.
 func TestMendingWaitsForTheLocks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	must(t, os.Remove(r.flow.Place.Selector()))
@@ -347,6 +352,7 @@ func (leaks) Probe(context.Context) (manifest.Probe, error) {
 
 // An incident from before the publication says nothing against what was published.
 func TestPromotionAfterAnIncident(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	good := r.flow.Probes
 	r.flow.Probes = func(authority.Kind) fence.Prober { return leaks{} }

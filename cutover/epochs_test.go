@@ -112,7 +112,8 @@ func (s silent) Seal(ctx context.Context) error {
 
 // A lease's epoch never falls, also when commits are given up: here with a database that was restored from a backup, whose
 // last leases `status` had seen.
-func TestEpochsAboveThoseOfARewoundTarget(t *testing.T) {
+func TestEpochsAboveThoseOfARewoundTarget_Slow(t *testing.T) {
+	t.Parallel()
 	r := wholeRig(t, "goal-file-v1")
 	r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
 	backup, err := os.ReadFile(filepath.Join(r.flow.Folder.Staging(r.manifest().MigrationID), filepath.Base(r.flow.Place.Database())))
@@ -137,7 +138,8 @@ func TestEpochsAboveThoseOfARewoundTarget(t *testing.T) {
 
 // Here a journal is restored, grants leases, and then fails verification. The store that the Goal
 // had left is fenced, and takes no write until its epochs are above those of the journal.
-func TestEpochsAboveThoseThatWereGivenUp(t *testing.T) {
+func TestEpochsAboveThoseThatWereGivenUp_Slow(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
 		t.Run(string(kind), func(t *testing.T) {
 			r := wholeRig(t, "goal-file-v1")

@@ -229,7 +229,8 @@ func (r *rig) receipts(kind authority.Kind, fixtureName string) {
 	}
 }
 
-func TestForwardAndBackRepeatedly(t *testing.T) {
+func TestForwardAndBackRepeatedly_Slow(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
 			r := rigAt(t, name, 70)

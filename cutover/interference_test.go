@@ -164,6 +164,7 @@ func (s *onceFenced) Open(ctx context.Context, ref side.Ref) (side.History, erro
 }
 
 func TestCutoverIsUndoneWhenTheFenceInsideTheSourceLetsACommitThrough(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	r.flow.Stores = &onceFenced{r.flow.Stores, func(store side.History, id string) side.History {
@@ -180,6 +181,7 @@ func TestCutoverIsUndoneWhenTheFenceInsideTheSourceLetsACommitThrough(t *testing
 }
 
 func TestCommitThatFailsForAnotherReasonProvesNoFence(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	commits, other := r.commitsOf(authority.KindSQLite), errors.New("the driver failed")
@@ -192,6 +194,7 @@ func TestCommitThatFailsForAnotherReasonProvesNoFence(t *testing.T) {
 }
 
 func TestRollbackRefusesARetiredStoreThatIsWrittenAfterThePlan(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	r.commits(authority.KindSQLite, "later", 2)
@@ -211,6 +214,7 @@ func TestRollbackRefusesARetiredStoreThatIsWrittenAfterThePlan(t *testing.T) {
 
 // A resumed rollback has no comparison from before the fence to rely on.
 func TestResumedRollbackPublishesNoCopyWithOtherContent(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	r.commits(authority.KindSQLite, "later", 2)
@@ -225,6 +229,7 @@ func TestResumedRollbackPublishesNoCopyWithOtherContent(t *testing.T) {
 }
 
 func TestRollbackStaysOpenWhenAnotherStoreIsSelectedAfterIt(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	selector := ""
@@ -240,6 +245,7 @@ func TestRollbackStaysOpenWhenAnotherStoreIsSelectedAfterIt(t *testing.T) {
 
 // Only the digests of the last commits are compared while writers wait for a rollback into PostgreSQL.
 func TestRollbackIntoPostgreSQLIsFrozenWhenTheFullComparisonDiffers(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
 	r.cutoverToServer()
@@ -259,6 +265,7 @@ func TestRollbackIntoPostgreSQLIsFrozenWhenTheFullComparisonDiffers(t *testing.T
 }
 
 func TestPromoteDoesNotPublishAStoreAgainThatWasFoundToDiffer(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	commits := r.commitsOf(authority.KindFile)
 	r.compared(authority.KindSQLite)
@@ -277,6 +284,7 @@ func TestPromoteDoesNotPublishAStoreAgainThatWasFoundToDiffer(t *testing.T) {
 
 // A journal has no fence of its own, so a writer with an open handle can still commit to it.
 func TestAbortKeepsAStoreThatTakesACommitAfterThePlan(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
 	r.afterPublication(authority.KindFile, func() { r.spoil(damagetest.Rewrite, r.home(authority.KindFile), 2) })
@@ -290,6 +298,7 @@ func TestAbortKeepsAStoreThatTakesACommitAfterThePlan(t *testing.T) {
 }
 
 func TestAbortDoesNotInterruptARollbackFromALostTarget(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	commits := r.commitsOf(authority.KindFile)
 	r.forward()

@@ -129,6 +129,7 @@ func (r *filesRig) sqlite(access side.Access) side.History {
 // The first transaction says what LoopX's own import says: one event and one receipt
 // with the operation that the writer fence names, plan and projection digest.
 func TestFilesForward(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	before := r.read(r.state())
 	goal := legacy.Inspect(legacy.Files{Goal: filesGoal, State: before}, r.flow.Clock())
@@ -173,6 +174,7 @@ func TestFilesForward(t *testing.T) {
 // An abort from each phase returns the Goal to its files, byte for byte, and removes the selector
 // and the fence. Another program's fence is never lifted.
 func TestFilesAbort(t *testing.T) {
+	t.Parallel()
 	for steps := range 4 {
 		r := newFilesRig(t)
 		before := fixture.TreeHash(t, filepath.Join(r.dir, "project", ".codex"))
@@ -245,6 +247,7 @@ func TestFilesHolds(t *testing.T) {
 // A Todo that is written behind the fence is named, and promote refuses; prose may be
 // written.
 func TestFilesWrittenBehindTheFence(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.do(freezeFiles())
 	r.do(cutover.Request{Command: cutover.CommandImport})

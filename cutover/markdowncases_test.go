@@ -21,7 +21,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func TestFilesToPostgreSQLAndBack(t *testing.T) {
+func TestFilesToPostgreSQLAndBack_Slow(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.onServer()
 	for _, name := range []string{"one", "two"} {
@@ -51,6 +52,7 @@ func TestFilesToPostgreSQLAndBack(t *testing.T) {
 // In one command: within its budget it goes through; one that grows too long is undone
 // altogether, fence and selector with it.
 func TestFilesCutover(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()
 	request.Command, request.MaxStall = cutover.CommandCutover, time.Microsecond
@@ -130,6 +132,7 @@ func TestFilesBesideAStore(t *testing.T) {
 // A file that a crash or an editor left: either the freeze refuses, says why and changes
 // nothing, or every Todo that the file names is in the head.
 func TestFilesNothingIsDropped(t *testing.T) {
+	t.Parallel()
 	second := "\n## Codex Todo\n\n- [ ] Further\n  <!-- loopx:todo todo_id=todo_further status=open task_class=advancement_task -->\n"
 	for name, c := range map[string]struct {
 		change  func(state string) string
@@ -225,6 +228,7 @@ func TestCase12Flow(t *testing.T) {
 
 // Each token that LoopX drops is held until it is accepted; the line itself stays.
 func TestCase14Flow(t *testing.T) {
+	t.Parallel()
 	r := onCase(t, "14-unknown-and-invalid-metadata", "meta-goal")
 	refusal := hold.AsRefusal(func() error { _, err := r.try(freezeFiles()); return err }())
 	if refusal.Kind != hold.KindRefused {
@@ -322,6 +326,7 @@ func TestCase35Flow(t *testing.T) {
 // prose untouched. A stale and an edited file are told apart and repaired, and a current one is
 // left alone. A rollback works from a rendered file too.
 func TestProject(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	project := func() cutover.Result {
 		t.Helper()

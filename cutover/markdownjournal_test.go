@@ -18,7 +18,8 @@ import (
 // A Goal goes from its files into a journal and back, twice, with forty changes each time. The
 // journal is at its default location in format v1, a selector names it, and the second one begins
 // with every row of the first.
-func TestFilesToFileAndBack(t *testing.T) {
+func TestFilesToFileAndBack_Slow(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	var operations []string
 	for round := range 2 {
@@ -56,6 +57,7 @@ func TestFilesToFileAndBack(t *testing.T) {
 // A cutover into a journal that fails during the downtime is undone entirely, and does not block
 // the next. An abort leaves nothing at the journal's location.
 func TestFilesToFileUndone(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()
 	request.Command, request.MaxStall, request.To = cutover.CommandCutover, time.Minute, cutover.Target{Kind: authority.KindFile}
@@ -93,6 +95,7 @@ func TestFilesToFileUndone(t *testing.T) {
 // heeds no lock, is seen when the journal was set aside: nothing is published, and abort gives the Goal back to the journal
 // with that commit in it, the files as they were.
 func TestFilesAndAWriteOnTheJournalBehindTheFence(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()
 	request.To = cutover.Target{Kind: authority.KindFile}

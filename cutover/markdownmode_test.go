@@ -47,6 +47,7 @@ func (r *filesRig) rows() (first authority.Transaction, last authority.Head) {
 // TestFilesInModeLegacy: the mode belongs to the plan, nothing else of the head changes with it, and the
 // files keep theirs, there and back twice.
 func TestFilesInModeLegacy(t *testing.T) {
+	t.Parallel()
 	r := newLegacyModeRig(t)
 	before := r.read(r.state())
 	result, err := r.try(freezeFiles())
@@ -87,6 +88,7 @@ func TestFilesInModeLegacy(t *testing.T) {
 // A handoff mode that was set after the promotion is not rolled back into the files, and that is
 // reported.
 func TestModeSetInTheStore(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	s := r.sqlite(side.AccessWrite)

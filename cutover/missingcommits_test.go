@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -96,7 +95,6 @@ func (r *rig) backUpFile(path string) func() {
 func (r *rig) cutoverToServer() {
 	r.Helper()
 	request := toServer(r, cutover.CommandCutover)
-	request.MaxStall = time.Minute
 	r.do(request)
 }
 
@@ -151,10 +149,10 @@ func TestOldJournalRestoredAfterARollback(t *testing.T) {
 	restoreSelector()
 	r.adopts("lacks commits", "record_outdated")
 	r.hasReceipt(authority.KindSQLite, "later-2")
-	r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindFile}, MaxStall: time.Minute})
+	r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindFile}})
 }
 
-func TestDamagedSeenFile(t *testing.T) {
+func TestDamagedSeenFile_Slow(t *testing.T) {
 	t.Parallel()
 	for _, migrate := range []func(*rig){(*rig).forward, func(r *rig) { r.onServer(); r.cutoverToServer() }} {
 		r := tinyRig(t)
@@ -188,7 +186,7 @@ func TestManifestFolderLaidOverARollback(t *testing.T) {
 	r.hasReceipt(authority.KindSQLite, "later-0")
 }
 
-func TestRollbackAfterAnAbortedMoveOutOfTheServer(t *testing.T) {
+func TestRollbackAfterAnAbortedMoveOutOfTheServer_Slow(t *testing.T) {
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
@@ -199,7 +197,7 @@ func TestRollbackAfterAnAbortedMoveOutOfTheServer(t *testing.T) {
 	r.authority(authority.KindFile)
 }
 
-func TestMissingCommitsAfterARotatedIdentity(t *testing.T) {
+func TestMissingCommitsAfterARotatedIdentity_Slow(t *testing.T) {
 	t.Parallel()
 	r, db := tinyRig(t), pgtest.New(t)
 	r.install(db)
@@ -231,7 +229,7 @@ func TestMigratingAgainIsNoLoss(t *testing.T) {
 }
 
 // A streaming standby stops following. On the primary one Goal takes commits and another is rolled back.
-func TestFailoverToALaggingStandby(t *testing.T) {
+func TestFailoverToALaggingStandby_Slow(t *testing.T) {
 	t.Parallel()
 	primary := pgtest.Own(t)
 	busy, back := tinyRig(t), tinyRig(t)

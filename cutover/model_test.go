@@ -323,7 +323,7 @@ var requests = []cutover.Request{
 	{Command: cutover.CommandRollback, Accept: []manifest.Accepted{{Hold: "target_rewound"}}},
 }
 
-func TestEveryPositionLeadsOut(t *testing.T) {
+func TestEveryPositionLeadsOut_Slow(t *testing.T) {
 	met := map[string]bool{}
 	if testing.Short() {
 		t.Skip("the race detector has nothing to find here, and takes a minute for it")

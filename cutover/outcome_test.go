@@ -65,6 +65,7 @@ const otherPlan = "sha256:000000000000000000000000000000000000000000000000000000
 // A final refusal is an outcome. It is stored before it is returned, and a retry gets it again,
 // with the Goal's current state and the command for a new preview.
 func TestDecidedRefusalsAreStoredAndReplayed(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		prepare func(r *rig)
 		request cutover.Request

@@ -69,6 +69,7 @@ func (r *rig) forwardToServer() {
 }
 
 func TestFileToPostgreSQLAndBack(t *testing.T) {
+	t.Parallel()
 	r := fixture.Scale(newRig, wholeRig)(t, "goal-file-v1")
 	r.onServer()
 	for round := range 2 {
@@ -89,13 +90,13 @@ func TestFileToPostgreSQLAndBack(t *testing.T) {
 
 // What an import of a live source left in the server is this migration's own candidate, and causes
 // no hold.
-func TestPreCopyToPostgreSQL(t *testing.T) {
+func TestPreCopyToPostgreSQL_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.do(toServer(r, cutover.CommandImport))
 	r.commits(authority.KindFile, "meanwhile", 3)
 	request := toServer(r, cutover.CommandCutover)
-	request.MaxStall = time.Minute
 	r.do(request)
 	r.authority(authority.KindPostgreSQL)
 	r.receipts(authority.KindPostgreSQL, "goal-file-v1")
@@ -106,6 +107,7 @@ func TestPreCopyToPostgreSQL(t *testing.T) {
 // A row of a candidate in a server that was edited after the comparison is found before the Goal is
 // frozen, and not after agents work there.
 func TestEditedCandidateIsNotPromoted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	request := toServer(r, cutover.CommandImport)
@@ -124,7 +126,6 @@ func TestEditedCandidateIsNotPromoted(t *testing.T) {
 	r.inServer("ALTER TABLE "+receipts+" DISABLE TRIGGER USER", "UPDATE "+receipts+" SET receipt = '{}' WHERE cursor = 7",
 		"ALTER TABLE "+receipts+" ENABLE ALWAYS TRIGGER loopx_migrate_gate", "ALTER TABLE "+receipts+" ENABLE ALWAYS TRIGGER loopx_migrate_gate_all")
 	request = toServer(r, cutover.CommandCutover)
-	request.MaxStall = time.Minute
 	r.refused(request, hold.KindConflict, "candidate_diverged")
 	if r.manifest().Fence != nil {
 		t.Error("the goal was frozen for it")
@@ -132,7 +133,8 @@ func TestEditedCandidateIsNotPromoted(t *testing.T) {
 	r.authority(authority.KindFile)
 }
 
-func TestSQLiteToPostgreSQLAndBack(t *testing.T) {
+func TestSQLiteToPostgreSQLAndBack_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forward()
@@ -146,7 +148,8 @@ func TestSQLiteToPostgreSQLAndBack(t *testing.T) {
 	}
 }
 
-func TestPostgreSQLToSQLiteAndBack(t *testing.T) {
+func TestPostgreSQLToSQLiteAndBack_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v0")
 	r.onServer()
 	r.forwardToServer()
@@ -163,7 +166,8 @@ func TestPostgreSQLToSQLiteAndBack(t *testing.T) {
 	}
 }
 
-func TestAbortsAndUndosOnTheServer(t *testing.T) {
+func TestAbortsAndUndosOnTheServer_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.verifiedOnServer()
@@ -192,7 +196,8 @@ func TestServerWithoutTenant(t *testing.T) {
 
 // A source that was published again stays the authority when the rollback is finished, also
 // where the first try cannot get LoopX's locks: it has taken commits.
-func TestSourceBackFromAServerStaysTheAuthority(t *testing.T) {
+func TestSourceBackFromAServerStaysTheAuthority_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forwardToServer()

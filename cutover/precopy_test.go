@@ -79,7 +79,8 @@ func (h wholeRead) Audit(ctx context.Context, from *authority.Bookmark, visit fu
 
 // The write stall of a rollback reads no history from its beginning, and of the target only what came
 // since it was proved, for every pair of stores whose source is a file.
-func TestRollbackReadsOnlyTheTailBehindTheFence(t *testing.T) {
+func TestRollbackReadsOnlyTheTailBehindTheFence_Slow(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		forward func(r *rig)
 		target  authority.Kind
@@ -183,6 +184,7 @@ func (r *rig) atExport(use exportUse, nth int, do func(path string) error) (stop
 // Commits made between the verification of the live target and its pre-copy are copied only after
 // the fence.
 func TestCommitsAfterTheProofOfALiveTarget(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.commits(authority.KindSQLite, "before", 1)
@@ -198,6 +200,7 @@ func TestCommitsAfterTheProofOfALiveTarget(t *testing.T) {
 // An export that does not hold what the target holds stops the rollback, which turns round by
 // itself: the target is as it was, with every commit.
 func TestExportThatDiffersStopsTheRollback(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		use    exportUse
 		nth    int
@@ -235,6 +238,7 @@ func TestExportThatDiffersStopsTheRollback(t *testing.T) {
 
 // One that goes on with a dead run and gets no locks opens the target again.
 func TestRollbackOfADeadRunThatGetsNoLocks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.commits(authority.KindSQLite, "after", 2)
@@ -257,6 +261,7 @@ func TestRollbackOfADeadRunThatGetsNoLocks(t *testing.T) {
 
 // A run that died while it wrote the export left a journal that does not verify. It is made again.
 func TestRollbackOfADeadRunWithATornExport(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.commits(authority.KindSQLite, "after", 2)
@@ -275,6 +280,7 @@ func TestRollbackOfADeadRunWithATornExport(t *testing.T) {
 
 // A rollback that cannot get LoopX's locks is given up, and leaves nothing to finish.
 func TestRollbackThatGetsNoLocks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.commits(authority.KindSQLite, "after", 2)
@@ -306,6 +312,7 @@ func TestRollbackThatGetsNoLocks(t *testing.T) {
 // A store that went out of use is read after writers can continue. No writer waits for that, and
 // nothing stays unfinished if it cannot be read.
 func TestUnreadableStoreOutOfUse(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.commits(authority.KindSQLite, "after", 1)
@@ -350,7 +357,8 @@ func (s awayWhen) Open(ctx context.Context, ref side.Ref) (side.History, error) 
 
 // A server that becomes unreachable after the source is restored keeps no agent from the source,
 // and the manifest records what it lacks.
-func TestServerAwayAfterTheWayBack(t *testing.T) {
+func TestServerAwayAfterTheWayBack_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forwardToServer()

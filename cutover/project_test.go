@@ -79,6 +79,7 @@ func TestProjectKeepsWhatItReplaces(t *testing.T) {
 // The state file shows what is committed, also when the Goal has moved to another store since. A
 // commit that it does not show yet is said to be pending.
 func TestDisplayAcrossStores(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	project := func() {
@@ -116,6 +117,7 @@ func TestDisplayAcrossStores(t *testing.T) {
 // LoopX adds a Todo with a note of two lines, which it then cannot show: neither its next write nor project can. The
 // refusal names the Todo and what helps.
 func TestProjectNamesWhatNoFileCanShow(t *testing.T) {
+	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
 	r.forwardToFile()
@@ -196,6 +198,7 @@ func TestDisplayOfAStoreThatIsGone(t *testing.T) {
 
 // A quick look at a database, which `status` takes thrice, counts only the commits that came since the last one.
 func TestQuickLookCountsWhatIsNew(t *testing.T) {
+	t.Parallel()
 	r := rigAt(t, "goal-file-v1", 70)
 	r.forward()
 	r.commits(authority.KindSQLite, "since", 5)

@@ -31,6 +31,7 @@ func (r *rig) whenBack(state fence.SelectorState, do func()) (called func() bool
 // What a rollback brought back is read at its place; with another history there it turns round,
 // and the target has the Goal again.
 func TestSourceThatCameBackIsReadBack(t *testing.T) {
+	t.Parallel()
 	for name, spoil := range map[string]func(r *rig, path string){
 		"a shorter history": func(*rig, string) {},
 		"another last row":  func(r *rig, path string) { r.stranger(path) },
@@ -65,6 +66,7 @@ func TestSourceThatCameBackIsReadBack(t *testing.T) {
 
 // LoopX may go on with the source as soon as it is published.
 func TestLoopXGoesOnBeforeTheRollbackReadsBack(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.commits(authority.KindSQLite, "after", 2)
@@ -85,7 +87,8 @@ func TestLoopXGoesOnBeforeTheRollbackReadsBack(t *testing.T) {
 
 // A rollback that was killed after the source was published has set aside two stores. The run that
 // finishes it records both.
-func TestFinishedRollbackListsWhatWasSetAside(t *testing.T) {
+func TestFinishedRollbackListsWhatWasSetAside_Slow(t *testing.T) {
+	t.Parallel()
 	for name, forward := range map[string]func(r *rig){
 		"from sqlite":     (*rig).forward,
 		"from postgresql": func(r *rig) { r.onServer(); r.forwardToServer() },

@@ -26,6 +26,7 @@ func rehearsed(r *rig, target authority.Kind) *hold.Rehearsed {
 // Each mismatch between the rehearsal and this promotion blocks cutover and promote, with a hold
 // that cannot be accepted.
 func TestOutdatedRehearsals(t *testing.T) {
+	t.Parallel()
 	ways := map[string]func(*hold.Rehearsed){
 		"not_passed":      func(g *hold.Rehearsed) { g.Passed = false },
 		"another_goal":    func(g *hold.Rehearsed) { g.GoalID = "another" },
@@ -71,6 +72,7 @@ func TestOutdatedRehearsals(t *testing.T) {
 // A source that went on since is the one that was rehearsed. Into a server a rehearsal is
 // asked for without a word.
 func TestARehearsedCutover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.commits(authority.KindFile, "since", 2)
@@ -91,7 +93,8 @@ func TestARehearsedCutover(t *testing.T) {
 }
 
 // Who moves a Goal with a long history names a qualification, or accepts that there is none.
-func TestLongHistoriesAskForAQualification(t *testing.T) {
+func TestLongHistoriesAskForAQualification_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	journal := filepath.Dir(r.flow.Place.Journal())
 	if err := errors.Join(os.RemoveAll(journal), os.Mkdir(journal, 0o700)); err != nil {

@@ -29,7 +29,8 @@ var restores = []struct{ older, now string }{
 // A backup of the manifest, or of the whole runtime root, is restored at every phase. Following the
 // printed commands ends in one store that takes writes, and it has every commit that is left
 // anywhere.
-func TestOlderBackupPutBackOnAServer(t *testing.T) {
+func TestOlderBackupPutBackOnAServer_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	db := pgtest.New(t)
 	r.install(db)
@@ -225,6 +226,7 @@ func (r *rig) everyCommit(committed []string) {
 // A manifest from before the comparison, restored alone after the promotion, is brought up to date
 // from the stores, so that a rollback is possible again.
 func TestRecordFromBeforeTheComparison(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	record := filepath.Join(r.flow.Folder.Dir(), "manifest.json")
 	var older [][]byte
@@ -259,6 +261,7 @@ func TestRecordFromBeforeTheComparison(t *testing.T) {
 
 // Without the old store there is nothing that such a record could be brought up to. It ends, and a new migration can begin.
 func TestRecordFromBeforeTheComparisonAlone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
 	record := filepath.Join(r.flow.Folder.Dir(), "manifest.json")
@@ -283,7 +286,8 @@ func TestRecordFromBeforeTheComparisonAlone(t *testing.T) {
 
 // An unknown or different server says nothing of the old store: the manifest stays, and a rollback
 // remains possible.
-func TestRecordFromBeforeTheComparisonWithoutItsServer(t *testing.T) {
+func TestRecordFromBeforeTheComparisonWithoutItsServer_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forwardToServer()

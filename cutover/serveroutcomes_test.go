@@ -68,7 +68,8 @@ func (r *rig) log() (said []string) {
 
 // A command into a server, and one out of it, are retried from a second host, and after the
 // migration folder was lost. Each finds its outcome in the server.
-func TestARetryFindsItsOutcomeInTheServer(t *testing.T) {
+func TestARetryFindsItsOutcomeInTheServer_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	there := toServer(r, cutover.CommandCutover)
@@ -99,6 +100,7 @@ func TestARetryFindsItsOutcomeInTheServer(t *testing.T) {
 // and before the folder has it. The same command finishes it. A server that was unreachable gets
 // the outcome with the next command.
 func TestAnOutcomeReachesTheServerOnce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	line, _ := r.line(toServer(r, cutover.CommandFreeze))
@@ -130,7 +132,8 @@ func TestAnOutcomeReachesTheServerOnce(t *testing.T) {
 
 // A command that changed the Goal in the server and was refused after that has its refusal there: the first one
 // left a candidate to go on with. The second changed nothing there, and has nothing.
-func TestARefusedCommandStandsInTheServer(t *testing.T) {
+func TestARefusedCommandStandsInTheServer_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	request := toServer(r, cutover.CommandCutover)
@@ -146,7 +149,8 @@ func TestARefusedCommandStandsInTheServer(t *testing.T) {
 
 // A journal that came back from the server takes two commits, and turns out to be another one. The server goes on
 // without them, and refuses a retry of either.
-func TestWhatWasGivenUpIsNotDoneAgain(t *testing.T) {
+func TestWhatWasGivenUpIsNotDoneAgain_Slow(t *testing.T) {
+	t.Parallel()
 	r := rigAt(t, "goal-file-v1", 70)
 	r.onServer()
 	older, err := os.ReadFile(r.flow.Place.Journal())

@@ -72,7 +72,8 @@ var asideEdits = []struct{ name, edit, undo, problem string }{
 	{"all removed", `CREATE TABLE kept AS SELECT * FROM @; DELETE FROM @`, `INSERT INTO @ SELECT * FROM kept; DROP TABLE kept`, "it is gone"},
 }
 
-func TestWhatIsSetAsideOnTheServerIsProved(t *testing.T) {
+func TestWhatIsSetAsideOnTheServerIsProved_Slow(t *testing.T) {
+	t.Parallel()
 	r := rigAt(t, "goal-file-v1", 70)
 	db := r.onServerAsOperator()
 	r.forwardToServer()
@@ -98,7 +99,8 @@ func TestWhatIsSetAsideOnTheServerIsProved(t *testing.T) {
 func table(suffix string) string { return "loopx_control_plane.loopx_migrate_quarantine" + suffix }
 
 // A candidate that was given up is set aside too, and each of several is proved by itself.
-func TestGivenUpCandidatesOnTheServerAreProved(t *testing.T) {
+func TestGivenUpCandidatesOnTheServerAreProved_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	db := r.onServerAsOperator()
 	for range 2 {

@@ -114,7 +114,7 @@ func (r *remote) countingStall(trips *atomic.Int64) *pgtest.Network {
 	}}
 }
 
-func TestRoundTripsInTheStall(t *testing.T) {
+func TestRoundTripsInTheStall_Slow(t *testing.T) {
 	t.Parallel()
 	for _, move := range serverMoves {
 		t.Run(move.name, func(t *testing.T) {
@@ -239,7 +239,7 @@ func (r *remote) thawed(ended <-chan struct{}) time.Time {
 	return time.Now()
 }
 
-func TestSilentConnectionInTheStall(t *testing.T) {
+func TestSilentConnectionInTheStall_Slow(t *testing.T) {
 	t.Parallel()
 	var waiting sync.WaitGroup // these cases wait rather than compute, so -parallel should not limit them
 	defer waiting.Wait()
@@ -275,7 +275,7 @@ func TestSilentConnectionInTheStall(t *testing.T) {
 	}
 }
 
-func TestRollbackNamesTheSessionThatBlocksIt(t *testing.T) {
+func TestRollbackNamesTheSessionThatBlocksIt_Slow(t *testing.T) {
 	t.Parallel()
 	r := newRemote(t)
 	r.forwardToServer()
@@ -291,7 +291,7 @@ func TestRollbackNamesTheSessionThatBlocksIt(t *testing.T) {
 	r.requireLive()
 }
 
-func TestDatabaseDefaultsDoNotMatter(t *testing.T) {
+func TestDatabaseDefaultsDoNotMatter_Slow(t *testing.T) {
 	t.Parallel()
 	r := newRemote(t)
 	for _, setting := range []string{"datestyle = 'SQL, DMY'", "intervalstyle = sql_standard", "timezone = 'Asia/Kathmandu'", "bytea_output = escape",

@@ -61,7 +61,8 @@ func (r *rig) provesWell() {
 
 // Forward to a journal and back, with commits on either side; the journal has the
 // revisions that it would have had, had every commit been made in it.
-func TestSQLiteToFileAndBack(t *testing.T) {
+func TestSQLiteToFileAndBack_Slow(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, name)
@@ -90,7 +91,8 @@ func TestSQLiteToFileAndBack(t *testing.T) {
 	}
 }
 
-func TestPostgreSQLToFileAndBack(t *testing.T) {
+func TestPostgreSQLToFileAndBack_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	r.forwardToServer()
@@ -110,13 +112,14 @@ func TestPostgreSQLToFileAndBack(t *testing.T) {
 
 // One command, from a database in a folder that never had a journal: the journal brings
 // the identity of the folder.
-func TestCutoverToFileBringsAnIdentity(t *testing.T) {
+func TestCutoverToFileBringsAnIdentity_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	if err := os.Remove(r.flow.Place.StoreIdentity()); err != nil {
 		t.Fatal(err)
 	}
-	result := r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindFile}, MaxStall: time.Minute})
+	result := r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindFile}})
 	r.isJournal()
 	if want := string(r.manifest().Target.Identity); result.Facts["store_identity"] != want {
 		t.Errorf("%v, want %s", result.Facts, want)
@@ -130,7 +133,8 @@ func TestCutoverToFileBringsAnIdentity(t *testing.T) {
 // LoopX's own migration leaves the beginning of the same history at the journal's location. That
 // journal is moved away while the target is there, and returns after an abort or a rollback. Any
 // other journal there causes a hold.
-func TestJournalThatStandsThere(t *testing.T) {
+func TestJournalThatStandsThere_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	before := r.text(r.flow.Place.Journal())
 	r.forward()
@@ -156,7 +160,8 @@ func TestJournalThatStandsThere(t *testing.T) {
 }
 
 // So it is with a database: LoopX went back to the journal, and left it there.
-func TestDatabaseThatStandsThere(t *testing.T) {
+func TestDatabaseThatStandsThere_Slow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.commits(authority.KindSQLite, "lite", 2)
@@ -221,6 +226,7 @@ func (r *rig) stands(path, text string) {
 // recorded, and before the move. The rollback notices, publishes nothing, and returns the Goal to
 // the journal with that commit in it.
 func TestWriteOnTheTargetJournalBehindTheFence(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	r.forwardToFile()
@@ -315,7 +321,8 @@ func (l lastLook) Close() error {
 
 // A journal that would be too long to read back is reported before anything is fenced, in a
 // migration and in a rollback, in format v1 too.
-func TestJournalThatWouldBeTooLong(t *testing.T) {
+func TestJournalThatWouldBeTooLong_Slow(t *testing.T) {
+	t.Parallel()
 	r := wholeRig(t, "goal-file-v1")
 	r.forward()
 	real := r.flow.Stores
@@ -334,7 +341,8 @@ func TestJournalThatWouldBeTooLong(t *testing.T) {
 
 // The estimate of how many more commits a rollback allows matches how the journal really grows
 // after one.
-func TestRoomOfTheWayBack(t *testing.T) {
+func TestRoomOfTheWayBack_Slow(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		r := newRig(t, name)
 		size := func() int64 {
@@ -363,7 +371,8 @@ func TestRoomOfTheWayBack(t *testing.T) {
 
 // A journal of format v0 comes back in format v1 where that is asked for: with every row, every
 // revision and every receipt.
-func TestJournalComesBackUpgraded(t *testing.T) {
+func TestJournalComesBackUpgraded_Slow(t *testing.T) {
+	t.Parallel()
 	r := rigAt(t, "goal-file-v0", 70)
 	before, err := os.Stat(r.flow.Place.Journal())
 	if err != nil {
@@ -396,6 +405,7 @@ func (n nearlyFull) Measure(ref side.Ref, size int64, end authority.Applied, new
 
 // A journal elsewhere takes a copy of a live Goal; its folder keeps the identity it has.
 func TestImportIntoAJournalElsewhere(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	dir := t.TempDir()

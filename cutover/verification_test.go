@@ -79,6 +79,7 @@ func TestMalformedAnchorIsRefused(t *testing.T) {
 }
 
 func TestAbortLeavesRowsInPostgreSQLThatAnotherMigrationHasFenced(t *testing.T) {
+	t.Parallel()
 	r := tinyRig(t)
 	commits := r.commitsOf(authority.KindFile)
 	r.onServer()

@@ -30,10 +30,11 @@ func (r *rig) inTheStall(do func() error) {
 }
 
 func patientCutover(kind authority.Kind) cutover.Request {
-	return cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: kind}, MaxStall: time.Minute}
+	return cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: kind}}
 }
 
-func TestWhatAReaderInTheStallGets(t *testing.T) {
+func TestWhatAReaderInTheStallGets_Slow(t *testing.T) {
+	t.Parallel()
 	journal := func(t *testing.T) *rig { return newRig(t, "goal-file-v1") }
 	database := func(t *testing.T) *rig { r := journal(t); r.do(patientCutover(authority.KindSQLite)); return r }
 	markdown := func(t *testing.T) *rig { return newFilesRig(t).rig }
@@ -99,6 +100,7 @@ func TestWhatAReaderInTheStallGets(t *testing.T) {
 // The shell represents LoopX's background process. It has found no selector, is busy until after
 // the freeze, and only then opens the journal.
 func TestAReadInFlightFindsTheOldStore(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	const read = `until [ -e "$2" ]; do :; done; i=0; while [ $i -lt 40000 ]; do i=$((i+1)); done; [ -e "$3" ] && [ ! -e "$4" ]`
 	place := r.flow.Place
