@@ -55,7 +55,7 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 	if f.Often == 0 {
 		f.Often = defaultInterval
 	}
-	step, first := f.compareAndPoll, time.Now()
+	step, first := f.verifyCandidateAndCatchUp, time.Now()
 	for {
 		began := time.Now()
 		err := step(ctx)
@@ -84,10 +84,10 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 	}
 }
 
-// compareAndPoll compares the source and the candidate in full, unless an earlier comparison still
-// holds, and then polls once. Commits that are copied later extend that comparison, because their
-// digests are checked to be equal.
-func (f *Follower) compareAndPoll(ctx context.Context) error {
+// verifyCandidateAndCatchUp compares the source and the candidate in full, unless an earlier
+// comparison still holds, and then polls once. Commits that are copied later extend that
+// comparison, because their digests are checked to be equal.
+func (f *Follower) verifyCandidateAndCatchUp(ctx context.Context) error {
 	var m manifest.Manifest
 	err := f.updateManifest(ctx, func(now *manifest.Manifest) (bool, error) {
 		m = *now
@@ -136,7 +136,7 @@ func (f *Follower) pollSource(ctx context.Context) error {
 		return f.updateManifest(ctx, func(*manifest.Manifest) (bool, error) { return false, nil })
 	}
 	if m.Following == nil { // an older manifest was restored
-		return f.compareAndPoll(ctx)
+		return f.verifyCandidateAndCatchUp(ctx)
 	}
 	f.readProgressFromManifest(m)
 	source, err := f.Flow.Goal().Store(m, side.Source).Ref(side.OwnPlace, side.AccessLive)

@@ -4,21 +4,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/view"
 )
-
-// Todo returns the answer that shows a Todo read from a candidate, or nil if no Todo was found.
-func Todo(found follow.Todo) *Answer {
-	if len(found.Record) == 0 {
-		return nil
-	}
-	a := &Answer{Status: Done, Sentence: "This Todo was read from the copy. Agents still use the source, which currently has the same head."}
-	a.Fact("todo", view.TodoFacts(found))
-	a.Show(view.Todo(found)...)
-	return a
-}
 
 // NotIntoServer refuses a standalone copy into PostgreSQL, and advises the commands that move the
 // history there instead. A Goal in PostgreSQL takes writes for the runtime root that owns it, and a
