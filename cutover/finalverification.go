@@ -121,7 +121,9 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 	if isTransient(found) {
 		return found
 	}
-	if d.rollback { // first record that the source took writes; the frozen selector would hide that
+	// Save first that the rollback has already made the source live again. Once the selector is
+	// frozen, nothing else would show that agents may have written there.
+	if d.rollback {
 		if err := d.run.saveManifest(); err != nil {
 			return err
 		}

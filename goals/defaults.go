@@ -31,7 +31,7 @@ type Looking func() (fence.Surroundings, error)
 
 // Several is the error for a command that names no Goal when there is more than one to choose from.
 type Several struct {
-	Choice Choice // includes the registry or runtime root that has the Goals
+	Choice Choice // the flags that select a Goal, completed with the registry or runtime root that has these
 	IDs    []string
 }
 
