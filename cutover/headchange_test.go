@@ -165,7 +165,7 @@ func TestHeadIsUpgradedMigratedAndRebound(t *testing.T) {
 }
 
 // The same on a server, whose identity all its Goals share.
-func TestHeadIsReboundOnAServer(t *testing.T) {
+func TestHeadIsReboundOnAServer_Slow(t *testing.T) {
 	t.Parallel()
 	r := coordinated(t, claimedV0())
 	r.onServer()

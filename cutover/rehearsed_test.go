@@ -25,7 +25,7 @@ func rehearsed(r *rig, target authority.Kind) *hold.Rehearsed {
 
 // Each mismatch between the rehearsal and this promotion blocks cutover and promote, with a hold
 // that cannot be accepted.
-func TestOutdatedRehearsals(t *testing.T) {
+func TestOutdatedRehearsals_Slow(t *testing.T) {
 	t.Parallel()
 	ways := map[string]func(*hold.Rehearsed){
 		"not_passed":      func(g *hold.Rehearsed) { g.Passed = false },
@@ -71,7 +71,7 @@ func TestOutdatedRehearsals(t *testing.T) {
 
 // A source that went on since is the one that was rehearsed. Into a server a rehearsal is
 // asked for without a word.
-func TestARehearsedCutover(t *testing.T) {
+func TestARehearsedCutover_Slow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()

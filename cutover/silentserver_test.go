@@ -136,7 +136,7 @@ func TestRoundTripsInTheStall_Slow(t *testing.T) {
 
 // Markdown files have no history to pre-copy, so they are copied and compared entirely during the
 // downtime.
-func TestRoundTripsInTheStallFromMarkdown(t *testing.T) {
+func TestRoundTripsInTheStallFromMarkdown_Slow(t *testing.T) {
 	t.Parallel()
 	r := &remote{rig: newFilesRig(t).rig, db: pgtest.New(t)}
 	r.install(r.db)

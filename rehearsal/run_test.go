@@ -113,7 +113,7 @@ func (s *stage) run(ctx context.Context) (*evidence.Rehearsal, error) {
 
 // Three arms do the same, every way back is proved, and what is missing is said: nobody
 // planted a difference here.
-func TestThreeArms(t *testing.T) {
+func TestThreeArms_Slow(t *testing.T) {
 	s := newStage(t, authority.KindSQLite, authority.KindPostgreSQL)
 	s.onServer()
 	report, err := s.run(t.Context())

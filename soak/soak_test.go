@@ -164,7 +164,7 @@ func (a *away) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 }
 
 // On the other stores the first four days pass. The disk of a server is not the soak's.
-func TestOtherStores(t *testing.T) {
+func TestOtherStores_Slow(t *testing.T) {
 	db := pgtest.New(t)
 	server := pgstore.Server{DSN: db.DSN(pgtest.Admin)}
 	if _, err := pgstore.Install(t.Context(), server, pgstore.InstallOptions{Identity: pgstore.NewIdentity()}); err != nil {

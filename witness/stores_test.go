@@ -51,7 +51,7 @@ func (l *liar) Receipt(ctx context.Context, operation string) (authority.Receipt
 }
 
 // The PostgreSQL dump that LoopX left, and everything planted in it.
-func TestPostgreSQL(t *testing.T) {
+func TestPostgreSQL_Slow(t *testing.T) {
 	db := pgtest.New(t)
 	loadDump(t, db)
 	pool, err := pgstore.Server{DSN: db.DSN(pgtest.Admin)}.Database()

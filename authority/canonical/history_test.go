@@ -86,9 +86,9 @@ func (g grower) changed(value any, depth int) any {
 	return slices.Concat(list[:at], []any{g.changed(list[at], depth)}, list[at+1:])
 }
 
-// TestRandomHistories walks histories whose every state is printed by the naive
+// TestRandomHistories_Slow walks histories whose every state is printed by the naive
 // reference, and holds everything that works on sequences against it.
-func TestRandomHistories(t *testing.T) {
+func TestRandomHistories_Slow(t *testing.T) {
 	for seed := range uint64(60) {
 		g := grower{rand.New(rand.NewPCG(seed, 1))}
 		var root any = g.object(5)

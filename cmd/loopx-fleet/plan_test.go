@@ -65,7 +65,7 @@ func (p person) pastes(out string) string {
 	return string(again)
 }
 
-func TestMistypedPlans(t *testing.T) {
+func TestMistypedPlans_Slow(t *testing.T) {
 	t.Parallel()
 	ada, _ := people(t, ledgertest.New(t, "north"))
 	for line, want := range map[string]struct {
@@ -106,7 +106,7 @@ func TestMistypedPlans(t *testing.T) {
 }
 
 // A plan from the first line to the last, with a server that runs and agents that are pretended.
-func TestAWholePlan(t *testing.T) {
+func TestAWholePlan_Slow(t *testing.T) {
 	t.Parallel()
 	site := ledgertest.New(t, "north", "south")
 	ada, bob := people(t, site)

@@ -52,7 +52,7 @@ func TestListSaysThatAStoreIsMissing(t *testing.T) {
 	l.says(6, "status", `(?s)IN DOUBT: .*its store is\s+missing.*first: mount.*gone for good.*cutover`)
 }
 
-func TestOnlyTheStatusOfOneGoalAsksLoopX(t *testing.T) {
+func TestOnlyTheStatusOfOneGoalAsksLoopX_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	l.says(0, cutoverToJournal)

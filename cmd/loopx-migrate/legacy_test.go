@@ -87,7 +87,7 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 
 // A hold on each of many Todos is one row, on one screen, and is accepted by one flag.
 // What goes on record is each Todo.
-func TestHoldsOfManyTodos(t *testing.T) {
+func TestHoldsOfManyTodos_Slow(t *testing.T) {
 	const todos = 300
 	g, state := legacyGoal(t)
 	text, err := os.ReadFile(state)

@@ -296,7 +296,7 @@ func TestLocationHomeThatCannotBeEntered(t *testing.T) {
 	s.says(2, "status", "LOOPX_MIGRATE_CONFIG=off")
 }
 
-func TestLocationLitterChangesNothing(t *testing.T) {
+func TestLocationLitterChangesNothing_Slow(t *testing.T) {
 	s := newWorkspace(t, plainBakery)
 	s.must(os.MkdirAll(s.path(bakeryLeases+".lifecycle-fences"), 0o700))
 	for i, step := range []string{moveFiles, "rollback", "freeze" + leaveFiles, "abort"} {

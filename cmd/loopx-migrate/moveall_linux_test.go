@@ -47,7 +47,7 @@ func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
 	l.says(0, migrateAll+" --yes", "finish the interrupted move", "2 done")
 }
 
-func TestAllFitsATerminal(t *testing.T) {
+func TestAllFitsATerminal_Slow(t *testing.T) {
 	t.Parallel()
 	l, dir, registry := inProject(t, "legacy/complex")
 	fixture.Leased(t, dir)

@@ -13,7 +13,7 @@ import (
 
 // An administrator sees what is in a database, is kept from taking the fences off while one stands, and
 // takes everything off when none does.
-func TestPgGoalsAndUninstall(t *testing.T) {
+func TestPgGoalsAndUninstall_Slow(t *testing.T) {
 	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	admin := []string{"--postgres=" + s.as(pgtest.Admin)}
 	s.goal = "other"

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 )
 
-func TestRestoreAll(t *testing.T) {
+func TestRestoreAll_Slow(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
 	// The projects of the backup are beside its home folder, so it is made the folder above them.

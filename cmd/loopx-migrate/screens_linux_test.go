@@ -78,7 +78,7 @@ func (l laptop) short(command, begins string) string {
 	return text
 }
 
-func TestAThreeArmRehearsalFitsOneScreen(t *testing.T) {
+func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	text := l.short("rehearse --arms legacy,file,sqlite --operations 1", "The rehearsal passed.")
@@ -93,7 +93,7 @@ func TestAThreeArmRehearsalFitsOneScreen(t *testing.T) {
 	}
 }
 
-func TestScreensAreShortAndPlain(t *testing.T) {
+func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	const freeze = "freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes"

@@ -150,7 +150,7 @@ func there(path string) bool {
 	return err == nil
 }
 
-func TestAGoalMovesAndComesBack(t *testing.T) {
+func TestAGoalMovesAndComesBack_Slow(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	stop := s.agent()
@@ -299,7 +299,7 @@ func TestACopyOfAHost_Slow(t *testing.T) {
 }
 
 // An agent that was upgraded before the database waits for it. One of this release works with the tables of the next.
-func TestAnUpgradeInTheMiddle(t *testing.T) {
+func TestAnUpgradeInTheMiddle_Slow(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	var said lines

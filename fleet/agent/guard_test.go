@@ -69,7 +69,7 @@ func TestAnOverdueCommandIsKilled_Slow(t *testing.T) {
 	}
 }
 
-func TestTheCommandOfADeadAgentIsKilled(t *testing.T) {
+func TestTheCommandOfADeadAgentIsKilled_Slow(t *testing.T) {
 	t.Parallel()
 	h := hang(t)
 	orphan, bystander := exec.CommandContext(t.Context(), h.s.Line[0], h.s.Line[1:]...), exec.CommandContext(t.Context(), "cat")

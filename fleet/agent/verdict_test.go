@@ -60,7 +60,7 @@ func TestASlowSurveyDelaysTheNextByAMinuteAtMost(t *testing.T) {
 	}
 }
 
-func TestTheInventoryShowsALongFreezeOfTheFleet(t *testing.T) {
+func TestTheInventoryShowsALongFreezeOfTheFleet_Slow(t *testing.T) {
 	t.Parallel()
 	h := hang(t)
 	h.seen.set(map[fleet.Key]fleet.Goal{h.g.key: {Key: h.g.key, Live: true}}, "")

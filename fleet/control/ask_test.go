@@ -196,7 +196,7 @@ func TestRollbackOfOneGoal(t *testing.T) {
 	}
 }
 
-func TestRollbackOfAWave(t *testing.T) {
+func TestRollbackOfAWave_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 2)
 	ctx := t.Context()

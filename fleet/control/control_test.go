@@ -228,7 +228,7 @@ func TestLostJobsAreMadeAnew_Slow(t *testing.T) {
 }
 
 // The previews of a plan that has not started get new jobs too, until an agent has answered.
-func TestLostPreviewsAreMadeAnew(t *testing.T) {
+func TestLostPreviewsAreMadeAnew_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 4, 0)
 	w.must(second(Draft(t.Context(), w.operator, fleet.Plan{Name: "spring", Target: "sqlite"}, fleet.Filter{}, nil)))

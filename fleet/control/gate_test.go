@@ -78,7 +78,7 @@ func TestAGateNeedsFreshChecksOfAllEarlierGoals_Slow(t *testing.T) {
 	}
 }
 
-func TestApprovalCoversWavesAndExcludesEditors(t *testing.T) {
+func TestApprovalCoversWavesAndExcludesEditors_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, 0)
 	ctx, editor, acceptor := t.Context(), w.site.As(t, ledgertest.Second), w.site.As(t, ledgertest.Viewer)
@@ -136,7 +136,7 @@ func TestARollbackPlanTakesOverWhatIsHeld_Slow(t *testing.T) {
 	w.refused(second(Preview(ctx, w.operator, "twice", "")), "goal_unfit", "north/harbour/g2 has moved")
 }
 
-func TestRiversPauseAndCancel(t *testing.T) {
+func TestRiversPauseAndCancel_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, 0)
 	ctx := t.Context()
@@ -174,7 +174,7 @@ func TestOneIDForOneTenant(t *testing.T) {
 	w.must(second(Preview(t.Context(), w.operator, "spring", "")))
 }
 
-func TestEveryAttemptsStallCounts(t *testing.T) {
+func TestEveryAttemptsStallCounts_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0)
 	w.started("spring", "rest")
@@ -234,7 +234,7 @@ func TestAMovedGoalIsWatchedAfterItsPlan_Slow(t *testing.T) {
 }
 
 // A survey during a move sees the Goal in its old store. The agent corrects that just after it has reported the move.
-func TestTheInventoryGetsTimeToShowAMove(t *testing.T) {
+func TestTheInventoryGetsTimeToShowAMove_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0)
 	w.started("spring", "rest")

@@ -60,9 +60,9 @@ type contested struct {
 	Generation int64              `json:"generation_after"`
 }
 
-// TestContestedCommits has each of LoopX's contested commits happen to the same document. Answer, publishes
+// TestContestedCommits_Slow has each of LoopX's contested commits happen to the same document. Answer, publishes
 // and what stands there afterwards are LoopX's; the transaction is another one of the same length.
-func TestContestedCommits(t *testing.T) {
+func TestContestedCommits_Slow(t *testing.T) {
 	said := fixture.Decode[struct {
 		Commits map[string]contested `json:"commits"`
 	}](t, "nokv", "behaviour.json").Commits

@@ -38,9 +38,9 @@ type captured struct {
 	} `json:"bad_scans"`
 }
 
-// TestDocumentsOfLoopX reads what LoopX wrote through a real server, and writes it again: each commit
+// TestDocumentsOfLoopX_Slow reads what LoopX wrote through a real server, and writes it again: each commit
 // makes the bytes that LoopX published for it.
-func TestDocumentsOfLoopX(t *testing.T) {
+func TestDocumentsOfLoopX_Slow(t *testing.T) {
 	for _, name := range []string{"one", "fifty", "edge"} {
 		t.Run(name, func(t *testing.T) {
 			said := fixture.Decode[captured](t, "nokv", name, "expected.json")

@@ -11,9 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 )
 
-// TestSchemaIsLoopXs compares catalogs: a database that LoopX's dump made, and one that
+// TestSchemaIsLoopXs_Slow compares catalogs: a database that LoopX's dump made, and one that
 // our SQL made, print the same.
-func TestSchemaIsLoopXs(t *testing.T) {
+func TestSchemaIsLoopXs_Slow(t *testing.T) {
 	theirs, ours := pgtest.New(t), pgtest.New(t)
 	loadDump(t, theirs, "postgresql-v0-small")
 	ours.Exec(t, loopxSQL)
@@ -123,8 +123,8 @@ func TestRotationRefusals(t *testing.T) {
 	}
 }
 
-// TestInstallPreview: what is printed is what is run.
-func TestInstallPreview(t *testing.T) {
+// TestInstallPreview_Slow: what is printed is what is run.
+func TestInstallPreview_Slow(t *testing.T) {
 	b := installed(t)
 	db := pgtest.New(t)
 	plan, err := InstallPlan(InstallOptions{Identity: testIdentity, Runtime: []string{b.runtime}, Operators: []string{b.operator}})

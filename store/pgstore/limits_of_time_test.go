@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 )
 
-// TestStatementTimeout: a server that ends long statements ends a commit that waits for
+// TestStatementTimeout_Slow: a server that ends long statements ends a commit that waits for
 // its turn, before COMMIT: nothing was written, it is told so, and the store goes on.
-func TestStatementTimeout(t *testing.T) {
+func TestStatementTimeout_Slow(t *testing.T) {
 	b := installed(t)
 	s := b.store(t, freshGoal())
 	on := history(t, s, 1)

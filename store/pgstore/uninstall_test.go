@@ -80,7 +80,7 @@ func TestGoalsOfAllTenants_Slow(t *testing.T) {
 }
 
 // What install made goes again, and LoopX's tables are as they were: agents write on, and install begins anew.
-func TestUninstall(t *testing.T) {
+func TestUninstall_Slow(t *testing.T) {
 	b, owner := ownedBench(t)
 	plain := pgtest.New(t)
 	plain.Exec(t, loopxSQL)
