@@ -32,11 +32,19 @@ func BenchmarkWholeCutover(b *testing.B) {
 			return cost
 		})
 	})
-	for _, p := range [][2]string{{"preview-execute", current}, {"0.4.0", earlier.Program(b, "cdcd3163", "loopx-migrate")}} {
-		b.Run(p[0], func(b *testing.B) {
-			against(b, g, func() perf.Cost { return g.copied(b).whole(b, p[1], l.cutover()...) })
-		})
-	}
+	b.Run("preview-execute", func(b *testing.B) {
+		against(b, g, func() perf.Cost { return g.copied(b).whole(b, current, l.cutover()...) })
+	})
+	b.Run("against-0.4.0", func(b *testing.B) {
+		programs := []string{current, earlier.Program(b, "cdcd3163", "loopx-migrate")}
+		var took [2]time.Duration
+		for round := 0; b.Loop(); round++ {
+			for _, i := range []int{round % 2, 1 - round%2} { // neither always follows the other's writes
+				took[i] += g.copied(b).whole(b, programs[i], l.cutover()...).Wall
+			}
+		}
+		b.ReportMetric(float64(took[0])/float64(took[1]), "x-0.4.0")
+	})
 }
 
 // BenchmarkWholeSmallCommits compares cutover and rollback of a long history with a release.
