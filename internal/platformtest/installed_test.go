@@ -21,7 +21,7 @@ func (g goal) add(text string) result {
 }
 
 func (g goal) besideLoopX() goal {
-	return g.with("PATH="+os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=10000")
+	return g.with("PATH="+os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=60000")
 }
 
 func TestPlatformLoopXWorksThroughout(t *testing.T) {
