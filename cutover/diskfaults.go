@@ -52,12 +52,12 @@ func (r *run) abortWithoutSaving(ctx context.Context, plan Plan, unsaved error) 
 		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + "); repeat it once that is corrected"}
 }
 
-// checkNotUnfrozenByAbort refuses to resume a freeze, import, compare or promote after
-// abortWithoutSaving has unfrozen the Goal: the source may have taken commits since. A cutover or a
-// rollback finishes the undo instead.
+// checkNotUnfrozenByAbort refuses to resume an import, compare or promote after
+// abortWithoutSaving has unfrozen the Goal: the source may have taken commits since. A freeze, cutover
+// or rollback finishes the undo instead.
 func (r *run) checkNotUnfrozenByAbort(ctx context.Context) error {
 	switch r.request.Command {
-	case CommandAbort, CommandCutover, CommandRollback:
+	case CommandAbort, CommandFreeze, CommandCutover, CommandRollback:
 		return nil
 	}
 	if !r.undoWasInterrupted(ctx) {

@@ -208,6 +208,9 @@ func (r *run) pinnedCommit() authority.Bookmark {
 // performFreeze runs steps 1 to 4, after which no store takes writes and the source's last commit
 // is recorded. If a step fails, the freeze is undone at once.
 func (r *run) performFreeze(ctx context.Context) error {
+	if r.undoWasInterrupted(ctx) {
+		return r.finishUndo(ctx)
+	}
 	if r.m.Phase == manifest.PhasePlanned {
 		err := r.direction().testFolderMoves()
 		if err == nil {
