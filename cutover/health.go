@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -164,6 +165,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	if x.diagnoseServiceFailure(); h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
+	x.checkRegisteredAfterHandOver()
 	x.warnOfStuckLocks()
 	x.warnOfRetiredStoreWrites()
 	var head authority.Head
@@ -183,6 +185,20 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 		h.Summary += " through loopx-migrate exec or gateway"
 	}
 	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0
+}
+
+// checkRegisteredAfterHandOver finds an abort of a hand-over that has unfrozen the Goal, but could not
+// put it back into the registry. LoopX does not find such a Goal.
+func (x examination) checkRegisteredAfterHandOver() {
+	h, path := &x.Health, x.f.Registration.Path
+	if !h.Live || path == "" || x.Position.Row().ID != "hand_over_interrupted" {
+		return
+	}
+	if _, err := fence.ReadRegistry(path, x.f.Place.GoalID()); err != nil {
+		const cause = "the abort of its hand-over has not put it back into LoopX's registry"
+		h.worsenAnswer(no, "step_unfinished", cause)
+		h.Live, h.Agents, h.err = false, position.AgentsNothing, hold.Refuse(hold.KindUnproved, "step_unfinished", cause)
+	}
 }
 
 // markWritesBlocked records that the authority would refuse a write, and makes removing the
