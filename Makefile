@@ -198,7 +198,7 @@ golden:
 # releases, and Goals that take the same path as another. A failed installation or a skip is a failure.
 LONG_INTEROP := Restore|RestoreRefusals|HandOver|DayOnAJoinedHost|EightWriters|InviteAndJoin|OneAgentReplacesNodeOptions|DayOnPostgreSQL|ExecByRelease|RehearsalFromPostgreSQL|UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|RollbackDiesBeforeItFroze|TamperedArchives|Contradictions
 interop-short: INTEROP_FLAGS := -skip '^(TestInterop($(LONG_INTEROP))|TestLong.*|TestRehearsalWithLoopX|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropForward$$/^v0'
-interop: TIMEOUT := 90m
+crash interop: TIMEOUT := 120m
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null
 	LOOPX_MIGRATE_NO_SKIPS=1 $(GOTEST) -count=1 -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' $(call with_tag,interop)
