@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )

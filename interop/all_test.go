@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // manyGoals is a machine with Markdown Goals g0, g1, ... that LoopX 1.2.0 made, each in its own project.

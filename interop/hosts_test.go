@@ -25,8 +25,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // sharedServer is a server that takes TCP connections only with TLS and a password.

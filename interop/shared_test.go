@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // twoHosts share a Goal: north owns it and uses exec, south has joined and runs a service.

@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // TestMain lets the test binary be the program, by its name.

@@ -20,7 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/writer"

@@ -26,7 +26,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 	"github.com/loopx-project/loopx-migrate/writer"

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // A loopx-migrate that finds different stores for one Goal, named in the file beside it.

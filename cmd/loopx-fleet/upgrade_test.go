@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // The released programs install a fleet, move the first wave of one plan and approve another. This release finishes both.

@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // victim is a Goal whose plan is done.

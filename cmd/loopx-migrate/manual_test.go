@@ -13,7 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // shownCommands returns the loopx-migrate commands of a page, or of one section: PAGE#Heading.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/position"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // A second host joins a Goal that another one brought to a server, and agents of both work on it. Whoever would

@@ -21,8 +21,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/config"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // A lost connection is one line, however often River and the agent meet it, and so is its return.

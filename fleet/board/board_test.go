@@ -23,7 +23,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/browsertest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 var keep = flag.String("keep", "", "a folder for pictures of the page")

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }

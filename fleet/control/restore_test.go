@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // A plan ran when the database was dumped, and was stopped later. Restored, it must not run again by itself.

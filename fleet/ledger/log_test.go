@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // shared is a buffer for a log and its reader.

@@ -28,7 +28,7 @@ var layers = []layer{
 	{"internal/pgserver", "internal/system", "starts a server and knows no schema"},
 	{"internal/damage", "authority", "sorts the errors of all stores, and so knows none of them"},
 	{"internal/fixture/damagetest", "authority side", "damages stores through the openers that a test gives it"},
-	{"internal/fixture/pgtest", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver", "gives tests databases and knows no schema"},
+	{"internal/pgtest", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver", "gives tests databases and knows no schema"},
 	{"internal/cmdline", "internal/storename internal/screen", "reads words by a description of the commands, and knows none of them"},
 	{"internal/trial", base, "tests locks and renames, and knows no Goal"},
 	{"internal/systemd", "", "writes unit files, and knows no command"},
@@ -109,7 +109,7 @@ var layers = []layer{
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},
 	{"fleet/wave", "fleet", "decides what begins next, from facts alone"},
 	{"fleet/ledger", "fleet hold", "the one place with the fleet's SQL"},
-	{"fleet/ledger/ledgertest", "fleet fleet/ledger hold internal/fixture/pgtest", "gives tests a fleet, with its roles"},
+	{"fleet/ledger/ledgertest", "fleet fleet/ledger hold internal/pgtest", "gives tests a fleet, with its roles"},
 	{"fleet/internal/jobs", "fleet", "the River settings that the server and the agents share"},
 	{"fleet/child", "fleet hold internal/coprocess internal/system", "runs loopx-migrate as people do: a fleet knows no other way to a Goal"},
 	{"fleet/agent", "internal/coprocess authority fence goals manifest fleet/internal/jobs fleet fleet/ledger fleet/child hold " + base, "what happens on one host"},
@@ -134,7 +134,7 @@ type library struct{ module, onlyIn, reason string }
 // A library without a row here may not be imported: what is taken in has to be said.
 var libraries = []library{
 	{"modernc.org/sqlite", "store/sqlitestore", "one driver, one place that knows its pragmas and its locks"},
-	{"github.com/jackc/pgx", "store/pgstore internal/pgserver internal/fixture/pgtest fleet/ledger", "one driver, one place for each schema that knows its codes; pgtest starts the server it is tested with"},
+	{"github.com/jackc/pgx", "store/pgstore internal/pgserver internal/pgtest fleet/ledger", "one driver, one place for each schema that knows its codes; pgtest starts the server it is tested with"},
 	{"github.com/riverqueue/river", "fleet/...", "the queue of a fleet's jobs"},
 	{"riverqueue.com/riverui", "fleet/board", "River's own page"},
 	{"github.com/VictoriaMetrics/metrics", "fleet/board", "writes what Prometheus reads"},
@@ -211,7 +211,7 @@ var exceptions = []exception{
 	{"internal/fixture/damagetest", "", "os.*", "damages stores in a test's own folder"},
 	{"internal/fixture/browsertest", "", "os.*", "keeps pictures in a test's own folder"},
 	{"internal/pgserver", "", "os.*", "lays out a disposable server in a temporary folder"},
-	{"internal/fixture/pgtest", "", "os.*", "lays out a test server in a test's own folder"},
+	{"internal/pgtest", "", "os.*", "lays out a test server in a test's own folder"},
 	{"internal/fixture/nokvtest", "", "os.*", "keeps documents in a test's own folder, in a process of its own"},
 	{"store/storetest", "", "os.*", "spoils stores in a test's own folder"},
 }

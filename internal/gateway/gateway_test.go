@@ -20,7 +20,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )

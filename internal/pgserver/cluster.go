@@ -1,7 +1,7 @@
 // Package pgserver starts a private PostgreSQL server: a cluster of its own in a
 // temporary folder, on a Unix socket and a random port of the loopback, fsync on, as a
 // user that is not root. It is stopped by Remove, and by the kernel when this process
-// dies. The tests stand on it (internal/fixture/pgtest), and so does the demo.
+// dies. The tests stand on it (internal/pgtest), and so does the demo.
 package pgserver
 
 import (

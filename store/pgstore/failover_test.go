@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // TestFailover_Slow: the primary dies, its standby takes over. What was acknowledged is there,

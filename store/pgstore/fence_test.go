@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 var isolations = map[string]string{"read committed": " ISOLATION LEVEL READ COMMITTED", "repeatable read": " ISOLATION LEVEL REPEATABLE READ",

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // TestSchemaIsLoopXs_Slow compares catalogs: a database that LoopX's dump made, and one that

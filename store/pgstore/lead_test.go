@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // as opens a Goal of tenant-a for a runtime root.

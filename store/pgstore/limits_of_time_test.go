@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // TestStatementTimeout_Slow: a server that ends long statements ends a commit that waits for

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // ownedBench is a database whose tables belong to a role without any privilege of its own.

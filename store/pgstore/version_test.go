@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 func TestObjectsOfANewerRelease(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // Who takes part in a Site, beside its hosts.
