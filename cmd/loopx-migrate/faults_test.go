@@ -163,7 +163,7 @@ func TestCase73DiskFullAndFailedSync_Slow(t *testing.T) {
 			t.Errorf("%s at effect %d: exit 0 and the goal is not frozen\n%s", errno, n, status.stdout)
 		}
 		again := run(t, this.line...)
-		if strings.Contains(again.stderr, "plan_changed") { // it took back what it had begun, and that is on record
+		if strings.Contains(again.stderr, "plan_changed") || strings.Contains(again.stderr, "freeze_undone") { // it undid itself, or has just finished that
 			execute(t, 0, with(this.g, "freeze", "--to", "sqlite:")...)
 		} else if again.exit != 0 {
 			t.Errorf("%s at effect %d: the same line again exits with %d\n%s", errno, n, again.exit, again.stderr)
