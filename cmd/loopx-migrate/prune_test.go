@@ -74,7 +74,7 @@ func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 	l.says(0, "--goal-id g00 manifest verify", "source +pruned")
 	l.says(0, "--goal-id g00 manifest export", `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
 	l.says(0, "--goal-id g00 status --output json", `"position_id": "migrated"`, `"agents_can_work": "yes"`, `"shell": "[^"]* status"`)
-	l.says(3, "--goal-id g00 rollback", "given up the rollback")
+	l.says(3, "--goal-id g00 rollback", "a rollback of this migration impossible")
 	l.says(0, revertAll+" --yes", "2 skipped")
 	l.says(0, "--goal-id g00 "+moveToJournal, "Migrated")
 }
@@ -122,7 +122,7 @@ func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
 	for steps, again := range []string{command, "prune --all --yes"} {
 		removeAll(t, outcomes)
 		writeFile(t, original, text)
-		l.says(3, "rollback", "given up the rollback")
+		l.says(3, "rollback", "a rollback of this migration impossible")
 		l.says(0, again, "Freed [1-9]")
 		l.leaves(0, "retired/*")
 		l.says(0, "manifest verify --output json", fmt.Sprintf(`"steps_proved": %d`, 2+steps))
