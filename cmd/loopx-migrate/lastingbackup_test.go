@@ -18,6 +18,7 @@ func TestLastingFaultsInTransfers(t *testing.T) {
 			words, before := prepare(start), filepath.Join(t.TempDir(), "before")
 			start.check(os.CopyFS(before, os.DirFS(start.world.root)))
 			line := start.planned(words...)
+			handsBack := words[0] == "restore" && start.tool("status").Facts.State == "handed_over"
 			sound := &brokenDisk{t: t, world: start.world}
 			if answer := sound.run(line); answer.Exit != 0 {
 				t.Fatalf("without a fault: %s: %s", answer.ReasonCode, answer.Sentence)
@@ -28,7 +29,9 @@ func TestLastingFaultsInTransfers(t *testing.T) {
 				disk := &brokenDisk{t: t, world: w.world, mode: mode, from: n}
 				disk.run(line)
 				disk.printed(w.typed("status"), func(string) {})
-				w.requireSettled(disk, words[0])
+				if !handsBack { // its undo returns the Goal to being handed over, which is frozen
+					w.requireSettled(disk, words[0])
+				}
 				w.finishTransfer(words)
 			})
 		})

@@ -243,7 +243,7 @@ func (m *faultedMove) try() {
 func (m *faultedMove) finish() {
 	o := operator{t: m.t, world: m.world, acknowledged: m.acknowledged}
 	if m.world.database != nil {
-		o.end = func(string) { m.world.check(m.acknowledged) }
+		o.server, o.end = serverURL(m.world.database), func(string) { m.world.check(m.acknowledged) }
 	}
 	if deadEnd := o.leadsOut("status"); deadEnd != "" {
 		m.t.Errorf("after the fault has ended: %s", deadEnd)

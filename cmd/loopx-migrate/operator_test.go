@@ -31,6 +31,8 @@ type operator struct {
 	dress func(*env)
 	// end looks at a Goal that was led out to the store that accepts writes; nil is write.
 	end func(kind string)
+	// server is typed with each command. A copy of a runtime root remembers the original's.
+	server string
 }
 
 // mostChanges is how many lines that change something may be needed until a writer can write.
@@ -104,6 +106,9 @@ func (o operator) line(command string) []string {
 	line = append(line, "--runtime-root="+o.world.root)
 	if o.world.files {
 		line = append(line, "--state-file="+o.world.state())
+	}
+	if o.server != "" {
+		line = append(line, "--postgres="+o.server)
 	}
 	return append(line, command)
 }
