@@ -1,3 +1,5 @@
+//go:build !unix
+
 package main
 
 // guardSuspension does nothing: a Windows console has no job control.
