@@ -260,6 +260,9 @@ func (m *faultedMove) requireWrites(command string, hadLocks bool) {
 		return
 	}
 	needed := m.neededForWrites()
+	if command == "abort" && m.crossing.run[0] == "promote" && m.undo == "sqlite" { // its fence is lifted by a write in its own folder
+		needed = append(needed, effectOn("commit", m.world.sqlite()))
+	}
 	if !hadLocks {
 		needed = append(needed, neededForLocks(m.world.root, filepath.Dir(m.world.state()), m.world.leases())...)
 	}
