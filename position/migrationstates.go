@@ -102,9 +102,13 @@ func statesOfPausedMigration() []Row {
 		{ID: "candidate_lost", Name: "candidate gone",
 			Means:   "the copy in {target} is missing, damaged or changed",
 			Ways:    "`import` recreates a missing copy; or `abort`",
-			applies: func(p Position) bool { return p.Reached >= ReachedLoaded && p.B.isUnusable() || p.B.Damaged },
+			// An abort that could not save the manifest may have quarantined the candidate. Only
+			// another abort continues from there.
+			applies: func(p Position) bool {
+				return p.Reached >= ReachedLoaded && (p.B.isUnusable() || p.B.Where == WhereAside) || p.B.Damaged
+			},
 			nextSteps: func(p Position) []Way {
-				if p.interrupted != "" || p.B.Damaged {
+				if p.interrupted != "" || p.B.Damaged || p.B.Where == WhereAside {
 					return []Way{p.adviseAbort()}
 				}
 				return []Way{newNextStep(CommandImport, ""), p.adviseAbort()}

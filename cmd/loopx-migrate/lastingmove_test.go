@@ -84,6 +84,15 @@ func TestAFailedCleanUpDoesNotBlockTheUnfreeze(t *testing.T) {
 	}
 }
 
+// The abort quarantines the candidate, and can then write neither the selector nor the manifest.
+func TestAnAbortThatFailedUnrecordedIsAdvisedAgain(t *testing.T) {
+	c := crossingNamed("abort-sqlite-file")
+	from := smallSituation(t, c)
+	m := newFaultedMove(t, c, from)
+	m.disk.mode, m.disk.from = faultModes[0], effectNumber(t, traceOf(t, c, from), `^\d+ sync .*manifest.json.tmp`)
+	m.try()
+}
+
 func TestAStepIsNotResumedAfterAnUnrecordedAbort(t *testing.T) {
 	c := crossingNamed("promote-sqlite-file")
 	from := smallSituation(t, c)
