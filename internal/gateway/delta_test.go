@@ -283,6 +283,28 @@ func TestAPageOfHistoryIsCompressed(t *testing.T) {
 	}
 }
 
+func TestAnAnswerThatExpandsBeyondTheLimitIsRefused_Slow(t *testing.T) {
+	r := newServiceRig(t, time.Minute)
+	service := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, in *http.Request) {
+		w.Header().Set("Content-Type", contentType)
+		_ = sendCompressed(w.Header(), in, w, func(out io.Writer) (err error) { // the host stops reading
+			for piece, mib := make([]byte, 1<<20), 0; mib < 400 && err == nil; mib++ {
+				_, err = out.Write(piece)
+			}
+			return err
+		})
+	}))
+	certificate, err := Certificate(r.root, "", "")
+	must(t, err)
+	service.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
+	service.StartTLS()
+	defer service.Close()
+	text, _, err := Endpoint{service.Listener.Addr().String(), r.Pin}.exchange(t.Context(), "shop", endpointCall, r.token, nil, time.Minute)
+	if _, is := errors.AsType[*http.MaxBytesError](err); !is {
+		t.Errorf("got %d bytes, %v", len(text), err)
+	}
+}
+
 func TestReadsFromAServiceOfRelease040DoNotTakeTurns(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
