@@ -100,8 +100,8 @@ func statesBlockedByTarget() []Row {
 func statesOfPausedMigration() []Row {
 	return []Row{
 		{ID: "candidate_lost", Name: "candidate gone",
-			Means:   "the copy in {target} is missing, damaged or changed",
-			Ways:    "`import` recreates a missing copy; or `abort`",
+			Means: "the copy in {target} is missing, damaged or changed",
+			Ways:  "`import` recreates a missing copy; or `abort`",
 			// An abort that could not save the manifest may have quarantined the candidate. Only
 			// another abort continues from there.
 			applies: func(p Position) bool {
