@@ -142,7 +142,7 @@ func (p Printer) printFailure(a *Answer) error {
 		return err
 	}
 	problem := screen.Problem{Action: wording.Failure(a.Command, a.Goal), Cause: r.Sentence, Code: r.Reason,
-		State: a.stateAfterFailure(), Wrap: screen.Terminal(p.Stderr)}
+		State: a.describeStateAndRemedy(), Wrap: screen.Terminal(p.Stderr)}
 	switch {
 	case r.Reason == "goals_blocked", r.Reason == "timeout" && r.Kind == hold.KindUnproved:
 		problem.Action = "Incomplete"
@@ -196,9 +196,9 @@ func (a *Answer) sayWhetherAgentsCanWork() string {
 	return screen.Clean(view.Sentence(h.Summary))
 }
 
-// stateAfterFailure says what a failed command changed and whether agents can work, and adds the
+// describeStateAndRemedy says what a failed command changed and whether agents can work, and adds the
 // error catalogue's advice.
-func (a *Answer) stateAfterFailure() string {
+func (a *Answer) describeStateAndRemedy() string {
 	parts := []string{cmp.Or(a.Effect, exitKinds[a.Refusal.Kind].unchanged)}
 	if a.Refusal.Kind == hold.KindUsage { // a usage error already says what to correct
 		return parts[0]

@@ -121,7 +121,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 		Phase: observed.Snapshot.Phase(), Manifest: observed.Snapshot.Digest,
 		Source: cutover.PlanSide{Kind: binding.Kind, Identity: binding.Identity, Tenant: binding.Tenant,
 			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // a copy of this root must not run the plan, or it would claim the Goal too
-	findHolds := a.examineGoal
+	findHolds := a.compareStoresWithRecords
 	if r.To.Tenant != "" {
 		findHolds = a.planJoin
 	}
@@ -145,9 +145,9 @@ func (a *adoption) nothingToAdoptError() error {
 	return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "there is nothing to adopt for this Goal")
 }
 
-// examineGoal adds a hold for each difference between the Goal's stores and what this runtime root
+// compareStoresWithRecords adds a hold for each difference between the Goal's stores and what this runtime root
 // has recorded.
-func (a *adoption) examineGoal(ctx context.Context) error {
+func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 	here, err := a.flow.Folder.Here(a.host)
 	if err != nil {
 		return err
@@ -179,14 +179,14 @@ func (a *adoption) examineGoal(ctx context.Context) error {
 		a.suspect = a.conflict || a.suspect && a.damaged
 	}
 	if a.serverRef.Tenant != "" && (a.knownIdentity != "" || a.conflict && !a.resuming || a.req.TakeLead || a.host.Place != nil && a.suspect) {
-		return a.examineServer(ctx, here)
+		return a.planServerAdoption(ctx, here)
 	}
-	return a.examineLocalStores(ctx)
+	return a.planWithoutServer(ctx)
 }
 
-// examineLocalStores plans with the local stores only, because the Goal has no server or this
+// planWithoutServer plans with the local stores only, because the Goal has no server or this
 // runtime root may not change it.
-func (a *adoption) examineLocalStores(ctx context.Context) error {
+func (a *adoption) planWithoutServer(ctx context.Context) error {
 	a.serverRef, a.serverState = side.Ref{}, authority.Glance{}
 	if !a.suspect {
 		return nil
@@ -210,9 +210,9 @@ func (a *adoption) isStaleClone(ctx context.Context) bool {
 	return err == nil && a.host.Place != nil && state.Lead == a.host.Place.ID && !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)
 }
 
-// examineServer plans the adoption of a Goal that is or was in PostgreSQL. It decides ownership
+// planServerAdoption plans the adoption of a Goal that is or was in PostgreSQL. It decides ownership
 // first, because only the owner may choose between the server's copy and the others.
-func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
+func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error) {
 	if a.serverState, err = a.flow.Stores.Glance(ctx, a.serverRef); err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 	if leaving, err := a.planLeave(state); leaving || err != nil {
 		return err
 	}
-	if err := a.planIdentityRotation(ctx, state.Identity); err != nil {
+	if err := a.planAcceptNewIdentity(ctx, state.Identity); err != nil {
 		return err
 	}
 	isOwner := here && a.host.Place != nil && state.Lead == a.host.Place.ID
@@ -244,9 +244,9 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 			return err
 		}
 	case a.suspect && (!a.conflict || a.resuming) && !a.selectorNamesServer():
-		return a.examineLocalStores(ctx)
+		return a.planWithoutServer(ctx)
 	default:
-		return a.examineAsNonOwner(ctx)
+		return a.planAsNonOwner(ctx)
 	}
 	if a.suspect {
 		err = a.planWhichCopyContinues(ctx)
@@ -259,10 +259,10 @@ func (a *adoption) examineServer(ctx context.Context, here bool) (err error) {
 	return a.planMissingChecksums(ctx)
 }
 
-// examineAsNonOwner plans for a host that uses a Goal which another host owns. Such a host may
+// planAsNonOwner plans for a host that uses a Goal which another host owns. Such a host may
 // accept missing commits, unsealed rows or a new identity, but cannot change which store is the
 // authority.
-func (a *adoption) examineAsNonOwner(ctx context.Context) error {
+func (a *adoption) planAsNonOwner(ctx context.Context) error {
 	if err := a.holdIfSeenCommitsLost(ctx, a.serverRef); err != nil {
 		return err
 	}
@@ -303,9 +303,9 @@ func (a *adoption) serverFenceID() string {
 	return strings.TrimSuffix(cmp.Or(a.serverState.Fence, a.serverState.Candidate), ":rollback")
 }
 
-// planIdentityRotation adds a hold if the database has a new identity. It refuses a database that
+// planAcceptNewIdentity adds a hold if the database has a new identity. It refuses a database that
 // never had the identity which this runtime root knows.
-func (a *adoption) planIdentityRotation(ctx context.Context, current authority.Identity) error {
+func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.Identity) error {
 	if a.knownIdentity == "" || a.knownIdentity == current {
 		return nil
 	}
@@ -501,7 +501,7 @@ func (a *adoption) takeOwnershipAndAddChecksums(ctx context.Context) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name, Doing: a.operation}
 	ref.Lead.Step = a.serverFenceID() // so that this root may finish the migration that fenced the Goal
-	return a.withOwnedStore(ctx, ref, func(owned side.Led) (err error) {
+	return a.withOwnableStore(ctx, ref, func(owned side.Led) (err error) {
 		if a.mustClaim {
 			err = owned.Claim(ctx, a.takesOver)
 		}

@@ -121,9 +121,9 @@ func (a *adoption) hasLiveMarkdownTodos() bool {
 	return err != nil || len(listing.Rows) > 0
 }
 
-// replaceUnusedStores points the selector at the server and quarantines the unused local stores. It
+// selectServerAndQuarantineUnused points the selector at the server and quarantines the unused local stores. It
 // examines them again under LoopX's locks, so that a Todo added since the plan is not lost.
-func (a *adoption) replaceUnusedStores(ctx context.Context) (err error) {
+func (a *adoption) selectServerAndQuarantineUnused(ctx context.Context) (err error) {
 	held, err := fence.Lock(ctx, a.flow.Place, fence.LockRequest{StateFile: a.flow.Registration.StateFile, Wait: a.flow.LockWait, Operation: "loopx-migrate adopt"})
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func (a *adoption) replaceUnusedStores(ctx context.Context) (err error) {
 func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
-	if err := a.withOwnedStore(ctx, ref, func(owned side.Led) error { return owned.Use(ctx, true) }); err != nil {
+	if err := a.withOwnableStore(ctx, ref, func(owned side.Led) error { return owned.Use(ctx, true) }); err != nil {
 		return err
 	}
 	if path := a.flow.Registration.Path; path != "" {
@@ -173,7 +173,7 @@ func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 		}
 	}
 	if len(a.observed.Observation.Stores()) > 0 {
-		if err := a.replaceUnusedStores(ctx); err != nil {
+		if err := a.selectServerAndQuarantineUnused(ctx); err != nil {
 			return err
 		}
 	}
@@ -211,7 +211,7 @@ func (a *adoption) planLeave(state authority.Glance) (leaving bool, err error) {
 func (a *adoption) leaveServer(ctx context.Context) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
-	err := a.withOwnedStore(ctx, ref, func(owned side.Led) error { return owned.Use(ctx, false) })
+	err := a.withOwnableStore(ctx, ref, func(owned side.Led) error { return owned.Use(ctx, false) })
 	if err == nil {
 		err = a.updateManifest(ctx)
 	}

@@ -252,7 +252,7 @@ func (s *leftoverSurvey) reasonToKeep(ctx context.Context, l *Leftover) (string,
 		return why, err
 	}
 	if l.Name == s.rollbackSourceName() {
-		if has, err := s.authorityHasHistory(ctx, l.migration.Source.Cursor, l.migration.Source.LogicalDigest); !has {
+		if has, err := s.authorityHasHistoryPrefix(ctx, l.migration.Source.Cursor, l.migration.Source.LogicalDigest); !has {
 			return "the authority does not have all commits of that migration", err
 		}
 	}
@@ -305,9 +305,9 @@ func (s *leftoverSurvey) reasonToKeepLinked(l *Leftover) (string, error) {
 	return "", nil
 }
 
-// authorityHasHistory verifies the authority from its first commit, and reports whether its commits
+// authorityHasHistoryPrefix verifies the authority from its first commit, and reports whether its commits
 // up to the given cursor have the given digest.
-func (s *leftoverSurvey) authorityHasHistory(ctx context.Context, end authority.Cursor, history authority.Digest) (bool, error) {
+func (s *leftoverSurvey) authorityHasHistoryPrefix(ctx context.Context, end authority.Cursor, history authority.Digest) (bool, error) {
 	if !s.flow.InStore(s.observed) {
 		return false, nil
 	}
@@ -348,7 +348,7 @@ func (s *leftoverSurvey) reasonToKeepOnlyCopy(ctx context.Context, l *Leftover, 
 	case !s.flow.InStore(s.observed):
 		return "the Goal is in Markdown files, which keep no history", nil
 	}
-	if contained, err := s.authorityHasHistory(ctx, verified.End.Cursor, verified.Logical); !contained {
+	if contained, err := s.authorityHasHistoryPrefix(ctx, verified.End.Cursor, verified.Logical); !contained {
 		return "it has commits that the authority lacks", err
 	}
 	return "", nil

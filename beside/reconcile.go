@@ -106,7 +106,7 @@ func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	copies, err := reconcile.Local(ctx, g, a.snap.Manifest, a.observed.Observation)
 	serverCopyRef := a.serverRef
 	if err == nil && a.serverState.End.Cursor == 0 && a.serverState.Fence != "" {
-		err = a.withOwnedStore(ctx, a.serverRef, func(store side.Led) (err error) {
+		err = a.withOwnableStore(ctx, a.serverRef, func(store side.Led) (err error) {
 			serverCopyRef.Quarantine, err = store.Aside(ctx)
 			return err
 		})

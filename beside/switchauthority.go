@@ -27,9 +27,9 @@ const (
 
 func (a *adoption) addPlanEffect(text string) { a.plan.Effects = append(a.plan.Effects, text) }
 
-// withOwnedStore opens a store for calls that concern the Goal's owner. It refuses a kind of store
+// withOwnableStore opens a store for calls that concern the Goal's owner. It refuses a kind of store
 // that has no owner.
-func (a *adoption) withOwnedStore(ctx context.Context, ref side.Ref, do func(side.Led) error) error {
+func (a *adoption) withOwnableStore(ctx context.Context, ref side.Ref, do func(side.Led) error) error {
 	return a.flow.Goal().With(ctx, ref, func(store side.History) error {
 		owned, ok := store.(side.Led)
 		if !ok {

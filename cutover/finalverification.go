@@ -46,7 +46,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	}
 	list, err := d.verifyRetiredSource(ctx)
 	if err != nil { // the authority is verified; only the retired source is in doubt
-		return d.finishWithoutRetiredSource(err)
+		return d.finishPromotionWithoutSource(err)
 	}
 	d.run.m.Translation = &manifest.Revisions{Rule: describeRevisionRule(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
 	if err := d.run.f.Folder.WriteTranslation(d.run.m.MigrationID, list); err != nil {
@@ -172,10 +172,10 @@ func (d direction) finishSupersededPromotion(row string) error {
 	return d.run.releaseLoopXLocks()
 }
 
-// finishWithoutRetiredSource finishes a promotion whose retired source no longer verifies, and
+// finishPromotionWithoutSource finishes a promotion whose retired source no longer verifies, and
 // records an incident. The target stays the authority, since it is verified to have the whole
 // history.
-func (d direction) finishWithoutRetiredSource(found error) error {
+func (d direction) finishPromotionWithoutSource(found error) error {
 	if isTransient(found) {
 		return found
 	}

@@ -35,7 +35,7 @@ func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 			if err != nil || !found {
 				return nil, err
 			}
-			return &Result{Facts: describeReceipt(receipt)}, nil
+			return &Result{Facts: factsFromReceipt(receipt)}, nil
 		},
 		Do: func(ctx context.Context, op Operation) (Result, error) {
 			return executeHeadChange(ctx, f, r, op)
@@ -62,7 +62,7 @@ func executeHeadChange(ctx context.Context, f *Flow, r Request, op Operation) (r
 		return Result{}, err
 	}
 	receipt, err := commitHeadChange(ctx, f, c, headChangeOperationID(op))
-	return Result{Facts: describeReceipt(receipt)}, err
+	return Result{Facts: factsFromReceipt(receipt)}, err
 }
 
 // headChange is a planned upgrade-head or rebind transaction.
@@ -104,7 +104,7 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 	if r.Command == CommandUpgradeHead {
 		return planUpgradeHead(f, c, head, r)
 	}
-	return planRebind(f, c, head, seen)
+	return planRebindHeadToStore(f, c, head, seen)
 }
 
 // planUpgradeHead plans the upgrade of a head from schema v0 to v1, which names its store. The
@@ -129,8 +129,8 @@ func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (hea
 	return c, nil
 }
 
-// planRebind plans the transaction that makes a migrated head name the store that now holds it.
-func planRebind(f *Flow, c headChange, head authority.Head, seen Seen) (headChange, error) {
+// planRebindHeadToStore plans the transaction that makes a migrated head name the store that now holds it.
+func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen) (headChange, error) {
 	m, identity := seen.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
 	case m == nil:
@@ -246,7 +246,7 @@ func classifyHeadCommitFailure(result *hold.Refusal, refusal *coordination.Refus
 	return result
 }
 
-func describeReceipt(r coordination.Receipt) map[string]string {
+func factsFromReceipt(r coordination.Receipt) map[string]string {
 	facts := map[string]string{"transaction_operation_id": r.OperationID, "accepted_authority_revision": fmt.Sprint(r.AuthorityRevision),
 		"store_binding": string(r.Binding), "previous_store_binding": string(r.PreviousBinding), "previous_schema_version": r.PreviousSchema,
 		"migration_id": r.MigrationID, "manifest_digest": r.ManifestDigest, "receipt_sha256": authority.DigestOf(r.Canonical()).String()}

@@ -162,7 +162,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 		h.worsenAnswer(no, h.Reason, "its server is unreachable")
 		h.Cause = cause
 	}
-	if x.diagnoseServiceFailure(); h.Joined && h.err != nil {
+	if x.checkSharedGoal(); h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
 	x.checkRegisteredAfterHandOver()

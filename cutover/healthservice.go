@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// diagnoseServiceFailure corrects the health on a host that has joined a shared Goal. Its selector
+// checkSharedGoal corrects the health on a host that has joined a shared Goal. Its selector
 // names PostgreSQL, but any failure there concerns the service, the network or this host's token.
-func (x examination) diagnoseServiceFailure() {
+func (x examination) checkSharedGoal() {
 	h := &x.Health
 	if h.Joined = gateway.Joined(x.f.Place); !h.Joined {
 		x.checkJoinedHosts()

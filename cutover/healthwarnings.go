@@ -48,9 +48,9 @@ func isStateFileMalformed(g *side.Goal) bool {
 	return is
 }
 
-// warnWithoutStateFile returns the remarks that can be made without the state file, or err if there
+// warningsWithoutStateFile returns the remarks that can be made without the state file, or err if there
 // are none.
-func warnWithoutStateFile(g *side.Goal, seen Seen, err error) (*Displayed, error) {
+func warningsWithoutStateFile(g *side.Goal, seen Seen, err error) (*Displayed, error) {
 	found := findRollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		found = append(found, hold.Hold{Code: "file_too_large", Record: "state_file", Detail: "the state file was not checked: it " + limit.Error()})

@@ -114,7 +114,7 @@ func (pl planner) newPlan() Plan {
 	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
 		bound := pl.seen.Snapshot.Bound()
 		p.MigrationID, p.Manifest = m.MigrationID, bound.Digest
-		p.Source, p.Target = describeStoreForPlan(m.Source), describeStoreForPlan(bound.Manifest.Target)
+		p.Source, p.Target = newPlanSide(m.Source), newPlanSide(bound.Manifest.Target)
 		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place() // distinguishes a copied runtime root, which has the same manifest
 		return p
 	}
@@ -125,7 +125,7 @@ func (pl planner) newPlan() Plan {
 	return p
 }
 
-func describeStoreForPlan(b manifest.Binding) PlanSide {
+func newPlanSide(b manifest.Binding) PlanSide {
 	return PlanSide{Kind: b.Kind, Identity: b.Identity, Tenant: b.Tenant, Elsewhere: b.Elsewhere, Cursor: b.Cursor, Revision: b.Revision}
 }
 

@@ -21,7 +21,7 @@ func (pl planner) planFreeze(ctx context.Context) (Plan, error) {
 	if err := pl.checkSameTarget(); err != nil {
 		return Plan{}, err
 	}
-	p, err := pl.planFreezeOrCutover(ctx)
+	p, err := pl.planWithLoopXCheck(ctx)
 	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	return p, err
 }
@@ -97,7 +97,7 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 		return Plan{}, err
 	}
 	begun := time.Now()
-	p, err := pl.planFreezeOrCutover(ctx)
+	p, err := pl.planWithLoopXCheck(ctx)
 	if p.stallLimit = pl.r.MaxStall; p.stallLimit == 0 {
 		if p.verifiedStore == nil { // Markdown files are read in full several times during the downtime
 			p.stallLimit = (10 * time.Since(begun)).Truncate(time.Second)
@@ -118,7 +118,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	if intentAcceptsHold(m, hold.TargetRewound) {
 		return p, hold.Refuse(hold.KindRefused, "already_given_up", "the migration is already being aborted; resume finishes that")
 	}
-	ends, err := pl.f.lastAbandonedCursor(ctx, m)
+	ends, err := pl.f.lastCursorLostByAbort(ctx, m)
 	if err != nil {
 		return p, err
 	}

@@ -30,9 +30,9 @@ func (f *Flow) findLoopX(ctx context.Context) (check.Checker, error) {
 	return check.Checker{Program: program, Installation: f.loopXOfProject(), Goal: f.Goal()}, err
 }
 
-// planFreezeOrCutover is planFromLiveSource for a freeze or a cutover. It adds a hold if the
+// planWithLoopXCheck is planFromLiveSource for a freeze or a cutover. It adds a hold if the
 // installed LoopX could not use the target.
-func (pl planner) planFreezeOrCutover(ctx context.Context) (Plan, error) {
+func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	c, err := pl.f.findLoopX(ctx)
 	if err != nil {
 		return Plan{}, err

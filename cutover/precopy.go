@@ -34,7 +34,7 @@ func (r *run) preCopy(ctx context.Context) error {
 		if _, err := r.g.Prove(ctx, live, nil, authority.Bookmark{}); err != nil {
 			return err
 		}
-		return r.predictStall(ctx, 5, time.Since(begun), 0)
+		return r.checkPredictedStall(ctx, 5, time.Since(begun), 0)
 	}
 	if err := d.copyRemainder(ctx); err != nil { // this also verifies all of a copy that an earlier run left
 		return err
@@ -57,7 +57,7 @@ func (r *run) preCopy(ctx context.Context) error {
 	if err := r.verifySource(ctx); err != nil {
 		return err
 	}
-	return r.predictStall(ctx, 3, tail, trips)
+	return r.checkPredictedStall(ctx, 3, tail, trips)
 }
 
 // prepareMarkdownCutover does the work that needs most disk flushes in a cutover from Markdown
@@ -106,11 +106,11 @@ func (r *run) connectServer(ctx context.Context) error {
 	return err
 }
 
-// predictStall estimates the downtime and refuses the command if it exceeds the stall limit.
+// checkPredictedStall estimates the downtime and refuses the command if it exceeds the stall limit.
 // Otherwise it saves the manifest. sample is the duration of similar work that included sampleTrips
 // round trips to a server. The downtime is assumed to repeat the sample's local work the given
 // number of times, and to need a fixed number of round trips.
-func (r *run) predictStall(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
+func (r *run) checkPredictedStall(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
 	if err := r.connectServer(ctx); err != nil {
 		return err
 	}

@@ -233,10 +233,10 @@ func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, err
 	return source.Kind, store.Open(ctx, frozen.FenceID)
 }
 
-// abortWithoutManifest returns the command to run for the two aborts that use no manifest: abort
+// planAbortWithoutManifest returns the command to run for the two aborts that use no manifest: abort
 // --without-record, and lifting a leftover fence from the authority. It returns nil for any other
 // request.
-func (f *Flow) abortWithoutManifest(ctx context.Context, r Request) (*Deed, error) {
+func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, error) {
 	if r.Command != CommandAbort {
 		return nil, nil
 	}

@@ -85,7 +85,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
 		return f.replayOrRefuse(ctx, r, err)
 	}
-	if abort, err := f.abortWithoutManifest(ctx, r); abort != nil || err != nil {
+	if abort, err := f.planAbortWithoutManifest(ctx, r); abort != nil || err != nil {
 		if err != nil {
 			return f.addNextSteps(ctx, r, Result{}, err)
 		}
@@ -193,7 +193,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		return Result{}, err
 	}
 	if err != nil {
-		return Result{}, op.reportFailure(ctx, err, run)
+		return Result{}, op.storeOrExplainFailure(ctx, err, run)
 	}
 	if step := run.m.StepOf(op.Principal, r.OperationID); step != nil { // an earlier run completed, but did not store the outcome
 		if step.Command != r.Command || step.Fingerprint != op.Fingerprint {
@@ -213,18 +213,18 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		err = c.perform(run, ctx)
 	}
 	if err := errors.Join(err, run.releaseLoopXLocks()); err != nil {
-		return Result{Report: run.report, Facts: run.facts}, op.reportFailure(ctx, err, run)
+		return Result{Report: run.report, Facts: run.facts}, op.storeOrExplainFailure(ctx, err, run)
 	}
 	if err := op.recordCompletion(run); err != nil {
-		return Result{}, op.reportFailure(ctx, err, run)
+		return Result{}, op.storeOrExplainFailure(ctx, err, run)
 	}
 	return op.storeCompletedOutcome(ctx, run, run.m.Phase)
 }
 
-// reportFailure returns the error that a failed command ends with. If the command changed nothing
+// storeOrExplainFailure returns the error that a failed command ends with. If the command changed nothing
 // or was undone, a final refusal is stored as its outcome. If the manifest still records it as
 // unfinished, nothing is stored, so that a retry or resume can continue it.
-func (op Operation) reportFailure(ctx context.Context, err error, run *run) error {
+func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *run) error {
 	err = run.explainFullDisk(err)
 	if run == nil || run.m == nil || run.m.Intent == nil {
 		return op.storeExplicitRefusal(ctx, err)

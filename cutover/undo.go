@@ -296,7 +296,7 @@ func (r *run) performAbort(ctx context.Context) error {
 // accepted their loss through exactly its last cursor. If the old store is in PostgreSQL, the lost
 // operation ids are then reserved there, so that a retry of one is refused.
 func (d direction) checkNoCommitsLost(ctx context.Context) error {
-	ends, err := d.run.f.lastAbandonedCursor(ctx, d.run.m)
+	ends, err := d.run.f.lastCursorLostByAbort(ctx, d.run.m)
 	if err != nil || ends == "" {
 		return err
 	}
@@ -310,10 +310,10 @@ func (d direction) checkNoCommitsLost(ctx context.Context) error {
 	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s", ends)
 }
 
-// lastAbandonedCursor returns the last cursor of a published new store if an abort would lose
+// lastCursorLostByAbort returns the last cursor of a published new store if an abort would lose
 // commits with it, and "" otherwise. That concerns a store that took commits and then failed
 // verification, and one that is missing or truncated, so that its commits are unknown.
-func (f *Flow) lastAbandonedCursor(ctx context.Context, m *manifest.Manifest) (string, error) {
+func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) (string, error) {
 	end, bound, lost := side.Target, m.Target.Cursor, false
 	switch back := m.Rollback; {
 	case f.isRefrozenAfterPromotion(m):

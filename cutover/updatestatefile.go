@@ -61,7 +61,7 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	plan := planStateFileUpdate(f, r, d)
 	switch {
 	case !r.Execute && !d.after.Changed:
-		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: describeStateFileUpdate(d)}, nil
+		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
 	case !r.Execute:
 		return f.PreviewCopy(r, plan)
 	case d.after.Changed:
@@ -70,7 +70,7 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 		}
 	}
 	if !d.after.Changed {
-		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: describeStateFileUpdate(d)}, nil
+		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
 	}
 	return executeStateFileUpdate(ctx, f, r, d)
 }
@@ -185,7 +185,7 @@ func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head authority.Head) (*Displayed, error) {
 	state, err := legacy.ReadState(f.Registration.StateFile)
 	if !f.InStore(seen) && f.Registration.StateFile != "" {
-		if remark := warnIfMarkdownTooLarge(f.Goal()); remark != nil {
+		if remark := markdownSizeRemarks(f.Goal()); remark != nil {
 			return &Displayed{Remarks: remark}, nil
 		}
 	}
@@ -193,7 +193,7 @@ func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head aut
 	case !f.InStore(seen) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
 		return &Displayed{Missing: true}, nil
 	case err != nil:
-		return warnWithoutStateFile(f.Goal(), seen, err)
+		return warningsWithoutStateFile(f.Goal(), seen, err)
 	case !f.InStore(seen):
 		if marks, err := legacy.Watermarks(state); err == nil && len(marks) > 0 {
 			return &Displayed{Elsewhere: marks[0].Revision}, nil
@@ -208,9 +208,9 @@ func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head aut
 	return d, nil
 }
 
-// warnIfMarkdownTooLarge returns a remark for status if the Markdown files exceed the size that can
+// markdownSizeRemarks returns a remark for status if the Markdown files exceed the size that can
 // be migrated.
-func warnIfMarkdownTooLarge(g *side.Goal) []hold.Hold {
+func markdownSizeRemarks(g *side.Goal) []hold.Hold {
 	_, err := g.AdmitFiles()
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		return []hold.Hold{{Code: "file_too_large", Record: limit.Name, Detail: "the Goal is too large to migrate: " + limit.Sentence()}}
@@ -294,7 +294,7 @@ func classifyStateFile(d rendering) string {
 	return "edited by hand"
 }
 
-func describeStateFileUpdate(d rendering) map[string]string {
+func stateFileUpdateFacts(d rendering) map[string]string {
 	return map[string]string{"cursor": d.head.Cursor.String(), "provider_revision": string(d.head.Revision),
 		"todos": strconv.Itoa(d.after.Todos), "display": classifyStateFile(d), "prose_sha256": d.after.Narrative.String()}
 }
@@ -323,7 +323,7 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, d rendering
 	if again.after.Changed || again.after.Narrative != d.after.Narrative {
 		return Result{begunOperation: r.OperationID}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
 	}
-	facts := describeStateFileUpdate(again)
+	facts := stateFileUpdateFacts(again)
 	facts["kept"] = f.Place.Rel(d.backupPath)
 	return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: facts}, nil
 }

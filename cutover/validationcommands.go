@@ -26,7 +26,7 @@ func validationHoldSubject(offer sharedgoal.Offer) string { return offer.Digest[
 // offer. LoopX runs a Todo's validation command when an agent completes that Todo. The plan pins
 // only those commands, so that new commits do not invalidate it while a person reviews them.
 func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
-	plan, chosen, err := f.planValidationCommands(r, offers)
+	plan, chosen, err := f.planInstallValidationCommands(r, offers)
 	if err != nil {
 		return Result{}, err
 	}
@@ -52,7 +52,7 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 	// project or status explains it.
 	result := Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
 	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
-		result.Facts = describeStateFileUpdate(d)
+		result.Facts = stateFileUpdateFacts(d)
 	} else if err == nil && !d.rebuilt && len(d.after.Vanished) == 0 {
 		if written, err := executeStateFileUpdate(ctx, f, r, d); err == nil {
 			result = written
@@ -62,9 +62,9 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 	return result, nil
 }
 
-// planValidationCommands raises a hold for each offered validation command. If the request accepts
+// planInstallValidationCommands raises a hold for each offered validation command. If the request accepts
 // some of them, the plan omits the others.
-func (f *Flow) planValidationCommands(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
+func (f *Flow) planInstallValidationCommands(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
 	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
 	for _, offer := range offers {
 		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: validationHoldSubject(offer), Acceptable: true,

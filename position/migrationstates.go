@@ -219,7 +219,7 @@ func statesOfUnfinishedRollback() []Row {
 			Ways:    "`resume`",
 			applies: func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.requireFreeLocations(newNextStep(CommandResume, p.A.Kind), p.A)}
+				return []Way{p.withFreeLocationPrerequisite(newNextStep(CommandResume, p.A.Kind), p.A)}
 			}},
 		{ID: "rollback_target_unavailable", Name: "way back: B cannot be read",
 			Means: "the rollback cannot read {target}: it is missing, damaged or unreachable",

@@ -203,7 +203,7 @@ func (p Position) adviseCutoverOrFreeze(target Target) []Way {
 	for i := range steps {
 		steps[i].Do.To, steps[i].Do.WritersStopped = target, p.newMigration.WritersStopped
 		steps[i].Do.HandoffMode = p.newMigration.HandoffMode
-		steps[i] = p.requireFreeLocations(steps[i], p.B).resolvingHolds(p.holds)
+		steps[i] = p.withFreeLocationPrerequisite(steps[i], p.B).resolvingHolds(p.holds)
 	}
 	return steps
 }
@@ -216,7 +216,7 @@ func (p Position) adviseContinuing() Way {
 	}
 	next := newNextStep(nextCommand[p.Reached], "")
 	if next.Ends = p.writableStoreAfter(next.Do); next.Ends != "" {
-		next = p.requireFreeLocations(next, p.B)
+		next = p.withFreeLocationPrerequisite(next, p.B)
 	}
 	return next.resolvingHolds(p.holds)
 }
@@ -230,11 +230,11 @@ func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
 	return p.A, p.B
 }
 
-// requireFreeLocations makes the step ask the operator to move away unexpected files that would
+// withFreeLocationPrerequisite makes the step ask the operator to move away unexpected files that would
 // keep destination from becoming the authority. A file at that store's location is never
 // overwritten. A source that had no selector also needs the target's location to be free, because
 // LoopX finds such a source only if no other store is present.
-func (p Position) requireFreeLocations(w Way, destination Spot) Way {
+func (p Position) withFreeLocationPrerequisite(w Way, destination Spot) Way {
 	for _, s := range []Spot{p.A, p.B} {
 		if s.Where == WhereTwo && (s.Kind == destination.Kind || destination.Kind == p.A.Kind && p.hadNoSelector) {
 			w = w.withPrerequisite("move away the file at " + s.location)
@@ -273,7 +273,7 @@ func (p Position) adviseResume() Way {
 	}
 	step := newNextStep(CommandResume, p.writableStoreAfter(Request{Command: p.interrupted}))
 	if _, newStore := p.oldAndNewStore(); step.Ends == newStore.Kind {
-		return p.requireFreeLocations(step, newStore)
+		return p.withFreeLocationPrerequisite(step, newStore)
 	}
 	return step
 }
@@ -281,7 +281,7 @@ func (p Position) adviseResume() Way {
 // adviseAbort returns the abort command, which undoes the migration or rollback in progress.
 func (p Position) adviseAbort() Way {
 	oldStore, _ := p.oldAndNewStore()
-	return p.requireFreeLocations(newNextStep(CommandAbort, oldStore.Kind), oldStore)
+	return p.withFreeLocationPrerequisite(newNextStep(CommandAbort, oldStore.Kind), oldStore)
 }
 
 // adviseResumeOrAbort returns the next steps after an interrupted command. It leaves out abort if

@@ -119,7 +119,7 @@ func statesOfLiveGoal() []Row {
 			Ways:    "move it away or accept the hold, then `rollback`",
 			applies: func(p Position) bool { return liveOnTarget(p) && !p.rollbackPruned && p.A.Where == WhereTwo },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.requireFreeLocations(rollback(p), p.A), rollback(p).accepting(hold.RetiredWritten, p.A.location)}
+				return []Way{p.withFreeLocationPrerequisite(rollback(p), p.A), rollback(p).accepting(hold.RetiredWritten, p.A.location)}
 			}},
 		{ID: "retired_source_damaged", Name: "B live, retired A damaged",
 			Means: "the retired source was changed or removed, so a rollback must rebuild {source}",

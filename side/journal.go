@@ -29,7 +29,7 @@ func (s journalStore) Ref(place Place, access Access) (Ref, error) {
 		return ref, err
 	}
 	staged, failed := s.pathAt(Staged)
-	ref.IdentityFile = inSameFolder(staged, s.g.Place.StoreIdentity())
+	ref.IdentityFile = siblingNamedLike(staged, s.g.Place.StoreIdentity())
 	if err == nil {
 		err = failed
 	}
@@ -52,8 +52,8 @@ func (s journalStore) Now(access Access) (Ref, error) {
 	return ref, nil
 }
 
-// inSameFolder returns the path that a file named like other would have in the folder of path.
-func inSameFolder(path, other string) string {
+// siblingNamedLike returns the path that a file named like other would have in the folder of path.
+func siblingNamedLike(path, other string) string {
 	return filepath.Join(filepath.Dir(path), filepath.Base(other))
 }
 
@@ -64,7 +64,7 @@ func (s journalStore) Taken(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	identity, err := s.g.folderIdentity(ctx, inPlace)
+	identity, err := s.g.journalFolderIdentity(ctx, inPlace)
 	if err != nil {
 		return "", err
 	}
@@ -74,9 +74,9 @@ func (s journalStore) Taken(ctx context.Context) (string, error) {
 	return s.findStoreBlockingInstall(ctx, inPlace)
 }
 
-// folderIdentity returns the identity that the journals of a folder share, or "" if there is none
+// journalFolderIdentity returns the identity that the journals of a folder share, or "" if there is none
 // yet.
-func (g *Goal) folderIdentity(ctx context.Context, ref Ref) (authority.Identity, error) {
+func (g *Goal) journalFolderIdentity(ctx context.Context, ref Ref) (authority.Identity, error) {
 	there, err := Exists(ref.IdentityFile)
 	if !there {
 		return "", err
@@ -92,9 +92,9 @@ func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path strin
 	case authority.KindFile:
 		ref := g.Ref(b.Kind, AccessUntouched)
 		if path != "" {
-			ref.Path, ref.IdentityFile = path, inSameFolder(path, ref.IdentityFile)
+			ref.Path, ref.IdentityFile = path, siblingNamedLike(path, ref.IdentityFile)
 		}
-		return g.folderIdentity(ctx, ref)
+		return g.journalFolderIdentity(ctx, ref)
 	case authority.KindPostgreSQL:
 		if b.Tenant == "" {
 			return "", hold.Refuse(hold.KindUsage, "tenant_required",

@@ -63,10 +63,10 @@ func (s markdownStore) keepsNewerFiles(staged legacy.Kept) bool {
 		slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == NewerFilesKept })
 }
 
-// restoreLeases replaces the lease files in base by those of the saved copy. It returns the names
+// revertLeasesInMemory replaces the lease files in base by those of the saved copy. It returns the names
 // that differ, and a hold for them. The hold cannot be accepted if one is a link or a folder,
 // because only regular files can be saved and replaced.
-func restoreLeases(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) {
+func revertLeasesInMemory(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) {
 	h := hold.Hold{Code: "lease_files_written", Record: "task-leases", Acceptable: true,
 		Detail: "lease files were written since the freeze; if accepted, the store's leases replace them, and a copy is saved in the migration folder"}
 	var names []string

@@ -54,13 +54,13 @@ func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fenc
 		return newEpochSkip(ctx, g, m).commitBehindFence(ctx, s, fence)
 	case sqliteStore: // lifting the fence is safe: the selector is frozen, and LoopX's locks are held
 		inPlace.Access = AccessWrite
-		if err := g.liftFence(ctx, inPlace, fence); err != nil {
+		if err := g.liftStoreFence(ctx, inPlace, fence); err != nil {
 			return err
 		}
 		if err := newEpochSkip(ctx, g, m).commitTo(ctx, inPlace); err != nil {
 			return err
 		}
-		return g.engageFence(ctx, inPlace, fence)
+		return g.engageStoreFence(ctx, inPlace, fence)
 	}
 	// The other stores need nothing here. A journal skipped its epochs earlier, in the function
 	// [Return]. With Markdown files, LoopX 0.5 counts epochs itself and forgets ended leases.

@@ -29,7 +29,7 @@ func (s markdownStore) frozenCopyPath() string {
 	return filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "files.json")
 }
 
-func (s markdownStore) stagedCopyPath() string {
+func (s markdownStore) rollbackCopyPath() string {
 	return filepath.Join(s.g.Folder.Staging(s.m.MigrationID), "return", "files.json")
 }
 
@@ -46,7 +46,7 @@ func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
 	ref := Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Identity: s.binding.Identity}
 	ref.Live.FirstRules = s.importedByFirstRelease()
 	if place == Staged {
-		ref.Path = s.stagedCopyPath()
+		ref.Path = s.rollbackCopyPath()
 		return ref, nil
 	}
 	if s.m.Fence == nil || s.m.Kept == nil {

@@ -24,7 +24,7 @@ func (s markdownStore) saveEditedState() error {
 	if err != nil {
 		return err
 	}
-	for _, path := range []string{s.preRollbackCopyPath(), s.stagedCopyPath()} {
+	for _, path := range []string{s.preRollbackCopyPath(), s.rollbackCopyPath()} {
 		if known, err := readSavedCopy(path, authority.Digest{}); err != nil || bytes.Equal(known.Files.State, live) {
 			return err
 		}

@@ -56,7 +56,7 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	base.Mode = kept.Files.Mode
 	base.State, base.StateMissing, r.holds = s.chooseStateFileToRenderInto(kept.Files, r.live, head, known)
 	if !sameLeases(kept.Files, r.live) {
-		names, written := restoreLeases(&base, kept.Files)
+		names, written := revertLeasesInMemory(&base, kept.Files)
 		r.restoredLeases, r.holds = names, append(r.holds, written)
 	}
 	r.rendered, err = legacy.Return(base, head, known, s.g.now())
@@ -167,7 +167,7 @@ func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	for _, lease := range rollback.rendered.Leases {
 		changed = append(changed, lease.Name)
 	}
-	_, err = s.g.WriteKept(s.stagedCopyPath(), legacy.Kept{Files: rollback.result, OperationID: s.m.Rollback.OperationID,
+	_, err = s.g.WriteKept(s.rollbackCopyPath(), legacy.Kept{Files: rollback.result, OperationID: s.m.Rollback.OperationID,
 		Over: rollback.live.Digest(), Changed: changed})
 	return authority.Lineage{}, err
 }
@@ -215,7 +215,7 @@ func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
 	if begun, err := Exists(s.preRollbackCopyPath()); err != nil || begun {
 		return false, err
 	}
-	staged, err := readSavedCopy(s.stagedCopyPath(), authority.Digest{})
+	staged, err := readSavedCopy(s.rollbackCopyPath(), authority.Digest{})
 	if err != nil {
 		return false, err
 	}
@@ -226,7 +226,7 @@ func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
 // Enter writes the staged Markdown files in place, lease files first, and reads them back. Before
 // the first write it saves a copy of the files that it replaces.
 func (s markdownStore) Enter(context.Context) error {
-	staged, err := readSavedCopy(s.stagedCopyPath(), authority.Digest{})
+	staged, err := readSavedCopy(s.rollbackCopyPath(), authority.Digest{})
 	if err != nil || s.keepsNewerFiles(staged) {
 		return err
 	}
@@ -305,7 +305,7 @@ func (s markdownStore) Leave(_ context.Context, to Place) error {
 	if err != nil {
 		return err
 	}
-	staged, err := readSavedCopy(s.stagedCopyPath(), authority.Digest{})
+	staged, err := readSavedCopy(s.rollbackCopyPath(), authority.Digest{})
 	if err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func (g Outcomes) sendMissingToServer(ctx context.Context, m *manifest.Manifest,
 	if m == nil {
 		m = &manifest.Manifest{}
 	}
-	_ = g.withServerLog(context.WithoutCancel(ctx), newest.Tenant, ownerIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
+	_ = g.withServerLog(context.WithoutCancel(ctx), newest.Tenant, runtimeRootIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
 		return t.Keep(ctx, answers)
 	})
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// ownerIdentity returns how this runtime root identifies itself to a server: its id and name, the
+// runtimeRootIdentity returns how this runtime root identifies itself to a server: its id and name, the
 // last change there that the manifest knows, and the running command.
-func ownerIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authority.Lead) {
+func runtimeRootIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authority.Lead) {
 	host, err := f.LoadHost()
 	if err != nil || host.Place == nil {
 		return lead // anonymous: the server then refuses to change a Goal that has an owner
@@ -181,7 +181,7 @@ const serverQueryTimeout = 3 * time.Second
 // only conflicts; the plan reports any other problem with the server.
 func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *manifest.Lead) error {
 	ref := g.Live(there, AccessWrite)
-	ref.Lead = ownerIdentity(g.Folder, &manifest.Manifest{Lead: lead})
+	ref.Lead = runtimeRootIdentity(g.Folder, &manifest.Manifest{Lead: lead})
 	if ref.Lead.Root == "" {
 		ref.Lead.Root = "unknown" // an id that owns no Goal
 	}

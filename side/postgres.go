@@ -27,9 +27,9 @@ func (s postgresStore) isOwnFence(fence string) bool {
 	return fence == s.fenceID() || fence == s.fenceID()+":rollback"
 }
 
-// pinnedHead returns the store's last commit according to the manifest. A candidate had this head
+// recordedHead returns the store's last commit according to the manifest. A candidate had this head
 // when it was opened for writes.
-func (s postgresStore) pinnedHead() authority.Applied {
+func (s postgresStore) recordedHead() authority.Applied {
 	return authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
 }
 
@@ -39,7 +39,7 @@ func (s postgresStore) defaultLocationRef(access Access) Ref {
 		url = "" // opening the reference then reports that no server is known
 	}
 	return Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Server: url, Tenant: s.binding.Tenant, Identity: s.binding.Identity,
-		CandidateID: s.fenceID(), Lead: ownerIdentity(s.g.Folder, s.m), Access: access}
+		CandidateID: s.fenceID(), Lead: runtimeRootIdentity(s.g.Folder, s.m), Access: access}
 }
 
 // Ref returns the same reference for every location except Quarantine, because a Goal does not move
@@ -110,7 +110,7 @@ func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 		return s.g.CopyInto(ctx, rows, s.defaultLocationRef(access))
 	}
 	err := s.withServer(ctx, func(_ History, server Standing) error {
-		return server.RecallCandidate(ctx, s.fenceID(), s.pinnedHead())
+		return server.RecallCandidate(ctx, s.fenceID(), s.recordedHead())
 	})
 	if err != nil {
 		return authority.Lineage{}, err
@@ -126,7 +126,7 @@ func (s postgresStore) Close(ctx context.Context, fence string, _ func() error) 
 		}); able {
 			return direct.EngageFenceAtHead(ctx, fence)
 		}
-		return s.g.engageFence(ctx, s.defaultLocationRef(AccessWrite), fence)
+		return s.g.engageStoreFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 	})
 }
 
@@ -165,7 +165,7 @@ func (s postgresStore) Enter(ctx context.Context) error {
 // that it ends at the cursor that the manifest records.
 func (s postgresStore) Open(ctx context.Context, fence string) error {
 	if fence != "" {
-		return s.g.liftFence(ctx, s.defaultLocationRef(AccessWrite), fence)
+		return s.g.liftStoreFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 	}
 	end := s.binding.Cursor
 	if s.end == Source && s.m.Rollback != nil {
@@ -225,7 +225,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 			id = s.fenceID()
 		}
 		if there && !engaged && s.m.Promotion == nil {
-			if err := server.RecallCandidate(ctx, id, s.pinnedHead()); err != nil {
+			if err := server.RecallCandidate(ctx, id, s.recordedHead()); err != nil {
 				return err
 			}
 		}
@@ -267,7 +267,7 @@ func (s postgresStore) demoteToCandidate(ctx context.Context) error {
 		if _, err := store.Load(ctx); errors.Is(err, authority.ErrMissing) {
 			return nil
 		}
-		return server.RecallCandidate(ctx, s.fenceID(), s.pinnedHead())
+		return server.RecallCandidate(ctx, s.fenceID(), s.recordedHead())
 	})
 }
 

@@ -17,7 +17,7 @@ type sqliteStore struct{ baseStore }
 
 // Close fences the database with triggers.
 func (s sqliteStore) Close(ctx context.Context, fence string, _ func() error) error {
-	return s.g.engageFence(ctx, s.defaultLocationRef(AccessWrite), fence)
+	return s.g.engageStoreFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 }
 
 // Open drops the fence's triggers.
@@ -26,7 +26,7 @@ func (s sqliteStore) Open(ctx context.Context, fence string) error {
 	if there, err := Exists(inPlace.Path); err != nil || !there || fence == "" {
 		return err
 	}
-	return s.g.liftFence(ctx, inPlace, fence)
+	return s.g.liftStoreFence(ctx, inPlace, fence)
 }
 
 // Load copies into a staged target or, in a rollback, appends to a copy of the retired database.
@@ -37,7 +37,7 @@ func (s sqliteStore) Load(ctx context.Context, rows Rows) (authority.Lineage, er
 	}
 	export, err := s.stageRetiredCopy()
 	if err == nil && export.Access != AccessCreate {
-		err = s.g.liftFence(ctx, export, "")
+		err = s.g.liftStoreFence(ctx, export, "")
 	}
 	if err != nil {
 		return authority.Lineage{}, err
@@ -102,9 +102,9 @@ func (g *Goal) withFenceableStore(ctx context.Context, ref Ref, do func(History,
 	})
 }
 
-// engageFence engages a store's own fence at its current head. If a writer commits between reading
+// engageStoreFence engages a store's own fence at its current head. If a writer commits between reading
 // the head and engaging the fence, it tries again with the new head.
-func (g *Goal) engageFence(ctx context.Context, ref Ref, fence string) error {
+func (g *Goal) engageStoreFence(ctx context.Context, ref Ref, fence string) error {
 	return g.withFenceableStore(ctx, ref, func(store History, fencer Fencer) (err error) {
 		const tries = 10
 		for range tries {
@@ -121,8 +121,8 @@ func (g *Goal) engageFence(ctx context.Context, ref Ref, fence string) error {
 	})
 }
 
-// liftFence lifts the fence with the given id, or any engaged fence if the id is empty.
-func (g *Goal) liftFence(ctx context.Context, ref Ref, fence string) error {
+// liftStoreFence lifts the fence with the given id, or any engaged fence if the id is empty.
+func (g *Goal) liftStoreFence(ctx context.Context, ref Ref, fence string) error {
 	return g.withFenceableStore(ctx, ref, func(_ History, fencer Fencer) error {
 		id, engaged, err := fencer.Fence(ctx)
 		if err != nil || !engaged {

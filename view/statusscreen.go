@@ -258,10 +258,10 @@ func (n Night) describeNextStep(w position.Way) string {
 	case w.Do.Command != position.CommandAdopt:
 		outcome = ", ends frozen"
 	}
-	return n.describeCommand(w.Do) + outcome + ":"
+	return n.describeCommandPurpose(w.Do) + outcome + ":"
 }
 
-func (n Night) describeCommand(r position.Request) string {
+func (n Night) describeCommandPurpose(r position.Request) string {
 	switch r.Command {
 	case "status":
 		return "check again"
@@ -274,11 +274,11 @@ func (n Night) describeCommand(r position.Request) string {
 	case position.CommandCutover:
 		return "migrate"
 	case position.CommandAdopt:
-		return n.describeAdopt(r)
+		return n.adoptNextStepLabel(r)
 	case position.CommandRollback:
 		return "roll back"
 	case position.CommandAbort:
-		return n.describeAbort()
+		return n.abortNextStepLabel()
 	case position.CommandResume:
 		if n.pos.Walk == position.WalkTurning {
 			return "finish"
@@ -290,7 +290,7 @@ func (n Night) describeCommand(r position.Request) string {
 	return "continue"
 }
 
-func (n Night) describeAbort() string {
+func (n Night) abortNextStepLabel() string {
 	switch {
 	case n.pos.Leads == position.EndOther:
 		return "close the migration"
@@ -302,7 +302,7 @@ func (n Night) describeAbort() string {
 	return "revert"
 }
 
-func (n Night) describeAdopt(r position.Request) string {
+func (n Night) adoptNextStepLabel(r position.Request) string {
 	switch {
 	case r.To.Tenant != "":
 		return "join the shared Goal"
