@@ -2,14 +2,11 @@ package cutover
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -177,25 +174,6 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	return nil
 }
 
-// performImport copies to the candidate all commits that it lacks, even if it was compared already.
-func (r *run) performImport(ctx context.Context) error { return r.direction().copyRemainder(ctx) }
-
-// verifySource verifies the source's history before LoopX's locks are taken, so that only newer
-// commits have to be read during the downtime.
-func (r *run) verifySource(ctx context.Context) error {
-	source := r.g.Store(r.m, side.Source)
-	if r.oldVerified != nil || !source.Traits().Follows {
-		return nil // already verified for the plan, or can only be verified once fenced
-	}
-	inPlace, err := source.Ref(side.OwnPlace, side.AccessUntouched)
-	if err != nil {
-		return err
-	}
-	p, err := r.g.Prove(ctx, inPlace, nil, r.pinnedCommit())
-	r.oldVerified = &p
-	return err
-}
-
 // pinnedCommit returns the commit that the running command's plan pinned in the live store's
 // history.
 func (r *run) pinnedCommit() authority.Bookmark {
@@ -203,59 +181,4 @@ func (r *run) pinnedCommit() authority.Bookmark {
 		return authority.Bookmark{}
 	}
 	return r.m.Intent.Through
-}
-
-// performFreeze runs steps 1 to 4, after which no store takes writes and the source's last commit
-// is recorded. If a step fails, the freeze is undone at once.
-func (r *run) performFreeze(ctx context.Context) error {
-	if r.undoWasInterrupted(ctx) {
-		return r.finishUndo(ctx)
-	}
-	if r.m.Phase == manifest.PhasePlanned {
-		err := r.direction().testFolderMoves()
-		if err == nil {
-			err = r.runStepsThrough(ctx, StepBound)
-		}
-		if err != nil {
-			return errors.Join(err, r.undoAndClearIntent(ctx, err))
-		}
-	}
-	if len(r.m.Fence.Probes) == 0 { // an older release recorded the last commit before testing the fence
-		_, err := r.direction().verifyBehindFence(ctx)
-		if err := errors.Join(err, r.saveManifest()); err != nil { // save the test's result even if it failed
-			return err
-		}
-	}
-	r.facts["fence_id"] = r.m.Fence.ID
-	r.facts["cursor"] = r.m.Source.Cursor.String()
-	r.facts["logical_digest"] = r.m.Source.LogicalDigest.String()
-	return nil
-}
-
-// performPromote runs the remaining steps, which make the candidate the authority and verify both
-// stores again.
-func (r *run) performPromote(ctx context.Context) error {
-	if r.direction().isFrozenAfterMismatch() {
-		return refuseToPublishAgain()
-	}
-	return r.runStepsThrough(ctx, StepSettled)
-}
-
-// verifyBothStores verifies both histories in full before promote moves any store. A cutover
-// verifies them before the freeze instead, because its downtime must not grow with the history.
-func (r *run) verifyBothStores(ctx context.Context) error {
-	if r.m.Phase != manifest.PhaseVerified || !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
-		return nil // an interrupted run has already published the target
-	}
-	for end, bound := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {
-		ref, err := r.g.Store(r.m, side.End(end)).Now(side.AccessUntouched)
-		if err != nil {
-			return err
-		}
-		if err := r.g.Holds(ctx, ref, bound); err != nil {
-			return err
-		}
-	}
-	r.bothVerified = true
-	return nil
 }

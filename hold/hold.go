@@ -1,16 +1,11 @@
 package hold
 
 import (
-	"bytes"
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -94,71 +89,6 @@ func Around(place authority.Place, registration fence.Registration) ([]Hold, err
 		holds = append(holds, Hold{Code: r.Code, Record: r.Record, Detail: r.Detail, Acceptable: r.Acceptable, Local: r.Local})
 	}
 	return holds, nil
-}
-
-// Head returns a hold for each violation of LoopX's rules for Todo and lease records in a head.
-// Todos are named by id only. Running leases raise no hold: they move to the new store with the
-// head, and their holders continue there.
-func Head(projection authority.Canonical, goal string, store authority.Identity) []Hold {
-	return holdsFromFindings(coordination.Findings(projection, goal, store))
-}
-
-// OpenWork returns a hold for each running lease in a head. These block a rollback to Markdown
-// files; expired leases do not.
-func OpenWork(projection authority.Canonical, now time.Time) []Hold {
-	return slices.DeleteFunc(holdsFromFindings(coordination.OpenWork(projection, now)), func(h Hold) bool { return h.Code != LeaseActive })
-}
-
-func holdsFromFindings(found []head.Finding) []Hold {
-	var holds []Hold
-	for _, f := range found {
-		holds = append(holds, Hold{Code: f.Code, Record: f.Record, Detail: f.Detail, Acceptable: f.Acceptable})
-	}
-	return holds
-}
-
-// sqliteCommitLimit is the largest commit that LoopX's SQLite store takes, in bytes of its
-// canonical request (docs/formats.md, "Stores").
-const sqliteCommitLimit = 16 << 20
-
-// UnholdableInSQLite returns holds if LoopX's SQLite store cannot store a commit exactly.
-func UnholdableInSQLite(row authority.Row) []Hold {
-	var holds []Hold
-	if bytes.ContainsAny([]byte(row.OperationID), "\xed") && hasLoneSurrogate(row.OperationID) {
-		holds = append(holds, Hold{Code: "operation_id_not_unicode", Record: fmt.Sprintf("%q", row.OperationID), Cursor: row.Cursor,
-			Detail: "a lone surrogate in an operation id cannot be stored in SQLite"})
-	}
-	const keys = len(`{"events":,"expected_provider_revision":"sqlite:00000000000000000000000000000000:18446744073709551615","next_projection":,"operation_id":"","receipts":}`)
-	if size := keys + len(row.Events) + len(row.Projection) + len(row.Receipts) + len(row.OperationID); size > sqliteCommitLimit {
-		holds = append(holds, Hold{Code: "commit_too_large", Record: row.OperationID, Cursor: row.Cursor,
-			Detail: fmt.Sprintf("the commit has about %d bytes; the limit of LoopX's SQLite store is %d", size, sqliteCommitLimit)})
-	}
-	return holds
-}
-
-// UnholdableInNoKV returns a check that must be called with every commit in order. The check
-// returns a hold for the first commit that does not fit into the Goal's document in NoKV.
-func UnholdableInNoKV(document authority.NoKVDocument) func(authority.Row) []Hold {
-	return func(row authority.Row) []Hold {
-		if document.Full != 0 {
-			return nil // an earlier commit was already reported
-		}
-		if document.Add(row.Transaction); document.Full == 0 {
-			return nil
-		}
-		return []Hold{{Code: string(authority.ReasonCapacity), Record: row.OperationID, Cursor: row.Cursor,
-			Detail: fmt.Sprintf("the Goal's document in NoKV is full at cursor %s: it would have %d bytes, and LoopX's limit is %d",
-				row.Cursor, document.Length(), authority.NoKVLimit)}}
-	}
-}
-
-func hasLoneSurrogate(text string) bool {
-	for i := 0; i+1 < len(text); i++ {
-		if text[i] == 0xED && text[i+1] >= 0xA0 {
-			return true
-		}
-	}
-	return false
 }
 
 // FirstLine returns the first line of an error's message.

@@ -1,13 +1,142 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
-	"strconv"
+	"strings"
 
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
+
+// MigrationFacts is the JSON form of [Migration].
+func MigrationFacts(m *manifest.Manifest) map[string]any {
+	facts := map[string]any{"migration_id": m.MigrationID, "phase": m.Phase, "source": m.Source, "target": m.Target, "steps": len(m.Steps)}
+	if m.Intent != nil {
+		facts["intent"] = m.Intent
+	}
+	if m.Following != nil {
+		facts["following"] = m.Following
+	}
+	if m.Fence != nil {
+		facts["fence"] = m.Fence
+	}
+	if m.Promotion != nil {
+		facts["promotion"] = m.Promotion
+	}
+	if len(m.Incidents) > 0 {
+		facts["incidents"] = m.Incidents
+	}
+	return facts
+}
+
+// Migration summarizes the manifest of a migration.
+func Migration(s cutover.Status) screen.Table {
+	m := s.Manifest
+	table := screen.Pairs("MIGRATION "+m.MigrationID, "state", s.State, "phase", string(m.Phase),
+		"source", describeManifestStore(m.Source), "target", describeManifestStore(m.Target))
+	if m.Intent != nil {
+		table.Mark(true, "unfinished", m.Intent.Command+", operation "+m.Intent.OperationID)
+	}
+	if f := m.Following; f != nil {
+		table.Add("followed", "since cursor "+f.Since.String()+", "+f.At.Format(screen.TimeLayout))
+	}
+	if m.Fence != nil {
+		table.Add("fence", m.Fence.ID)
+		for _, p := range m.Fence.Probes {
+			verdict := "refused a writer"
+			if !p.Refused {
+				verdict = "FAILED TO REFUSE A WRITER"
+			}
+			table.Mark(!p.Refused, "fence check", verdict+" on "+p.Arm+" ("+p.By+": "+p.Answer+")")
+		}
+	}
+	if p := m.Promotion; p != nil {
+		table.Add("downtime", fmt.Sprintf("%d ms", p.StallMillis))
+	}
+	for _, i := range m.Incidents {
+		table.Mark(true, "INCIDENT", i.Code+": "+i.Detail)
+	}
+	return table
+}
+
+func describeManifestStore(b manifest.Binding) string {
+	text := cmp.Or(string(b.Identity), string(b.Kind))
+	if b.Cursor != 0 {
+		text += " through cursor " + b.Cursor.String()
+	}
+	return text
+}
+
+// Proved lists the completed steps of a migration, with the cursor and digest that each step
+// verified.
+func Proved(m *manifest.Manifest) screen.Table {
+	table := screen.Table{Title: "completed steps", Head: []string{"step", "operation", "phase", "verified"}}
+	for _, s := range m.Steps {
+		var verified []string
+		if cursor := cmp.Or(s.Facts["cursor"], s.Facts["copied_through"]); cursor != "" {
+			verified = append(verified, "cursor "+cursor)
+		}
+		if digest := s.Facts["logical_digest"]; digest != "" {
+			verified = append(verified, "logical digest "+shortDigest(digest))
+		}
+		table.Add(s.Command, s.OperationID, string(s.Phase), strings.Join(verified, ", "))
+	}
+	return table
+}
+
+// Sides shows what the manifest records of the source and of the target.
+func Sides(m *manifest.Manifest) screen.Table {
+	table := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
+	for _, side := range []struct {
+		name  string
+		bound manifest.Binding
+	}{{"source", m.Source}, {"target", m.Target}} {
+		digest := ""
+		if !side.bound.LogicalDigest.IsZero() {
+			digest = side.bound.LogicalDigest.String()[:12]
+		}
+		table.Add(side.name, side.bound.Cursor.String(), fmt.Sprint(side.bound.Transactions),
+			fmt.Sprint(side.bound.Receipts), digest, string(side.bound.Identity))
+	}
+	return table
+}
+
+// Steps lists the steps in a manifest, with who ran each and when.
+func Steps(m *manifest.Manifest) screen.Table {
+	table := screen.Table{Title: "steps", Head: []string{"#", "step", "operation", "principal", "phase", "finished", "digest"}}
+	for _, s := range m.Steps {
+		principal := s.Principal
+		if s.FinishedBy != "" {
+			principal += ", finished by " + s.FinishedBy
+		}
+		table.Add(fmt.Sprint(s.Seq), s.Command, s.OperationID, principal, string(s.Phase),
+			s.FinishedAt.Format(screen.TimeLayout), s.Digest.String()[:12])
+	}
+	return table
+}
+
+// shortDigest abbreviates a digest to a prefix that is long enough to tell it from others.
+func shortDigest(digest string) string { return digest[:min(12, len(digest))] }
+
+// Consumers shows how far each consumer, a program that follows the Goal's commits, had read at the
+// freeze and at the promotion.
+func Consumers(m *manifest.Manifest) screen.Table {
+	table := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "read through cursor"}}
+	if m.Fence != nil {
+		for _, c := range m.Fence.Consumers {
+			table.Add(c.Name, "freeze", c.Cursor.String())
+		}
+	}
+	if m.Promotion != nil {
+		for _, c := range m.Promotion.Consumers {
+			table.Add(c.Name, "promotion", c.Cursor.String())
+		}
+	}
+	return table
+}
 
 // Accepted shows which holds were accepted, by whom and why.
 func Accepted(m *manifest.Manifest) screen.Table {
@@ -40,23 +169,4 @@ func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.T
 		table.Mark(s.Problem != "", s.Side, "1.."+s.RetainedPrefix.String(), fmt.Sprint(s.Later), intact, s.Where)
 	}
 	return sides, table, problem
-}
-
-// Grants shows who may run the commands that change a Goal.
-func Grants(owner string, holders []manifest.GrantChange) screen.Table {
-	table := screen.Table{Title: "GRANTS", Head: []string{"principal", "basis", "granted by", "at"}}
-	table.Add(manifest.DescribePrincipal(owner), "owns the runtime root", "", "")
-	for _, h := range holders {
-		table.Add(manifest.DescribePrincipal(h.Principal), "change "+strconv.Itoa(h.Seq), manifest.DescribePrincipal(h.By), h.At.Format(screen.TimeLayout))
-	}
-	return table
-}
-
-// GrantChanges shows every grant that was given or withdrawn.
-func GrantChanges(changes []manifest.GrantChange) screen.Table {
-	table := screen.Table{Title: "all changes", Head: []string{"change", "grant", "principal", "by", "operation", "at"}}
-	for _, c := range changes {
-		table.Add(strconv.Itoa(c.Seq), c.Change, c.Principal, c.By, c.OperationID, c.At.Format(screen.TimeLayout))
-	}
-	return table
 }

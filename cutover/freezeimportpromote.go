@@ -1,0 +1,84 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// performFreeze runs steps 1 to 4, after which no store takes writes and the source's last commit
+// is recorded. If a step fails, the freeze is undone at once.
+func (r *run) performFreeze(ctx context.Context) error {
+	if r.undoWasInterrupted(ctx) {
+		return r.finishUndo(ctx)
+	}
+	if r.m.Phase == manifest.PhasePlanned {
+		err := r.direction().testFolderMoves()
+		if err == nil {
+			err = r.runStepsThrough(ctx, StepBound)
+		}
+		if err != nil {
+			return errors.Join(err, r.undoAndClearIntent(ctx, err))
+		}
+	}
+	if len(r.m.Fence.Probes) == 0 { // an older release recorded the last commit before testing the fence
+		_, err := r.direction().verifyBehindFence(ctx)
+		if err := errors.Join(err, r.saveManifest()); err != nil { // save the test's result even if it failed
+			return err
+		}
+	}
+	r.facts["fence_id"] = r.m.Fence.ID
+	r.facts["cursor"] = r.m.Source.Cursor.String()
+	r.facts["logical_digest"] = r.m.Source.LogicalDigest.String()
+	return nil
+}
+
+// performImport copies to the candidate all commits that it lacks, even if it was compared already.
+func (r *run) performImport(ctx context.Context) error { return r.direction().copyRemainder(ctx) }
+
+// performPromote runs the remaining steps, which make the candidate the authority and verify both
+// stores again.
+func (r *run) performPromote(ctx context.Context) error {
+	if r.direction().isFrozenAfterMismatch() {
+		return refuseToPublishAgain()
+	}
+	return r.runStepsThrough(ctx, StepSettled)
+}
+
+// verifySource verifies the source's history before LoopX's locks are taken, so that only newer
+// commits have to be read during the downtime.
+func (r *run) verifySource(ctx context.Context) error {
+	source := r.g.Store(r.m, side.Source)
+	if r.oldVerified != nil || !source.Traits().Follows {
+		return nil // already verified for the plan, or can only be verified once fenced
+	}
+	inPlace, err := source.Ref(side.OwnPlace, side.AccessUntouched)
+	if err != nil {
+		return err
+	}
+	p, err := r.g.Prove(ctx, inPlace, nil, r.pinnedCommit())
+	r.oldVerified = &p
+	return err
+}
+
+// verifyBothStores verifies both histories in full before promote moves any store. A cutover
+// verifies them before the freeze instead, because its downtime must not grow with the history.
+func (r *run) verifyBothStores(ctx context.Context) error {
+	if r.m.Phase != manifest.PhaseVerified || !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
+		return nil // an interrupted run has already published the target
+	}
+	for end, bound := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {
+		ref, err := r.g.Store(r.m, side.End(end)).Now(side.AccessUntouched)
+		if err != nil {
+			return err
+		}
+		if err := r.g.Holds(ctx, ref, bound); err != nil {
+			return err
+		}
+	}
+	r.bothVerified = true
+	return nil
+}

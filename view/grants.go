@@ -1,0 +1,27 @@
+package view
+
+import (
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Grants shows who may run the commands that change a Goal.
+func Grants(owner string, holders []manifest.GrantChange) screen.Table {
+	table := screen.Table{Title: "GRANTS", Head: []string{"principal", "basis", "granted by", "at"}}
+	table.Add(manifest.DescribePrincipal(owner), "owns the runtime root", "", "")
+	for _, h := range holders {
+		table.Add(manifest.DescribePrincipal(h.Principal), "change "+strconv.Itoa(h.Seq), manifest.DescribePrincipal(h.By), h.At.Format(screen.TimeLayout))
+	}
+	return table
+}
+
+// GrantChanges shows every grant that was given or withdrawn.
+func GrantChanges(changes []manifest.GrantChange) screen.Table {
+	table := screen.Table{Title: "all changes", Head: []string{"change", "grant", "principal", "by", "operation", "at"}}
+	for _, c := range changes {
+		table.Add(strconv.Itoa(c.Seq), c.Change, c.Principal, c.By, c.OperationID, c.At.Format(screen.TimeLayout))
+	}
+	return table
+}
