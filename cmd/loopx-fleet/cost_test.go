@@ -107,10 +107,10 @@ func programsIn(t *testing.T, traces string) map[string]int {
 			if word := command.FindStringSubmatch(args); name == "loopx-migrate" && word != nil {
 				name += " " + word[1]
 			}
-			if name == "loopx" && strings.Contains(args, `"--goal-id=goal-`) {
+			if name == "loopx" && strings.Contains(args, `"--goal-id=goal-`) && strings.Contains(args, `"todo", "list"`) {
 				name += " todo list"
 			}
-			for _, flag := range []string{"--execute", "--version", "-p"} {
+			for _, flag := range []string{"--dry-run", "--execute", "--version", "-p"} {
 				if strings.Contains(args, `"`+flag+`"`) {
 					name += " " + flag
 				}
