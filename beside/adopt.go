@@ -145,8 +145,8 @@ func (a *adoption) nothingToAdoptError() error {
 	return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "there is nothing to adopt for this Goal")
 }
 
-// compareStoresWithRecords adds a hold for each difference between the Goal's stores and what this runtime root
-// has recorded.
+// compareStoresWithRecords adds a hold for each difference between the Goal's stores and what this
+// runtime root has recorded. It also plans --detach.
 func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 	here, err := a.flow.Folder.Here(a.host)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 
 // checkSharedGoal corrects the health on a host that has joined a shared Goal. Its selector
 // names PostgreSQL, but any failure there concerns the service, the network or this host's token.
+// On any other host it checks the hosts that have joined.
 func (x examination) checkSharedGoal() {
 	h := &x.Health
 	if h.Joined = gateway.Joined(x.f.Place); !h.Joined {

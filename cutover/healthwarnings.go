@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// findStatusWarnings returns the remarks of status on a Goal in a journal or database: work that
+// findStatusWarnings returns the warnings of status on a Goal in a journal or database: work that
 // was written to the Markdown files instead of the store, and obstacles to a rollback.
 func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head authority.Head) []hold.Hold {
 	m := seen.Snapshot.Manifest
@@ -48,8 +48,8 @@ func isStateFileMalformed(g *side.Goal) bool {
 	return is
 }
 
-// warningsWithoutStateFile returns the remarks that can be made without the state file, or err if there
-// are none.
+// warningsWithoutStateFile returns the warnings that do not depend on the state file, or err if
+// there are none.
 func warningsWithoutStateFile(g *side.Goal, seen Seen, err error) (*Displayed, error) {
 	found := findRollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {

@@ -368,7 +368,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 }
 
 // publishSelector is step 9. It publishes the selector that leads LoopX to the new store, after
-// which the steps are no longer undone.
+// which a failure no longer undoes the steps automatically.
 func (d direction) publishSelector(ctx context.Context) error {
 	if err := d.checkNoOtherWriter(ctx); err != nil {
 		return err

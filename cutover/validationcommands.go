@@ -22,9 +22,9 @@ const (
 // --accept. It is long enough that no host can craft two commands with the same name.
 func validationHoldSubject(offer sharedgoal.Offer) string { return offer.Digest[:32] }
 
-// installValidationCommands runs project on a host that lacks validation commands which other hosts
-// offer. LoopX runs a Todo's validation command when an agent completes that Todo. The plan pins
-// only those commands, so that new commits do not invalidate it while a person reviews them.
+// installValidationCommands is the project command on a host that lacks validation commands which
+// other hosts offer. LoopX runs a Todo's validation command when an agent completes that Todo. The plan
+// pins only those commands, so that new commits do not invalidate it while a person reviews them.
 func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
 	plan, chosen, err := f.planInstallValidationCommands(r, offers)
 	if err != nil {

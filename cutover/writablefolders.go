@@ -19,9 +19,9 @@ import (
 // the same folder if a file is only written.
 type renameRoute struct{ from, to string }
 
-// listFolderMoves lists the folders that the steps write to while the Goal is frozen. It omits
-// those of LoopX's locks and of the selector, because taking the locks and freezing already test
-// them.
+// listFolderMoves lists the pairs of folders between which the steps rename files while the Goal is
+// frozen. It omits the folders of LoopX's locks and of the selector, because taking the locks and
+// freezing already test them.
 func (d direction) listFolderMoves() (routes []renameRoute, err error) {
 	folder := func(store side.Store, place side.Place) string {
 		ref, failed := store.Ref(place, side.AccessUntouched)

@@ -67,8 +67,8 @@ func (s baseStore) installFromQuarantine(ctx context.Context) error {
 	return s.installFrom(ctx, aside)
 }
 
-// canDisplace reports whether the file at the target's default location is an old store that the
-// target would displace. It returns false if there is no selector or the selector names the target,
+// canDisplace reports whether a file at the target's default location can only be an old store, which
+// the target may displace. It returns false if there is no selector or the selector names the target,
 // because LoopX then takes that file for the authority.
 func canDisplace(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	v := fence.ReadSelector(g.Place)

@@ -263,8 +263,9 @@ func (s markdownStore) Enter(context.Context) error {
 	return nil
 }
 
-// writeLeases writes the named lease files from files, and removes those that files lacks. It reports
-// whether any had to change. The caller syncs their folder once for all of them.
+// writeLeases saves a copy of an edited state file, then writes the named lease files from files and
+// removes those that files lacks. It reports whether any had to change. The caller syncs their folder
+// once for all of them.
 func (s markdownStore) writeLeases(files legacy.Files, leases []string) (changed bool, err error) {
 	if err := s.saveEditedState(); err != nil {
 		return false, err
