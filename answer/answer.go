@@ -121,15 +121,15 @@ func (a *Answer) Refuse(err error) {
 	a.Refusal = view.Refusal(err)
 	a.Status = exitKinds[a.Refusal.Kind].status
 	a.Fact("where", view.Where(err))
-	a.Fact("cause", postgresErrorMessage(err))
+	a.Fact("cause", extractPostgresMessage(err))
 	if len(a.Refusal.Holds) > 0 && a.Facts["holds"] == nil {
 		a.Fact("holds", a.Refusal.Holds)
 	}
 }
 
-// postgresErrorMessage is PostgreSQL's own error message, if there is one. Unlike a connection
+// extractPostgresMessage is PostgreSQL's own error message, if there is one. Unlike a connection
 // error, it names no host or path.
-func postgresErrorMessage(err error) string {
+func extractPostgresMessage(err error) string {
 	type serverError interface {
 		error
 		SQLState() string

@@ -179,7 +179,7 @@ func (s *leftoverSurvey) collectRemovableFiles(l *Leftover) error {
 		case entry.IsDir():
 			l.dirs = append(l.dirs, path)
 			return nil
-		case path != l.dir && !s.mayRemove(l, path):
+		case path != l.dir && !s.mayRemoveFile(l, path):
 			return nil
 		}
 		info, err := entry.Info()
@@ -196,10 +196,10 @@ func (s *leftoverSurvey) collectRemovableFiles(l *Leftover) error {
 	return err
 }
 
-// mayRemove reports whether prune may delete a file of l. The user's own files that a restore
+// mayRemoveFile reports whether prune may delete a file of l. The user's own files that a restore
 // replaced or a rollback wrote are kept, because no store has their prose. So is the identity file
 // of a candidate journal, which is needed to read that journal wherever it is moved.
-func (s *leftoverSurvey) mayRemove(l *Leftover, path string) bool {
+func (s *leftoverSurvey) mayRemoveFile(l *Leftover, path string) bool {
 	name, place := path[len(l.dir)+1:], s.flow.Place
 	switch {
 	case path == s.stagedIdentityFile(l), name == filepath.Join("return", "files.json"):

@@ -198,7 +198,7 @@ func (s markdownStore) Open(context.Context, string) error {
 func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) {
 	text, err := kept.Encode()
 	if err == nil {
-		err = checkReadableSize(path, text)
+		err = checkSizeForReadBack(path, text)
 	}
 	if err != nil {
 		return nil, err

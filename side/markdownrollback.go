@@ -151,7 +151,7 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 
 // Load archives the target's history and renders its head as Markdown files, in staging.
 func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
-	head, err := s.archiveHistory(ctx, rows.From)
+	head, err := s.archiveTargetHistory(ctx, rows.From)
 	if err != nil {
 		return authority.Lineage{}, err
 	}
@@ -172,9 +172,9 @@ func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	return authority.Lineage{}, err
 }
 
-// archiveHistory writes the target's history in LoopX's archive format, verifies the archive and
+// archiveTargetHistory writes the target's history in LoopX's archive format, verifies the archive and
 // returns the target's head.
-func (s markdownStore) archiveHistory(ctx context.Context, target Ref) (head authority.Head, err error) {
+func (s markdownStore) archiveTargetHistory(ctx context.Context, target Ref) (head authority.Head, err error) {
 	from := s.m.Rollback.RolledBackFrom
 	path := s.g.Folder.Retained(s.m.MigrationID, from.Cursor)
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {

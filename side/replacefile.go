@@ -42,7 +42,7 @@ func PutFile(path string, text []byte) error {
 // putWithoutFolderSync is PutFile for a caller that syncs the folder itself. A file that already
 // has this content is not written.
 func putWithoutFolderSync(path string, text []byte) (written bool, err error) {
-	if err := checkReadableSize(path, text); err != nil {
+	if err := checkSizeForReadBack(path, text); err != nil {
 		return false, err
 	}
 	now, err := system.ReadFile(path)
@@ -62,8 +62,8 @@ func putWithoutFolderSync(path string, text []byte) (written bool, err error) {
 	return err == nil, err
 }
 
-// checkReadableSize refuses content that would be too large to read back.
-func checkReadableSize(path string, text []byte) error {
+// checkSizeForReadBack refuses content that would be too large to read back.
+func checkSizeForReadBack(path string, text []byte) error {
 	if len(text) > system.MaxFile {
 		return system.TooLarge(path, system.MiB(system.MaxFile))
 	}
