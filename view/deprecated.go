@@ -1,6 +1,12 @@
 package view
 
-import "github.com/loopx-project/loopx-migrate/internal/lockfile"
+import (
+	"cmp"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/ending"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+)
 
 // ShowLocks returns the error lock_stuck if a lock blocks writers, and nil otherwise.
 //
@@ -10,4 +16,11 @@ func (n *Night) ShowLocks([]lockfile.Stuck) error {
 		return nil
 	}
 	return n.health.Err()
+}
+
+// Stopped says in one sentence what an interrupted command changed, and whether agents can work.
+//
+// Deprecated: use Effect and Health of the command's cutover.Result.
+func Stopped(goal string, r cutover.Request, s cutover.Status) string {
+	return "stopped: " + cmp.Or(ending.Effect(r, s.Manifest, s.Position), "nothing was changed") + ", and " + Tonight(goal, s).health.Summary
 }
