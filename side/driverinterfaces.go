@@ -152,9 +152,9 @@ type Led interface {
 	Leads(ctx context.Context) error
 	// Had reports whether id is a former identity of the database.
 	Had(ctx context.Context, id authority.Identity) (bool, error)
-	// Claim makes the runtime root in Ref.Lead the owner of a Goal that has none, or renews its
-	// ownership if its manifest is outdated. With take it takes ownership from another runtime
-	// root.
+	// Claim makes the runtime root in Ref.Lead the owner of a Goal that has none, or renews the
+	// ownership if that root's manifest is outdated. With take it takes ownership from another
+	// runtime root.
 	Claim(ctx context.Context, take bool) error
 	// Confirm tells the server that the manifest has recorded the last change of the fence. From
 	// then on the server treats older copies of the manifest as outdated.

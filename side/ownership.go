@@ -29,7 +29,7 @@ func runtimeRootIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authori
 	return lead
 }
 
-// Moves says whether a command moves a Goal into or out of a server.
+// Moves is the direction in which a command moves a Goal: into a server, out of it, or neither.
 type Moves int
 
 // Leaves moves the Goal out of the server that the selector names, and Enters moves it into the
