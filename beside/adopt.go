@@ -282,7 +282,7 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 	if a.host.Place == nil || a.host.Place.ID != state.Lead || known == nil || known.Epoch != state.LeadEpoch {
 		a.suspect = true
 	}
-	m, id := a.snap.Manifest, a.serverFenceID()
+	m, id := a.snap.Manifest, a.migrationFenceID()
 	if id != "" && (state.End.Cursor > 0 || state.Candidate != "") && (m == nil || id != "loopx-migrate:"+m.MigrationID) {
 		a.addHold("owner_step_unfinished", id, state.LeadName+" fenced the Goal in the server for a migration that this runtime root does not know; "+
 			undetectableLossDetail, "end that migration")
@@ -297,9 +297,9 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 	return err
 }
 
-// serverFenceID returns the id under which a migration fenced the Goal in the server or built its
+// migrationFenceID returns the id under which a migration fenced the Goal in the server or built its
 // candidate there, without the suffix that a rollback adds. It is empty if there is neither.
-func (a *adoption) serverFenceID() string {
+func (a *adoption) migrationFenceID() string {
 	return strings.TrimSuffix(cmp.Or(a.serverState.Fence, a.serverState.Candidate), ":rollback")
 }
 
@@ -388,7 +388,7 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	case actionJoin:
 		steps = []func(context.Context) error{a.saveHostSettings, func(ctx context.Context) error { return a.joinServer(ctx, op) }}
 	case actionLeave:
-		steps = []func(context.Context) error{a.saveHostSettings, a.leaveServer}
+		steps = []func(context.Context) error{a.saveHostSettings, a.disconnectHostFromServer}
 	case actionReconcile:
 		steps = []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.markStarted, a.saveHostSettings, a.blockLostOperationIDs, a.rebuildStore,
 			func(ctx context.Context) error { return a.switchAuthority(ctx, op) },
@@ -484,7 +484,7 @@ func (a *adoption) updateManifest(context.Context) error {
 		accepted.OperationID = a.req.OperationID
 		m.Accepted = append(m.Accepted, accepted)
 	}
-	if a.mustClaim && a.serverIsBehindManifest() {
+	if a.mustClaim && a.serverLacksRecordedSteps() {
 		m.Lead = manifest.NewLead() // the manifest counts steps that the restored server has lost
 	}
 	saved, err := a.flow.Folder.Save(a.snap, m)
@@ -500,7 +500,7 @@ func (a *adoption) takeOwnershipAndAddChecksums(ctx context.Context) error {
 	}
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name, Doing: a.operation}
-	ref.Lead.Step = a.serverFenceID() // so that this root may finish the migration that fenced the Goal
+	ref.Lead.Step = a.migrationFenceID() // so that this root may finish the migration that fenced the Goal
 	return a.withOwnableStore(ctx, ref, func(owned side.Led) (err error) {
 		if a.mustClaim {
 			err = owned.Claim(ctx, a.takesOver)

@@ -81,7 +81,7 @@ const undetectableLossDetail = "lost commits can be detected only if this host s
 func (a *adoption) isSimpleFailover() bool {
 	m := a.snap.Manifest
 	return a.selectorNamesServer() && a.serverState.Open && a.serverState.End.Cursor > 0 && (m == nil ||
-		m.Phase == manifest.PhasePromoted && m.Intent == nil && m.Target.Tenant != "" && m.Target.Cursor <= a.serverState.End.Cursor && !a.serverIsBehindManifest())
+		m.Phase == manifest.PhasePromoted && m.Intent == nil && m.Target.Tenant != "" && m.Target.Cursor <= a.serverState.End.Cursor && !a.serverLacksRecordedSteps())
 }
 
 func (a *adoption) selectorNamesServer() bool {
@@ -89,15 +89,15 @@ func (a *adoption) selectorNamesServer() bool {
 	return s != nil && s.TenantID != "" && !a.storeTraits(a.observed.Verdict.Kind).Files
 }
 
-// serverIsBehindManifest reports whether the server lacks steps that the manifest records, as after
+// serverLacksRecordedSteps reports whether the server lacks steps that the manifest records, as after
 // a restore of the database.
-func (a *adoption) serverIsBehindManifest() bool {
+func (a *adoption) serverLacksRecordedSteps() bool {
 	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
 }
 
 // trustsServerCopy reports whether the server's copy is trusted over the local ones: this runtime
 // root has to claim the Goal, and the server shows no sign of a restore.
-func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsBehindManifest() }
+func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverLacksRecordedSteps() }
 
 // readCopies reads and verifies every copy of the Goal. The first of several equal copies is
 // chosen, so they are sorted with the one that disturbs the fewest agents first.

@@ -205,10 +205,10 @@ func (a *adoption) planLeave(state authority.Glance) (leaving bool, err error) {
 	return true, nil
 }
 
-// leaveServer removes this host from the server's list of the Goal's users, and removes the
+// disconnectHostFromServer removes this host from the server's list of the Goal's users, and removes the
 // selector. The selector goes last, because it is how a repeated run detects that an interrupted
 // one has not finished.
-func (a *adoption) leaveServer(ctx context.Context) error {
+func (a *adoption) disconnectHostFromServer(ctx context.Context) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
 	err := a.withOwnableStore(ctx, ref, func(owned side.Led) error { return owned.Use(ctx, false) })

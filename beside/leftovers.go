@@ -202,7 +202,7 @@ func (s *leftoverSurvey) collectRemovableFiles(l *Leftover) error {
 func (s *leftoverSurvey) mayRemoveFile(l *Leftover, path string) bool {
 	name, place := path[len(l.dir)+1:], s.flow.Place
 	switch {
-	case path == s.stagedIdentityFile(l), name == filepath.Join("return", "files.json"):
+	case path == s.stagedIdentityPath(l), name == filepath.Join("return", "files.json"):
 		return false
 	case strings.HasPrefix(l.id, restorePrefix):
 		return strings.HasPrefix(name, filepath.Base(place.Database())) || name == filepath.Base(place.Journal())
@@ -210,7 +210,7 @@ func (s *leftoverSurvey) mayRemoveFile(l *Leftover, path string) bool {
 	return true
 }
 
-func (s *leftoverSurvey) stagedIdentityFile(l *Leftover) string {
+func (s *leftoverSurvey) stagedIdentityPath(l *Leftover) string {
 	return filepath.Join(s.flow.Folder.Staging(l.id), filepath.Base(s.flow.Place.StoreIdentity()))
 }
 
@@ -324,7 +324,7 @@ func (s *leftoverSurvey) reasonToKeepOnlyCopy(ctx context.Context, l *Leftover, 
 	case strings.HasSuffix(path, ".sqlite"):
 		ref.Kind = authority.KindSQLite
 	case strings.HasSuffix(path, ".json"):
-		if ref.Kind, ref.IdentityFile = authority.KindFile, s.stagedIdentityFile(l); !pathname.Exists(ref.IdentityFile) {
+		if ref.Kind, ref.IdentityFile = authority.KindFile, s.stagedIdentityPath(l); !pathname.Exists(ref.IdentityFile) {
 			ref.IdentityFile = s.flow.Place.StoreIdentity()
 		}
 	case isLockOrTempFile(path), strings.HasSuffix(path, ".sqlite-shm"):

@@ -34,7 +34,7 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 		return Result{}, err
 	}
 	target := PlanSide{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Elsewhere: true, Place: Target{Path: to.Path, Tenant: to.Tenant}.Place()}
-	plan, err := planCopy(ctx, f, r, from, target, "copy every transaction into the store given by --to",
+	plan, err := planStandaloneCopy(ctx, f, r, from, target, "copy every transaction into the store given by --to",
 		"verify the copy in full and compare the logical digests", "the authority, its fences and the manifest are not changed")
 	if err != nil {
 		return Result{}, err
@@ -93,9 +93,9 @@ func unfinishedCopyError(err error, left string) error {
 	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "copy_unfinished", Sentence: hold.AsRefusal(err).Sentence + "; " + left, Err: err}
 }
 
-// planCopy plans a copy and pins the source's newest commit. If the source grows afterwards, the
+// planStandaloneCopy plans a copy and pins the source's newest commit. If the source grows afterwards, the
 // copy reaches at least that commit.
-func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSide, effects ...string) (Plan, error) {
+func planStandaloneCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSide, effects ...string) (Plan, error) {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: from.Goal, OperationID: r.OperationID, Target: to, Effects: effects}
 	if r.Execute && (r.OperationID == "" || r.PlanDigest == "") {
 		return p, hold.Refuse(hold.KindUsage, "plan_required", "--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
@@ -112,7 +112,7 @@ func planCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSid
 // authority. If path already holds an archive of the same history, it is only verified.
 func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path string) (Result, error) {
 	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.Place()}
-	plan, err := planCopy(ctx, f, r, from, target, "write every transaction as one line of an archive, and read all of it back", "the authority, its fences and the manifest are not changed")
+	plan, err := planStandaloneCopy(ctx, f, r, from, target, "write every transaction as one line of an archive, and read all of it back", "the authority, its fences and the manifest are not changed")
 	if err != nil {
 		return Result{}, err
 	}

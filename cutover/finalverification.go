@@ -48,7 +48,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err != nil { // the authority is verified; only the retired source is in doubt
 		return d.finishPromotionWithoutSource(err)
 	}
-	d.run.m.Translation = &manifest.Revisions{Rule: describeRevisionRule(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
+	d.run.m.Translation = &manifest.Revisions{Rule: describeRevisionFormat(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
 	if err := d.run.f.Folder.WriteTranslation(d.run.m.MigrationID, list); err != nil {
 		return err
 	}
@@ -60,9 +60,9 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	return nil
 }
 
-// describeRevisionRule describes, for the manifest, how the target derives a commit's revision from
+// describeRevisionFormat describes, for the manifest, how the target derives a commit's revision from
 // its cursor.
-func describeRevisionRule(target manifest.Binding, store side.Store) string {
+func describeRevisionFormat(target manifest.Binding, store side.Store) string {
 	if store.Traits().Bare {
 		return "file:<cursor>:<24 hex of SHA-256 over goal, previous revision, store identity and transaction>"
 	}
@@ -213,7 +213,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 		return err
 	}
 	if d.to.Traits().Ahead {
-		d.recordHeadAfterRollback(ctx, inPlace)
+		d.saveLastSeenCommit(ctx, inPlace)
 	}
 	back := d.run.m.Rollback
 	back.StallMillis = stallMillis(back.FrozenAt, back.RestoredAt)
@@ -252,10 +252,10 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	return err
 }
 
-// recordHeadAfterRollback records the newest commit of a journal or SQLite store after a rollback,
+// saveLastSeenCommit records the newest commit of a journal or SQLite store after a rollback,
 // before the manifest is closed. The manifest lacks that revision, so after a crash nothing else
 // could tell the store from an older backup that was restored and written to.
-func (d direction) recordHeadAfterRollback(ctx context.Context, ref side.Ref) {
+func (d direction) saveLastSeenCommit(ctx context.Context, ref side.Ref) {
 	if now, err := d.run.g.Stores.Glance(ctx, ref); err == nil {
 		seen := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark}
 		if d.to.Traits().Bare {

@@ -43,7 +43,7 @@ func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 			"grants_digest": digest.String()}}, nil
 	}
 	return f.Once(ctx, r, Deed{
-		Plan: func(context.Context) (Plan, error) { return planGrants(f, r) },
+		Plan: func(context.Context) (Plan, error) { return planGrantOrRevoke(f, r) },
 		Found: func(_ context.Context, op Operation) (*Result, error) {
 			grants, digest, err := f.Folder.LoadGrants()
 			if err != nil {
@@ -69,8 +69,8 @@ func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 	})
 }
 
-// planGrants plans a grant or a revocation against the current list of grants.
-func planGrants(f *Flow, r Request) (Plan, error) {
+// planGrantOrRevoke plans a grant or a revocation against the current list of grants.
+func planGrantOrRevoke(f *Flow, r Request) (Plan, error) {
 	// A damaged manifest must not prevent a revocation. A missing one does, because the command
 	// would start a new migration folder in its place.
 	if snap, err := f.Folder.Load(); err == nil {

@@ -165,7 +165,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	if x.checkSharedGoal(); h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
-	x.checkRegisteredAfterHandOver()
+	x.checkRegisteredAfterHandOverAbort()
 	x.warnOfStuckLocks()
 	x.warnOfRetiredStoreWrites()
 	var head authority.Head
@@ -187,9 +187,9 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0
 }
 
-// checkRegisteredAfterHandOver finds an abort of a hand-over that has unfrozen the Goal, but could not
+// checkRegisteredAfterHandOverAbort finds an abort of a hand-over that has unfrozen the Goal, but could not
 // put it back into the registry. LoopX does not find such a Goal.
-func (x examination) checkRegisteredAfterHandOver() {
+func (x examination) checkRegisteredAfterHandOverAbort() {
 	h, path := &x.Health, x.f.Registration.Path
 	if !h.Live || path == "" || x.Position.Row().ID != "hand_over_interrupted" {
 		return

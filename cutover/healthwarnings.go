@@ -48,9 +48,9 @@ func isStateFileMalformed(g *side.Goal) bool {
 	return is
 }
 
-// warningsWithoutStateFile returns the warnings that do not depend on the state file, or err if
+// warningsDespiteStateFileError returns the warnings that do not depend on the state file, or err if
 // there are none.
-func warningsWithoutStateFile(g *side.Goal, seen Seen, err error) (*Displayed, error) {
+func warningsDespiteStateFileError(g *side.Goal, seen Seen, err error) (*Displayed, error) {
 	found := findRollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		found = append(found, hold.Hold{Code: "file_too_large", Record: "state_file", Detail: "the state file was not checked: it " + limit.Error()})

@@ -158,9 +158,9 @@ func lastPromotedMigrationID(before manifest.Snapshot) string {
 	return ""
 }
 
-// describeLostRollback is the plan's warning that an earlier migration can no longer be rolled
+// describeRollbackGivenUp is the plan's warning that an earlier migration can no longer be rolled
 // back, because only the newest one can.
-func describeLostRollback(previous string, source authority.Kind) string {
+func describeRollbackGivenUp(previous string, source authority.Kind) string {
 	return "from then on a rollback leads to " + source.Called() + " and no further: migration " + previous + " can never be rolled back again"
 }
 

@@ -75,7 +75,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	}
 	p.Effects = pl.describeEffects(m.Source.Kind, m.Target.Kind)
 	if m.Previous != "" {
-		p.Effects = append(p.Effects, describeLostRollback(m.Previous, m.Source.Kind))
+		p.Effects = append(p.Effects, describeRollbackGivenUp(m.Previous, m.Source.Kind))
 	}
 	kept, err := source.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
@@ -108,7 +108,7 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 	p.Limits = pl.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stallLimit.Milliseconds(), 10)})
 	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	if previous := lastPromotedMigrationID(pl.seen.Snapshot); previous != "" {
-		p.Effects = append(p.Effects, describeLostRollback(previous, pl.seen.Verdict.Kind))
+		p.Effects = append(p.Effects, describeRollbackGivenUp(previous, pl.seen.Verdict.Kind))
 	}
 	return p, err
 }

@@ -25,10 +25,10 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 	earlier := map[recordText]manifest.Accepted{}
 	for _, id := range pl.seen.closedIDs {
 		if closed, err := pl.f.Folder.LoadClosed(id); err == nil {
-			pl.addEarlierAcceptances(earlier, closed.Manifest)
+			pl.indexAcceptancesByText(earlier, closed.Manifest)
 		}
 	}
-	pl.addEarlierAcceptances(earlier, pl.seen.Snapshot.Manifest)
+	pl.indexAcceptancesByText(earlier, pl.seen.Snapshot.Manifest)
 	for i, h := range holds {
 		if accepted, same := earlier[now[holdName{h.Code, h.Record}]]; same && h.Acceptable {
 			accepted.Record, accepted.OperationID = h.Record, "" // the name may contain a line number, which may have changed
@@ -38,9 +38,9 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 	return renewed
 }
 
-// addEarlierAcceptances adds the acceptances of migration m to the map, keyed by the text that each
+// indexAcceptancesByText adds the acceptances of migration m to the map, keyed by the text that each
 // concerned when the state file was frozen. m may be nil.
-func (pl planner) addEarlierAcceptances(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
+func (pl planner) indexAcceptancesByText(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
 	if m == nil || m.Kept == nil {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandResume
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
-		return f.replayOrRefuse(ctx, r, err)
+		return f.refuseUnlessAlreadyRun(ctx, r, err)
 	}
 	result, err := f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
@@ -67,7 +67,7 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 	}
 	if snap.Manifest.Intent == nil {
 		run := f.newRun(snap, r)
-		err := errors.Join(run.performRepair(ctx), run.releaseLoopXLocks())
+		err := errors.Join(run.repairInconsistency(ctx), run.releaseLoopXLocks())
 		return Result{MigrationID: run.m.MigrationID, Phase: run.m.Phase, Facts: run.facts}, err
 	}
 	intent := *snap.Manifest.Intent

@@ -44,9 +44,9 @@ func (f *Flow) liftFenceFromAuthority(ctx context.Context, r Request) (Result, e
 	return Result{Facts: map[string]string{"authority": string(live.Kind)}}, run.liftLeftoverFence(ctx)
 }
 
-// performRepair takes LoopX's locks, examines the Goal again under them, and runs the repair that
+// repairInconsistency takes LoopX's locks, examines the Goal again under them, and runs the repair that
 // it needs.
-func (r *run) performRepair(ctx context.Context) error {
+func (r *run) repairInconsistency(ctx context.Context) error {
 	if err := r.takeLoopXLocks(ctx); err != nil {
 		return err
 	}

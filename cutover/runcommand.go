@@ -83,7 +83,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 		return Result{}, err
 	}
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
-		return f.replayOrRefuse(ctx, r, err)
+		return f.refuseUnlessAlreadyRun(ctx, r, err)
 	}
 	if abort, err := f.planAbortWithoutManifest(ctx, r); abort != nil || err != nil {
 		if err != nil {
@@ -114,7 +114,7 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	if err != nil {
 		return Result{}, err
 	}
-	if err := f.checkMayBegin(r, seen); err != nil {
+	if err := f.checkCommandMayBegin(r, seen); err != nil {
 		return Result{}, err
 	}
 	plan, err := c.makePlan(ctx, planner{f, seen, r})
@@ -315,7 +315,7 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 // checkPlanMatchesPreview makes the plan again, and returns an error if it differs from the preview
 // or has open holds.
 func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Request, seen Seen) (Plan, error) {
-	if err := f.checkMayBegin(r, seen); err != nil {
+	if err := f.checkCommandMayBegin(r, seen); err != nil {
 		return Plan{}, err
 	}
 	plan, err := c.makePlan(ctx, planner{f, seen, r})
@@ -372,8 +372,8 @@ func Unfinished(m *manifest.Manifest) error {
 	return checkSameIntent(m.Intent, Request{}, authority.Digest{})
 }
 
-// checkMayBegin refuses a command that the manifest does not allow now.
-func (f *Flow) checkMayBegin(r Request, seen Seen) error {
+// checkCommandMayBegin refuses a command that the manifest does not allow now.
+func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 	if err := f.Recordless(seen.Snapshot.Manifest); err != nil {
 		return err
 	}

@@ -298,7 +298,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		err = r.runStepsThrough(watched, StepSelected)
 	}
 	if err == nil {
-		if err := r.timer.unfenceWithRetry(ctx, r.direction().unfenceNewStore); err != nil {
+		if err := r.timer.unfenceNewStoreWithRetry(ctx, r.direction().unfenceNewStore); err != nil {
 			return err
 		}
 		return r.direction().verifyAndFinish(ctx)

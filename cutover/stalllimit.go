@@ -131,10 +131,10 @@ func (t *stallTimer) contextForUndo(ctx context.Context) context.Context {
 	return deadline.Final(ctx, t.contextUntil(t.dueTime().Add(t.grace)))
 }
 
-// unfenceWithRetry calls open to lift the fence of a store that the selector already names. Nothing
+// unfenceNewStoreWithRetry calls open to lift the fence of a store that the selector already names. Nothing
 // is undone at this point, so an interrupt does not stop it. If the server does not answer in time,
 // it tries once more on a new connection. It accepts a nil timer.
-func (t *stallTimer) unfenceWithRetry(ctx context.Context, open func(context.Context) error) error {
+func (t *stallTimer) unfenceNewStoreWithRetry(ctx context.Context, open func(context.Context) error) error {
 	if t == nil {
 		return open(ctx)
 	}

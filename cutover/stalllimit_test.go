@@ -53,7 +53,7 @@ func TestSilentServerIsGivenUpWithinTwoSecondsOfTheLimit(t *testing.T) {
 		begun = time.Now()
 		timer, _ = startStallTimer(t.Context(), limit, 80*time.Millisecond)
 		defer timer.stop()
-		why := hold.AsRefusal(timer.unfenceWithRetry(t.Context(), silence))
+		why := hold.AsRefusal(timer.unfenceNewStoreWithRetry(t.Context(), silence))
 		if time.Since(begun) >= limit+2*time.Second || why.Kind != hold.KindUnproved {
 			t.Errorf("opening ended after %s: %v", time.Since(begun), why)
 		}

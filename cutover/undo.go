@@ -266,7 +266,7 @@ func (r *run) performAbort(ctx context.Context) error {
 		r.facts["authority"] = string(v.Selection.Provider)
 		return nil
 	}
-	if err := d.checkNoCommitsLost(ctx); err != nil {
+	if err := d.checkAbortLosesNoCommits(ctx); err != nil {
 		return err
 	}
 	if err := r.undoSteps(ctx, d.abortTo); err != nil {
@@ -292,10 +292,10 @@ func (r *run) performAbort(ctx context.Context) error {
 	return nil
 }
 
-// checkNoCommitsLost refuses to abandon a new store that has taken commits, unless the operator
+// checkAbortLosesNoCommits refuses to abandon a new store that has taken commits, unless the operator
 // accepted their loss through exactly its last cursor. If the old store is in PostgreSQL, the lost
 // operation ids are then reserved there, so that a retry of one is refused.
-func (d direction) checkNoCommitsLost(ctx context.Context) error {
+func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 	ends, err := d.run.f.lastCursorLostByAbort(ctx, d.run.m)
 	if err != nil || ends == "" {
 		return err

@@ -193,7 +193,7 @@ func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head aut
 	case !f.InStore(seen) && f.Registration.StateFile != "" && errors.Is(err, fs.ErrNotExist):
 		return &Displayed{Missing: true}, nil
 	case err != nil:
-		return warningsWithoutStateFile(f.Goal(), seen, err)
+		return warningsDespiteStateFileError(f.Goal(), seen, err)
 	case !f.InStore(seen):
 		if marks, err := legacy.Watermarks(state); err == nil && len(marks) > 0 {
 			return &Displayed{Elsewhere: marks[0].Revision}, nil
@@ -260,17 +260,17 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
 	}
 	for _, row := range d.after.Vanished {
-		p.Effects = append(p.Effects, describeDroppedTodoLine(row))
+		p.Effects = append(p.Effects, describeTodoDroppedFromStateFile(row))
 	}
 	p.Effects = append(p.Effects, "keep the state file as it is now in "+f.Place.Rel(d.backupPath))
 	p.Effects = append(p.Effects, "every byte outside the sections stays; the store is not touched")
 	return p
 }
 
-// describeDroppedTodoLine is the plan's entry for a row that rendering removes from the state file.
+// describeTodoDroppedFromStateFile is the plan's entry for a row that rendering removes from the state file.
 // A row added by hand has no id, and a plan must not contain Todo text, so the line number
 // identifies it.
-func describeDroppedTodoLine(row *legacy.Row) string {
+func describeTodoDroppedFromStateFile(row *legacy.Row) string {
 	todo := cmp.Or(row.TodoID, "a Todo without an id")
 	return "drop " + todo + " from the file, because the store does not have it (line " + strconv.Itoa(row.Line) + ")"
 }

@@ -64,7 +64,7 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 		}
 		f.progress.Waits = ""
 		if err == nil {
-			step, f.unreadableSince = f.pollSource, time.Time{}
+			step, f.unreadableSince = f.copyNewCommits, time.Time{}
 		} else if f.progress.Waits = f.describeTemporaryError(err); f.progress.Waits == "" {
 			return f.progress, refuseIfDiverged(err)
 		}
@@ -98,7 +98,7 @@ func (f *Follower) verifyCandidateAndCatchUp(ctx context.Context) error {
 	}
 	f.readProgressFromManifest(&m)
 	if side.FollowedCandidate(ctx, f.Flow.Goal(), &m) != nil {
-		return f.pollSource(ctx)
+		return f.copyNewCommits(ctx)
 	}
 	fingerprint := side.Changed(ctx, f.Flow.Goal(), &m)
 	report, err := side.Parity(ctx, f.Flow.Goal(), &m, cutover.ParityOptions{})
@@ -122,11 +122,11 @@ func (f *Follower) verifyCandidateAndCatchUp(ctx context.Context) error {
 	if refusal != nil || err != nil {
 		return errors.Join(refusal, err)
 	}
-	return f.pollSource(ctx)
+	return f.copyNewCommits(ctx)
 }
 
-// pollSource asks the source for its newest commit and copies any commits that the candidate lacks.
-func (f *Follower) pollSource(ctx context.Context) error {
+// copyNewCommits asks the source for its newest commit and copies any commits that the candidate lacks.
+func (f *Follower) copyNewCommits(ctx context.Context) error {
 	now, err := f.Flow.Look(ctx)
 	if err != nil {
 		return err

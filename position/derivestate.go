@@ -86,7 +86,7 @@ func Locate(record Record, seen Sight) Position {
 		Record: RecordGood, Lead: LeadHere, Leg: LegNone, Walk: WalkStanding, Phase: manifest.PhaseNone,
 		Authority: seen.Authority(), Leads: identifyAuthority(m, seen.Observation), A: newStoreStatus(a, seen.A), B: newStoreStatus(b, seen.B),
 		Selector: record.classifySelector(seen.Observation), Writers: record.classifyWriterFence(seen.WriterFence), Fence: FenceUnasked,
-		Holds: classifyHolds(seen), holds: seen.Holds, newMigration: seen.Begin, repair: seen.Repair,
+		Holds: worstHoldSeverity(seen), holds: seen.Holds, newMigration: seen.Begin, repair: seen.Repair,
 	}
 	switch p.Leads {
 	case EndA, EndOther:
@@ -103,7 +103,7 @@ func Locate(record Record, seen Sight) Position {
 			p.Leg, p.Reached = LegBack, ReachedLive
 		}
 		p.lossAccepted = p.hasAcceptedLoss(m, hold.CommitsLost)
-		p.Incident = p.Selector == SelectorFrozen && publishedButUnverified(m)
+		p.Incident = p.Selector == SelectorFrozen && isPublishedButUnverified(m)
 	}
 	switch {
 	case record.Err != nil:
@@ -121,7 +121,7 @@ func Locate(record Record, seen Sight) Position {
 	if p.Lead == LeadAnother {
 		p.root.Name, p.movedTo = cmp.Or(seen.B.LeadName, seen.A.LeadName), cmp.Or(seen.B.Went, seen.A.Went)
 	}
-	p.leftServer, p.missingCommits = seen.Left, p.countMissingCommits(seen.Seen)
+	p.leftServer, p.missingCommits = seen.Left, p.countLostCommits(seen.Seen)
 	p.seenCursor, p.seenDamaged = seen.Seen.Cursor, seen.SeenDamaged
 	p.transfer = seen.Transfer
 	return p
@@ -143,7 +143,7 @@ func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
 		v, m = o.Authority(), nil
 	}
 	if m != nil && identifyAuthority(m, o) != EndOther {
-		return expectedStores(m)
+		return expectedLastCommits(m)
 	}
 	a = manifest.Binding{Kind: v.Kind, Identity: v.Identity}
 	if s := o.Selector.Selection; s != nil && (v.Blocked || v.Identity != "") {
@@ -168,11 +168,11 @@ func selectorBeforeFreeze(frozen fence.SelectorView) fence.SelectorView {
 	return fence.SelectorView{State: fence.SelectorSelection, Selection: &s, Text: []byte(original.Text)}
 }
 
-// expectedStores returns the source and the target with the last commit that each must have in the
+// expectedLastCommits returns the source and the target with the last commit that each must have in the
 // manifest's current phase. After a rollback has copied the target's commits, the source must reach
 // the target's cursor. Its revision is not checked, because the source assigns its own revisions to
 // those commits.
-func expectedStores(m *manifest.Manifest) (a, b manifest.Binding) {
+func expectedLastCommits(m *manifest.Manifest) (a, b manifest.Binding) {
 	a, b = m.Source, m.Target
 	if m.Rollback == nil || m.Rollback.RolledBackFrom.Cursor == 0 {
 		return a, b
@@ -250,7 +250,7 @@ func (r Record) classifyWriterFence(f fence.WriterFence) LegacyGate {
 	return GateLoopX
 }
 
-func classifyHolds(seen Sight) Held {
+func worstHoldSeverity(seen Sight) Held {
 	final := func(h manifest.Hold) bool { return !h.Acceptable }
 	switch {
 	case slices.ContainsFunc(seen.Holds, final):
@@ -367,10 +367,10 @@ func isUnrecordedRollback(m *manifest.Manifest, view fence.SelectorView) bool {
 	return m.Rollback == nil && view.Frozen.FenceID == "loopx-migrate:"+m.MigrationID+":rollback"
 }
 
-// publishedButUnverified reports whether the manifest records that the new store was published, but
+// isPublishedButUnverified reports whether the manifest records that the new store was published, but
 // not that it passed the final verification. If the selector is frozen as well, that verification
 // failed.
-func publishedButUnverified(m *manifest.Manifest) bool {
+func isPublishedButUnverified(m *manifest.Manifest) bool {
 	if rollback := m.Rollback; rollback != nil {
 		return !rollback.RestoredAt.IsZero() && m.Phase != manifest.PhaseRolledBack
 	}

@@ -54,7 +54,7 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 	switch {
 	case p.interrupted != "" && (p.interrupted == CommandAbort || result.request.Command != CommandAbort):
 		retry = p.adviseResume() // no new command can begin while the manifest records an unfinished one
-	case p.isWritableAndIdle() && result.request.Command == CommandResume && !moveWasUndone(result):
+	case p.isWritableAndIdle() && result.request.Command == CommandResume && !resumeUndidMove(result):
 		retry = newNextStep(commandStatus, p.authorityStore().Kind)
 	case p.interrupted == "" && result.request.Command == CommandResume: // resume undid the command, so nothing is left to resume
 		retry = p.Row().nextSteps(p)[0]
@@ -110,9 +110,9 @@ func (p Position) isWritableAndIdle() bool {
 	return p.seemsWritable() && !p.inProgress() && p.interrupted == ""
 }
 
-// moveWasUndone reports whether the result of resume means that it undid the interrupted migration
+// resumeUndidMove reports whether the result of resume means that it undid the interrupted migration
 // or rollback instead of finishing it.
-func moveWasUndone(result commandResult) bool {
+func resumeUndidMove(result commandResult) bool {
 	return len(result.holds) > 0 || slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, result.reason)
 }
 

@@ -98,9 +98,9 @@ func (p Position) expectsServerFenced(server Spot) bool {
 // which store has every commit.
 func (p Position) hasConflict() bool { return p.conflict != noConflict }
 
-// countMissingCommits returns a lower bound on the commits that this host saw in the authority and
+// countLostCommits returns a lower bound on the commits that this host saw in the authority and
 // that the authority no longer has.
-func (p Position) countMissingCommits(seen manifest.Seen) authority.Cursor {
+func (p Position) countLostCommits(seen manifest.Seen) authority.Cursor {
 	s := p.authorityStore()
 	if p.fencedByOwner() || s.How != HowBound && s.How != HowLonger || s.actualID != seen.Identity {
 		return 0

@@ -18,10 +18,10 @@ type auditCache interface {
 
 var errNotCached = errors.New("the store needs an audit")
 
-// withCachedAudit calls ask with a snapshot of the store, if this process has already verified the
+// withVerifiedSnapshot calls ask with a snapshot of the store, if this process has already verified the
 // store and it ends at cursor. It returns false on any failure; the caller then audits the store,
 // which reports the cause.
-func (g *Goal) withCachedAudit(ctx context.Context, ref Ref, cursor authority.Cursor, ask func(authority.View) error) bool {
+func (g *Goal) withVerifiedSnapshot(ctx context.Context, ref Ref, cursor authority.Cursor, ask func(authority.View) error) bool {
 	return g.With(ctx, ref, func(store History) (err error) {
 		known, ok := store.(auditCache)
 		if !ok {
@@ -42,7 +42,7 @@ func (g *Goal) withCachedAudit(ctx context.Context, ref Ref, cursor authority.Cu
 // cachedHistorySummary returns the lineage from an earlier audit by this process, if the store is
 // unchanged and ends at cursor.
 func (g *Goal) cachedHistorySummary(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
-	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
+	ok = g.withVerifiedSnapshot(ctx, ref, cursor, func(view authority.View) error {
 		l = view.Lineage()
 		return nil
 	})
@@ -52,7 +52,7 @@ func (g *Goal) cachedHistorySummary(ctx context.Context, ref Ref, cursor authori
 // cachedVerification is like cachedHistorySummary, but also returns the head, and requires the
 // history to contain the last commit of source.
 func (g *Goal) cachedVerification(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
-	ok = g.withCachedAudit(ctx, ref, cursor, func(view authority.View) error {
+	ok = g.withVerifiedSnapshot(ctx, ref, cursor, func(view authority.View) error {
 		page, err := view.Scan(ctx, source.Cursor-1, 1)
 		if err != nil || len(page.Transactions) != 1 || page.Transactions[0].Revision != source.Revision {
 			return errNotCached
@@ -77,7 +77,7 @@ func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, 
 		}
 		return err
 	}
-	if g.withCachedAudit(ctx, ref, pinned.Cursor, func(view authority.View) error {
+	if g.withVerifiedSnapshot(ctx, ref, pinned.Cursor, func(view authority.View) error {
 		outliner, ok := view.(authority.Outliner)
 		if !ok || SameEnd(pinned, view.Lineage()) != nil {
 			return errNotCached

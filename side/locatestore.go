@@ -45,7 +45,7 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 		return result
 	}
 	if markdown, is := store.(markdownStore); is {
-		return markdown.locate(result)
+		return markdown.queryStatus(result)
 	}
 	if inPlace.Path == "" {
 		result.At = []Place{OwnPlace}
@@ -120,10 +120,10 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	return result
 }
 
-// locate reports the status of the Markdown files. They have no commits, so it reports the last
+// queryStatus reports the status of the Markdown files. They have no commits, so it reports the last
 // commit that the manifest records, or one cursor more if frozen files no longer match their saved
 // copy.
-func (s markdownStore) locate(result Stand) Stand {
+func (s markdownStore) queryStatus(result Stand) Stand {
 	result.At, result.Name = []Place{OwnPlace}, "legacy files"
 	result.Asked, result.Identity, result.End = true, s.binding.Identity, authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
 	if s.g.Registration.StateFile == "" {

@@ -85,7 +85,7 @@ func (s markdownStore) Settle(context.Context) error { return nil }
 // List does nothing, because Markdown files are never quarantined.
 func (s markdownStore) List(context.Context, Place) error { return nil }
 
-func (s markdownStore) writerFence() (fence.ColdImport, bool) {
+func (s markdownStore) recordedWriterFence() (fence.ColdImport, bool) {
 	if s.m.Fence == nil || s.m.Fence.Import == nil {
 		return fence.ColdImport{}, false
 	}
@@ -97,7 +97,7 @@ func (s markdownStore) writerFence() (fence.ColdImport, bool) {
 // alone would send LoopX to an empty store. If an earlier run died before engaging the fence,
 // writers may have changed the files since, so the copy is refreshed.
 func (s markdownStore) Close(_ context.Context, _ string, save func() error) error {
-	writerFence, _ := s.writerFence()
+	writerFence, _ := s.recordedWriterFence()
 	engaged, err := writerFence.Standing(s.g.Place)
 	if err != nil {
 		return err
@@ -187,7 +187,7 @@ func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
 
 // Open lifts the writer fence.
 func (s markdownStore) Open(context.Context, string) error {
-	if writerFence, engaged := s.writerFence(); engaged {
+	if writerFence, engaged := s.recordedWriterFence(); engaged {
 		return writerFence.Lift(s.g.Place)
 	}
 	return nil

@@ -129,7 +129,7 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	if err != nil {
 		return nil, err
 	}
-	if changed := g.findStrayWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, holdCoversEditedStateFile) {
+	if changed := g.findStrayMarkdownWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, holdCoversEditedStateFile) {
 		found = append(found, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: "an edit of the state file " + describeStrayWork(legacy.Stray{Changed: changed}) +
 				"; if accepted, the store's version wins, and the current file is saved in the migration folder"})

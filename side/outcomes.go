@@ -106,7 +106,7 @@ func (g Outcomes) sendMissingToServer(ctx context.Context, m *manifest.Manifest,
 		if o.Tenant != newest.Tenant {
 			continue
 		}
-		answers = append(answers, authority.Entry{Exit: &o.Exit, Reason: o.ReasonCode, Phase: string(o.Phase), Facts: withoutPaths(o.Facts), At: o.At,
+		answers = append(answers, authority.Entry{Exit: &o.Exit, Reason: o.ReasonCode, Phase: string(o.Phase), Facts: factsWithoutPaths(o.Facts), At: o.At,
 			Operation: authority.Operation{Principal: o.Principal, ID: o.OperationID, Command: o.Command, Fingerprint: o.Fingerprint, Migration: o.MigrationID}})
 	}
 	if m == nil {
@@ -147,9 +147,9 @@ func (g Outcomes) tenantOf(m *manifest.Manifest) string {
 	return ""
 }
 
-// withoutPaths returns the facts that contain no absolute path or URL, because those must not leave
+// factsWithoutPaths returns the facts that contain no absolute path or URL, because those must not leave
 // this host.
-func withoutPaths(facts map[string]string) map[string]string {
+func factsWithoutPaths(facts map[string]string) map[string]string {
 	result := map[string]string{}
 	for name, value := range facts {
 		if !strings.HasPrefix(value, "/") && !strings.Contains(value, ":/") {

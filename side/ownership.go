@@ -64,7 +64,7 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 		there = manifest.Binding{Kind: snap.Manifest.Target.Kind, Tenant: snap.Manifest.Target.Tenant}
 	}
 	if there.Tenant == "" {
-		return checkManifestCurrent(ctx, g, snap)
+		return checkManifestAgainstServer(ctx, g, snap)
 	}
 	err = checkOwnership(ctx, g, there, snap.Lead())
 	if moves == Stays && err != nil && hold.AsRefusal(err).Reason != hold.LedElsewhere {
@@ -73,11 +73,11 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	return err
 }
 
-// checkManifestCurrent refuses every command if the manifest is older than this runtime root's last
+// checkManifestAgainstServer refuses every command if the manifest is older than this runtime root's last
 // change in the server. The runtime root was then restored from a backup, and the Goal may be live
 // in the server. The same danger exists if another runtime root took ownership while this one was
 // moving the Goal out of the server.
-func checkManifestCurrent(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
+func checkManifestAgainstServer(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
 	if !snap.Manifest.Served() {
 		return nil
 	}

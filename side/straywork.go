@@ -19,7 +19,7 @@ const WorkOutside = "work_outside_authority"
 // LoopX 0.5 or an editor wrote it to the files, or a restored store has lost it. There is no hold
 // if the files cannot be read.
 func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authority.Head) []hold.Hold {
-	stray := g.findStrayWork(ctx, live, head)
+	stray := g.findStrayMarkdownWork(ctx, live, head)
 	if stray.None() {
 		return nil
 	}
@@ -27,7 +27,7 @@ func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authori
 		Detail: "the Markdown files hold work that the store lacks: " + describeStrayWork(stray)}}
 }
 
-func (g *Goal) findStrayWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
+func (g *Goal) findStrayMarkdownWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
 	files, err := g.LoadFiles()
 	if err != nil || len(head.Projection) == 0 {
 		return legacy.Stray{}

@@ -38,7 +38,7 @@ func Soak(r soak.Report) []screen.Table {
 	events := screen.Table{Title: "EVENTS", Head: []string{"event", "passed", "failed", "missing", "next"}}
 	for _, e := range soak.Events() {
 		failed := r.Count(e.Name, soak.Failed)
-		events.Mark(failed > 0, e.Name, strconv.Itoa(r.Count(e.Name, soak.Passed)), strconv.Itoa(failed), strconv.Itoa(r.Count(e.Name, soak.Missing)), describeNextSoakEvent(r, e.Name))
+		events.Mark(failed > 0, e.Name, strconv.Itoa(r.Count(e.Name, soak.Passed)), strconv.Itoa(failed), strconv.Itoa(r.Count(e.Name, soak.Missing)), formatSoakEventDueTime(r, e.Name))
 	}
 	return []screen.Table{about, events, soakProblemsTable(r)}
 }
@@ -56,7 +56,7 @@ func soakProblemsTable(r soak.Report) screen.Table {
 	return table
 }
 
-func describeNextSoakEvent(r soak.Report, event string) string {
+func formatSoakEventDueTime(r soak.Report, event string) string {
 	for _, c := range r.Next {
 		if c.Event == event {
 			return fmt.Sprintf("day %d, in %s", c.Day, formatSeconds(c.In))
