@@ -69,7 +69,7 @@
 //
 // An undo must work while the fault that caused it lasts. It therefore makes the old store writable
 // even if the new store cannot be set aside or the manifest cannot be saved, and leaves the rest to
-// resume or abort (undo.go, diskfaults.go). The exception is a new store that could take writes:
+// resume or abort (undo.go, diskfaultrecovery.go). The exception is a new store that could take writes:
 // the old store then stays fenced until the new one is set aside.
 //
 // If step 11 finds that the new store has the wrong content, the Goal is frozen again, and abort

@@ -8,10 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -154,41 +152,4 @@ func readFileTail(path string, n int64) (_ []byte, err error) {
 		return nil, err
 	}
 	return io.ReadAll(io.NewSectionReader(file, max(0, info.Size()-n), n))
-}
-
-// Leaving returns the holds against moving a Goal out of its live store: processes that keep the
-// store open, stores on another file system, and work that is only in the Markdown files.
-//
-// A state file that lags behind the store is a hold only for a move to PostgreSQL. With any other
-// store LoopX renders the file again at its next change of a Todo, but its command line does not
-// render a Goal in PostgreSQL.
-func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head authority.Head) []hold.Hold {
-	holds, to := append(KeptOpen(ctx, g, m, live), OtherMount(g, m)...), m.Target.Kind
-	if live == Target {
-		to = m.Source.Kind
-	}
-	if live == Source && !g.Store(m, live).Traits().Files {
-		holds = append(holds, StrayWork(ctx, g, m.Source, head)...)
-	}
-	if to != authority.KindPostgreSQL || g.Store(m, live).Traits().Files {
-		return holds
-	}
-	first, found := Displayed(g, m, head)
-	for until := time.Now().Add(gracePeriod); found; { // LoopX commits first, and renders the state file a moment later
-		shown, _ := Displayed(g, m, head)
-		if shown > first || shown == head.Cursor {
-			return holds
-		}
-		if !time.Now().Before(until) {
-			return append(holds, hold.Hold{Code: hold.ConsumerBehind, Record: Display, Acceptable: true,
-				Detail: "the state file lacks the commits after cursor " + shown.String() + ", and plain LoopX does not update it for a Goal in PostgreSQL: " +
-					"`project` brings the file up to date, now or later"})
-		}
-		select {
-		case <-ctx.Done():
-			return holds
-		case <-time.After(gracePeriod / 20):
-		}
-	}
-	return holds
 }

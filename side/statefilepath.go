@@ -4,33 +4,11 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
-
-// OtherMount returns a hold for each store that is on another file system than the migration
-// folder. Stores move between the two by rename, so that a crash never leaves a store in both
-// locations.
-func OtherMount(g *Goal, m *manifest.Manifest) (holds []hold.Hold) {
-	own := Nearest(pathname.Resolve(g.Folder.Dir(), ""))
-	for _, kind := range []authority.Kind{m.Source.Kind, m.Target.Kind} {
-		store := g.Ref(kind, AccessUntouched).Path
-		if store == "" {
-			continue
-		}
-		dir := filepath.Dir(store)
-		if real := Nearest(pathname.Resolve(dir, "")); !system.SameMount(real, own) {
-			holds = append(holds, hold.Hold{Code: "different_file_systems", Record: g.Place.Rel(dir), Local: real + " and " + own,
-				Detail: fmt.Sprintf("%s and %s must be on one file system: move the second one to that disk and link to it",
-					g.Place.Rel(dir), g.Place.Rel(filepath.Dir(g.Folder.Dir())))})
-		}
-	}
-	return holds
-}
 
 // StateFileOf returns the state file with which a migration of Markdown files continues: the one
 // named for this command, or else the recorded one. They differ if the project was renamed. It
