@@ -276,8 +276,8 @@ func describeTodoDroppedFromStateFile(row *legacy.Row) string {
 }
 
 // classifyStateFile says whether the state file's Todo sections are missing, current, stale or
-// edited by hand. They count as edited if they are marked with the head's revision and still differ
-// from it.
+// edited by hand. They count as missing if they have no readable mark, and as edited if they are
+// marked with the head's revision and still differ from it.
 func classifyStateFile(d rendering) string {
 	marks, err := legacy.Watermarks(d.before.State)
 	switch {

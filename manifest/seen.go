@@ -96,7 +96,7 @@ func (f *Folder) Remember(s Seen) error {
 	return f.Forget(s)
 }
 
-// Forget keeps a commit whatever was seen before.
+// Forget replaces the record of the last seen commit with s, even if a later commit was seen before.
 func (f *Folder) Forget(s Seen) error { return seenFormat.write(f.seen(), seenDocument{seenSchema, s}) }
 
 // unsee drops what was seen in a store that a new migration is about to fill again. That happens where the Goal
