@@ -9,7 +9,7 @@ func statesOfLiveGoal() []Row {
 		return p.Leg == LegForward && !p.inProgress() && p.Leads == EndB && p.seemsWritable() && p.Selector == SelectsB
 	}
 	rollback := func(p Position) Way {
-		w := newNextStep(CommandRollback, p.A.Kind).resolvingHolds(p.holds)
+		w := newNextStep(CommandRollback, p.A.Kind).adjustedForHolds(p.holds)
 		if p.A.How == HowAway {
 			return w.withPrerequisite(p.A.recoveryAdvice())
 		}

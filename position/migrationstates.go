@@ -123,7 +123,7 @@ func statesOfPausedMigration() []Row {
 			Ways:    "`import`, `compare` or `abort`",
 			applies: func(p Position) bool { return p.B.Where == WhereOther },
 			nextSteps: func(p Position) []Way {
-				return []Way{newNextStep(CommandImport, p.A.Kind).resolvingHolds(p.holds), newNextStep(CommandCompare, p.A.Kind), p.adviseAbort()}
+				return []Way{newNextStep(CommandImport, p.A.Kind).adjustedForHolds(p.holds), newNextStep(CommandCompare, p.A.Kind), p.adviseAbort()}
 			}},
 		{ID: "copying", Name: "live, copy begun",
 			Means:     "agents work on {source}, and a copy to {target} has started",

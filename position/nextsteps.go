@@ -170,11 +170,11 @@ func (w Way) accepting(hold, record string) Way {
 // leaseWait is how long a suggested cutover or rollback waits for active leases to end.
 const leaseWait = 10 * time.Minute
 
-// resolvingHolds returns the step adjusted so that the holds do not block it. The step accepts the
+// adjustedForHolds returns the step adjusted so that the holds do not block it. The step accepts the
 // holds that can be accepted, and a cutover or rollback waits for active leases. Other holds become
 // a prerequisite for the operator. Holds that block only a promotion are ignored unless the step is
 // promote or cutover.
-func (w Way) resolvingHolds(holds []manifest.Hold) Way {
+func (w Way) adjustedForHolds(holds []manifest.Hold) Way {
 	if w.Do.Command != CommandCutover && w.Do.Command != CommandPromote {
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h manifest.Hold) bool { return hold.OfPromotion(h.Code) })
 	}
@@ -203,7 +203,7 @@ func (p Position) adviseCutoverOrFreeze(target Target) []Way {
 	for i := range steps {
 		steps[i].Do.To, steps[i].Do.WritersStopped = target, p.newMigration.WritersStopped
 		steps[i].Do.HandoffMode = p.newMigration.HandoffMode
-		steps[i] = p.withFreeLocationPrerequisite(steps[i], p.B).resolvingHolds(p.holds)
+		steps[i] = p.withFreeLocationPrerequisite(steps[i], p.B).adjustedForHolds(p.holds)
 	}
 	return steps
 }
@@ -218,7 +218,7 @@ func (p Position) adviseContinuing() Way {
 	if next.Ends = p.writableStoreAfter(next.Do); next.Ends != "" {
 		next = p.withFreeLocationPrerequisite(next, p.B)
 	}
-	return next.resolvingHolds(p.holds)
+	return next.adjustedForHolds(p.holds)
 }
 
 // oldAndNewStore returns the store that the Goal is leaving and the one that it is moving to. In a

@@ -74,9 +74,9 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 	case slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, result.reason) && (p.A.inServer || p.B.inServer) && result.request.Command != CommandAdopt:
 		return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)}
 	case len(result.holds) > 0 && recovers: // adopt and restore can run even if another command is unfinished
-		return []Way{Way{Do: result.request}.resolvingHolds(result.holds)}
+		return []Way{Way{Do: result.request}.adjustedForHolds(result.holds)}
 	case result.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
-		follow := newNextStep(CommandImport, p.A.Kind).resolvingHolds(p.holds)
+		follow := newNextStep(CommandImport, p.A.Kind).adjustedForHolds(p.holds)
 		follow.Do.Follow = true
 		return []Way{follow, retry}
 	case result.reason == "source_not_frozen":
@@ -89,11 +89,11 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 	case len(result.holds) > 0 && p.interrupted != "":
 		return []Way{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
 	case len(result.holds) > 0 && p.inProgress():
-		return []Way{retry.resolvingHolds(result.holds), p.adviseAbort()}
+		return []Way{retry.adjustedForHolds(result.holds), p.adviseAbort()}
 	case slices.ContainsFunc(hold.Standing(result.holds), func(h manifest.Hold) bool { return h.Code == hold.ConsumerBehind }):
-		return []Way{retry.resolvingHolds(result.holds), newNextStep(commandProject, p.authorityStore().Kind)}
+		return []Way{retry.adjustedForHolds(result.holds), newNextStep(commandProject, p.authorityStore().Kind)}
 	case len(result.holds) > 0:
-		return []Way{retry.resolvingHolds(result.holds)}
+		return []Way{retry.adjustedForHolds(result.holds)}
 	case advice.Need != "":
 		return []Way{retry.withPrerequisite(advice.Need)}
 	case advice.Step == reason.Retry, result.reason == ReasonReplayed:
