@@ -39,8 +39,9 @@ node_home=$target/node
 node_bin=$node_home/node_modules/.bin
 state=$target/home
 
+# The script names its interpreter by an absolute path, which is gone if the folder was moved.
 have_loopx() { # folder, version
-    [ -x "$1/bin/loopx" ] && [ -x "$1/bin/python" ] &&
+    [ -x "$1/bin/loopx" ] && [ -x "$(sed -n '1s/^#!//p' "$1/bin/loopx")" ] && [ -x "$1/bin/python" ] &&
         [ "$("$1/bin/python" -c 'from importlib.metadata import version; print(version("loopx"))' 2>/dev/null)" = "$2" ]
 }
 have_node() {
