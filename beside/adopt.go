@@ -88,7 +88,7 @@ type adoption struct {
 	// newIdentity is its present identity if that was rotated, and otherwise empty.
 	knownIdentity, newIdentity authority.Identity
 	lastSeen                   manifest.Seen    // the newest commit that this host saw, from seen.json
-	resetSeen                  bool             // seen.json no longer applies and must be cleared
+	resetSeen                  bool             // the last commit in seen.json no longer applies and must be cleared
 	lostOperations             []string         // ids of operations that the authority may lack
 	reserved                   int              // how many of lostOperations the server newly refuses
 	lostEpochs                 map[string]int64 // by Todo, the highest lease epoch that lost commits issued

@@ -143,7 +143,9 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 		return record, position.Sight{}, err
 	}
 	seen := position.Sight{Observation: o}
-	_ = gateway.RecordOldTrail(f.Place, o.Authority().Identity) // status must work on a read-only disk
+	// Add the last commit of a 0.4.0 service to seen.json. An error is ignored, because status must
+	// work on a read-only disk.
+	_ = gateway.RecordOldTrail(f.Place, o.Authority().Identity)
 	if seen.Known, err = f.Folder.Known(); err != nil {
 		return record, seen, err
 	}

@@ -17,7 +17,7 @@ import (
 // aside (the parameter to says where), restores the selector, and then lifts the old store's fence.
 // The old store takes no write before it is verified. If the new store cannot be set aside, the
 // returned error leaves the clean-up to resume, and the old store is made writable anyway unless
-// the new one could take writes.
+// the new one could take writes. A timed move to a server unfreezes before it sets anything aside.
 func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	d := r.direction()
 	defer func() {
