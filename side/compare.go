@@ -67,14 +67,14 @@ func Unqualified(report *parity.Report) error {
 	case report == nil || report.Verdict == parity.Qualified:
 		return nil
 	case report.Verdict == parity.InsufficientEvidence:
-		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", describeTooLittleEvidence(report.Coverage))
+		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", explainTooFewOperationsCompared(report.Coverage))
 	}
 	return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ")
 }
 
-// describeTooLittleEvidence says which required operations or kinds of event a comparison
+// explainTooFewOperationsCompared says which required operations or kinds of event a comparison
 // did not find.
-func describeTooLittleEvidence(c parity.CoverageFacts) string {
+func explainTooFewOperationsCompared(c parity.CoverageFacts) string {
 	var lacks []string
 	if c.Operations < c.MinimumOperations {
 		lacks = append(lacks, fmt.Sprintf("only %d of the %d required operations were committed after cursor %s", c.Operations, c.MinimumOperations, c.Since))
