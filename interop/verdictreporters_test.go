@@ -89,7 +89,7 @@ func healthIn(a answer, object any) reading {
 var phrases = map[string]*regexp.Regexp{
 	"yes":     regexp.MustCompile(`(: a|[.] A|^A)gents can work on`),
 	"no":      regexp.MustCompile(`gents (cannot work|can neither|can read \S+ and cannot)|Agents could not work|agents could not work`),
-	"unknown": regexp.MustCompile(`(is|was) unknown whether|obody can tell`),
+	"unknown": regexp.MustCompile(`(is|was) unknown whether|his host cannot tell whether`),
 }
 
 // answerIn reads a text as a person would. Two different answers in it are none.
