@@ -127,7 +127,7 @@ test-slow: $(GOTESTSUM)
 	$(GOTEST) -run '$(SLOW)$$' $(call with_text,$(SLOW))
 
 test-long: $(GOTESTSUM)
-	$(GOTEST) ./...
+	$(GOTEST) -count=1 ./...
 	@echo 'Not part of this target: $(OTHER_TARGETS).'
 
 compat compat-short: $(GOTESTSUM)
@@ -135,6 +135,9 @@ compat compat-short: $(GOTESTSUM)
 
 # The short run compares the order of all effects with testdata/crash, and breaks those that change
 # a store, the selector or the manifest, and a few others. Both runs include five seconds of torture.
+# To cache a result, go test reads a log of every file that the tests opened. After the full run that log has
+# 4 GB and exhausts the memory. -count=1 turns it off, here and in the other long targets.
+crash: CRASH_FLAGS := -count=1
 crash-short: CRASH_FLAGS := -short
 crash crash-short: $(GOTESTSUM)
 	TORTURE_SEED=2 TORTURE_TIME=5s $(GOTEST) $(CRASH_FLAGS) -tags faultinject,torture -skip '^TestMakeLeftovers$$' \
@@ -156,7 +159,7 @@ race: $(GOTESTSUM)
 
 GOALS ?= 200
 fleet:
-	LOOPX_FLEET_GOALS=$(GOALS) $(GO) test -vet=off -tags scale -p 1 -timeout 60m -v \
+	LOOPX_FLEET_GOALS=$(GOALS) $(GO) test -vet=off -tags scale -count=1 -p 1 -timeout 60m -v \
 		-run '^(TestAFleetThroughTrouble|TestALegacyGoalRehearsedAndRolledBack|TestBehindPgBouncer)$$' ./cmd/loopx-fleet ./fleet/ledger
 
 fleet-cost: GOALS = 100
@@ -173,7 +176,7 @@ torture:
 	TORTURE_TIME=$(TIME) TORTURE_SEED=$(SEED) "$$dir/torture" -test.timeout 0 -test.run '^TestTorture$$' $(if $(filter 0s,$(TIME)),-test.v)
 
 restores:
-	LOOPX_MIGRATE_LONG=1 $(GO) test -vet=off -timeout $(TIMEOUT) -tags faultinject -v -run '^TestRestoreSchedules$$' ./cutover
+	LOOPX_MIGRATE_LONG=1 $(GO) test -vet=off -count=1 -timeout $(TIMEOUT) -tags faultinject -v -run '^TestRestoreSchedules$$' ./cutover
 
 # go test fuzzes one target of one package at a time. By default it minimizes each new input for up to a minute.
 fuzz:
