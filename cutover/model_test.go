@@ -337,7 +337,7 @@ func TestEveryPositionLeadsOut_Slow(t *testing.T) {
 			t.Errorf("%s to %s: %s", p.a, p.b, f)
 		}
 	}
-	// The model has no rights, holds or stores elsewhere, and does not remember; ways_test.go looks at these rows.
+	// The model has no rights, holds or stores elsewhere, and does not remember; the tests of package position cover these rows.
 	beyond := []string{
 		"somebody else's fence in the authority",
 		"the server refuses a right",

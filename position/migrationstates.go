@@ -102,8 +102,8 @@ func statesOfPausedMigration() []Row {
 		{ID: "candidate_lost", Name: "candidate gone",
 			Means: "the copy in {target} is missing, damaged or changed",
 			Ways:  "`import` recreates a missing copy; or `abort`",
-			// An abort that could not save the manifest may have quarantined the candidate. Only
-			// another abort continues from there.
+			// An abort that could not save the manifest may have quarantined the candidate. The
+			// advice is then to finish that abort.
 			applies: func(p Position) bool {
 				return p.Reached >= ReachedLoaded && (p.B.isUnusable() || p.B.Where == WhereAside) || p.B.Damaged
 			},
