@@ -11,9 +11,9 @@ const module = "github.com/loopx-project/loopx-migrate"
 
 // number is the release that this source is, or with "-dev" the one that it leads to. It is kept in the source because
 // Go knows a version only from a tag, and none at all in `go run` or outside a clone.
-const number = "0.5.0-dev"
+const number = "0.6.0-dev"
 
-// Version is the version of this build, such as 0.5.0-dev+1a2b3c4d5e6f, and its revision if that is known.
+// Version is the version of this build, such as 0.6.0-dev+1a2b3c4d5e6f, and its revision if that is known.
 func Version() (version, revision string) {
 	info, known := debug.ReadBuildInfo()
 	if !known {
