@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -31,6 +32,18 @@ func sitePackages(p loopx.Program) (dirs []string) {
 		dirs = append(dirs, filepath.Dir(filepath.Dir(filepath.Join(prefix, path))))
 	}
 	return dirs
+}
+
+// findHookableSites returns the site-packages of a LoopX, and refuses one that cannot have the hook.
+func findHookableSites(p loopx.Program) ([]string, error) {
+	if runtime.GOOS == "windows" {
+		return nil, hold.Refuse(hold.KindRefused, "gateway_unsupported", "the hook cannot be installed on Windows; use exec")
+	}
+	sites := sitePackages(p)
+	if len(sites) == 0 {
+		return nil, hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "LoopX's package is not beside %s, as pip, pipx and uv put it; use exec", p.Path)
+	}
+	return sites, checkFit(p, sites)
 }
 
 // userSite is where Python also looks for lines, unless it runs in a virtual environment.

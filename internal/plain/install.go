@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -38,14 +37,8 @@ func (p Plan) Digest() authority.Digest {
 
 // PlanInstall plans the installation into a LoopX. program is this one. An empty postgres keeps an earlier URL.
 func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, error) {
-	if runtime.GOOS == "windows" {
-		return Plan{}, hold.Refuse(hold.KindRefused, "gateway_unsupported", "the hook cannot be installed on Windows; use exec")
-	}
-	sites := sitePackages(p)
-	if len(sites) == 0 {
-		return Plan{}, hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "LoopX's package is not beside %s, as pip, pipx and uv put it; use exec", p.Path)
-	}
-	if err := checkFit(p, sites); err != nil {
+	sites, err := findHookableSites(p)
+	if err != nil {
 		return Plan{}, err
 	}
 	earlier, err := u.readSettings()
@@ -86,26 +79,6 @@ func (p Plan) settings() settings {
 		s.Files[f.name] = authority.DigestOf(f.content)
 	}
 	return s
-}
-
-// PlanRemoval plans the removal from every LoopX that has the hook. p may be the zero value.
-// A line that this user cannot remove stays, and does nothing for a user without the loader.
-func (u User) PlanRemoval(p loopx.Program) Plan {
-	s, _ := u.readSettings() // the line of p is found without them
-	for _, site := range sitePackages(p) {
-		s.Lines = append(s.Lines, filepath.Join(site, lineName), filepath.Join(u.userSite(site), lineName))
-	}
-	plan := Plan{user: u}
-	for _, path := range s.Lines {
-		if filepath.Base(path) == lineName && pathname.Exists(path) && gateway.CanWrite(filepath.Dir(path)) && !slices.Contains(plan.Remove, path) {
-			plan.Remove = append(plan.Remove, path)
-		}
-	}
-	entries, _ := os.ReadDir(u.dir())
-	for _, entry := range entries {
-		plan.Remove = append(plan.Remove, u.path(entry.Name()))
-	}
-	return plan
 }
 
 // Apply carries a plan out. After an interruption, a new plan has what is left to do.

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+)
+
+func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.Plan, title string, err error) {
+	home, err := os.UserHomeDir()
+	if err != nil || !filepath.IsAbs(home) {
+		return plan, "", usage("usage", "HOME must name your home folder, where the hook is kept")
+	}
+	p, err := g.installation.Find(ctx)
+	switch {
+	case remove: // also when LoopX is gone
+		return plain.User{Home: home}.PlanRemoval(p), "Remove the hook", ctx.Err()
+	case err != nil:
+		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "--loopx: %s", loopx.Explain(err))
+	case p.Release == "":
+		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "%s; name the agents' LoopX with --loopx", p.Missing)
+	}
+	postgres := ""
+	if e.typedGlobal("postgres") { // a URL from elsewhere may have a password
+		postgres = g.postgres
+	}
+	// A package manager's link outlasts an upgrade, and the file behind it may not.
+	program := e.self
+	if linked, err := exec.LookPath("loopx-migrate"); err == nil && filepath.IsAbs(linked) && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.self, "")) {
+		program = linked
+	}
+	plan, err = plain.User{Home: home}.PlanInstall(p, program, postgres)
+	return plan, "Install the hook into LoopX " + string(p.Release), err
+}
+
+func (e *env) hookTable(title string, plan plain.Plan) screen.Table {
+	t := screen.Pairs(title)
+	for _, path := range plan.Remove {
+		t.Add("Remove", e.shortened(path))
+	}
+	if len(plan.Write) == 0 {
+		return t
+	}
+	t.Add("Effect", "plain loopx reaches joined Goals and PostgreSQL: in a terminal, from cron and in the dashboard")
+	for _, path := range plan.Write {
+		t.Add("Write", e.shortened(path))
+	}
+	t.Add("Gateway", e.shortened(plan.Program)+", started on demand; it ends with LoopX's background process")
+	if plan.Postgres != "" {
+		t.Add("Server", plan.Postgres)
+	}
+	t.Add("Support", "LoopX does not support the hook; if it breaks, shared Goals are refused and local ones work on")
+	t.Add("Undo", "loopx-migrate hook --remove")
+	return t
+}
