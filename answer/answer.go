@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -135,6 +136,9 @@ func extractPostgresMessage(err error) string {
 		SQLState() string
 	}
 	if cause, is := errors.AsType[serverError](err); is {
+		if known := diagnosis.Of(err); known.What != "" {
+			return cause.Error() + ": " + known.Error()
+		}
 		return cause.Error()
 	}
 	return ""

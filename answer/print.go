@@ -204,7 +204,9 @@ func (a *Answer) describeStateAndRemedy() string {
 		return parts[0]
 	}
 	parts = append(parts, a.sayWhetherAgentsCanWork())
-	if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // each hold's row has its own advice
+	if cause := diagnosis.Of(a.Refusal.Err); cause.Condition != "" && cause.Remedy != "" {
+		parts = append(parts, view.Sentence(cause.Remedy))
+	} else if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // each hold's row has its own advice
 		parts = append(parts, entry.Remedy)
 	}
 	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")

@@ -155,6 +155,8 @@ type Glance struct {
 	// Open: nothing inside the store would stop a writer that follows LoopX's rules. Whether
 	// one may write says the selector as well.
 	Open bool
+	// Standby is set if the server replays another's log. It takes no writes, and may lack the newest commits.
+	Standby bool `json:"-"`
 }
 
 // EndsAt reports whether the newest transaction is the one of a bookmark.
@@ -180,7 +182,7 @@ type Lead struct {
 // with the history.
 type Glancer interface {
 	// Glance refuses with ClassMissing where no store stands, and with ClassUnavailable one
-	// that does not answer; a server has two seconds for it.
+	// that does not answer; a server has as long as for a connection.
 	Glance(ctx context.Context) (Glance, error)
 }
 

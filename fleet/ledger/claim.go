@@ -22,7 +22,13 @@ const lockKey = "hashtextextended('loopx_fleet host ' || $1, 0)"
 // Claim takes the right to speak for a host. Process is a word that no other process has. Where another
 // agent has the right, it says since when and from where; a connection that this process lost is ended.
 func (l *Ledger) Claim(ctx context.Context, host, process string) (*Claim, error) {
-	config := l.Pool.Config().ConnConfig
+	settings := l.Pool.Config()
+	config := settings.ConnConfig
+	if settings.BeforeConnect != nil {
+		if err := settings.BeforeConnect(ctx, config); err != nil {
+			return nil, err
+		}
+	}
 	config.RuntimeParams["application_name"] = "loopx-fleet agent " + process
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {

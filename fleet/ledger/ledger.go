@@ -51,6 +51,7 @@ func OpenAgent(ctx context.Context, url string) (*Ledger, error) {
 func (l *Ledger) As(ctx context.Context, name, password string) (*Ledger, error) {
 	settings := l.Pool.Config()
 	authenticate(settings.ConnConfig, name, password)
+	settings.BeforeConnect = nil // a person's password is in no file
 	return open(ctx, settings)
 }
 
@@ -89,6 +90,13 @@ func config(url string) (*pgxpool.Config, error) {
 		return nil, invalid(err.Error())
 	}
 	settings.ConnConfig.RuntimeParams["application_name"] = "loopx-fleet"
+	settings.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
+		// The password file may have changed. If another file is unreadable just now, the last password is still worth a try.
+		if now, err := pgx.ParseConfig(at.Reveal()); err == nil && now.Host == next.Host && now.User == next.User {
+			next.Password = now.Password
+		}
+		return nil
+	}
 	// Whoever leaves a transaction open, as a stolen role can, keeps nobody waiting for ever; nor do we.
 	// The settings are sent as a statement, because PgBouncer refuses them as startup parameters.
 	lockTimeout := cmp.Or(settings.ConnConfig.RuntimeParams["lock_timeout"], "5s")

@@ -71,6 +71,8 @@ func Apply(ctx context.Context) (context.Context, context.CancelFunc) {
 type Error struct {
 	// Blockers describes the sessions whose locks were waited for. It is empty for a server that was silent.
 	Blockers string
+	// Silent is set if the server said nothing for as long as a store waits by itself. Otherwise the caller's limit came first.
+	Silent bool
 	// Err is the caller's own cancellation or the server's lock time-out, if that ended the wait.
 	Err error
 }

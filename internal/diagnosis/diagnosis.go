@@ -14,22 +14,9 @@ import (
 )
 
 // Cause is a clause, and the instruction that goes with it. Remedy may be empty.
-type Cause struct{ What, Remedy string }
-
-// bySQLState are the answers of PostgreSQL that an operator meets.
-var bySQLState = map[string]Cause{
-	"28P01": {"PostgreSQL's password is missing or wrong, or the role does not exist", "put the role's password into ~/.pgpass or PGPASSWORD"},
-	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf"},
-	"3D000": {"PostgreSQL has no such database", "correct the database's name in --postgres, or restore the database"},
-	"42501": {"PostgreSQL denies this role a privilege", "run loopx-migrate pg doctor, which names it"},
-	"53100": {"PostgreSQL's disk is full", "free some space on the server"},
-	"53300": {"PostgreSQL has too many connections", "close some, or raise the limit of the server or the role"},
-	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database"},
-	"55P03": {"another session of PostgreSQL holds a lock", "end the open transaction that pg_stat_activity lists"},
-	"57014": {"PostgreSQL cancelled the statement", "end any transaction that blocks it, or raise statement_timeout for this role"},
-	"57P01": {"PostgreSQL ended the session", "make PostgreSQL reachable"},
-	"57P03": {"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections"},
-	"25006": {"PostgreSQL is read-only", "name the primary server, or turn default_transaction_read_only off"},
+type Cause struct {
+	What, Remedy string
+	Condition    Condition
 }
 
 type serverError interface {
@@ -48,19 +35,14 @@ func Of(err error) Cause {
 	if !is || store.Err == nil || errors.Is(err, context.Canceled) {
 		return Cause{}
 	}
-	if said, is := errors.AsType[serverError](err); is {
-		return bySQLState[said.SQLState()]
-	}
-	if store.Kind == authority.KindPostgreSQL && store.Class == authority.ClassUnavailable && store.Reason == authority.ReasonReadUnavailable {
-		if errors.Is(err, context.DeadlineExceeded) {
-			return Cause{What: "PostgreSQL did not answer in time"}
-		}
-		return Cause{What: "PostgreSQL is unreachable: " + firstError(store.Err).Error()} // the store has redacted it
-	}
-	if store.Kind == authority.KindPostgreSQL || store.Kind == authority.KindNoKV {
+	switch store.Kind {
+	case authority.KindPostgreSQL:
+		return ofPostgres(store)
+	case authority.KindNoKV:
 		return Cause{}
+	default:
+		return ofFile(store)
 	}
-	return ofFile(store)
 }
 
 func ofFile(store *authority.Error) Cause {
@@ -72,18 +54,18 @@ func ofFile(store *authority.Error) Cause {
 	}
 	switch {
 	case errors.Is(store, fs.ErrPermission):
-		return Cause{"this user has no permission for " + name, otherUser}
+		return Cause{What: "this user has no permission for " + name, Remedy: otherUser}
 	case errors.Is(store, syscall.ENOSPC):
-		return Cause{"the disk of " + name + " is full", "free some space on that disk"}
+		return Cause{What: "the disk of " + name + " is full", Remedy: "free some space on that disk"}
 	}
 	if said, is := errors.AsType[sqliteError](store); is {
 		switch said.Code() & 0xff {
 		case busy, locked:
-			return Cause{"another process keeps " + name + " locked", "end the process that has the database open"}
+			return Cause{What: "another process keeps " + name + " locked", Remedy: "end the process that has the database open"}
 		case corrupt, notADatabase:
-			return Cause{name + " is damaged", "restore the database from a backup"}
+			return Cause{What: name + " is damaged", Remedy: "restore the database from a backup"}
 		case readOnly, cannotOpen:
-			return Cause{"this user cannot open " + name + " or the files beside it", otherUser}
+			return Cause{What: "this user cannot open " + name + " or the files beside it", Remedy: otherUser}
 		}
 	}
 	if errno, is := errors.AsType[syscall.Errno](store); is {

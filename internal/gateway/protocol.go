@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
 // request is one call. Package canonical reads it, because encoding/json would replace the
@@ -112,6 +113,9 @@ func failure(r request, err error) (answer object, e *authority.Error) {
 
 func explanation(e *authority.Error) string {
 	text := cmp.Or(e.Detail, string(e.Reason))
+	if cause := diagnosis.Of(e); cause.Condition != "" {
+		return text + ": " + cause.Error()
+	}
 	if e.Err != nil {
 		text += ": " + hold.FirstLine(e.Err) // the store has removed secrets and content
 	}

@@ -125,7 +125,7 @@ func (g *served) open(ctx context.Context, ref side.Ref, do func(authority.Store
 	defer func() { _ = store.Close() }() // must not turn an applied commit into a failure
 	var found authority.Identity
 	if ref.Tenant != "" {
-		found, err = g.identity(ctx, store, ref)
+		found, err = g.identity(ctx, ref)
 	} else if _, err = os.Lstat(ref.Path); err == nil {
 		found, err = store.Identity(ctx)
 	}

@@ -37,7 +37,7 @@ func (s *server) call(ctx context.Context, out io.Writer, r request) error {
 	switch r.method {
 	case "identity":
 		var identity authority.Identity
-		identity, err = s.identity(ctx, store, ref)
+		identity, err = s.identity(ctx, ref)
 		answer = available(identity)
 	case "load":
 		answer, err = load(ctx, store, r.arguments)
@@ -94,13 +94,8 @@ func (s *server) authorize(r request) (authority.Place, side.Ref, error) {
 }
 
 // identity is called whenever LoopX opens the store, and its reason reaches the user.
-func (s *server) identity(ctx context.Context, store authority.Store, ref side.Ref) (authority.Identity, error) {
+func (s *server) identity(ctx context.Context, ref side.Ref) (authority.Identity, error) {
 	seen, err := s.Stores.Glance(ctx, ref)
-	if errors.Is(err, authority.ErrUnavailable) { // a glance does not wait for a slow first connection
-		if _, err = store.Identity(ctx); err == nil {
-			seen, err = s.Stores.Glance(ctx, ref)
-		}
-	}
 	if err != nil {
 		return "", err
 	}

@@ -33,7 +33,16 @@ func configure(server Server) (*pgxpool.Config, error) {
 	c := config.ConnConfig
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
 	c.StatementCacheCapacity, c.DescriptionCacheCapacity = 0, 0
-	c.ConnectTimeout = min(cmp.Or(c.ConnectTimeout, server.ConnectWait), server.ConnectWait)
+	if c.ConnectTimeout = cmp.Or(c.ConnectTimeout, server.ConnectWait); server.ConnectWait != DefaultConnectWait {
+		c.ConnectTimeout = min(c.ConnectTimeout, server.ConnectWait)
+	}
+	config.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
+		// The password file may have changed. If another file is unreadable just now, the last password is still worth a try.
+		if now, err := pgx.ParseConfig(at.Reveal()); err == nil && now.Host == next.Host && now.User == next.User {
+			next.Password = now.Password
+		}
+		return nil
+	}
 	if err := pgurl.KeepSettings(c.RuntimeParams); err != nil {
 		return nil, invalid(err.Error())
 	}

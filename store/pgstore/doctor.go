@@ -29,7 +29,7 @@ func (c Checkup) OK() bool { return !slices.ContainsFunc(c, func(one Check) bool
 
 // DoctorOptions says what the doctor looks at.
 type DoctorOptions struct {
-	// Runtime is the role LoopX connects as.
+	// Runtime is the role LoopX connects as. If it is empty, only the rights of the connecting role are checked.
 	Runtime string
 	// Operator is the role this tool connects as; empty is not looked at.
 	Operator string

@@ -25,8 +25,10 @@ var mayDo = map[string]string{
 func (d *doctor) role(ctx context.Context) error {
 	role := d.options.Runtime
 	if role == "" {
-		d.note("runtime_role", false, "name the role LoopX connects as", "no runtime role was named")
-		return nil
+		// One role for everything is how providers hand a database out. It must have the rights; it cannot be restricted.
+		err := d.conn.QueryRow(ctx, "SELECT session_user::text").Scan(&d.options.Runtime)
+		d.note("runtime_role", true, "", "agents connect as %s; --runtime-role checks the limits of a separate role", d.options.Runtime)
+		return err
 	}
 	var super, bypass, replication, creates bool
 	rows, err := d.texts(ctx, "SELECT rolname::text FROM pg_catalog.pg_roles WHERE rolname = $1", role)

@@ -11,10 +11,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// GlanceWait is how long a server has to accept a connection for a glance, and again to answer it.
+// GlanceWait is how long a connection that was idle has to answer a glance. It is then replaced.
 const GlanceWait = 2 * time.Second
 
-var glancing = stance{once: true, patience: GlanceWait}
+var glancing = stance{once: true, glance: true, patience: GlanceWait}
 
 const (
 	// The lead is asked for as JSON, since an older installation has no such columns.
@@ -30,7 +30,7 @@ const (
 )
 
 // Glance asks identity, newest transaction, seals and fence in one round trip. A Goal that has no row yet has
-// the zero End. A server that did not answer after GlanceWait is ClassUnavailable.
+// the zero End. A server that did not answer within ConnectWait is ClassUnavailable.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	if s.options.Quarantine != "" {
 		return authority.Glance{}, s.answer("glance",
@@ -52,7 +52,7 @@ func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 	err = s.link.reading(ctx, glancing, func(in *session) error {
 		head := in.queuePlace("NULL::text", "")
 		in.check(func() error {
-			g.Identity, g.End = in.identity, head.applied(in.identity)
+			g.Identity, g.End, g.Standby = in.identity, head.applied(in.identity), in.standby
 			optional = []string{codeUndefinedTable} // LoopX's schema may stand there without our tables
 			return nil
 		})

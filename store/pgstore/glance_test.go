@@ -1,11 +1,8 @@
 package pgstore
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"testing"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
@@ -63,25 +60,6 @@ func TestGlanceWithoutOurTables(t *testing.T) {
 	if err != nil || !g.Open || g.End != (authority.Applied{Cursor: want.Cursor, Revision: want.Revision}) {
 		t.Errorf("%+v, %v, want the end %s", g, err, want.Revision)
 	}
-}
-
-// A server that accepts the connection and stays silent is unavailable after GlanceWait, not after ConnectWait.
-func TestGlanceAtASilentServer(t *testing.T) {
-	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	server := Server{DSN: "postgres://nobody@" + listener.Addr().String() + "/none?sslmode=disable", ConnectWait: time.Hour}
-	s := openStore(t, Options{Server: server, Tenant: "t", GoalID: "g"})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	_, err = s.Glance(ctx)
-	if ctx.Err() != nil {
-		t.Fatal("Glance did not give up by itself")
-	}
-	requireReason(t, "silent", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
 }
 
 // A role that may not read is told which right it lacks.

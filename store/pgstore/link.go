@@ -15,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
@@ -63,6 +64,7 @@ type stance struct {
 	stream   bool          // rows must come by their index, since sorting would print all of them first
 	once     bool          // the first flush ends it
 	patience time.Duration // how long the server may be silent; zero is answerWait beyond LockWait
+	glance   bool          // a connection that exceeds the patience is replaced, and a new one has as long as for connecting
 	idle     time.Duration // how long the client may be silent, zero for ever
 }
 
@@ -96,28 +98,52 @@ func (l *link) run(ctx context.Context, how stance, work func(*session) error) (
 	if l.done.Load() {
 		return nil, nil, fs.ErrClosed
 	}
+	if how.glance && l.wasJustSilent() {
+		return nil, nil, &connectError{&deadline.Error{Silent: true}}
+	}
 	assumed := layout{cmp.Or(l.latest().format, FormatV0), true}
 	var lost error // what ended the attempt before
 	for attempt := 1; ; attempt++ {
-		conn, err := l.acquire(ctx, min(l.server.ConnectWait, cmp.Or(how.patience, l.server.ConnectWait)))
-		if refused, is := errors.AsType[*connectError](err); is && lost != nil {
-			return nil, nil, errors.Join(lost, refused.err) // the transaction may have been under way
+		conn, isNew, err := l.acquire(ctx)
+		l.noteSilence(err)
+		if refused, is := errors.AsType[*connectError](err); is && lost != nil && how.lock {
+			return nil, nil, errors.Join(refused.err, lost) // the transaction may have been under way
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 		s = &session{layout: assumed, link: l, conn: conn.Conn(), how: how, tag: rand.Int64(), tenant: l.tenant, goal: l.goal, lead: l.lead}
+		if how.glance && isNew { // a pooler accepts the connection at once, and then wakes its server
+			s.how.patience = l.connectWait
+		}
 		if err = s.run(ctx, work); err == nil {
 			return s, func() { s.leave(ctx, conn) }, nil
 		}
 		_, waited := errors.AsType[*deadline.Error](err)
+		if how.glance && isNew {
+			l.noteSilence(err)
+		} else if how.glance && isSilence(err) {
+			waited = false
+		}
 		stale := s.conn.IsClosed() && s.identity == "" && attempt == 1 && !waited && ctx.Err() == nil
 		s.leave(ctx, conn)
 		if !stale && (!errors.Is(err, errLayout) || attempt > 2) {
-			return nil, nil, err
+			return nil, nil, s.explain(err)
 		}
 		assumed, lost = s.layout, err
 	}
+}
+
+// explain adds what the beginning of the transaction has shown to an error that it accounts for.
+func (s *session) explain(err error) error {
+	noSchema := codeOf(err) == codeUndefinedTable && s.identity == ""
+	switch {
+	case s.standby && (noSchema || codeOf(err) == codeReadOnly):
+		return &explained{err, diagnosis.Standby}
+	case noSchema:
+		return &explained{err, diagnosis.Empty}
+	}
+	return err
 }
 
 func (s *session) run(ctx context.Context, work func(*session) error) error {
@@ -156,8 +182,9 @@ func (s *session) leave(ctx context.Context, conn *pgxpool.Conn) {
 // identity takes alone. It belongs to the transaction, so no pooler can strand it.
 const identityLock = "SELECT pg_advisory_xact_lock_shared(5522768808912313929)"
 
-// settingsQuery sets what every transaction depends on. The administrator's statement_timeout holds where it is shorter.
-const settingsQuery = `SELECT set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
+// settingsQuery asks whether the server is a standby, and sets what every transaction depends on.
+// The administrator's statement_timeout holds where it is shorter.
+const settingsQuery = `SELECT pg_is_in_recovery(), set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
 	set_config('loopx_migrate.pass', $3, TRUE), set_config('enable_sort', $4, TRUE), set_config('loopx_migrate.operation', $5, TRUE),
 	set_config('idle_in_transaction_session_timeout', $6, TRUE), set_config('row_security', 'on', TRUE),
 	set_config('statement_timeout', coalesce(least(nullif($7::bigint, 0),
@@ -191,7 +218,10 @@ func (s *session) enter(ctx context.Context) {
 		statement = 0 // it takes as long as its reader, and blocks no writer
 	}
 	s.queue(begin)
-	s.queue(settings, s.tenant, max(1, s.link.server.LockWait.Milliseconds()), s.how.pass, !s.how.stream, doing(s.lead.Doing),
+	s.queueEach(func(values [][]byte) error {
+		s.standby = values[0][0] == 1
+		return nil
+	}, settings, s.tenant, max(1, s.link.server.LockWait.Milliseconds()), s.how.pass, !s.how.stream, doing(s.lead.Doing),
 		serverTimeout(ctx, s.how.idle), serverTimeout(ctx, statement), s.tag)
 	if s.how.lock {
 		s.queue(identityLock)

@@ -25,6 +25,7 @@ const (
 	// DefaultLockWait is how long a statement waits for another writer's lock.
 	DefaultLockWait = 5 * time.Second
 	// DefaultConnectWait is how long to wait for a connection, a free one of the pool included.
+	// A longer connect_timeout in the DSN replaces it.
 	DefaultConnectWait = 10 * time.Second
 	// DefaultCommitWait is how long to wait for the answer to a COMMIT.
 	DefaultCommitWait = 30 * time.Second

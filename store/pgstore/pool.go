@@ -2,14 +2,18 @@ package pgstore
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
 // Pool shares connections among all stores and candidates that name it in their Server. It connects on demand
@@ -57,20 +61,22 @@ func (p *Pool) endpoint(server Server) (*endpoint, error) {
 	if p.endpoints == nil {
 		p.endpoints = map[endpointKey]*endpoint{}
 	}
-	p.endpoints[key] = &endpoint{config: config}
+	p.endpoints[key] = &endpoint{config: config, connectWait: max(server.ConnectWait, config.ConnConfig.ConnectTimeout)}
 	return p.endpoints[key], nil
 }
 
 // endpoint is the connections to one database, and what transactions on them have learnt.
 type endpoint struct {
-	config *pgxpool.Config
+	config      *pgxpool.Config
+	connectWait time.Duration // for a connection and its first answer, each
 
-	mu        sync.Mutex
-	pool      *pgxpool.Pool // made on first use
-	closed    bool
-	seen      sighting
-	orphans   []int64   // tags of locking transactions whose connection was lost
-	skipUntil time.Time // the server missed a final limit
+	mu          sync.Mutex
+	pool        *pgxpool.Pool // made on first use
+	closed      bool
+	seen        sighting
+	orphans     []int64   // tags of locking transactions whose connection was lost
+	skipUntil   time.Time // the server missed a final limit
+	silentUntil time.Time // the server missed connectWait, so glances do not wait for it again
 }
 
 // sighting is what the latest transaction saw of the database.
@@ -89,16 +95,63 @@ func (e *endpoint) latest() sighting {
 func (e *endpoint) saw(s sighting) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.seen = s
+	e.seen, e.silentUntil = s, time.Time{}
 }
 
 // connect opens a connection outside the pool.
 func (e *endpoint) connect(ctx context.Context) (*pgx.Conn, error) {
-	conn, err := pgx.ConnectConfig(ctx, e.config.ConnConfig)
-	if err != nil {
-		return nil, &connectError{err}
+	return awaitConnection(ctx, e, func(ctx context.Context) (*pgx.Conn, error) {
+		config := e.config.ConnConfig.Copy()
+		if err := e.config.BeforeConnect(ctx, config); err != nil {
+			return nil, err
+		}
+		return pgx.ConnectConfig(ctx, config)
+	})
+}
+
+// startingPause is the time between attempts to connect to a server that says that it is starting.
+const startingPause = 250 * time.Millisecond
+
+// awaitConnection gives a server connectWait to accept a connection. A database that wakes either keeps the
+// client waiting, or says that it is starting. Its errors are *connectError.
+func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(context.Context) (C, error)) (C, error) {
+	w := e.wait(ctx, e.connectWait)
+	conn, err := connect(w.ctx)
+	for starting := err; isStarting(err) && lockfile.Pause(w.ctx, startingPause) == nil; {
+		if conn, err = connect(w.ctx); err != nil && w.ctx.Err() != nil {
+			err = starting
+		}
+	}
+	if err = w.end(err); err != nil {
+		return conn, &connectError{err}
 	}
 	return conn, nil
+}
+
+func isStarting(err error) bool {
+	said, is := errors.AsType[*pgconn.PgError](err)
+	return is && diagnosis.OfAnswer(said.Code, said.Message) == diagnosis.Starting
+}
+
+// noteSilence remembers a server that stayed silent on a new connection. A command asks many questions, and
+// would otherwise wait for each.
+func (e *endpoint) noteSilence(err error) {
+	if isSilence(err) {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.silentUntil = time.Now().Add(skipTime)
+	}
+}
+
+func (e *endpoint) wasJustSilent() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return time.Now().Before(e.silentUntil)
+}
+
+func isSilence(err error) bool {
+	waited, is := errors.AsType[*deadline.Error](err)
+	return is && waited.Silent && waited.Blockers == ""
 }
 
 func (e *endpoint) open() (*pgxpool.Pool, error) {
@@ -130,17 +183,17 @@ func (e *endpoint) close() {
 }
 
 // acquire takes a connection of the pool. Its errors are *connectError.
-func (e *endpoint) acquire(ctx context.Context, patience time.Duration) (*pgxpool.Conn, error) {
+func (e *endpoint) acquire(ctx context.Context) (conn *pgxpool.Conn, isNew bool, err error) {
 	pool, err := e.open()
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	w := e.wait(ctx, patience)
-	conn, err := pool.Acquire(w.ctx)
-	if err = w.end(err); err != nil {
-		return nil, &connectError{err}
+	if conn, err = awaitConnection(ctx, e, pool.Acquire); err != nil {
+		return nil, false, err
 	}
-	return conn, nil
+	data := conn.Conn().PgConn().CustomData()
+	isNew, data["used"] = data["used"] == nil, true
+	return conn, isNew, nil
 }
 
 // release gives a connection back; the pool keeps it only if it is outside any transaction. A broken one takes

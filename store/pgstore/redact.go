@@ -2,13 +2,13 @@ package pgstore
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"io"
 	"io/fs"
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
@@ -27,6 +28,7 @@ const ourMark = "loopx_migrate_"
 // names, and its message when the message is ours. Messages of the server quote values.
 type serverError struct {
 	code, table, column, constraint, said string
+	cause                                 diagnosis.Cause
 }
 
 // Error says code and place.
@@ -39,37 +41,27 @@ func (e *serverError) Error() string {
 			b.WriteString(", " + part.name + " " + part.value)
 		}
 	}
-	if todo := whatToDo[e.code]; todo != "" {
-		b.WriteString(": " + todo)
-	}
 	return b.String()
 }
 
 // SQLState is the code. Callers recognise an answer of the server by this method.
 func (e *serverError) SQLState() string { return e.code }
 
-// whatToDo says for the errors that an operator meets what they come from, and what helps.
-var whatToDo = map[string]string{
-	codeNoPrivilege: "the role lacks a privilege; pg doctor says which. pg install grants it when run as the database owner, who needs CREATEROLE if a named role does not exist",
-	"28000":         "the server does not let this role log in from this host or in this way; check its pg_hba.conf",
-	"28P01":         "the password is wrong or missing, or there is no such role; check PGPASSFILE or PGPASSWORD",
-	"3D000":         "there is no such database; check the last part of the URL",
-	"53100":         "the disk of the database server is full; free some space there",
-	"53300":         "the server or this role has too many connections; close some, or raise the limit",
-	"57014":         "a statement was cancelled, by a user or by statement_timeout; raise statement_timeout for this role",
-	codeLockTimeout: "another session held a lock for too long; pg_stat_activity lists open transactions",
-	"57P03":         "the server is starting, stopping or recovering; try again",
-	"25006":         "the server accepts no writes: it is a standby, or default_transaction_read_only is on; name the primary in the URL",
-}
+// Diagnosis says what the error comes from, and what helps.
+func (e *serverError) Diagnosis() diagnosis.Cause { return e.cause }
 
 // driverError is what may be told of any other error of the driver: which kind it was.
 type driverError struct {
-	said  string
-	cause error // one of the errors that say nothing of the connection, or nil
+	said       string
+	cause      error // one of the errors that say nothing of the connection, or nil
+	unanswered bool
 }
 
 // Error says the kind.
 func (e *driverError) Error() string { return e.said }
+
+// Unanswered reports whether the network failed, as opposed to the driver or what it was given.
+func (e *driverError) Unanswered() bool { return e.unanswered }
 
 // Unwrap returns the cause when it is harmless: the end of a context, an errno.
 func (e *driverError) Unwrap() error { return e.cause }
@@ -97,13 +89,17 @@ func redacted(err error) error {
 		return errors.Join(told...)
 	}
 	if waited, is := errors.AsType[*deadline.Error](err); is {
-		return &deadline.Error{Blockers: waited.Blockers, Err: redacted(waited.Err)}
+		return &deadline.Error{Blockers: waited.Blockers, Silent: waited.Silent, Err: redacted(waited.Err)}
 	}
 	if ours(err) {
 		return err
 	}
 	if server, is := errors.AsType[*pgconn.PgError](err); is {
-		told := &serverError{code: server.Code, table: server.TableName, column: server.ColumnName, constraint: server.ConstraintName}
+		told := &serverError{code: server.Code, table: server.TableName, column: server.ColumnName, constraint: server.ConstraintName,
+			cause: diagnosis.OfAnswer(server.Code, server.Message)}
+		if known, is := errors.AsType[*explained](err); is {
+			told.cause = known.cause
+		}
 		if strings.HasPrefix(server.Message, ourMark) || strings.HasPrefix(server.Message, "permission denied for ") { // that names an object
 			told.said = server.Message
 		}
@@ -114,10 +110,51 @@ func redacted(err error) error {
 	}
 	for _, known := range []error{context.Canceled, context.DeadlineExceeded} {
 		if errors.Is(err, known) {
-			return &driverError{known.Error(), known}
+			return &driverError{said: known.Error(), cause: known}
 		}
 	}
-	return &driverError{kindOf(err), errnoOf(err)}
+	if cause, found := connectionFault(err); found {
+		return &driverError{said: cause.What, cause: cause}
+	}
+	if fault := networkFault(err); fault != "" {
+		return &driverError{fault, errnoOf(err), true}
+	}
+	return &driverError{said: kindOf(err)}
+}
+
+// explained is an error of the server whose cause its code alone does not tell.
+type explained struct {
+	error
+	cause diagnosis.Cause
+}
+
+// Unwrap returns the server's error.
+func (e *explained) Unwrap() error { return e.error }
+
+// connectionFault recognizes why a server that may be running could not be connected to. The driver has no types
+// for most of these errors.
+func connectionFault(err error) (cause diagnosis.Cause, found bool) {
+	if _, connecting := errors.AsType[*pgconn.ConnectError](err); !connecting {
+		return cause, false
+	}
+	has := func(phrases ...string) bool {
+		return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
+	}
+	switch {
+	case has("x509: "):
+		return diagnosis.BadCertificate, true
+	case has("channel binding", "authentication method requirement", "SSL certificate"):
+		return diagnosis.Unprotected, true
+	case errors.Is(err, pgconn.ErrReadOnlyConnection), errors.Is(err, pgconn.ErrStandbyConnection): // target_session_attrs
+		return diagnosis.Standby, true
+	case strings.HasSuffix(err.Error(), "server refused TLS connection"): // sslmode=prefer would have made another attempt
+		return diagnosis.NoTLS, true
+	case has("tls: "):
+		return diagnosis.TLSFailed, true
+	case errors.Is(err, syscall.ENETUNREACH) && !errors.Is(err, syscall.ECONNREFUSED):
+		return diagnosis.NoRoute, true
+	}
+	return cause, false
 }
 
 // rejectedParameter finds the name, and never the value, in the refusals of PostgreSQL and PgBouncer.
@@ -137,17 +174,11 @@ func ours(err error) bool {
 		errors.Is(err, errWire) || errors.Is(err, errRolledBack) || errors.Is(err, errLayout) || errors.Is(err, errEnded)
 }
 
-func kindOf(err error) string {
-	var parse *pgconn.ParseConfigError
+func networkFault(err error) string {
 	var timeout net.Error
 	var dns *net.DNSError
 	var errno syscall.Errno
-	var certificate *tls.CertificateVerificationError
 	switch {
-	case errors.As(err, &certificate):
-		return "the server's certificate could not be verified; check sslrootcert and the host name in the URL"
-	case errors.As(err, &parse):
-		return pgurl.Explain(err)
 	case errors.As(err, &dns):
 		return "the host name cannot be resolved"
 	case errors.As(err, &errno):
@@ -156,6 +187,13 @@ func kindOf(err error) string {
 		return "the connection was lost"
 	case errors.As(err, &timeout) && timeout.Timeout(), errors.Is(err, os.ErrDeadlineExceeded):
 		return "the server did not answer in time"
+	}
+	return ""
+}
+
+func kindOf(err error) string {
+	if _, is := errors.AsType[*pgconn.ParseConfigError](err); is {
+		return pgurl.Explain(err)
 	}
 	if _, is := errors.AsType[*connectError](err); is {
 		return "no connection could be made"
@@ -181,6 +219,7 @@ func codeOf(err error) string {
 // SQLSTATE codes that are told apart.
 const (
 	codeUndefinedTable  = "42P01"
+	codeReadOnly        = "25006"
 	codeUniqueViolation = "23505"
 	codeNoPrivilege     = "42501"
 

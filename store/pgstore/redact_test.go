@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
 const secret = "hunter2-and-a-half"
@@ -106,11 +107,11 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ before, dsn, said string }{
-		{"REVOKE " + b.operator + " FROM " + role, dsn(b.Name), "SQLSTATE 42501, message permission denied for schema loopx_control_plane: the role lacks a privilege; pg doctor"},
-		{"GRANT " + b.operator + " TO " + role, strings.Replace(dsn(b.Name), b.Password(), "wrong", 1), "SQLSTATE 28P01: the password is wrong"},
-		{"", dsn("nowhere"), "SQLSTATE 3D000: there is no such database"},
-		{"ALTER ROLE " + role + " SET default_transaction_read_only = on", dsn(b.Name), "SQLSTATE 25006: the server accepts no writes"},
-		{"ALTER ROLE " + role + " CONNECTION LIMIT 0", dsn(b.Name), "SQLSTATE 53300: the server or this role has too many connections"},
+		{"REVOKE " + b.operator + " FROM " + role, dsn(b.Name), "SQLSTATE 42501, message permission denied for schema loopx_control_plane: PostgreSQL denies this role a privilege; run loopx-migrate pg doctor"},
+		{"GRANT " + b.operator + " TO " + role, strings.Replace(dsn(b.Name), b.Password(), "wrong", 1), "SQLSTATE 28P01: PostgreSQL's password is missing or wrong"},
+		{"", dsn("nowhere"), "SQLSTATE 3D000: PostgreSQL has no such database"},
+		{"ALTER ROLE " + role + " SET default_transaction_read_only = on", dsn(b.Name), "SQLSTATE 25006: PostgreSQL is read-only"},
+		{"ALTER ROLE " + role + " CONNECTION LIMIT 0", dsn(b.Name), "SQLSTATE 53300: PostgreSQL has too many connections"},
 		{"", dsn(b.Name) + "?sslmode=verify-full&sslrootcert=/nowhere/ca.pem", "sslkey) cannot be read: no such file"},
 		{"", dsn(b.Name) + "?sslmode=verify-full&sslrootcert=" + noCertificate, "sslrootcert names holds no certificate"},
 	} {
@@ -123,13 +124,13 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		}
 		var all strings.Builder
 		for e := err; e != nil; e = errors.Unwrap(e) {
-			all.WriteString(e.Error() + "\n")
+			all.WriteString(e.Error() + ": " + diagnosis.Of(err).Error() + "\n")
 		}
 		if !strings.Contains(all.String(), c.said) {
 			t.Errorf("%s: %s\nwant %s", c.before, all.String(), c.said)
 		}
 	}
-	if said := redacted(&pgconn.PgError{Code: "57014", Message: secret}).Error(); !strings.Contains(said, "statement_timeout") || strings.Contains(said, secret) {
+	if said := diagnosis.Of(answerAs("load", "", &pgconn.PgError{Code: "57014", Message: secret}, unreadable)).Error(); !strings.Contains(said, "statement_timeout") || strings.Contains(said, secret) {
 		t.Errorf("57014: %s", said)
 	}
 }

@@ -75,5 +75,5 @@ func (s Server) Database() (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stdlib.OpenDB(*l.config.ConnConfig), nil
+	return stdlib.OpenDB(*l.config.ConnConfig, stdlib.OptionBeforeConnect(l.config.BeforeConnect)), nil
 }

@@ -30,6 +30,7 @@ type session struct {
 	epoch  int64 // of the change that the transaction made in who may write, zero for none
 	// identity is empty until the first flush has read it, which is before any queued check runs.
 	identity authority.Identity
+	standby  bool // known once the first flush has begun
 	// tables names the tables that queries mean by LoopX's names; nil: those.
 	tables *strings.Replacer
 	states projections // of the rows that were read

@@ -44,7 +44,7 @@ const skipTime = 3 * time.Second
 func (w *wait) end(err error) error {
 	code := codeOf(err)
 	expired := code == "" && (w.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)) // or the driver's connect_timeout
-	w.silence.Stop()
+	silent := !w.silence.Stop() || w.ctx.Err() == nil
 	w.cancel()
 	blockers := ""
 	if w.blockers != nil {
@@ -62,7 +62,7 @@ func (w *wait) end(err error) error {
 		defer w.endpoint.mu.Unlock()
 		w.endpoint.skipUntil = time.Now().Add(skipTime)
 	}
-	return &deadline.Error{Blockers: blockers, Err: w.caller.Err()}
+	return &deadline.Error{Blockers: blockers, Silent: silent, Err: w.caller.Err()}
 }
 
 // tagged selects the backends that run the transactions with the tags $1. Each transaction holds an advisory lock

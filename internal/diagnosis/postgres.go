@@ -1,0 +1,173 @@
+package diagnosis
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
+)
+
+// Condition is the state of a PostgreSQL server that an error shows. It is empty for any other error.
+type Condition string
+
+// The conditions of a server.
+const (
+	NoAnswer   Condition = "no_answer"   // no connection, or silence for the whole connection limit
+	NoDatabase Condition = "no_database" // the server, or the provider's pooler, has no such database
+	NoSchema   Condition = "no_schema"   // the database lacks LoopX's tables
+	Suspended  Condition = "suspended"   // the provider has switched the database off
+	Closed     Condition = "closed"      // it is starting, stopping or waking, or admits nobody for now
+	Slow       Condition = "slow"        // the caller's own limit ended the wait, which proves nothing
+	Busy       Condition = "busy"        // too many connections, or a lock
+	Login      Condition = "login"       // the role, its password or its privileges are refused
+	TLS        Condition = "tls"         // the two ends do not agree on encryption or certificates
+	ReadOnly   Condition = "read_only"   // a standby, a full disk or a setting refuses writes
+	Cancelled  Condition = "cancelled"   // a time-out of the server's own ended the work
+)
+
+// Gone reports whether the Goal's database may be lost for good. It is false wherever the server shows signs of
+// life that waiting or a corrected setting could turn into an answer.
+func (c Condition) Gone() bool {
+	return c == NoAnswer || c == NoDatabase || c == NoSchema || c == Suspended
+}
+
+// The causes that a store names itself.
+var (
+	Standby  = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
+	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
+	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
+		"check the database's name in the URL; loopx-migrate pg install prepares a new one", NoSchema}
+	BadCertificate = Cause{"PostgreSQL's certificate could not be verified",
+		"check the host name in the URL, and name the provider's CA file with sslrootcert", TLS}
+	NoTLS       = Cause{"PostgreSQL does not offer TLS, which the connection requires", "turn ssl on in the server, or check the host and port in the URL", TLS}
+	Unprotected = Cause{"PostgreSQL does not meet channel_binding, require_auth or sslcertmode",
+		"check the host and port in the URL; a pooler may not support what the server does", TLS}
+	TLSFailed = Cause{"the TLS handshake with PostgreSQL failed", "check sslcert, sslkey and sslnegotiation", TLS}
+	NoRoute   = Cause{"PostgreSQL is unreachable: this host has no route to it",
+		"check the network; if the server has only an IPv6 address, use the URL of the provider's pooler", NoAnswer}
+)
+
+var (
+	wrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role does not exist",
+		"put the role's password into ~/.pgpass, and correct any in the URL or PGPASSWORD", Login}
+	noDatabase = Cause{"PostgreSQL has no such database", "correct the database's name in --postgres, or restore the database", NoDatabase}
+	tooMany    = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
+)
+
+// bySQLState are the answers of PostgreSQL that an operator meets.
+var bySQLState = map[string]Cause{
+	"25006": {"PostgreSQL is read-only", "name the primary server, or turn default_transaction_read_only off; providers turn it on when a plan's storage is full", ReadOnly},
+	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
+	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
+	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
+	"28P01": wrongPassword,
+	"3D000": noDatabase,
+	"42501": {"PostgreSQL denies this role a privilege", "run loopx-migrate pg doctor, which names it; the database's owner grants it with pg install", Login},
+	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
+	"53300": tooMany,
+	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},
+	"55P03": {"another session of PostgreSQL holds a lock", "end the open transaction that pg_stat_activity lists", Busy},
+	"57014": {"PostgreSQL cancelled the statement", "end any transaction that blocks it, or raise statement_timeout for this role", Cancelled},
+	"57P01": {"PostgreSQL ended the session", "make PostgreSQL reachable", Closed},
+	"57P02": Starting,
+	"57P03": Starting,
+	"57P05": {"PostgreSQL ended the session at its idle_session_timeout", "retry, or raise idle_session_timeout for this role", Cancelled},
+}
+
+// byMessage recognizes what has no SQLSTATE of its own: poolers and providers answer nearly everything with 08P01
+// or XX000. The first match counts, because a pooler may quote the server.
+var byMessage = []struct {
+	phrases []string
+	cause   Cause
+}{
+	{[]string{"authentication failed", "wrong password"}, wrongPassword},
+	{[]string{"no such database", `" does not exist`}, noDatabase},
+	{[]string{"tenant or user not found", "tenant/user"}, Cause{"the provider's pooler knows no such project or role",
+		"resume the project if it is paused, and compare host and role with the provider's connection string", NoDatabase}},
+	{[]string{"quota", "endpoint has been disabled", "endpoint is disabled"}, Cause{"the provider has suspended the database",
+		"enable it or raise the plan's quota in the provider's console", Suspended}},
+	{[]string{"max client connections", "max clients reached", "no more connections allowed", "too many", "query_wait_timeout"}, tooMany},
+	{[]string{"connect to compute node", "starting up"}, Starting},
+	{[]string{"ssl required", "ssl connection is required", "connection is insecure"}, tlsRequired},
+	{[]string{"login has been failing", "cannot connect to server", "server down"}, Cause{"PostgreSQL is unreachable behind its pooler", "", NoAnswer}},
+}
+
+var tlsRequired = Cause{"PostgreSQL does not admit this role from this host without TLS",
+	"set sslmode=verify-full or require in the URL; if that is set, check pg_hba.conf", TLS}
+
+// OfAnswer returns the cause of a server's error, or the zero value. No part of the message is repeated.
+func OfAnswer(sqlState, message string) Cause {
+	message = strings.ToLower(message)
+	switch {
+	case sqlState == "28000" && (strings.Contains(message, "no encryption") || strings.Contains(message, "connection is insecure")):
+		return tlsRequired
+	case sqlState == "40001" && strings.Contains(message, "conflict with recovery"):
+		return Standby
+	case sqlState != "XX000" && !strings.HasPrefix(sqlState, "08"):
+		return bySQLState[sqlState]
+	}
+	for _, known := range byMessage {
+		for _, phrase := range known.phrases {
+			if strings.Contains(message, phrase) {
+				return known.cause
+			}
+		}
+	}
+	return Cause{}
+}
+
+// diagnosed is an error whose cause was determined before its details were removed.
+type diagnosed interface {
+	error
+	Diagnosis() Cause
+}
+
+// Error is the cause with its remedy. A Cause is an error where a store's answer shows a condition without failing.
+func (c Cause) Error() string {
+	if c.Remedy == "" {
+		return c.What
+	}
+	return c.What + "; " + c.Remedy
+}
+
+// Diagnosis is the cause itself.
+func (c Cause) Diagnosis() Cause { return c }
+
+// ErrStandby replaces any conclusion from the state of a standby, which may only be behind.
+var ErrStandby error = &authority.Error{Kind: authority.KindPostgreSQL, Verb: "glance", Class: authority.ClassUnavailable,
+	Reason: authority.ReasonReadUnavailable, Detail: Standby.What, Err: Standby}
+
+func ofPostgres(store *authority.Error) Cause {
+	if found, is := errors.AsType[diagnosed](store); is && found.Diagnosis().What != "" {
+		return found.Diagnosis()
+	}
+	if said, is := errors.AsType[serverError](store); is {
+		return bySQLState[said.SQLState()]
+	}
+	unreadable := store.Reason == authority.ReasonReadUnavailable || store.Reason == authority.ReasonIdentityUnavailable
+	if (store.Class != authority.ClassUnavailable || !unreadable) && store.Reason != authority.ReasonConnectionUnavailable {
+		return Cause{}
+	}
+	const silent, raise = "PostgreSQL did not answer in time", "make PostgreSQL reachable; if it wakes slowly, raise connect_timeout in the URL"
+	waited, is := errors.AsType[*deadline.Error](store)
+	switch {
+	case is && waited.Blockers != "":
+		return Cause{waited.Error(), bySQLState["55P03"].Remedy, Busy}
+	case is && waited.Silent:
+		return Cause{silent, raise, NoAnswer}
+	case is, errors.Is(store, context.DeadlineExceeded):
+		return Cause{What: silent, Condition: Slow}
+	}
+	cause := Cause{What: "PostgreSQL is unreachable: " + firstError(store.Err).Error()} // the store has redacted it
+	if failure, is := errors.AsType[networkError](store); is && failure.Unanswered() {
+		cause.Condition = NoAnswer
+	}
+	return cause
+}
+
+type networkError interface {
+	error
+	Unanswered() bool
+}
