@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -175,7 +176,7 @@ func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answe
 	}
 	argv := []string{e.self, "gateway", "--timeout=0s", "--runtime-root=" + root, "--socket=" + socket}
 	if g.postgres != "" {
-		argv = append(argv, "--postgres="+g.postgres)
+		argv = append(argv, "--postgres="+pgurl.Effective(g.postgres))
 	}
 	for _, name := range c.StringSlice("allow-user") {
 		argv = append(argv, "--allow-user="+name)

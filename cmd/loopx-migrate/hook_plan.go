@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
@@ -29,7 +30,7 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 	}
 	postgres := ""
 	if e.typedGlobal("postgres") { // a URL from elsewhere may have a password
-		postgres = g.postgres
+		postgres = pgurl.Effective(g.postgres)
 	}
 	// A package manager's link outlasts an upgrade, and the file behind it may not.
 	program := e.self

@@ -1,0 +1,32 @@
+package pgurl
+
+import (
+	"cmp"
+	"os"
+	"strings"
+)
+
+// PasswordLine returns the line of a password file for a connection string, up to the password itself. It also returns
+// that field, if this process has a password from elsewhere than such a file, and one line can hold it.
+func PasswordLine(text string) (prefix, secret string) {
+	a, err := Parse(text)
+	if err != nil {
+		return "", ""
+	}
+	all := a.resolved(a.fromEnvironment())
+	host, _, _ := strings.Cut(all["host"], ",") // the driver looks up the first one only
+	port, _, _ := strings.Cut(all["port"], ",")
+	if host == "" || strings.HasPrefix(host, "/") {
+		host = "localhost"
+	}
+	quote := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace
+	for _, field := range []string{host, cmp.Or(port, "5432"), cmp.Or(all["dbname"], "*"), cmp.Or(all["user"], "*")} {
+		prefix += quote(field) + ":"
+	}
+	revealed, _ := Parse(a.Reveal()) // it was valid without its secrets
+	secret = quote(cmp.Or(revealed.secrets[password], all[password], os.Getenv("PGPASSWORD")))
+	if strings.ContainsAny(prefix+secret, "\r\n") || strings.TrimSpace(secret) != secret { // the driver trims each line
+		secret = ""
+	}
+	return prefix, secret
+}
