@@ -14,8 +14,8 @@ const (
 	sources = "legacy coordination "
 )
 
-// everyone may import these: they depend on nothing but the standard library and internal/system.
-const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl"
+// everyone may import these: they change nothing, and know no command.
+const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis"
 
 var layers = []layer{
 	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},
@@ -34,7 +34,10 @@ var layers = []layer{
 	{"internal/systemd", "", "writes unit files, and knows no command"},
 	{"internal/storename", "authority", "the spellings of the kinds of stores"},
 	{"internal/loopx", nouns + base + "internal/registry legacy fence", "what each LoopX release can use, and how to run one"},
-	{"internal/loopx/check", nouns + base + "internal/plain legacy manifest fence hold side internal/loopx internal/gateway", "compares LoopX's answers with a store, and knows no migration step"},
+	{"internal/loopx/check", nouns + base + "internal/plain legacy manifest fence hold side internal/loopx internal/gateway internal/jsondiff", "compares LoopX's answers with a store, and knows no migration step"},
+	{"internal/loopx/storecheck", nouns + base + "internal/jsondiff internal/loopx parity", "compares LoopX's store code with the stores that it is handed"},
+	{"internal/jsondiff", "authority authority/canonical", "finds and words the first difference of two values"},
+	{"internal/failures", "authority evidence parity", "words a failed rehearsal, for the terminal and the page alike"},
 	{"internal/gateway", nouns + base + "internal/validation internal/transfer/record internal/storename internal/decisions internal/parts internal/systemd internal/writable legacy manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
 	{"internal/sharing", nouns + "manifest legacy internal/transfer/record internal/system internal/screen internal/registry internal/reconcile internal/lockfile internal/atomicfile internal/parts fence hold side cutover beside goals internal/gateway internal/loopx", "invite, revoke and join, by the flow's protocol"},
 	{"internal/sharedgoal", nouns + base + "internal/validation internal/decisions internal/parts manifest fence side internal/gateway internal/screen", "what a host lacks to work on a shared Goal"},
@@ -48,7 +51,7 @@ var layers = []layer{
 	{"internal/plain", base + "authority hold internal/gateway internal/loopx", "installs the hook in LoopX's environment, and knows no migration"},
 	{"internal/backup", nouns + base + "manifest internal/parts export fence hold internal/registry internal/screen", "reads and writes backups, and opens no store"},
 	{"internal/transfer/record", nouns + base + "manifest hold", "the intent of a restore or hand-over, for the engine to see"},
-	{"internal/transfer", nouns + base + "internal/gateway internal/parts legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record", "restores and hand-overs go by the flow's protocol"},
+	{"internal/transfer", nouns + base + "internal/gateway internal/parts legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record internal/validation", "restores and hand-overs go by the flow's protocol"},
 	{"internal/wording", nouns + "fence manifest hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
 	{"internal/request", "authority hold position internal/screen", "the fields of a request, for the API and the command line alike"},
 	{"internal/build", "evidence", "names this build as evidence does"},
@@ -67,10 +70,10 @@ var layers = []layer{
 
 	{"fence", nouns + base + sources + "internal/storename internal/registry internal/diagnosis manifest", stages},
 	{"bootstrap", nouns + base + sources + "manifest", stages},
-	{"parity", nouns + base + sources + "manifest", stages},
+	{"parity", nouns + base + sources + "manifest internal/jsondiff", stages},
 	{"export", nouns + base + sources + "manifest", stages},
 	{"evidence", nouns + base + "manifest parity witness", "what is checked offline, without a store: it reads records and opens nothing"},
-	{"evidence/...", nouns + base + "manifest parity evidence witness", "what people read of the evidence"},
+	{"evidence/...", nouns + base + "manifest parity evidence witness internal/failures", "what people read of the evidence"},
 	{"witness", "authority", "a verifier that shared code with the import could not contradict it: it takes the nouns and nothing else"},
 	{"workload", nouns + "coordination", "chooses what agents ask for; what it means says package coordination, and where it is kept, nobody"},
 	{"canary", nouns + base + "coordination", "agents and their judge; they are handed a store and know nothing of migrations"},
@@ -83,7 +86,7 @@ var layers = []layer{
 	{"cutover", nouns + base + sources + "internal/plain internal/validation internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
 	{"beside", nouns + base + sources + "internal/parts internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
 	{"follow", nouns + base + "manifest bootstrap hold side cutover", "keeps a copy close behind a live source: it goes by the record that the flow keeps, and moves no authority"},
-	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness", "runs the flow and changes nothing about it"},
+	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness internal/jsondiff", "runs the flow and changes nothing about it"},
 
 	{"writer", nouns + base + sources + "manifest fence bootstrap parity export hold side", "writes to a Goal as LoopX does, and knows no migration that could let it through"},
 	{"demo", nouns + base + sources + ". internal/demogoal internal/pgserver internal/screen manifest fence bootstrap parity export hold side cutover writer store/pgstore testdata/fixtures", "tells the flow's story on a Goal of its own; of the stores it knows one, to prepare the server that it starts"},
@@ -103,7 +106,7 @@ var layers = []layer{
 	{"bench", "", "holds benchmarks alone, and they drive the built program"},
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
 	{"goals", nouns + "internal/transfer/record manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
-	{"view", nouns + "internal/storename internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore", "puts results into words and tables: it is handed them, and opens nothing"},
+	{"view", nouns + "internal/storename internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore internal/failures", "puts results into words and tables: it is handed them, and opens nothing"},
 	{"answer", nouns + "internal/diagnosis internal/request internal/system internal/wording internal/screen manifest fence parity hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
 	{"scripts/...", "", "packs what the build made: it knows no package of the program"},
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},
@@ -134,7 +137,8 @@ type library struct{ module, onlyIn, reason string }
 // A library without a row here may not be imported: what is taken in has to be said.
 var libraries = []library{
 	{"modernc.org/sqlite", "store/sqlitestore", "one driver, one place that knows its pragmas and its locks"},
-	{"github.com/jackc/pgx", "store/pgstore internal/pgserver internal/pgtest fleet/ledger", "one driver, one place for each schema that knows its codes; pgtest starts the server it is tested with"},
+	{"github.com/jackc/pgx", "store/pgstore internal/pgserver internal/pgtest fleet/ledger internal/loopx/storecheck", "one driver, one place for each schema that knows its codes; pgtest starts the server it is tested with"},
+	{"github.com/jackc/pgservicefile", "internal/pgurl", "reads the service file as the driver does"},
 	{"github.com/riverqueue/river", "fleet/...", "the queue of a fleet's jobs"},
 	{"riverqueue.com/riverui", "fleet/board", "River's own page"},
 	{"github.com/VictoriaMetrics/metrics", "fleet/board", "writes what Prometheus reads"},
@@ -142,7 +146,7 @@ var libraries = []library{
 	{"github.com/xrash/smetrics", "internal/cmdline", "how alike two words are; urfave/cli has it too, and always suggests something"},
 	{"github.com/olekukonko/tablewriter", "internal/screen", "tables are for people; below cmd there are values"},
 	{"github.com/sergi/go-diff", "parity", "a text difference explains a mismatch and decides nothing"},
-	{"github.com/rogpeppe/go-internal", "ladder", "runs the scripts of claims, as go test runs those of the command line"},
+	{"github.com/rogpeppe/go-internal", "ladder internal/transfer", "runs the scripts of claims, as go test runs those of the command line; its diff shows what a restore would change"},
 	{"github.com/google/uuid", "...", "LoopX's names of temporary files, locks and migrations hold UUIDs"},
 	{"github.com/moby/sys/user", "manifest", "who a user id is says /etc/passwd; os/user without cgo believes $USER"},
 	{"golang.org/x/sys", "internal/system internal/fixture/systemtest internal/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
