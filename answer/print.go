@@ -124,6 +124,9 @@ func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 	case a.authorityChanged && a.Next[0] == cutover.CommandRollback:
 		fmt.Fprintf(out, "\nTo roll back:\n  %s --confirm\n", screen.Shell(p.Lines.Line(a.Next)))
 	}
+	if argv, offered := a.Facts["take_other_versions"].([]string); offered { // after a restore
+		fmt.Fprintf(out, "\nTo take the other versions:\n  %s --confirm\n", screen.Shell(argv))
+	}
 }
 
 // printFailure prints to Stderr what failed and why, whether agents can work, and what to do next.
