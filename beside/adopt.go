@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
@@ -217,6 +218,9 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 		return err
 	}
 	state := a.serverState
+	if state.Standby {
+		return diagnosis.ErrStandby
+	}
 	if leaving, err := a.planLeave(state); leaving || err != nil {
 		return err
 	}
@@ -426,8 +430,8 @@ func (a *adoption) saveHostSettings(context.Context) error {
 	}
 	a.host.RuntimeRoot = a.flow.Place.Root()
 	// A takeover connects as the owner of the tables, which agents must not inherit.
-	if !a.req.TakeLead || !pgurl.SameDatabase(a.flow.Server, a.host.Postgres) {
-		a.host.Postgres = cmp.Or(a.flow.Server, a.host.Postgres)
+	if server := pgurl.Effective(a.flow.Server); !a.req.TakeLead || !pgurl.SameDatabase(server, a.host.Postgres) {
+		a.host.Postgres = cmp.Or(server, a.host.Postgres)
 	}
 	return a.flow.Folder.SaveHost(a.host)
 }

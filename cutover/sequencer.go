@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -181,7 +182,7 @@ func (r *run) saveHostPaths() error {
 		host.Targets[r.m.MigrationID] = to.Path
 	}
 	if r.f.Server != "" {
-		host.Postgres = r.f.Server
+		host.Postgres = pgurl.Effective(r.f.Server) // the hook and the service lack this process's PG variables
 	}
 	if r.m.Served() {
 		if err := r.f.Folder.Bind(&host, r.f.Now()); err != nil {

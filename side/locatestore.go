@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -117,6 +118,9 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	result.Ahead = older || own && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
 	result.Rewound = older && glance.LeadStep != "" // the step id is empty after a claim, when earlier releases kept the lost server's epoch
 	result.Superseded = !own && g.Folder.Supersedes(root, glance.Lead)
+	if glance.Standby && (result.Missing > 0 || result.Ahead) { // it may only be behind
+		result.Err, result.Missing, result.Ahead, result.Rewound = diagnosis.ErrStandby, 0, false, false
+	}
 	return result
 }
 

@@ -82,9 +82,9 @@ var layers = []layer{
 	{"programs", "internal/loopx store/sqlitestore", "asks what is installed here, and of the stores only which SQLite LoopX admits"},
 	{"hold", nouns + base + sources + "internal/diagnosis internal/trial manifest fence bootstrap", "says why a step may not run: it opens no store and changes nothing"},
 	{"position", "internal/storename internal/diagnosis authority manifest fence hold parity", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
-	{"side", nouns + base + sources + "internal/damage manifest fence bootstrap parity export hold", "what a kind of store does on the line, without knowing who walks it"},
+	{"side", nouns + base + sources + "internal/damage manifest fence bootstrap parity export hold internal/diagnosis", "what a kind of store does on the line, without knowing who walks it"},
 	{"cutover", nouns + base + sources + "internal/plain internal/validation internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
-	{"beside", nouns + base + sources + "internal/parts internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover", "commands that move no authority go by the flow's protocol"},
+	{"beside", nouns + base + sources + "internal/parts internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover internal/diagnosis", "commands that move no authority go by the flow's protocol"},
 	{"follow", nouns + base + "manifest bootstrap hold side cutover", "keeps a copy close behind a live source: it goes by the record that the flow keeps, and moves no authority"},
 	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness internal/jsondiff", "runs the flow and changes nothing about it"},
 
