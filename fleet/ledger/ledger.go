@@ -91,9 +91,9 @@ func config(url string) (*pgxpool.Config, error) {
 	}
 	settings.ConnConfig.RuntimeParams["application_name"] = "loopx-fleet"
 	settings.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
-		// The password file may have changed. If another file is unreadable just now, the last password is still worth a try.
-		if now, err := pgx.ParseConfig(at.Reveal()); err == nil && now.Host == next.Host && now.User == next.User {
-			next.Password = now.Password
+		// The files with the password and the certificates may have changed. If one is unreadable just now, its last content is still worth a try.
+		if now, err := config(url); err == nil {
+			*next = *now.ConnConfig
 		}
 		return nil
 	}

@@ -87,14 +87,21 @@ func TestConditionsOfTLSAndAStandby(t *testing.T) {
 	_, err = glanceAt(t, Server{DSN: (&pgtest.Database{Cluster: standby.Cluster, Name: "postgres"}).URL(b.operator, 0)})
 	requireCondition(t, "a standby that lacks the schema", err, diagnosis.ReadOnly, false, "standby")
 
-	primary.UseTLS(t, true)
+	right := primary.UseTLS(t, true)
 	other, _ := pgtest.Certificate(t, "other")
 	url := b.URL(b.operator, 0)
 	_, err = glanceAt(t, Server{DSN: url})
 	requireCondition(t, "without TLS", err, diagnosis.TLS, false, "without TLS")
 	for _, mode := range []string{"verify-ca", "verify-full"} {
-		_, err = glanceAt(t, Server{DSN: strings.Replace(url, "=disable", "="+mode+"&sslrootcert="+other, 1)})
+		s = openStore(t, Options{Server: Server{DSN: strings.Replace(url, "=disable", "="+mode+"&sslrootcert="+other, 1)}, Tenant: "t", GoalID: "g"})
+		_, err = s.Glance(t.Context())
 		requireCondition(t, mode, err, diagnosis.TLS, false, "sslrootcert")
+	}
+	if err := os.Rename(right, other); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Glance(t.Context()); err != nil {
+		t.Errorf("a corrected CA file is not read: %v", err)
 	}
 }
 
