@@ -152,7 +152,11 @@ func (p Printer) printFailure(a *Answer) error {
 	case a.authorityChanged, r.Reason == "loopx_check_failed" && wording.Moves(a.Command):
 		problem.Action = "Moved " + a.Goal + ", but a check failed"
 	}
-	problem.Details = slices.DeleteFunc(causeMessages(r.Err), func(text string) bool { return strings.Contains(r.Sentence, text) })
+	causes := causeMessages(r.Err)
+	if cause := diagnosis.Of(r.Err); cause.Condition != "" && !slices.Contains(causes, cause.What) {
+		causes = append([]string{cause.What}, causes...)
+	}
+	problem.Details = slices.DeleteFunc(causes, func(text string) bool { return strings.Contains(r.Sentence, text) })
 	if where := formatErrorLocation(a); where != "" {
 		problem.Details = append(problem.Details, "at "+screen.Clean(where))
 	}
