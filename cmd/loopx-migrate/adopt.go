@@ -62,7 +62,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		joined.Server = r.To.Server
 		host = sharedgoal.CheckTenant(ctx, joined, r.To.Tenant)
 		for _, note := range sharedgoal.Consequences() {
-			if !slices.Contains(result.Notes, cutover.Note(note)) {
+			if result.Plan != nil && !slices.Contains(result.Notes, cutover.Note(note)) {
 				result.Notes = append(result.Notes, cutover.Note(note))
 			}
 		}

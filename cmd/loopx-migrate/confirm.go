@@ -14,7 +14,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -27,8 +29,12 @@ type dialog struct {
 	// ownership is --owner and --reason for the holds that are accepted.
 	ownership []string
 	wait      time.Duration   // --wait
-	effect    string          // what an offered command has changed
+	effect    string          // what offered commands have changed
 	shown     map[string]bool // rows that a repeated preview leaves out
+
+	server      string // the URL of the PostgreSQL server that a move goes to
+	tenant      string // the answer to that question
+	offeredHook bool
 }
 
 // newDialog checks the flags that go with --confirm, --yes and --all.
@@ -50,6 +56,9 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	}
 	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shown: map[string]bool{}, ownership: []string{
 		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
+	if url, _ := storename.URL(c.String("to"), g.postgres); wording.Moves(c.Command.Name) && pgurl.Is(url) {
+		d.server = pgurl.Conceal(url)
+	}
 	if c.Bool("confirm") {
 		d.out, d.prompt = e.stderr, newPrompt(e.terminal, e.stderr)
 	} else if g.output == outputJSON {
@@ -69,24 +78,30 @@ func (e *env) confirmed(ctx context.Context, c *cli.Context, g globals) (*answer
 		s.add(d.ownership...)
 	}
 	d.postponeWait(s)
-	preview := s.run(ctx)
-	if d.prompt != nil && wording.Moves(c.Command.Name) {
-		preview, err = d.offerInstall(ctx, s, preview, c.String("to"))
-	}
+	preview, err := d.prepareServer(ctx, s, s.run(ctx))
 	if err == nil {
 		preview, err = d.complete(ctx, s, preview)
 	}
 	if e.globals.Choice = s.choice; err != nil {
-		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.effect}, err
+		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.effectIfRefused()}, err
 	}
-	if d.prompt != nil && preview.Status == answer.Done && (wording.Moves(c.Command.Name) || c.Command.Name == "adopt" && c.IsSet("to")) {
-		g.Choice = s.choice
-		e.offerHookAfterMove(ctx, g, d, preview)
+	if g.Choice = s.choice; d.prompt != nil && preview.Refusal == nil {
+		d.offerAgentAccessAfter(ctx, c, g, s, preview)
 	}
 	if preview.Refusal != nil && d.effect != "" {
-		preview.Effect = strings.TrimSpace(d.effect + " " + preview.Effect)
+		preview.Effect = d.effect + " " + cmp.Or(preview.Effect, "No Goal was changed.")
 	}
 	return preview, nil
+}
+
+func (d *dialog) noteEffect(sentence string) { d.effect = strings.TrimSpace(d.effect + " " + sentence) }
+
+// effectIfRefused is what a dialog has changed if it ends before its own command is executed.
+func (d *dialog) effectIfRefused() string {
+	if d.effect == "" {
+		return ""
+	}
+	return d.effect + " No Goal was changed."
 }
 
 // complete takes a command from its first preview to its result.
@@ -161,7 +176,7 @@ func (d *dialog) clearKind(ctx context.Context, s *subcommand, preview *answer.A
 			return nil, nil
 		}
 	}
-	if yes, err := d.accept(ctx, group); !yes {
+	if yes, err := d.accept(ctx, s, group); !yes {
 		return nil, cmp.Or(err, notConfirmed())
 	}
 	s.add(d.flagsFor(group)...)

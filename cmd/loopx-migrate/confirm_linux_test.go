@@ -184,8 +184,9 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	t.Parallel()
 	l, db := newLaptop(t, 1), pgtest.New(t)
-	c := l.atTerminal("cutover --tenant shop --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
-	c.on("Run pg install now?", "y\n").on("Accept this hold?", "y\n").on("Rehearse the move", "y\n").on("The rehearsal passed.", "").on("Migrate now?", "y\n")
+	c := l.atTerminal("cutover --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
+	c.on("Still needed to move g00", "").on("Tenant?", "shop\n").on("--details shows them", "").on("Run pg install now?", "y\n").
+		on("Rehearse the move", "y\n").on("The rehearsal passed.", "").on("Accept this hold?", "y\n").on("Migrate now?", "y\n")
 	t.Cleanup(func() {
 		c.check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.read))))
 	})
@@ -193,4 +194,16 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	again := "cutover --all --to postgres --postgres " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
 	l.says(0, again+" --tenant shop", "1 skipped")
 	l.says(3, again+" --tenant other", "1 blocked")
+}
+
+func TestConfirmAllAsksOnceForTenantAndInstall(t *testing.T) {
+	t.Parallel()
+	l, db := newLaptop(t, 2), pgtest.New(t)
+	command := "cutover --all --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions
+	l.atTerminal(command).on("Tenant?", "\n").on("Run pg install now?", "y\n").on("Accept this hold?", "n\n").ends(3, "2 unconfirmed")
+	l.atTerminal(command).on("Tenant?", "Shop\n").on("rehearsal_missing", "y\n").on("needs_service_runtime", "y\n").
+		on("Migrate 2 Goals now?", "y\n").ends(0, "2 Goals")
+	if got := db.Text(t, "SELECT string_agg(tenant_id, ' ') FROM loopx_control_plane.authority_heads"); got != "Shop Shop" {
+		t.Errorf("the Goals' tenants: %s", got)
+	}
 }

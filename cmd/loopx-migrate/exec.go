@@ -111,6 +111,8 @@ func (e *env) execGatewayCommand() *cli.Command {
 			case "follow":
 				e.followDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
+			case connectWord:
+				return reportLogin(ctx, g.postgres)
 			case "serve":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // the files of another release speak the same protocol
 				return done, gateway.ServeWhileOpen(ctx, os.Stdin, e.stdout, config)

@@ -13,7 +13,8 @@ import (
 // installed is shared by the commands of --all and --confirm, so that they ask each program only once.
 type installed struct {
 	loopx   *loopx.Installation
-	located bool // the user was told which Goal or registry is meant
+	server  *serverSetup // of the move's target, if it has been examined
+	located bool         // the user was told which Goal or registry is meant
 }
 
 // localPrograms asks for a project's LoopX, and its Node.js if that matters, while the caller does

@@ -67,14 +67,11 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	}
 	b.rows, b.shortened = rows, e.shortened
 	b.flows = func(row *goalRow) (*cutover.Flow, error) { return e.flows(g, row.command.set)(row.Goal) }
-	for _, row := range rows {
-		if b.include(ctx, row) {
-			b.postponeWait(row.command)
-			b.preview(ctx, row)
-		}
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
+	if err := b.previewAll(ctx); err != nil {
+		return nil, err
+	}
+	if failed, err := b.prepareServerForAll(ctx); failed != nil || err != nil {
+		return failed, err
 	}
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goals", rows)
@@ -87,10 +84,11 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 		return a, b.summarize(a)
 	}
 	if err := b.askAll(ctx); err != nil {
-		return nil, err
+		return &answer.Answer{Effect: b.effectIfRefused()}, err
 	}
 	ready, waiting := b.having(goalReady), b.waiting()
 	if err := b.agreeToAll(ctx, b.movable()); err != nil {
+		a.Effect = b.effectIfRefused()
 		return a, err
 	}
 	b.execute(ctx, ready)
@@ -109,6 +107,19 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 		a.Show(b.notes(moved))
 	}
 	return a, b.summarize(a)
+}
+
+func (b *batch) previewAll(ctx context.Context) error {
+	for _, row := range b.rows {
+		if b.include(ctx, row) {
+			b.postponeWait(row.command)
+			b.preview(ctx, row)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // newBatch checks every flag before the first Goal is read.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -13,6 +14,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
+
+// prepareServerForAll asks once for the tenant and for pg install. It returns the answer of an installation that failed.
+func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer, err error) {
+	i := slices.IndexFunc(b.rows, func(r *goalRow) bool { return r.answer != nil && needsSetup(r.answer.Refusal) })
+	if i < 0 || b.prompt == nil || b.server == "" {
+		return nil, nil
+	}
+	first := b.rows[i]
+	if last, err := b.prepareServer(ctx, first.command, first.answer); err != nil {
+		return nil, err
+	} else if last.Refusal != nil && last.Command != b.request.Command {
+		return last, nil
+	}
+	b.request.To.Tenant = cmp.Or(b.tenant, b.request.To.Tenant)
+	for _, row := range b.rows {
+		row.command.given = first.command.given
+	}
+	return nil, b.previewAll(ctx)
+}
 
 // askAll shows the table and asks its questions. Rows that the answers change are shown again.
 func (b *batch) askAll(ctx context.Context) error {
@@ -39,7 +59,7 @@ func (b *batch) askHolds(ctx context.Context) error {
 		}
 		asked[group.Code] = true
 		b.say("For " + idsOf(rows) + ":")
-		yes, err := b.accept(ctx, group)
+		yes, err := b.accept(ctx, rows[0].command, group)
 		if err != nil {
 			return err
 		}

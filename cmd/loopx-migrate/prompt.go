@@ -53,6 +53,11 @@ func (p *prompt) choose(ctx context.Context, question, suggested string, choices
 }
 
 func (p *prompt) ask(ctx context.Context, question string) (reply string, answered bool, err error) {
+	reply, answered, err = p.askText(ctx, question)
+	return strings.ToLower(reply), answered, err
+}
+
+func (p *prompt) askText(ctx context.Context, question string) (reply string, answered bool, err error) {
 	if _, err := io.WriteString(p.out, question); err != nil {
 		return "", false, err
 	}
@@ -66,7 +71,7 @@ func (p *prompt) ask(ctx context.Context, question string) (reply string, answer
 	select {
 	case line, ok := <-typed:
 		if ok {
-			return strings.ToLower(strings.TrimSpace(line)), true, nil
+			return strings.TrimSpace(line), true, nil
 		}
 	case <-ctx.Done():
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
@@ -37,7 +38,12 @@ func askable(holds []hold.Hold) bool {
 
 // questions are the kinds of hold that are each accepted by a question of their own.
 func questions(holds []hold.Hold) []hold.Group {
-	return slices.DeleteFunc(hold.ByKind(holds), func(g hold.Group) bool { return !g.Holds[0].Acceptable })
+	groups := slices.DeleteFunc(hold.ByKind(holds), func(g hold.Group) bool { return !g.Holds[0].Acceptable })
+	if i := slices.IndexFunc(groups, func(g hold.Group) bool { return g.Code == holdNeedsHook }); i >= 0 {
+		hook := groups[i] // nothing is installed for a move that an earlier answer ends
+		groups = append(slices.Delete(groups, i, i+1), hook)
+	}
+	return groups
 }
 
 // assume repeats a preview as if the suggested handoff mode had been chosen and writers were
@@ -89,8 +95,13 @@ func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error 
 	return nil
 }
 
-// accept asks whether to accept one kind of hold.
-func (d *dialog) accept(ctx context.Context, group hold.Group) (bool, error) {
+// accept asks whether to accept one kind of hold. A hook that can connect answers the one about plain LoopX.
+func (d *dialog) accept(ctx context.Context, s *subcommand, group hold.Group) (bool, error) {
+	if group.Code == holdNeedsHook && d.server != "" {
+		if ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.server)); ready || err != nil {
+			return ready, err
+		}
+	}
 	defer d.say("")
 	d.say(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
 	return d.prompt.confirm(ctx, "Accept this hold?")

@@ -10,6 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/request"
 	"github.com/loopx-project/loopx-migrate/qualify"
 )
@@ -115,8 +117,16 @@ func (e *env) perform(ctx context.Context, g globals, r cutover.Request) (*answe
 		return nil, err
 	}
 	result, err := goal.Run(ctx, r)
+	entersServer := !r.Execute && r.To.Server != "" && e.getenv(coprocess.FleetVariable) == "" // a fleet shows no notes
+	if entersServer && result.Plan != nil {
+		result.Notes = append(result.Notes, e.examineServer(ctx, r.To.Server).notes()...)
+	}
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, goal.Flow, result)
+	// A plain preview without a tenant is a usage error, which contacts no server.
+	if entersServer && result.Plan == nil && err != nil && needsSetup(hold.AsRefusal(err)) && (r.To.Tenant != "" || e.within != nil) {
+		err = e.showMissing(ctx, g, r, a, err)
+	}
 	return a, err
 }
 

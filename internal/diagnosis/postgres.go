@@ -33,9 +33,11 @@ func (c Condition) Gone() bool {
 	return c == NoAnswer || c == NoDatabase || c == NoSchema || c == Suspended
 }
 
-// The causes that a store names itself.
+// The causes that other packages name or look for.
 var (
-	Standby  = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
+	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
+	WrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role does not exist",
+		"put the role's password into ~/.pgpass, and correct any in the URL or PGPASSWORD", Login}
 	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
 	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
 		"check the database's name in the URL; loopx-migrate pg install prepares a new one", NoSchema}
@@ -50,8 +52,6 @@ var (
 )
 
 var (
-	wrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role does not exist",
-		"put the role's password into ~/.pgpass, and correct any in the URL or PGPASSWORD", Login}
 	noDatabase = Cause{"PostgreSQL has no such database", "correct the database's name in --postgres, or restore the database", NoDatabase}
 	tooMany    = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
 )
@@ -62,7 +62,7 @@ var bySQLState = map[string]Cause{
 	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
 	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
 	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
-	"28P01": wrongPassword,
+	"28P01": WrongPassword,
 	"3D000": noDatabase,
 	"42501": {"PostgreSQL denies this role a privilege", "run loopx-migrate pg doctor, which names it; the database's owner grants it with pg install", Login},
 	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
@@ -82,7 +82,7 @@ var byMessage = []struct {
 	phrases []string
 	cause   Cause
 }{
-	{[]string{"authentication failed", "wrong password"}, wrongPassword},
+	{[]string{"authentication failed", "wrong password"}, WrongPassword},
 	{[]string{"no such database", `" does not exist`}, noDatabase},
 	{[]string{"tenant or user not found", "tenant/user"}, Cause{"the provider's pooler knows no such project or role",
 		"resume the project if it is paused, and compare host and role with the provider's connection string", NoDatabase}},

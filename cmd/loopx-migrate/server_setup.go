@@ -1,0 +1,220 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+const (
+	reasonNoTenant     = string(pgstore.ReasonTenant)
+	reasonNotInstalled = string(pgstore.ReasonNotInstalled)
+	holdNeedsHook      = "needs_service_runtime"
+)
+
+// serverSetup is what a move into PostgreSQL depends on besides the Goal.
+type serverSetup struct {
+	url    string
+	checks pgstore.Checkup
+	err    error // why the server could not be examined
+	login  hookLogin
+}
+
+// examineServer runs pg doctor's checks and tries the hook's login, once for all previews of a command.
+func (e *env) examineServer(ctx context.Context, url string) *serverSetup {
+	if known := e.installed.server; known != nil && known.url == url {
+		return known
+	}
+	s := &serverSetup{url: url}
+	if s.checks, s.err = pgstore.Doctor(ctx, pgstore.Server{DSN: url}, pgstore.DoctorOptions{Now: e.now}); s.err == nil {
+		s.login = e.tryHookLogin(ctx, pgurl.Effective(url))
+	}
+	e.installed.server = s
+	return s
+}
+
+func (s *serverSetup) lacksSchema() bool { return slices.ContainsFunc(s.checks, fixedByInstall) }
+
+func fixedByInstall(c pgstore.Check) bool { return !c.OK && strings.Contains(c.Fix, "pg install") }
+
+// notes name what is wrong with the server, or with the way in which agents will reach it.
+func (s *serverSetup) notes() (notes []cutover.Note) {
+	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
+	if s.err != nil {
+		add("Server", "could not be examined: "+diagnosis.Describe(s.err))
+	}
+	if s.lacksSchema() {
+		add("Schema", "is missing or outdated: loopx-migrate pg install --confirm")
+	}
+	for _, c := range s.checks {
+		if !c.OK && !fixedByInstall(c) {
+			add("Warning", "the server fails the check "+c.Name+" of pg doctor ("+c.Detail+"): "+c.Fix)
+		}
+	}
+	if names := pgurl.IgnoredVariables(); len(names) > 0 {
+		add("Warning", "this program ignores "+strings.Join(names, ", "))
+	}
+	return append(notes, s.login.notes()...)
+}
+
+// hookLogin is the outcome of connecting as the hook's gateway will.
+type hookLogin struct {
+	url       string
+	fault     string // empty if it succeeded, or could not be tried
+	refused   bool   // the server refused the password
+	elsewhere bool   // it reached another database
+}
+
+// connectWord makes exec-gateway connect once, and report a loginReport.
+const connectWord = "connect"
+
+type loginReport struct {
+	Identity authority.Identity `json:"store_identity"`
+	Fault    string             `json:"fault"`
+	Password bool               `json:"password_refused"`
+}
+
+func reportLogin(ctx context.Context, url string) (*answer.Answer, error) {
+	var report loginReport
+	var err error
+	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
+		report.Fault, report.Password = diagnosis.Describe(err), diagnosis.Of(err) == diagnosis.WrongPassword
+	}
+	text, err := json.Marshal(report)
+	return &answer.Answer{Status: answer.Done, Raw: text}, err
+}
+
+// tryHookLogin starts this program as the hook does, without this process's environment, secrets and directory.
+// recorded is the Goal's own URL, which one that was given to the hook overrides.
+func (e *env) tryHookLogin(ctx context.Context, recorded string) hookLogin {
+	home, err := os.UserHomeDir()
+	if err != nil || runtime.GOOS == "windows" {
+		return hookLogin{}
+	}
+	user := plain.User{Home: home}
+	login := hookLogin{url: user.Server(recorded)}
+	child := exec.CommandContext(ctx, e.self, "--postgres="+login.url, "exec-gateway", connectWord)
+	child.Env, child.Dir = user.GatewayEnvironment(), "/"
+	var report loginReport
+	if out, err := child.Output(); err != nil || json.Unmarshal(out, &report) != nil {
+		login.fault = "the attempt gave no result"
+		return login
+	}
+	login.fault, login.refused = report.Fault, report.Password
+	if login.fault == "" && login.url != recorded {
+		own, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: recorded})
+		login.elsewhere = err == nil && own != report.Identity
+	}
+	return login
+}
+
+func (l hookLogin) works() bool { return l.fault == "" && !l.elsewhere }
+
+func (l hookLogin) notes() []cutover.Note {
+	switch prefix, _ := pgurl.PasswordLine(l.url); {
+	case l.refused:
+		return []cutover.Note{{Label: "Password", Text: "the hook reads it only from ~/.pgpass (mode 0600), which needs the line " + prefix + "PASSWORD"}}
+	case l.fault != "":
+		return []cutover.Note{{Label: "Warning", Text: "the hook, which gets none of your environment, could not connect: " + l.fault}}
+	case l.elsewhere:
+		return []cutover.Note{{Label: "Warning", Text: "the hook connects to another database for all Goals; change that with hook --postgres URL"}}
+	}
+	return nil
+}
+
+// recordedServer is the URL that the Goal of the flags has recorded, if agents reach it in PostgreSQL.
+func (e *env) recordedServer(g globals) string {
+	flow, err := e.flow(g)
+	if err != nil {
+		return "" // the hook serves every Goal, and is also installed outside any project
+	}
+	selected := fence.ReadSelector(flow.Place).Selection
+	host, err := flow.Folder.LoadHost()
+	if err != nil || selected == nil || selected.Provider != authority.KindPostgreSQL || selected.TenantID == storename.ServiceTenant {
+		return ""
+	}
+	return host.Postgres
+}
+
+// showHookLogin adds to an answer what keeps the hook from connecting for the Goal of the flags.
+func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) (works bool) {
+	url := e.recordedServer(g)
+	if url == "" {
+		return true
+	}
+	login := e.tryHookLogin(ctx, url)
+	showNotes(a, "", login.notes())
+	return login.works()
+}
+
+func showNotes(a *answer.Answer, title string, notes []cutover.Note) {
+	if len(notes) == 0 {
+		return
+	}
+	t := screen.Pairs(title)
+	for _, note := range notes {
+		t.Add(note.Label, note.Text)
+	}
+	a.Fact("notes", notes)
+	a.Show(t)
+}
+
+// hookIsInstalled reports whether the user's LoopX has the hook, as far as files tell.
+func hookIsInstalled(ctx context.Context, installation *loopx.Installation) bool {
+	home, err := os.UserHomeDir()
+	p, notFound := installation.Find(ctx)
+	return err == nil && notFound == nil && p.Release != "" && plain.User{Home: home}.Check(p) == nil
+}
+
+// needsSetup reports whether a preview failed for want of a tenant or of pg install.
+func needsSetup(r *hold.Refusal) bool {
+	return r != nil && (r.Reason == reasonNoTenant || r.Reason == reasonNotInstalled || diagnosis.Of(r.Err).Condition == diagnosis.NoSchema)
+}
+
+// showMissing lists everything that a move still needs, when the first of it has stopped the preview.
+// It returns the error to end with.
+func (e *env) showMissing(ctx context.Context, g globals, r cutover.Request, a *answer.Answer, err error) error {
+	var notes []cutover.Note
+	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
+	accepted := func(code string) bool {
+		return slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return a.Hold == code })
+	}
+	refusal := hold.AsRefusal(err)
+	if refusal.Reason == reasonNoTenant {
+		add("Tenant", "is a name of your choice for your Goals in this database: --tenant NAME")
+	} else {
+		a.Ways, a.Idle, a.Next = nil, false, []string{"pg", "install"}
+		if r.To.Server != g.postgres {
+			a.Next = append(a.Next, "--postgres="+r.To.Server)
+		}
+		err = &hold.Refusal{Kind: hold.KindRefused, Reason: reasonNotInstalled, Sentence: refusal.Sentence}
+	}
+	notes = append(notes, e.examineServer(ctx, r.To.Server).notes()...)
+	if r.Demand.File == "" && !accepted(hold.RehearsalMissing) {
+		add("Rehearsal", "tries the move on a copy: loopx-migrate rehearse --arms postgresql --out FILE, then add --rehearsal FILE")
+	}
+	if !hookIsInstalled(ctx, g.installation) {
+		add("Hook", "lets plain loopx reach PostgreSQL: loopx-migrate hook --confirm")
+	}
+	showNotes(a, "Still needed to move "+cmp.Or(e.globals.GoalID, "the Goal")+" to PostgreSQL", notes)
+	return err
+}

@@ -1,0 +1,144 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+const suggestedTenant = "default"
+
+// prepareServer asks for the tenant and offers pg install, if a preview of a move to d.server failed for want of
+// them. It returns the preview to continue with.
+func (d *dialog) prepareServer(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
+	if d.prompt == nil || d.server == "" || !needsSetup(preview.Refusal) {
+		return preview, nil
+	}
+	if err := s.parent.examineServer(ctx, d.server).err; err != nil {
+		return nil, err
+	}
+	d.show(preview.Tables...)
+	if preview.Refusal.Reason == reasonNoTenant {
+		if err := d.askTenant(ctx); err != nil {
+			return nil, err
+		}
+		s.given = append(slices.Clone(s.given), "--tenant="+d.tenant)
+		if preview = s.run(ctx); !needsSetup(preview.Refusal) {
+			return preview, nil
+		}
+	}
+	install := s.with("pg", "install")
+	install.given = append(withoutFlags(s.given, "postgres"), "--postgres="+d.server)
+	sql := install.run(ctx)
+	if !canExecute(sql) {
+		return sql, nil
+	}
+	d.show(sql.Tables...)
+	d.say("To read the SQL first, or to name separate roles, answer no and run pg install yourself.")
+	if err := d.agree(ctx, wording.Question(sql.Command)); err != nil {
+		return nil, err
+	}
+	if done := install.execute(ctx, sql); done.Refusal != nil {
+		return done, nil
+	}
+	d.noteEffect("The database was prepared.")
+	s.parent.installed.server = nil
+	return s.run(ctx), nil
+}
+
+func (d *dialog) askTenant(ctx context.Context) error {
+	defer d.say("")
+	for question := "Tenant?"; ; question = "That is not a usable name. Tenant?" {
+		reply, typed, err := d.prompt.askText(ctx, question+" [Enter: "+suggestedTenant+"] ")
+		if !typed {
+			return cmp.Or(err, notConfirmed())
+		}
+		if d.tenant = cmp.Or(reply, suggestedTenant); canonical.ValidID(d.tenant) && screen.Clean(d.tenant) == d.tenant {
+			return nil
+		}
+	}
+}
+
+// offerAgentAccessAfter makes the offers that a move, a join or the hook's installation has not made beforehand.
+func (d *dialog) offerAgentAccessAfter(ctx context.Context, c *cli.Context, g globals, s *subcommand, result *answer.Answer) {
+	e := s.parent
+	switch name := c.Command.Name; {
+	case result.Status == answer.Done && (wording.Moves(name) || name == "adopt" && c.IsSet("to")):
+		if d.offeredHook {
+			e.offerHookAfterMove(ctx, g, &dialog{}, result) // it asks nothing, and reports the hook's state
+			return
+		}
+		e.offerHookAfterMove(ctx, g, d, result)
+	case name != "hook" || c.Bool("remove"):
+		return
+	}
+	if url := e.recordedServer(g); url != "" && hookIsInstalled(ctx, g.installation) {
+		if ready, err := d.offerHookWithPassword(ctx, s, url); err != nil {
+			d.say("The password was not stored: " + hold.FirstLine(err))
+		} else if ready && c.Command.Name == "hook" {
+			result.Tables, result.Sentence = nil, "The hook is installed, and can connect."
+		}
+	}
+}
+
+// offerHookWithPassword offers whichever of the hook and its line in ~/.pgpass is missing, in one question. It reports
+// whether plain LoopX can then connect to the server that a Goal records as url.
+func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url string) (ready bool, err error) {
+	e, hook := s.parent, s.with("hook")
+	hook.given = withoutFlags(s.given, "postgres") // the hook would use it for every Goal
+	files := hook.run(ctx)
+	if files.Refusal != nil {
+		d.say("The hook cannot be installed: " + files.Refusal.Sentence + ".")
+		return false, nil
+	}
+	d.offeredHook = true
+	login := e.tryHookLogin(ctx, url)
+	prefix, secret := pgurl.PasswordLine(login.url)
+	store := login.refused && secret != ""
+	if !canExecute(files) && !store {
+		return login.works(), nil
+	}
+	table, question := screen.Pairs("Let the hook connect"), "Store the password now?"
+	if canExecute(files) {
+		table, question = files.Tables[0], "Install the hook now?"
+	}
+	if store {
+		table.Add("Password", "is added to ~/.pgpass, where your agents can read it, as "+prefix+"PASSWORD")
+	}
+	d.show(table)
+	defer d.say("")
+	if yes, err := d.prompt.confirm(ctx, question); !yes {
+		return false, err
+	}
+	if store {
+		home, _ := os.UserHomeDir() // the login was tried with it
+		if err := (plain.User{Home: home}).StorePassword(prefix, secret); err != nil {
+			return false, err
+		}
+		d.noteEffect("The password was added to ~/.pgpass.")
+		login, e.installed.server = e.tryHookLogin(ctx, url), nil
+	}
+	if canExecute(files) {
+		if done := hook.execute(ctx, files); done.Refusal != nil {
+			d.say(view.Sentence(done.Refusal.Sentence) + " " + done.Effect)
+			return false, nil
+		}
+		d.noteEffect("The hook was installed.")
+	}
+	for _, note := range login.notes() {
+		d.say(note.Label + ": " + note.Text)
+	}
+	return login.works(), nil
+}

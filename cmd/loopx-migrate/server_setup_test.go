@@ -1,0 +1,58 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+func TestAMoveSaysWhatTheServerAndTheHookLack(t *testing.T) {
+	t.Parallel()
+	l, db := newLaptop(t, 1), pgtest.Own(t).Database(t)
+	role := db.Role(t, "team")
+	db.Exec(t, "ALTER DATABASE "+db.Name+" OWNER TO "+role)
+	db.Restart(t, "full_page_writes = off")
+	says := func(exit int, command string, has, lacks []string, more ...string) {
+		t.Helper()
+		got := runWith(t, l.environment(append(more, "LOOPX_MIGRATE_POSTGRES="+db.URL(role, 0))...), strings.Fields(command)...)
+		text := got.stdout + got.stderr
+		for _, want := range has {
+			if got.exit != exit || !strings.Contains(text, want) {
+				t.Errorf("%s: exit %d, want %d and %q:\n%s", command, got.exit, exit, want, text)
+			}
+		}
+		for _, unwanted := range append(lacks, db.Password()) {
+			if strings.Contains(text, unwanted) {
+				t.Errorf("%s says %q:\n%s", command, unwanted, text)
+			}
+		}
+	}
+	const move = "cutover --to postgres --writers-stopped --handoff-mode soft_claim"
+	const accepted = move + " --tenant shop --accept needs_service_runtime --accept rehearsal_missing --owner ann --reason test"
+	line := fmt.Sprintf("127.0.0.1:%d:%s:%s:", db.Port(), db.Name, role)
+	says(2, move+" --yes", []string{"--tenant NAME", "pg install --confirm", "rehearse --arms postgresql", "hook --confirm", line + "PASSWORD", "full_page_writes"}, nil)
+	says(3, accepted+" --yes", []string{"(loopx_migrate_not_installed)", "next:\n  loopx-migrate --tenant=shop pg install"}, []string{"rehearse", "42P01"})
+	says(0, "pg install --yes", []string{"is done"}, nil)
+	// Neither variable reaches the hook.
+	says(0, accepted, []string{line + "PASSWORD", "full_page_writes", "ignores PGSSLCRL"}, []string{"pg install"}, "PGPASSWORD="+db.Password(), "PGSSLCRL=crl")
+
+	writeFile(t, filepath.Join(l.home, ".pgpass"), []byte(line+db.Password()+"\n"))
+	db.Restart(t, "full_page_writes = on")
+	says(0, accepted, []string{"Migrate g00"}, []string{".pgpass", "pg doctor"})
+	says(0, "pg doctor", []string{"passes"}, nil)
+}
+
+func TestThePrintedUnitHasTheEffectiveURL(t *testing.T) {
+	t.Parallel()
+	l := newLaptop(t, 1)
+	got := runWith(t, l.environment("LOOPX_MIGRATE_POSTGRES=postgres://ann:hunter2@/shop", "PGHOST=127.0.0.1", "PGSSLMODE=verify-full"),
+		"gateway", "--print-unit", "--socket=/run/gateway.sock")
+	if !strings.Contains(got.stdout, "postgres://ann@/shop?host=127.0.0.1&sslmode=verify-full") || strings.Contains(got.stdout, "hunter2") {
+		t.Errorf("%s%s", got.stdout, got.stderr)
+	}
+}
