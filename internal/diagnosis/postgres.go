@@ -64,7 +64,7 @@ var bySQLState = map[string]Cause{
 	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
 	"28P01": WrongPassword,
 	"3D000": noDatabase,
-	"42501": {"PostgreSQL denies this role a privilege", "run loopx-migrate pg doctor, which names it; the database's owner grants it with pg install", Login},
+	"42501": {"PostgreSQL denies this role a privilege", "run loopx-migrate pg doctor, which names it; pg install grants it, and must be run as the database's owner", Login},
 	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
 	"53300": tooMany,
 	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},
