@@ -163,7 +163,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
 	app := e.app()
 	program := described(app)
-	if opener, is := e.stores.(store.Opener); is {
+	if opener, is := e.stores.(store.Opener); is && !e.within.isListEntry() {
 		pooled := opener.Pooled()
 		defer pooled.Close()
 		e.stores = pooled

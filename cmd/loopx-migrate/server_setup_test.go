@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -54,5 +55,33 @@ func TestThePrintedUnitHasTheEffectiveURL(t *testing.T) {
 		"gateway", "--print-unit", "--socket=/run/gateway.sock")
 	if !strings.Contains(got.stdout, "postgres://ann@/shop?host=127.0.0.1&sslmode=verify-full") || strings.Contains(got.stdout, "hunter2") {
 		t.Errorf("%s%s", got.stdout, got.stderr)
+	}
+}
+
+func TestAListWaitsOnceForItsServer(t *testing.T) {
+	t.Parallel()
+	l, db := newLaptop(t, 3), pgtest.New(t)
+	var silent atomic.Bool
+	network := &pgtest.Network{OnRequest: func() pgtest.Silence {
+		if silent.Load() {
+			return pgtest.BeforeRequest
+		}
+		return pgtest.NoSilence
+	}}
+	url := db.URL(pgtest.Admin, network.Start(t, db.Cluster))
+	run := func(url, command string) answered {
+		return runWith(t, l.environment("LOOPX_MIGRATE_POSTGRES="+url), strings.Fields(command)...)
+	}
+	for _, command := range []string{"pg install --yes", "cutover --all --to postgres --tenant shop --max-stall 5m --writers-stopped " +
+		"--handoff-mode soft_claim --accept needs_service_runtime --accept rehearsal_missing --reason test --yes"} {
+		if got := run(url, command); got.exit != 0 {
+			t.Fatal(got.stdout, got.stderr)
+		}
+	}
+	silent.Store(true)
+	before := network.Connections.Load()
+	got := run(url+"&connect_timeout=2", "status --all")
+	if attempts := network.Connections.Load() - before; got.exit == 0 || attempts > 2 || !strings.Contains(got.stdout, "did not answer") {
+		t.Errorf("%d attempts for 3 Goals, exit %d:\n%s%s", attempts, got.exit, got.stdout, got.stderr)
 	}
 }

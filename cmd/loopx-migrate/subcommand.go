@@ -65,11 +65,19 @@ func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	e := newEnv(p.self, p.stdout, p.stderr)
 	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
 	e.progress, e.installed, e.within, e.base = p.progress, p.installed, s, p.base
-	e.stores, e.opener = p.opener, p.opener
+	if e.stores, e.opener = p.opener, p.opener; s.isListEntry() {
+		e.stores = p.stores
+	}
 	a := e.evaluate(ctx, slices.Concat(s.given, s.words))
 	e.progress.Done()
 	s.choice = cmp.Or(e.globals.Choice, s.choice)
 	return a
+}
+
+// isListEntry reports whether the command only looks at one of several Goals. Such commands share the connections of
+// their parent, so that a silent server is not waited for with each Goal.
+func (s *subcommand) isListEntry() bool {
+	return s != nil && s.set != nil && (s.words[0] == "status" || s.words[0] == "inspect")
 }
 
 // execute runs the command that a preview ends with.

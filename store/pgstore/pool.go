@@ -139,7 +139,7 @@ func (e *endpoint) noteSilence(err error) {
 	if isSilence(err) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		e.silentUntil = time.Now().Add(skipTime)
+		e.silentUntil = time.Now().Add(e.config.ConnConfig.ConnectTimeout)
 	}
 }
 
