@@ -65,7 +65,9 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 func (l Lines) keepTypedStyle(command string, argv []string) []string {
 	argv = slices.Clone(argv)
 	yes := l.wasTyped("--yes") && l.wasTyped(command) && (l.wasTyped("--to") || !slices.Contains(argv, "--to")) &&
-		!slices.ContainsFunc(argv, func(word string) bool { return word == "--yes" || word == "--" || word == "--without-record" })
+		!slices.ContainsFunc(argv, func(word string) bool {
+			return word == "--yes" || word == "--confirm" || word == "--" || word == "--without-record"
+		})
 	for i := 1; i < len(argv); i++ {
 		flag, value, attached := strings.Cut(argv[i], "=")
 		if !attached {

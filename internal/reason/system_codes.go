@@ -16,7 +16,7 @@ func init() {
 			"Wait for that process, or raise `--lock-timeout`; `status` names a stuck lock.").retry(),
 		hold("no_space",
 			"The disk is full, or has less space free than the message says is needed.",
-			"Free space; see `prune`.").or(7).retryAfter("free some disk space").recheck(),
+			"Free space on that disk. In the runtime root, `prune` removes old stores.").or(7).retryAfter("free some disk space").recheck(),
 		failure("no_permission", 7,
 			"This user cannot access a path.",
 			"Run as the owner of the runtime root and the project.").or(3).
