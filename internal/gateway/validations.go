@@ -41,6 +41,21 @@ func OfferedValidations(place authority.Place, wanted []string) (map[string]vali
 	return validation.Verified(offered.Commands, wanted), err
 }
 
+// KeepOffers adds commands to those that were offered to this host, for a restore. It installs none.
+func KeepOffers(place authority.Place, commands []validation.Command) error {
+	var offered offeredCommands
+	if err := readRecord(place, offeredName, offeredSchema, &offered); err != nil {
+		offered.Commands = nil // as in exchangeValidations
+	}
+	has, order := map[string]validation.Command{}, []string{}
+	for _, c := range slices.Concat(commands, offered.Commands) {
+		if _, listed := has[c.Digest()]; !listed {
+			has[c.Digest()], order = c, append(order, c.Digest())
+		}
+	}
+	return writeRecord(place, offeredName, offeredCommands{header{offeredSchema, place.GoalID()}, pick(has, order)})
+}
+
 // pick returns the wanted ones of some commands, within maxOffered.
 func pick(commands map[string]validation.Command, wanted []string) []validation.Command {
 	picked, left := []validation.Command{}, maxOffered

@@ -73,6 +73,8 @@ var (
 	Preferences = File{Name: "remembered instructions", pattern: "agent-preferences", Reach: Travels}
 	// Retained has the commits of a Goal that was rolled back to Markdown files.
 	Retained = File{Name: "receipts kept by a rollback", pattern: "authority-transition/loopx-migrate/{hash16}/retained", Reach: Travels}
+	// Offers are the validation commands that joined hosts have offered. They come back as offers, which LoopX does not read.
+	Offers = File{Name: "offered validation commands", pattern: "authority-transition/loopx-migrate/{hash16}/service/offered.json", Reach: Travels}
 	// Notes usually contains the state file, which the registry entry may also put elsewhere.
 	Notes = File{Name: "notes", Base: Project, pattern: ".loopx/goals/{id}", Reach: Travels, Commands: true}
 	// Ledgers are written by LoopX's domain packs.
@@ -92,7 +94,7 @@ var formerNotes = []File{
 
 // files lists a part before any folder that contains it.
 var files = []File{
-	Runs, Declarations, Leases, GoalFolder, Cadence, Scheduler, Preferences, Retained,
+	Runs, Declarations, Leases, GoalFolder, Cadence, Scheduler, Preferences, Retained, Offers,
 	Notes, formerNotes[0], formerNotes[1], formerNotes[2], Ledgers, Requests, Automations,
 
 	// A backup has the history as a portable archive, and the Goal's entry; a restore rebuilds these.
@@ -113,7 +115,7 @@ var files = []File{
 	{Name: "archived Goals", pattern: "archived-goals"},
 	{Name: "LoopX's backups", pattern: "backups"},
 	{Name: "caches", pattern: "*-cache"},
-	{Name: "recall receipts", Base: Project, pattern: ".local/loopx/*/{id}"},
+	{Name: "recall receipts", Base: Project, pattern: ".local/loopx/*/{id}", Named: true},
 }
 
 // Files returns the table.
@@ -130,6 +132,30 @@ func Classify(id string, base Base, path string) (part File, known bool) {
 		}
 	}
 	return File{}, false
+}
+
+// Unknown returns the outermost folder or file on a path that the table has never heard of, or "". The
+// path is that of a file, as for Classify. What lies in another Goal's folder is not unknown.
+func Unknown(id string, base Base, path string) string {
+	if _, known := Classify(id, base, path); known {
+		return ""
+	}
+	segments, deepest := strings.Split(path, "/"), 0
+	for _, f := range files {
+		if f.Base != base {
+			continue
+		}
+		for i, pattern := range strings.Split(f.pattern, "/") {
+			if i+1 < len(segments) && strings.HasPrefix(pattern, "{") {
+				return ""
+			}
+			if i+1 >= len(segments) || pattern != segments[i] {
+				break
+			}
+			deepest = max(deepest, i+1)
+		}
+	}
+	return strings.Join(segments[:deepest+1], "/")
 }
 
 // Path returns the path of the part below its base, with slashes. A few that stay have a * in it.

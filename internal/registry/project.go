@@ -1,0 +1,96 @@
+package registry
+
+import (
+	"encoding/json"
+	"slices"
+)
+
+// The lists that loopx project register and bind-session keep beside the Goals.
+const (
+	projectsKey = "projects"
+	bindingsKey = "session_bindings"
+)
+
+// ProjectRecord is what a registry says of a Goal outside its entry.
+type ProjectRecord struct {
+	// Project is the record that the entry's project_id names, or nil.
+	Project json.RawMessage `json:"project,omitempty"`
+	// Bindings are the sessions that have the Goal in their foreground.
+	Bindings []json.RawMessage `json:"session_bindings,omitempty"`
+}
+
+// IsZero reports whether the registry has nothing of the kind.
+func (p ProjectRecord) IsZero() bool { return p.Project == nil && len(p.Bindings) == 0 }
+
+func (r Registry) list(key string) (items []json.RawMessage) {
+	_ = json.Unmarshal(r.fields.Get(key), &items) // LoopX cannot use anything but a list either
+	return items
+}
+
+func textOf(item json.RawMessage, key string) string {
+	fields, _ := ParseObject(item) // what is no object has no keys
+	return fields.Text(key)
+}
+
+// ProjectRecord returns that of a Goal whose entry has the given project_id, which may be "".
+func (r Registry) ProjectRecord(goal, project string) (p ProjectRecord) {
+	for _, item := range r.list(projectsKey) {
+		if project != "" && textOf(item, "project_id") == project {
+			p.Project = item
+			break
+		}
+	}
+	p.Bindings = slices.DeleteFunc(r.list(bindingsKey), func(item json.RawMessage) bool { return textOf(item, "foreground_goal_id") != goal })
+	return p
+}
+
+// Admissible returns a Goal's record without what would change another Goal: a session that is bound to
+// one stays so, and a project that one belongs to keeps its record.
+func (r Registry) Admissible(goal string, p ProjectRecord) ProjectRecord {
+	taken := map[string]bool{"": true} // LoopX refuses a list with a nameless or repeated session
+	for _, item := range r.list(bindingsKey) {
+		if textOf(item, "foreground_goal_id") != goal {
+			taken[textOf(item, "session_id")] = true
+		}
+	}
+	p.Bindings = slices.DeleteFunc(slices.Clone(p.Bindings), func(item json.RawMessage) bool {
+		session := textOf(item, "session_id")
+		drop := taken[session]
+		taken[session] = true
+		return drop
+	})
+	project := textOf(p.Project, "project_id")
+	for id, entry := range r.Entries {
+		if shared := r.ProjectRecord(goal, project).Project; id != goal && shared != nil && entry.Text("project_id") == project {
+			p.Project = shared
+		}
+	}
+	return p
+}
+
+// PutProjectRecord replaces a Goal's bindings, and the record of its project if p has one.
+func (r *Registry) PutProjectRecord(goal string, p ProjectRecord) {
+	if p.Project != nil {
+		projects, id := r.list(projectsKey), textOf(p.Project, "project_id")
+		if i := slices.IndexFunc(projects, func(item json.RawMessage) bool { return textOf(item, "project_id") == id }); i >= 0 {
+			projects[i] = p.Project
+		} else {
+			projects = append(projects, p.Project)
+		}
+		r.fields.Set(projectsKey, List(projects))
+	}
+	if all := r.list(bindingsKey); len(all)+len(p.Bindings) > 0 {
+		others := slices.DeleteFunc(all, func(item json.RawMessage) bool { return textOf(item, "foreground_goal_id") == goal })
+		r.fields.Set(bindingsKey, List(append(others, p.Bindings...)))
+	}
+}
+
+// UnknownKeys lists the top-level keys that this package has never heard of.
+func (r Registry) UnknownKeys() (keys []string) {
+	for _, field := range r.fields {
+		if !slices.Contains([]string{"schema_version", "registry_role", "updated_at", "common_runtime_root", "goals", projectsKey, bindingsKey}, field.Key) {
+			keys = append(keys, field.Key)
+		}
+	}
+	return keys
+}
