@@ -86,6 +86,9 @@ type Request struct {
 	// export also retires the Goal on this machine.
 	Backup   string
 	HandOver bool
+	// Take chooses between the versions of the parts that a restore finds on both sides. Each value is
+	// "backup", "host" or the id of an earlier restore, for every such part or followed by ":PART".
+	Take []string
 	// Free names the leftovers, such as retired and quarantined stores, that prune removes.
 	Free []string
 	// CheckLoopX adds --check-loopx to a suggested status command, which then runs LoopX on the

@@ -68,24 +68,24 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 	if c.Command.Name == migrate.Restore {
 		return e.restoreAll(ctx, c, g)
 	}
-	set, err := goals.OpenAll(g.Choice, e.surroundings)
-	if err != nil {
-		return nil, err
-	}
 	ctx, endLoopX := check.Share(ctx)
 	defer func() {
 		if err := endLoopX(); err != nil {
 			e.progress.Warn("Warning: could not clean up after LoopX: " + hold.FirstLine(err))
 		}
 	}()
+	if c.Command.Name == migrate.Export {
+		return e.exportAll(ctx, c, g)
+	}
+	set, err := goals.OpenAll(g.Choice, e.surroundings)
+	if err != nil {
+		return nil, err
+	}
 	if wording.Moves(c.Command.Name) {
 		return e.moveAll(ctx, c, g, e.rowsOf(set))
 	}
 	if c.Command.Name == "prune" {
 		return e.pruneAll(ctx, c, g, e.rowsOf(set))
-	}
-	if c.Command.Name == migrate.Export {
-		return e.exportAll(ctx, c, g, e.rowsOf(set))
 	}
 	return e.surveyAll(ctx, e.rowsOf(set))
 }

@@ -14,10 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // exportAll writes one backup for each Goal into a folder. A Goal that fails does not stop the others.
-func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
+func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	folder, isBackup := strings.CutPrefix(c.String("to"), backupScheme)
 	if !isBackup || c.Bool("hand-over") || c.IsSet("from") || namesStdout(folder) {
 		return nil, usage("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")
@@ -29,6 +30,10 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals, rows []*
 	if err != nil {
 		return nil, err
 	}
+	rows, err := e.goalsToBackUp(g)
+	if err != nil {
+		return nil, err
+	}
 	omitted, err := previewBackups(ctx, rows)
 	if err != nil {
 		return nil, err
@@ -36,7 +41,10 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals, rows []*
 	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("goals", rows)
 	ready := slices.DeleteFunc(slices.Clone(rows), func(row *goalRow) bool { return row.Status != goalReady })
-	if len(ready) == 0 || !c.Bool("confirm") && !c.Bool("yes") {
+	if execute := c.Bool("confirm") || c.Bool("yes"); len(ready) == 0 || !execute {
+		if execute {
+			a.Status, a.Sentence = answer.Done, "Wrote no backup, since every Goal was handed over."
+		}
 		if a.Show(append([]screen.Table{backupsTable(rows)}, omitted...)...); len(ready) > 0 {
 			a.Next = append(slices.Clone(e.words), "--yes")
 		}
@@ -63,10 +71,38 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals, rows []*
 	return a, firstFailedBackup(a, rows)
 }
 
+// goalsToBackUp has a row for each Goal, and a blocked one for each registry or store whose Goals cannot be told.
+func (e *env) goalsToBackUp(g globals) (rows []*goalRow, err error) {
+	around, err := e.surroundings()
+	if err != nil {
+		return nil, err
+	}
+	all, err := transfer.FindGoals(g.Choice, around)
+	if err == nil && len(all) == 0 {
+		err = hold.Refuse(hold.KindRefused, "goal_not_registered", "no Goal was found, so no backup was written; if this user's home folder is not the agents', give --runtime-root")
+	}
+	for _, found := range all {
+		row := &goalRow{Goal: found.ID}
+		if rows = append(rows, row); found.Set != nil {
+			only := *found.Set
+			only.IDs = []string{found.ID}
+			row.command = e.rowsOf(&only)[0].command
+			continue
+		}
+		failed := &answer.Answer{}
+		failed.Refuse(found.Err)
+		row.record(goalBlocked, failed)
+	}
+	return rows, err
+}
+
 // previewBackups previews each Goal, and returns a table of what is left out, if anything is.
 func previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error) {
 	omitted := screen.Table{Title: "LEFT OUT"}
 	for _, row := range rows {
+		if row.command == nil {
+			continue
+		}
 		a := row.command.run(ctx)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -98,6 +134,8 @@ func backupsTable(rows []*goalRow) screen.Table {
 			t.Add(row.Goal, result["file"])
 		case goalReady:
 			t.Add(row.Goal, "ready")
+		case goalFailed: // it says whether a file was written
+			t.Mark(true, row.Goal, strings.TrimSpace(view.Sentence(row.Sentence)+" "+row.answer.Effect))
 		default:
 			t.Mark(row.Status != goalSkipped, row.Goal, "none: "+row.Sentence)
 		}
@@ -111,6 +149,8 @@ func firstFailedBackup(a *answer.Answer, rows []*goalRow) error {
 		return nil
 	}
 	first := failed[0]
-	a.Next = first.alone(first.command.words...)
-	return hold.Refuse(first.answer.Refusal.Kind, first.Reason, "%d of %s cannot be backed up, such as %s", len(failed), screen.Count(len(rows), "Goal"), first.Goal)
+	if first.command != nil {
+		a.Next = first.alone(first.command.words...)
+	}
+	return hold.Refuse(first.answer.Refusal.Kind, first.Reason, "%d of %s cannot be backed up in full, such as %s", len(failed), screen.Count(len(rows), "Goal"), first.Goal)
 }

@@ -99,12 +99,12 @@ func TestTheNightlyBackup_Slow(t *testing.T) {
 	if err := os.Truncate(filepath.Join(h.dir, "project", ".codex", "goals", "imp", "ACTIVE_GOAL_STATE.md"), 17<<20); err != nil {
 		t.Fatal(err)
 	}
-	h.run(nil, all+"backup:../nightly --yes", 3, "1 backup ", "such as imp")
+	h.run(nil, all+"backup:../nightly --yes", 3, "1 backup ", "such as imp", "was written, but is incomplete")
 	files, _ := filepath.Glob(filepath.Join(h.dir, "nightly", "*"))
-	if len(files) != 3 {
+	if len(files) != 4 {
 		t.Fatalf("the folder has %q", files)
 	}
-	h.run(nil, "verify ../nightly", 3, filepath.Base(files[2]))
+	h.run(nil, "verify ../nightly", 0, "NOT IN THE BACKUP imp", "16 MiB")
 	h.run(nil, "verify ../nightly/"+filepath.Base(files[2]), 0, "project 3 4 (")
 }
 

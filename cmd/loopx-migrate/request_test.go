@@ -25,7 +25,8 @@ func fullRequest(t *testing.T) cutover.Request {
 		Parity: cutover.ParityOptions{MinimumOperations: 3, RequireEventKinds: []string{"a", "b"}, PageSizes: []int{5}},
 		Follow: true, For: time.Minute, WritersStopped: true, HandoffMode: "soft_claim", MaxStall: 1500 * time.Millisecond, Wait: time.Hour,
 		UpgradeJournal: true, Demand: hold.Demand{File: "r.json", Required: true, MaxAge: 2 * time.Hour}, Principal: "os:ann",
-		Free: []string{"retired/mig-1", "staging/mig-1"}, Store: "file:1", Detach: true, TakeLead: true, WithoutRecord: true, CheckLoopX: true, Backup: "/b.tar.gz", HandOver: true}
+		Free: []string{"retired/mig-1", "staging/mig-1"}, Store: "file:1", Detach: true, TakeLead: true, WithoutRecord: true, CheckLoopX: true, Backup: "/b.tar.gz", HandOver: true,
+		Take: []string{"host", "backup:project/a b.md"}}
 	for field, value := range reflect.ValueOf(r).Fields() {
 		if value.IsZero() {
 			t.Fatalf("set Request.%s here", field.Name)

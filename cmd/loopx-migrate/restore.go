@@ -10,6 +10,7 @@ import (
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 )
@@ -21,29 +22,56 @@ func (e *env) restoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: migrate.Restore, Usage: "bring a Goal, or the parts that it lacks, back from a backup", ArgsUsage: "FILE",
 		Description: "Run it in the project's folder. FILE is from export --to backup:FILE, loopx backup-state\n" +
-			"or LoopX's own import, or is a portable archive. It restores each part of the Goal that is\n" +
-			"missing or behind, and keeps whatever it replaces.",
-		Flags:  slices.Concat([]cli.Flag{handoffModeFlag(), &cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, ownedFlags(), executeFlags()),
+			"or LoopX's own import, or is a portable archive. Of a folder of backups it takes the Goal's newest.\n" +
+			"It restores each part that is missing, names each one that differs, and keeps whatever it replaces.",
+		Flags: slices.Concat([]cli.Flag{handoffModeFlag(),
+			&cli.StringSliceFlag{Name: "take", KeepSpace: true, Usage: "where versions differ, take that of `SOURCE[:PART]`: backup, host, or the quarantined restore-ID; repeatable"},
+			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, ownedFlags(), executeFlags()),
 		Action: e.changing(e.restore),
 	}
 }
 
 func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	r.Backup = backupArgument(c)
-	o := e.locating(g)
-	goal, err := migrate.OpenBackup(ctx, r.Backup, o)
+	var err error
+	if r.Backup = backupArgument(c); backup.IsCollection(r.Backup) {
+		if r.Backup, err = newestBackupOf(ctx, r.Backup, g.GoalID); err != nil {
+			return nil, err
+		}
+	}
+	goal, err := migrate.OpenBackup(ctx, r.Backup, e.locating(g))
 	if err != nil {
 		return nil, err
 	}
-	e.goal, e.globals.GoalID = e.equip(g, goal), goal.Found.GoalID
-	a, err := e.perform(ctx, g, r)
-	if a != nil && a.Status == answer.Done {
-		a.Sentence = "Restored " + goal.Found.GoalID + " to SQLite."
-		if facts, _ := a.Facts["result"].(map[string]string); facts[transfer.FactStore] != "" {
-			a.Sentence = "Restored what " + goal.Found.GoalID + " lacked. Its history was not changed."
-		}
+	id := goal.Found.GoalID
+	e.goal, e.globals.GoalID = e.equip(g, goal), id
+	result, err := e.goal.Run(ctx, r)
+	others := transfer.OtherVersions(result.Facts)
+	a := e.resultAnswer(r, result)
+	if e.showConsequences(a, e.goal.Flow, result); len(others) > 0 {
+		a.Fact(factTakeOthers, e.takeCommand(r.Backup, id, others))
+	}
+	switch {
+	case a.Status != answer.Done:
+	case result.Facts[transfer.FactParts] != "":
+		a.Sentence = "No part of " + id + " was missing, and none was replaced. The backup's other versions are in the quarantine."
+	case result.Facts[transfer.FactStore] != "" && len(others) > 0:
+		a.Sentence = "Restored parts of " + id + "; those that differed are listed. Its history was not changed."
+	case result.Facts[transfer.FactStore] != "":
+		a.Sentence = "Restored what " + id + " lacked. Its history was not changed."
+	default:
+		a.Sentence = "Restored " + id + " to SQLite."
 	}
 	return a, err
+}
+
+// factTakeOthers is the command that reverses a restore's choices between versions.
+const factTakeOthers = "take_other_versions"
+
+func (e *env) takeCommand(file, id string, take []string) []string {
+	file, _ = backup.Abs(file) // the restore has resolved it
+	lines := e.lines()
+	lines.Globals = append(withoutFlags(lines.Globals, "goal-id"), "--goal-id="+id)
+	return lines.Line(lines.Spell(cutover.Request{Command: migrate.Restore, Backup: file, Take: take}))
 }
 
 func backupArgument(c *cli.Context) string {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
@@ -28,6 +28,8 @@ type recovery struct {
 	program  []string
 	projects map[*goalRow]transfer.Project
 	homeless []*goalRow // their projects were not found
+	remarks  screen.Table
+	later    []string // commands and their comments
 }
 
 func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
@@ -36,13 +38,16 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 		return nil, err
 	}
 	for _, row := range r.having(goalBlocked) {
+		if row.answer != nil { // its file cannot be read
+			continue
+		}
 		if r.previewGoal(ctx, row); ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goals", r.rows)
-	r.show(append(r.previews(), r.table(), r.obstacles())...)
+	r.show(append(r.previews(), r.table(), r.obstacles(), r.remarks)...)
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
 		if len(r.having(goalReady))+len(r.shownAs(goalUnconfirmed)) > 0 {
@@ -67,6 +72,9 @@ func (e *env) newRecovery(ctx context.Context, c *cli.Context, g globals) (*reco
 	if len(withoutFlags(e.given, "registry")) < len(e.given) {
 		return nil, usage("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
 	}
+	if slices.ContainsFunc(c.StringSlice("take"), func(source string) bool { return source != "backup" && source != "host" }) {
+		return nil, usage("flag_value", "with --all, --take is backup or host, for every part that differs")
+	}
 	b, err := e.newBatch(c, g)
 	if err != nil {
 		return nil, err
@@ -82,32 +90,65 @@ func (e *env) newRecovery(ctx context.Context, c *cli.Context, g globals) (*reco
 	if err != nil {
 		return nil, err
 	}
-	file, err := backup.Open(ctx, path)
+	choices, warnings, err := backupsIn(ctx, path)
 	if err != nil {
 		return nil, err
 	}
 	r := &recovery{batch: b, program: e.program, projects: map[*goalRow]transfer.Project{}}
-	for _, project := range transfer.FindProjects(file, around.Home) {
-		row := &goalRow{Goal: project.GoalID, Status: goalBlocked,
-			command: e.subcommand(goals.Choice{GoalID: project.GoalID}, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")}
-		r.rows, r.projects[row] = append(r.rows, row), project
+	for _, warning := range warnings {
+		r.remarks.Add("Warning", warning)
+	}
+	for _, choice := range choices {
+		row := &goalRow{Goal: choice.GoalID, Status: goalBlocked,
+			command: e.subcommand(goals.Choice{GoalID: choice.GoalID}, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")}
 		if i := slices.Index(row.command.words, c.Args().First()); i > 0 { // the printed commands run in other folders
-			row.command.words[i] = path
+			row.command.words[i] = choice.Path
 		}
-		if project.Exists || project.Err != nil { // the preview reports the error
-			row.command.given = append(slices.Clone(e.given), "--registry="+filepath.Join(cmp.Or(project.New, around.Home), ".loopx", "registry.json"))
-			continue
-		}
-		row.Status, row.Reason, row.Sentence = goalSkipped, "folder_missing", "its project was not found"
-		row.Facts, r.homeless = map[string]any{"argv": r.commandFor(row)}, append(r.homeless, row)
+		r.add(row, choice, around.Home)
 	}
 	return r, nil
 }
 
+// add gives a row its project, or the reason why it is not previewed.
+func (r *recovery) add(row *goalRow, choice backup.Choice, home string) {
+	if r.rows = append(r.rows, row); choice.HandOver != "" {
+		row.Status, row.Reason, row.Sentence = goalSkipped, "handed_over", "it was handed over"
+		r.remarks.Add(row.Goal, handedOverLater(choice))
+		return
+	}
+	if choice.Err != nil {
+		failed := &answer.Answer{}
+		failed.Refuse(choice.Err)
+		row.record(goalBlocked, failed)
+		return
+	}
+	project := transfer.FindProject(choice.File, row.Goal, home)
+	if r.projects[row] = project; project.Exists || project.Err != nil { // the preview reports the error
+		row.command.given = append(slices.Clone(row.command.given), "--registry="+filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
+		return
+	}
+	row.Status, row.Reason, row.Sentence = goalSkipped, "folder_missing", "its project was not found"
+	row.Facts, r.homeless = map[string]any{"argv": r.commandFor(row)}, append(r.homeless, row)
+}
+
 // previewGoal skips a Goal that is here already.
 func (r *recovery) previewGoal(ctx context.Context, row *goalRow) {
-	if r.preview(ctx, row); row.answer.Refusal != nil && errors.Is(row.answer.Refusal.Err, transfer.ErrLacksNothing) {
-		row.Status, row.Sentence = goalSkipped, "it is here, and lacks nothing"
+	if r.preview(ctx, row); row.answer.Refusal != nil && transfer.NothingMissing(row.answer.Refusal.Err) {
+		row.Status, row.Sentence = goalSkipped, "it"+strings.TrimPrefix(row.Sentence, "Goal "+row.Goal)
+		r.followUp(row, row.answer)
+	}
+}
+
+// followUp keeps the command that takes a Goal's other versions, or that its agents still need.
+func (r *recovery) followUp(row *goalRow, a *answer.Answer) {
+	if argv, differs := a.Facts[factTakeOthers].([]string); differs {
+		r.later = append(r.later, "# to take the other versions of "+screen.Clean(row.Goal), screen.Shell(append(argv, "--confirm")))
+	}
+	if len(a.Next) == 0 {
+		return
+	}
+	if why := map[string]string{cutover.CommandAdopt: "to use the server of ", migrate.Restore: "to take the other versions of "}[a.Next[0]]; why != "" {
+		r.later = append(r.later, "# "+why+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.program, row.command.given, []string{"--goal-id=" + row.Goal}, withConfirm(a.Next))))
 	}
 }
 
@@ -157,6 +198,7 @@ func (r *recovery) execute(ctx context.Context, ready []*goalRow) {
 			warnings.Add(note.Label, note.Text)
 		}
 		r.show(warnings)
+		r.followUp(row, a)
 	}
 }
 
@@ -170,9 +212,16 @@ func (r *recovery) summarize(a *answer.Answer) error {
 	}
 	for _, row := range troubled {
 		lines = append(lines, "# "+screen.Clean(row.Goal+": "+row.Sentence+" ("+row.Reason+")"), screen.Shell(r.commandFor(row)))
+		if slices.ContainsFunc(holdsOf(row.answer), func(h hold.Hold) bool { return h.Code == "goal_in_server" }) {
+			lines[len(lines)-2] = "# " + screen.Clean(row.Goal) + `: it was in PostgreSQL; fill in the server's URL (see "A Goal in PostgreSQL" in docs/backup.md)`
+			lines[len(lines)-1] += " --postgres URL"
+		}
 	}
 	if len(lines) > 0 {
 		r.write("To restore the other Goals:\n  " + strings.Join(lines, "\n  ") + "\n\n")
+	}
+	if len(r.later) > 0 {
+		r.write("Afterwards:\n  " + strings.Join(r.later, "\n  ") + "\n\n")
 	}
 	switch {
 	case len(troubled) > 0:

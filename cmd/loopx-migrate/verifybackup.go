@@ -40,6 +40,7 @@ func namesBackup(arg string) bool {
 // backupRow is one Goal of a backup, and the reason why it cannot be restored, if there is one.
 type backupRow struct {
 	transfer.VerifiedGoal
+	File     string `json:"file,omitempty"` // in a folder of backups
 	Reason   string `json:"reason,omitempty"`
 	Sentence string `json:"sentence,omitempty"`
 }
@@ -49,15 +50,29 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	if c.IsSet("anchor") {
 		return nil, usage("flag_without_effect", "--anchor applies to a store, and not to a backup")
 	}
-	file, err := backup.Open(ctx, pathname.Expand(strings.TrimPrefix(c.Args().First(), backupScheme)))
+	path := pathname.Expand(strings.TrimPrefix(c.Args().First(), backupScheme))
+	choices, warnings, err := backupsIn(ctx, path)
 	if err != nil {
 		return nil, err
 	}
 	var rows []backupRow
 	var failed []*hold.Refusal
-	for _, id := range file.IDs {
-		found, err := transfer.Verify(ctx, e.stores, file, id)
-		row := backupRow{VerifiedGoal: found}
+	var damaged []string
+	for _, choice := range choices {
+		if choice.HandOver != "" {
+			warnings = append(warnings, filepath.Base(choice.HandOver)+" is a hand-over of "+choice.GoalID+", and is passed over; restore --all skips that Goal")
+		}
+		if choice.Path == "" {
+			continue
+		}
+		row, err := backupRow{VerifiedGoal: transfer.VerifiedGoal{GoalID: choice.GoalID}}, choice.Err
+		if err == nil {
+			row.VerifiedGoal, err = transfer.Verify(ctx, e.stores, choice.File, choice.GoalID)
+			damaged = append(damaged, choice.File.Damaged()...)
+		}
+		if choice.Path != path {
+			row.File = filepath.Base(choice.Path)
+		}
 		if err != nil {
 			refusal := hold.AsRefusal(err)
 			if refusal.Kind != hold.KindRefused || refusal.Reason == "no_space" { // it says nothing about the backup
@@ -67,11 +82,19 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 		}
 		rows = append(rows, row)
 	}
-	damaged := file.Damaged()
+	slices.Sort(damaged)
+	damaged = slices.Compact(damaged)
 	a := &answer.Answer{Status: answer.Done, Sentence: "Every file and every commit in the backup was read and holds. Nothing was changed."}
-	a.Fact("backup", map[string]any{"verified": len(failed)+len(damaged) == 0, "backup_sha256": file.SHA256.String(), "created_at": file.Created,
-		"hand_over": file.HandOver, "damaged_members": len(damaged)}, "goals", rows)
-	a.Show(backupTables(file, rows)...)
+	facts := map[string]any{"verified": len(failed)+len(damaged) == 0, "damaged_members": len(damaged)}
+	if file := choices[0].File; choices[0].Path == path {
+		facts["backup_sha256"], facts["created_at"], facts["hand_over"] = file.SHA256.String(), file.Created, file.HandOver
+		a.Show(aboutBackup(file))
+	} else {
+		a.Sentence = "Each Goal's newest backup was read in full, and holds. Earlier ones were not read. Nothing was changed."
+		a.Show(aboutFolder(rows, warnings))
+	}
+	a.Fact("backup", facts, "goals", rows)
+	a.Show(backupTables(rows)...)
 	switch {
 	case len(failed) > 0:
 		return a, hold.Refuse(hold.KindRefused, failed[0].Reason, "%d of the backup's %s cannot be restored", len(failed), screen.Count(len(rows), "Goal"))
@@ -81,14 +104,28 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	return a, nil
 }
 
-func backupTables(file *backup.File, rows []backupRow) []screen.Table {
+func aboutFolder(rows []backupRow, warnings []string) screen.Table {
+	t := screen.Table{Title: "NEWEST BACKUPS"}
+	for _, row := range rows {
+		t.Add(row.GoalID, row.File)
+	}
+	for _, warning := range warnings {
+		t.Add("Warning", warning)
+	}
+	return t
+}
+
+func aboutBackup(file *backup.File) screen.Table {
 	kind := "a backup"
 	if file.Portable {
 		kind = "a portable archive, which has no prose, agents or run history"
 	} else if file.HandOver {
 		kind = "a hand-over; restore it on one machine only"
 	}
-	about := screen.Pairs("BACKUP", "kind", kind, "written", file.Created, "sha256", file.SHA256.String())
+	return screen.Pairs("BACKUP", "kind", kind, "written", file.Created, "sha256", file.SHA256.String())
+}
+
+func backupTables(rows []backupRow) []screen.Table {
 	goals, remarks := screen.Table{Head: []string{"goal", "project", "todos", "newest commit"}}, screen.Table{}
 	for _, row := range rows {
 		todos, newest := strconv.Itoa(row.Todos), row.Cursor.String()+" ("+row.OperationID+")"
@@ -101,14 +138,17 @@ func backupTables(file *backup.File, rows []backupRow) []screen.Table {
 		case row.Markdown:
 			newest = row.Cursor.String() + ", then Markdown files"
 		}
+		if row.Tenant != "" {
+			newest += ", from PostgreSQL"
+		}
 		goals.Mark(row.Reason != "", row.GoalID, cmp.Or(row.Project, "unknown"), todos, newest)
 		for _, sentence := range row.Omitted {
 			remarks.Add(row.GoalID, sentence)
 		}
 	}
 	if len(remarks.Rows) == 0 {
-		return []screen.Table{about, goals}
+		return []screen.Table{goals}
 	}
 	remarks.Title = "NOT IN THE BACKUP"
-	return []screen.Table{about, goals, remarks}
+	return []screen.Table{goals, remarks}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -35,6 +36,12 @@ type File struct {
 	Portable bool
 	// HandOver marks a file whose writer retired its own copy of the Goal.
 	HandOver bool
+	// HandOverID is the same in every file of one hand-over. It is "" before version 3.
+	HandOverID string
+	// Tenant is the Goal's tenant if its store was PostgreSQL, and otherwise "". It is "" before version 3.
+	Tenant string
+	// ExecuteBits says that the file records which members their owner could execute.
+	ExecuteBits bool
 	// OperationID is that of the export that wrote the file, or "".
 	OperationID string
 	// Created is the time that the file states, or "".
@@ -88,6 +95,11 @@ func openFile(ctx context.Context, path string) (*File, error) {
 	}
 	sum.Sum(f.SHA256[:0])
 	return f, nil
+}
+
+// Carries reports whether the file's format has a part at all, so that a file which it lacks did not exist.
+func (f *File) Carries(part parts.File) bool {
+	return f.manifest.own.SchemaVersion != schemaV1 || part == parts.GoalFolder
 }
 
 // reopen returns the bytes of a backup that is no folder.

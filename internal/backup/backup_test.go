@@ -69,7 +69,7 @@ func extractFrom(ctx context.Context, t *testing.T, path, id string) (contents b
 		}
 		rest, inside := strings.CutPrefix(name, inner+string(filepath.Separator))
 		info, err := entry.Info()
-		if err == nil && (!inside || !info.Mode().IsRegular() || info.Mode().Perm()&0o111 != 0) {
+		if err == nil && (!inside || !info.Mode().IsRegular() || info.Mode().Perm()&0o011 != 0) {
 			t.Errorf("the extraction left %s with mode %s", name, info.Mode())
 		}
 		text, errRead := os.ReadFile(name)
@@ -170,7 +170,7 @@ func badFiles(t testing.TB) map[string]badFile {
 		"linked store":         {raw.Without(".sqlite").With(link("runtime-root/authority/sqlite-v0/authority-"+authority.GoalHash("shop")+".sqlite", "/etc/passwd")).Pack(t), invalid, "link"},
 		"registry not JSON":    {all.Replace("registry.", `"goals"`, `goals`).Pack(t), invalid, "registry.json\" cannot be read"},
 		"below a file":         {with(file("runtime-root/goals/shop/rollout-event-log.jsonl/x", "x")), invalid, "below a file"},
-		"newer format":         {all.Replace("manifest.json", `"ok":true`, `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v3"}`).Pack(t), "format_newer", "v3"},
+		"newer format":         {all.Replace("manifest.json", `"ok":true`, `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v4"}`).Pack(t), "format_newer", "v4"},
 		"other goal":           {backuptest.Import, "backup_lacks_goal", "shop"},
 		"postgresql":           {raw.Replace("provider-", `"sqlite"`, `"postgresql"`).Pack(t), "backup_lacks_history", "export --to backup:"},
 		"no store":             {raw.Without(".sqlite").Pack(t), "backup_lacks_history", "no store"},

@@ -38,7 +38,7 @@ type Contents struct {
 var errChanged = invalid("it changed while it was read")
 
 // Extract copies what a Goal needs into an empty stage. It creates only regular files and
-// folders, with its own modes, and syncs nothing.
+// folders, and syncs nothing. Of a mode, only the owner's execute bit comes from the backup.
 func (f *File) Extract(ctx context.Context, g Goal, stage Stage) (Contents, error) {
 	if f.Portable {
 		return f.extractPortable(ctx, stage)
@@ -75,7 +75,7 @@ func (f *File) extractPortable(ctx context.Context, stage Stage) (Contents, erro
 		return Contents{Archive: f.Path}, nil
 	}
 	to := filepath.Join(stage.Dir, "authority.jsonl")
-	file, err := create(to)
+	file, err := create(to, 0o600)
 	if err != nil {
 		return Contents{}, err
 	}
@@ -189,10 +189,10 @@ var (
 // createStaged creates a file under its own name. If this system cannot hold that name, or takes it
 // for another, a user's file gets a new one, and one of LoopX's is refused.
 func (s *selection) createStaged(file staged) (*faultio.File, error) {
-	err := error(syscall.EINVAL)
+	err, mode := error(syscall.EINVAL), privateMode(s.f.members[file.name].executable)
 	if rest := filepath.FromSlash(file.rest); filepath.IsLocal(rest) && (runtime.GOOS != "windows" || !notOnWindows.MatchString(file.rest)) {
 		var out *faultio.File
-		if out, err = create(filepath.Join(file.dir, rest)); err == nil {
+		if out, err = create(filepath.Join(file.dir, rest), mode); err == nil {
 			return out, nil
 		}
 	}
@@ -206,12 +206,12 @@ func (s *selection) createStaged(file staged) (*faultio.File, error) {
 	base := unportable.ReplaceAllString(path.Base(file.rest), "_")
 	renamed := "renamed-" + authority.DigestOf([]byte(file.rest)).String()[:8] + "-" + base[max(0, len(base)-longest):]
 	s.omitted.add("%s is restored as %s, since this file system cannot hold its name or takes it for another", quote(file.rest), renamed)
-	return create(filepath.Join(file.dir, renamed))
+	return create(filepath.Join(file.dir, renamed), mode)
 }
 
-func create(path string) (*faultio.File, error) {
+func create(path string, mode fs.FileMode) (*faultio.File, error) {
 	if err := faultio.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
 	}
-	return faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
+	return faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, mode)
 }

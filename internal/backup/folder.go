@@ -100,7 +100,7 @@ func (f *File) visitFile(ctx context.Context, path string, entry fs.DirEntry, vi
 	if err := errors.Join(errName, errInfo); err != nil {
 		return unreadable(err)
 	}
-	h := &tar.Header{Name: filepath.ToSlash(name), Typeflag: tar.TypeSymlink, ModTime: info.ModTime()}
+	h := &tar.Header{Name: filepath.ToSlash(name), Typeflag: tar.TypeSymlink, ModTime: info.ModTime(), Mode: int64(info.Mode().Perm())}
 	if info.IsDir() {
 		h.Typeflag = tar.TypeDir
 	}

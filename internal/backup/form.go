@@ -76,9 +76,11 @@ func wrongForm(format string, args ...any) *hold.Refusal {
 // visitor is shown a member. It need not read the content.
 type visitor func(h *tar.Header, content io.Reader) error
 
+func (f *File) expansionLimit() int64 { return slack + ratio*f.size }
+
 // eachInTar streams the members of a tar, compressed or not. It refuses a file that expands beyond its limit.
 func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit visitor) error {
-	limit := slack + ratio*f.size
+	limit := f.expansionLimit()
 	for layer := 0; layer < maxLayers && isGzip(peek(in)); layer++ {
 		in = bufio.NewReaderSize(&gunzip{in: in, left: limit}, bufferSize)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -15,8 +16,9 @@ import (
 // Goal is what a backup says of one Goal. Its paths are those of the old machine, and never destinations.
 type Goal struct {
 	ID string
-	// Entry is the Goal's registry entry. It is nil for a portable archive, and the paths are empty.
+	// Entry is the Goal's registry entry. It is nil for a portable archive and for a Goal that was in no registry.
 	Entry                    registry.Object
+	ProjectRecord            registry.ProjectRecord
 	Project, Root, StateFile string
 	// Home is the home folder of the user who made the backup, or "" if the file does not show it.
 	Home string
@@ -36,7 +38,11 @@ func registryRank(name string) int {
 
 // findGoals lists the registries in the file, and their Goals.
 func (f *File) findGoals() error {
-	f.Created, f.OperationID, f.HandOver = clip(f.manifest.CreatedAt), f.manifest.own.OperationID, f.manifest.own.HandOver
+	own := f.manifest.own
+	f.Created, f.OperationID, f.HandOver, f.HandOverID = clip(f.manifest.CreatedAt), own.OperationID, own.HandOver, clip(own.HandOverID)
+	if f.ExecuteBits = own.ExecuteBits || f.manifest.OwnText == nil; own.Store == authority.KindPostgreSQL {
+		f.Tenant = own.Tenant
+	}
 	f.registries = slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return registryRank(name) < 0 })
 	slices.SortStableFunc(f.registries, func(a, b string) int { return cmp.Compare(registryRank(a), registryRank(b)) })
 	var defect error
@@ -64,10 +70,15 @@ func (f *File) Goal(id string) (g Goal, err error) {
 	if err := checkID(id); err != nil || f.Portable {
 		return g, err
 	}
-	if g.Entry, err = f.entry(id); err != nil {
+	r, err := f.registryOf(id)
+	if err != nil {
 		return g, err
 	}
-	if len(g.Entry.JSON()) > system.MaxMarker {
+	if g.Entry = r.Entry(id); len(g.Entry) == 1 { // only the id
+		g.Entry = nil
+	}
+	g.ProjectRecord = r.ProjectRecord(id, g.Entry.Text("project_id"))
+	if len(g.Entry.JSON())+len(g.ProjectRecord.Project)+len(registry.List(g.ProjectRecord.Bindings)) > system.MaxMarker {
 		return g, invalid("the Goal's registry entry exceeds %s", system.MiB(system.MaxMarker))
 	}
 	if tooLong(g.Entry.Text("repo")) || tooLong(g.Entry.Text("state_file")) {
@@ -83,8 +94,8 @@ func (f *File) Goal(id string) (g Goal, err error) {
 	return g, nil
 }
 
-// entry takes a Goal's entry from the best registry that has one.
-func (f *File) entry(id string) (registry.Object, error) {
+// registryOf returns the best registry that has a Goal's entry.
+func (f *File) registryOf(id string) (registry.Registry, error) {
 	for _, name := range append([]string{f.target("registry_source_registry:" + id).Member}, f.registries...) {
 		m := f.members[name]
 		if m == nil || m.defect != "" {
@@ -98,12 +109,12 @@ func (f *File) entry(id string) (registry.Object, error) {
 		// An entry of the machine's registry is abridged, and must not stand in for a damaged original.
 		for _, original := range f.copiesOf(entry.Text("source_registry")) {
 			if m := f.members[original]; m != nil && m.defect != "" {
-				return nil, m.refusal(original)
+				return r, m.refusal(original)
 			}
 		}
-		return entry, nil
+		return r, nil
 	}
-	return nil, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
+	return registry.Registry{}, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
 }
 
 func (f *File) runtimeRoot(id string) string {

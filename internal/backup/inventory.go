@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
@@ -22,6 +25,9 @@ import (
 // eventLog, beside a state file, is what LoopX renders the Markdown from if it is there.
 const eventLog = "events.jsonl"
 
+// RunIndex is the file in the run history that has a row for each run.
+const RunIndex = "index.jsonl"
+
 // Inventory is what a backup of a Goal on this host contains, besides its history and its registry entry.
 type Inventory struct {
 	source    Source
@@ -30,11 +36,15 @@ type Inventory struct {
 	targets   []target
 	folders   []string // those that are read, with links resolved
 	omitted   omissions
+	unread    error // of the first file that is left out because it cannot be read
 }
 
-type sourceFile struct{ member, path string }
+type sourceFile struct {
+	member, path string
+	log          fs.FileInfo // of a file that LoopX appends to, when it was listed
+}
 
-// TakeInventory finds the files of a Goal by the table of parts. It refuses one that cannot be read.
+// TakeInventory finds the files of a Goal by the table of parts. It leaves out what cannot be read; see Unread.
 func TakeInventory(s Source) (*Inventory, error) {
 	root, id := s.Place.Root(), s.Place.GoalID()
 	inv := &Inventory{source: s, stateFile: pathname.Resolve(s.StateFile, ""), targets: []target{{"runtime_root", root, rootMember}}}
@@ -49,9 +59,12 @@ func TakeInventory(s Source) (*Inventory, error) {
 	if len(s.Entry) > system.MaxMarker {
 		return nil, system.TooLarge("the Goal's registry entry", system.MiB(system.MaxMarker))
 	}
-	if err := inv.addStateFile(); err != nil {
-		return nil, err
+	// LoopX writes a run's files and then its row, so an index that is listed first names no file that is listed too late.
+	index := filepath.Join(parts.Runs.In(root, "", id), RunIndex)
+	if info, err := os.Lstat(index); err == nil && info.Mode().IsRegular() {
+		inv.addFile(inv.runIndex(), index)
 	}
+	inv.addStateFile()
 	for _, part := range parts.Copied() {
 		dir, member := part.In(root, s.Project, id), path.Join(rootMember, part.Path(id))
 		if part.Base == parts.Project {
@@ -61,23 +74,27 @@ func TakeInventory(s Source) (*Inventory, error) {
 			member = path.Join("project", part.Path(id))
 			inv.targets = append(inv.targets, target{"project_" + strings.ReplaceAll(part.Name, " ", "_"), dir, member})
 		}
-		if err := inv.addFolder(member, dir); err != nil {
-			return nil, err
-		}
+		inv.addFolder(member, dir)
+	}
+	inv.addFile(path.Join(rootMember, parts.Offers.Path(id)), parts.Offers.In(root, "", id))
+	if s.Store.Kind != authority.KindLegacy && fence.ReadWriterFence(s.Place).State == fence.WriterFenceEngaged { // otherwise a restore makes one
+		inv.addFile(captureOf(id)+"/writer-fence.json", s.Place.WriterFence())
 	}
 	if s.Retained != nil {
-		inv.files = append(inv.files, sourceFile{path.Join(rootMember, s.Retained.Where), filepath.Join(root, filepath.FromSlash(s.Retained.Where))})
+		inv.files = append(inv.files, sourceFile{member: path.Join(rootMember, s.Retained.Where), path: filepath.Join(root, filepath.FromSlash(s.Retained.Where))})
 	}
-	if err := inv.addPreferences(entry.Text("goal_instance_id")); err != nil {
-		return nil, err
+	inv.addPreferences(entry.Text("goal_instance_id"))
+	if keys := s.Registry.UnknownKeys(); len(keys) > 0 {
+		inv.omitted.add("these keys of the registry, outside the Goal's entry, stay on their machine: %s", strings.Join(keys, ", "))
 	}
 	if _, external := parts.Travelling(entry); len(external) > 0 {
 		inv.omitted.add("a restore will not install these keys of the registry entry: %s", strings.Join(external, ", "))
 	}
-	if most := maxMembers - 4; len(inv.files) > most { // the entry, the history, the fence and the manifest are members too
+	if most := maxMembers - 3; len(inv.files) > most { // the entry, the history and the manifest are members too
 		return nil, hold.Refuse(hold.KindRefused, "file_too_large", "the Goal has %d files, and a backup takes %d", len(inv.files), most)
 	}
 	inv.nameWhatStays()
+	inv.nameUnknown()
 	return inv, nil
 }
 
@@ -86,65 +103,75 @@ func (inv *Inventory) Omitted() []string {
 	return append(slices.Clone(omissions(inv.source.Omitted)), inv.omitted...).shortened()
 }
 
+// Unread is the error of the first file of the Goal that could not be read, or nil. Omitted names them all.
+func (inv *Inventory) Unread() error { return inv.unread }
+
+func (inv *Inventory) leaveOut(err error) {
+	inv.unread = cmp.Or(inv.unread, err)
+	inv.omitted = slices.Insert(inv.omitted, 0, hold.AsRefusal(err).Sentence)
+}
+
+func (inv *Inventory) runIndex() string {
+	return path.Join(rootMember, parts.Runs.Path(inv.source.Place.GoalID()), RunIndex)
+}
+
 // Covers reports whether a new file at a path would become part of the backup.
 func (inv *Inventory) Covers(file string) bool {
 	return slices.ContainsFunc(inv.folders, func(dir string) bool { return pathname.Within(pathname.Resolve(file, ""), dir) })
 }
 
 // addStateFile adds the state file, and an event log beside it, wherever in the project they are.
-func (inv *Inventory) addStateFile() error {
+func (inv *Inventory) addStateFile() {
 	id, file := inv.source.Place.GoalID(), inv.source.StateFile
 	switch info, err := os.Stat(file); {
+	case file == "": // the caller has said that the project is unknown
 	case errors.Is(err, fs.ErrNotExist):
 		inv.omitted.add("the backup has no prose, since the state file %q does not exist", file)
-		return nil
 	case err != nil:
-		return cannotRead(file, err)
+		inv.leaveOut(cannotRead(file, err))
 	case info.IsDir():
-		return cannotRead(file, syscall.EISDIR)
+		inv.leaveOut(cannotRead(file, syscall.EISDIR))
 	case info.Size() > system.MaxState:
-		return system.TooLarge(file, system.MiB(system.MaxState))
-	}
-	state := target{stateKey + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}
-	log := target{"event_log:" + id, filepath.Join(filepath.Dir(file), eventLog), goalMember(id) + "/event-log/" + eventLog}
-	for _, t := range []target{state, log} {
-		if pathname.Exists(t.Source) {
-			inv.targets = append(inv.targets, t)
-			if err := inv.addFile(t.Member, t.Source); err != nil {
-				return err
+		inv.leaveOut(system.TooLarge(file, system.MiB(system.MaxState)))
+	default:
+		state := target{stateKey + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}
+		log := target{"event_log:" + id, filepath.Join(filepath.Dir(file), eventLog), goalMember(id) + "/event-log/" + eventLog}
+		for _, t := range []target{state, log} {
+			if inv.addFile(t.Member, t.Source) {
+				inv.targets = append(inv.targets, t)
 			}
 		}
 	}
-	return nil
 }
 
 // addFolder adds the files in a folder. It follows a link only in the place of a part, where LoopX
 // does too: any other could lead to a whole disk, or to secrets.
-func (inv *Inventory) addFolder(member, dir string) error {
+func (inv *Inventory) addFolder(member, dir string) {
 	resolved, err := filepath.EvalSymlinks(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		if _, err := os.Lstat(dir); err == nil {
 			inv.omitted.add("%s is a link that leads nowhere; if its disk is not mounted, mount it and export again", quote(dir))
 		}
-		return nil
+		return
 	} else if err != nil {
-		return cannotRead(dir, err)
+		inv.leaveOut(cannotRead(dir, err))
+		return
 	}
 	inv.folders = append(inv.folders, resolved)
-	return filepath.WalkDir(resolved, func(file string, entry fs.DirEntry, err error) error {
+	_ = filepath.WalkDir(resolved, func(file string, entry fs.DirEntry, err error) error {
 		rest := file[len(resolved):]
 		name, shown := member+filepath.ToSlash(rest), dir+rest
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // an agent removed it meanwhile
 		case err != nil:
-			return cannotRead(shown, err)
-		case entry.IsDir(), shown == inv.source.StateFile, file == inv.stateFile, Transient(file):
+			inv.leaveOut(cannotRead(shown, err))
+		case entry.IsDir(), shown == inv.source.StateFile, file == inv.stateFile, name == inv.runIndex() && entry.Type().IsRegular(), Transient(file):
 		case tooLong(name):
 			inv.omitted.add("%s is left out, since its path is longer or deeper than a backup allows", quote(shown))
 		case entry.Type().IsRegular() && rest != "":
-			return inv.addFile(name, file)
+			inv.addFile(name, file)
 		case entry.Type()&fs.ModeSymlink != 0 && inv.isPart(name):
-			return inv.addFolder(name, shown)
+			inv.addFolder(name, shown)
 		case entry.Type()&fs.ModeSymlink != 0:
 			to, _ := os.Readlink(file) // it only informs
 			inv.omitted.add("%s is a link to %s, which is left out; copy it yourself", quote(shown), quote(to))
@@ -161,39 +188,43 @@ func (inv *Inventory) isPart(member string) bool {
 	return member == path.Join(rootMember, part.Path(id)) && part != parts.Cadence
 }
 
-func (inv *Inventory) addFile(member, file string) error {
+// addFile adds a file if it is there and can be read.
+func (inv *Inventory) addFile(member, file string) (added bool) {
 	opened, err := system.Open(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return cannotRead(file, err)
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+			inv.leaveOut(cannotRead(file, err))
+		}
+		return false
 	}
-	inv.files = append(inv.files, sourceFile{member, file})
-	return opened.Close()
+	defer opened.Close()
+	listed := sourceFile{member: member, path: file}
+	if strings.HasPrefix(member, rootMember+"/") && path.Ext(member) == ".jsonl" {
+		listed.log, _ = opened.Stat() // Write fails then too
+	}
+	inv.files = append(inv.files, listed)
+	return true
 }
 
 // addPreferences adds the remembered instructions that LoopX uses for the Goal.
-func (inv *Inventory) addPreferences(instance string) error {
+func (inv *Inventory) addPreferences(instance string) {
 	root, id := inv.source.Place.Root(), inv.source.Place.GoalID()
 	dir := parts.Preferences.In(root, "", id)
 	scopes, err := PreferenceScopes(root)
 	if err != nil {
-		return cannotRead(dir, err)
+		inv.leaveOut(cannotRead(dir, err))
 	}
 	for _, folder := range slices.Sorted(maps.Keys(scopes)) {
 		switch scope := scopes[folder]; {
 		case scope == Scope{}:
 			inv.omitted.add("the remembered instructions in %s cannot be read, and may be this Goal's", quote(filepath.Join(dir, folder)))
 		case scope.GoalID != id:
-		case scope.GoalInstanceID != instance || !isHash(folder) || !pathname.Same(scope.StateRef, inv.stateFile):
+		case !isHash(folder), inv.source.StateFile != "" && (scope.GoalInstanceID != instance || !pathname.Same(scope.StateRef, inv.stateFile)):
 			inv.omitted.add("%s", outdatedPreferences(scope))
 		default:
-			if err := inv.addFolder(path.Join(rootMember, parts.Preferences.Path(id), folder), filepath.Join(dir, folder)); err != nil {
-				return err
-			}
+			inv.addFolder(path.Join(rootMember, parts.Preferences.Path(id), folder), filepath.Join(dir, folder))
 		}
 	}
-	return nil
 }
 
 func cannotRead(file string, err error) error {

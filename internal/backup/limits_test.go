@@ -97,9 +97,47 @@ func TestOversizedOrIncompleteGoalsAreNotStaged(t *testing.T) {
 
 func TestGoalThatWouldFillTheDiskIsNotStaged(t *testing.T) {
 	t.Parallel()
-	dir, err := extractAfter(t, backuptest.Unchecked(t, backuptest.State), "shop", func(f *File) { f.members[eventsOfShop].size = 1 << 60 })
+	dir, err := extractAfter(t, backuptest.Unchecked(t, backuptest.State), "shop", func(f *File) { f.members[eventsOfShop].size, f.size = 1<<60, 1<<52 })
 	expectRefusal(t, err, "no_space", "to be unpacked")
 	expectEmpty(t, dir)
+}
+
+func TestHardLinksCountTowardsTheSizeLimit(t *testing.T) {
+	t.Parallel()
+	const large = "runtime-root/goals/shop/large"
+	all := backuptest.Unchecked(t, backuptest.State).With(backuptest.File(large, strings.Repeat("x", 1<<20)))
+	for i := range 1000 {
+		link := backuptest.File(large+strconv.Itoa(i), "")
+		link.Typeflag, link.Linkname = tar.TypeLink, large
+		all = append(all, link)
+	}
+	dir, err := extractAfter(t, all, "shop", func(f *File) { f.size = 100 << 10 }) // as if it were compressed
+	expectRefusal(t, err, "backup_invalid", "expands")
+	expectEmpty(t, dir)
+}
+
+func TestARunThatIsRecordedDuringTheBackupIsLeftOutWhole(t *testing.T) {
+	t.Parallel()
+	place, err := authority.NewPlace(t.TempDir(), "shop")
+	must(t, err)
+	runs := filepath.Join(place.Root(), "goals", "shop", "runs")
+	must(t, os.MkdirAll(runs, 0o700))
+	record := func(run string) {
+		must(t, os.WriteFile(filepath.Join(runs, run+".json"), []byte("{}"), 0o600))
+		index, err := os.OpenFile(filepath.Join(runs, "index.jsonl"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		must(t, err)
+		_, err = index.WriteString(run + "\n")
+		must(t, errors.Join(err, index.Close()))
+	}
+	record("first")
+	inventory, err := TakeInventory(Source{Place: place, Entry: []byte(`{"id": "shop"}`)})
+	must(t, err)
+	record("second")
+	var file bytes.Buffer
+	must(t, Write(t.Context(), &file, inventory))
+	if index := backuptest.Unpack(t, file.Bytes()).Content(t, "index.jsonl"); string(index) != "first\n" {
+		t.Errorf("the index is %q", index)
+	}
 }
 
 func TestMemberThatGrowsOrVanishesAfterTheScanIsRefused(t *testing.T) {
@@ -171,5 +209,5 @@ func TestFileThatShrinksWhileItIsBackedUpIsRefused(t *testing.T) {
 	must(t, err)
 	defer file.Close()
 	w := &writer{ctx: t.Context(), tar: tar.NewWriter(io.Discard)}
-	expectRefusal(t, w.add("notes", 100, time.Now(), sourceReader{file}), "plan_changed", "became shorter")
+	expectRefusal(t, w.add("notes", 100, 0o600, time.Now(), sourceReader{file}), "plan_changed", "became shorter")
 }

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -25,9 +26,12 @@ const (
 	rootMember     = "runtime-root"
 )
 
-// ownFormat versions what this program adds to LoopX's layout. Version 1 has only the history, the
-// state file, the registry entry and goals/ID, so its readers would silently drop the other parts.
-var ownFormat = versioned.Format{Schema: "loopx_migrate_backup_v2", Older: []string{"loopx_migrate_backup_v1"}}
+// ownFormat versions what this program adds to LoopX's layout, so that no reader silently drops a part.
+// Version 1 has only the history, the state file, the registry entry and goals/ID. Version 2 lacks
+// the kind of store, execute bits, the project's record and offered commands.
+var ownFormat = versioned.Format{Schema: "loopx_migrate_backup_v3", Older: []string{schemaV1, "loopx_migrate_backup_v2"}}
+
+const schemaV1 = "loopx_migrate_backup_v1"
 
 // tarManifest is the part of LoopX's manifest.json that a restore reads and Write writes.
 type tarManifest struct {
@@ -55,6 +59,10 @@ type own struct {
 	Home          string            `json:"home,omitempty"`
 	Retained      *manifest.Archive `json:"retained_history,omitempty"`
 	Omitted       list[string]      `json:"omitted,omitempty"`
+	HandOverID    string            `json:"hand_over_id,omitempty"`
+	Store         authority.Kind    `json:"store_kind,omitempty"`
+	Tenant        string            `json:"tenant_id,omitempty"`
+	ExecuteBits   bool              `json:"execute_bits,omitempty"`
 }
 
 // target maps a file or folder of the old machine to a member.

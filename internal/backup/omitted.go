@@ -15,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -81,7 +82,7 @@ func (inv *Inventory) nameWhatStays() {
 	for _, part := range parts.Files() {
 		where := part.In(s.Place.Root(), s.Project, id)
 		switch {
-		case !part.Named, part == parts.Automations && s.CodexHome == "":
+		case !part.Named, part == parts.Automations && s.CodexHome == "", part.Base == parts.Project && s.Project == "":
 		case part == parts.Requests:
 			if open := openRequests(where, id); open > 0 {
 				inv.omitted.add("%s between this Goal's agents, in %s, will stay on their machine", screen.Count(open, "open request"), quote(where))
@@ -91,14 +92,89 @@ func (inv *Inventory) nameWhatStays() {
 				inv.omitted.stays(part, filepath.Dir(file))
 			}
 		default:
-			names, _ := fs.Glob(os.DirFS(filepath.Dir(where)), filepath.Base(where)) // the table's patterns are well formed
+			base := map[parts.Base]string{parts.Root: s.Place.Root(), parts.Project: s.Project}[part.Base]
+			names, _ := fs.Glob(os.DirFS(base), part.Path(id)) // the table's patterns are well formed
 			for _, name := range names {
-				if found := filepath.Join(filepath.Dir(where), name); len(filesOfGoal(part, id, found)) > 0 {
+				if found := filepath.Join(base, filepath.FromSlash(name)); len(filesOfGoal(part, id, found)) > 0 {
 					inv.omitted.stays(part, found)
 				}
 			}
 		}
 	}
+}
+
+// projectFolder is LoopX's folder in a project.
+const projectFolder = ".loopx"
+
+func (o *omissions) unknown(where string) {
+	o.add("%s stays on its machine, since it is no part of a Goal that this release knows; copy it if you need it", quote(where))
+}
+
+// nameUnknown names what the table has never heard of: all of it in the project's .loopx, and in
+// the runtime root, which all Goals share, what mentions this Goal.
+func (inv *Inventory) nameUnknown() {
+	s, id := inv.source, inv.source.Place.GoalID()
+	goal, budget := mention(id), 2000 // of files whose text is read; of further ones only the name counts
+	inv.eachUnknown(parts.Root, s.Place.Root(), ".", func(file, name string) bool {
+		budget--
+		return goal.MatchString(name) || budget > 0 && goal.Match(beginningOf(file, system.MaxMarker))
+	})
+	if s.Project != "" {
+		inv.eachUnknown(parts.Project, s.Project, projectFolder, func(string, string) bool { return true })
+	}
+}
+
+// eachUnknown names each unknown entry in a folder of base that has a file which counts. What cannot be read is passed over.
+func (inv *Inventory) eachUnknown(kind parts.Base, base, folder string, counts func(file, name string) bool) {
+	id, root, named := inv.source.Place.GoalID(), inv.source.Place.Root(), ""
+	_ = fs.WalkDir(os.DirFS(base), folder, func(name string, entry fs.DirEntry, err error) error {
+		file := filepath.Join(base, filepath.FromSlash(name))
+		switch {
+		case err != nil, name == ".":
+		case entry.IsDir():
+			_, known := parts.Classify(id, kind, name)
+			ofGoal := parts.Unknown(id, kind, name+"/file") == ""
+			if known || ofGoal || named != "" && strings.HasPrefix(name, named+"/") || pathname.Same(file, root) {
+				return fs.SkipDir
+			}
+		case isLitter(name), Transient(file), pathname.Same(file, inv.stateFile), kind == parts.Root && name == "registry.json":
+		case !entry.Type().IsRegular() && parts.Unknown(id, kind, name+"/file") != name: // a link in the place of a known folder
+		default:
+			if top := parts.Unknown(id, kind, name); top != "" && top != named && counts(file, name) {
+				named = top
+				inv.omitted.unknown(filepath.Join(base, filepath.FromSlash(top)))
+			}
+		}
+		return nil
+	})
+}
+
+// nameUnknown does the same for one of LoopX's backups, by the members' names.
+func (s *selection) nameUnknown() error {
+	if s.f.manifest.OwnText != nil {
+		return nil
+	}
+	goal, named := mention(s.goal.ID), map[string]bool{}
+	for kind, base := range map[parts.Base]string{parts.Root: slashed(s.goal.Root), parts.Project: slashed(s.project())} {
+		folder := map[parts.Base]string{parts.Project: projectFolder}[kind]
+		tree, err := s.f.tree(path.Join(base, folder))
+		if err != nil {
+			return err
+		}
+		for rest, member := range tree {
+			name := path.Join(folder, rest)
+			m, source := s.f.members[member], path.Join(base, name)
+			_, inRoot := Below(s.goal.Root, source)
+			counts := kind == parts.Root && goal.MatchString(name) || !inRoot
+			if top := parts.Unknown(s.goal.ID, kind, name); top != "" && counts && m.isFile() && !m.transient && !isLitter(name) && !slices.Contains(s.stateFiles, source) {
+				named[path.Join(base, top)] = true
+			}
+		}
+	}
+	for _, where := range slices.Sorted(maps.Keys(named)) {
+		s.omitted.unknown(where)
+	}
+	return nil
 }
 
 // filesOfGoal lists the files at or below top that concern a Goal: all automations, or the first file of another part.

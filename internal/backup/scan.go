@@ -49,9 +49,10 @@ type member struct {
 	sha256   authority.Digest
 	modified time.Time
 	// stored is the name that the content has in the file: with any top folder, or that of a hard link's target.
-	stored    string
-	hardLink  bool
-	transient bool
+	stored     string
+	hardLink   bool
+	executable bool // for its owner
+	transient  bool
 	// defect is a reason why the member cannot be used, or "".
 	defect string
 	// text is the content of a member that says what else is needed, such as a registry.
@@ -117,7 +118,7 @@ func (s *scanner) add(h *tar.Header, content io.Reader) error {
 	if s.names += int64(len(name)) + 1; len(s.members) == maxMembers || s.names > maxNames {
 		return invalid("it has more than %d members, or their names exceed %s", maxMembers, system.MiB(maxNames))
 	}
-	m := &member{kind: h.Typeflag, size: h.Size, modified: h.ModTime, stored: name}
+	m := &member{kind: h.Typeflag, size: h.Size, modified: h.ModTime, stored: name, executable: h.Mode&0o100 != 0}
 	switch {
 	case !safe:
 		m.defect = unsafeName

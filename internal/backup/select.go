@@ -48,12 +48,32 @@ func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	if count := string(g.Entry.Get("authority_source_count")); count != "" && count != "0" {
 		s.omitted.add("the backup lacks the project's registry, and the machine's has only a summary of the Goal's authority sources")
 	}
-	for _, choose := range []func() error{s.history, s.retained, s.stateFile, s.folders, s.preferences, s.nameWhatStays} {
+	for _, choose := range []func() error{s.history, s.retained, s.stateFile, s.folders, s.preferences, s.offers, s.nameWhatStays, s.nameUnknown, s.checkExpansion} {
 		if err := choose(); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
+}
+
+// checkExpansion counts what will be written. A hard link takes no room in the file, and becomes a copy.
+func (s *selection) checkExpansion() error {
+	left := s.f.expansionLimit()
+	for _, file := range s.files {
+		if left -= s.f.members[file.name].size; left < 0 && s.f.folder == "" {
+			return invalid("%s", errExpands)
+		}
+	}
+	return nil
+}
+
+// offers selects the validation commands that joined hosts had offered.
+func (s *selection) offers() error {
+	name, _, err := s.f.regular(s.f.copiesOf(s.source(parts.Offers))...)
+	if name != "" {
+		s.add(name, s.stage.Path(parts.Offers))
+	}
+	return err
 }
 
 func (s *selection) add(name, to string) {
@@ -84,16 +104,18 @@ func (s *selection) copiesOf(staged string) []string {
 
 // history chooses by LoopX's rules where the Goal's commits are.
 func (s *selection) history() error {
-	place, capture := s.stage.Place, captures+"/"+authority.GoalHash(s.goal.ID)
+	place, capture := s.stage.Place, captureOf(s.goal.ID)
 	archive, errArchive := s.f.required(capture + "/authority.jsonl")
 	captured, errFence := s.f.required(capture + "/writer-fence.json")
 	if err := errors.Join(errArchive, errFence); err != nil {
 		return err
 	}
-	if archive != "" && captured != "" { // without a fence the Markdown files count, whatever store there is
+	// Without a fence the Markdown files count, whatever store there is, unless the export says that it read a store.
+	if archive != "" && (captured != "" || s.f.manifest.own.Store != "") {
 		s.Archive = filepath.Join(s.stage.Dir, "authority.jsonl")
-		s.add(archive, s.Archive)
-		s.add(captured, place.WriterFence())
+		if s.add(archive, s.Archive); captured != "" {
+			s.add(captured, place.WriterFence())
+		}
 		return nil
 	}
 	selected, frozen, err := s.selector()

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"io"
+	"io/fs"
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -40,6 +41,16 @@ func (s Stage) StateFile() string { return filepath.Join(s.Dir, "project", "ACTI
 
 // Files is the staged goals/ID.
 func (s Stage) Files() string { return s.Path(parts.GoalFolder) }
+
+// Mode is the mode that a file has in a backup and after a restore: private, with the owner's execute bit.
+func Mode(info fs.FileInfo) fs.FileMode { return privateMode(info.Mode()&0o100 != 0) }
+
+func privateMode(executable bool) fs.FileMode {
+	if executable {
+		return 0o700
+	}
+	return 0o600
+}
 
 // Transient reports whether the file at a path is one of LoopX's locks or temporary files.
 func Transient(path string) bool {

@@ -13,6 +13,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -27,6 +28,10 @@ type Source struct {
 	Place              authority.Place
 	Project, StateFile string
 	Entry              json.RawMessage
+	// Registry is the one that has the entry. The Goal's project record comes from it.
+	Registry registry.Registry
+	// Store is the Goal's store. Only its kind and tenant are written.
+	Store manifest.Binding
 	// Home is the user's home folder, and CodexHome has the automations. Either may be "".
 	Home, CodexHome string
 	// Archive is the path of the Goal's history as a portable archive, or "" for a Goal in Markdown files.
@@ -36,11 +41,16 @@ type Source struct {
 	// Omitted has sentences about what the caller had to leave out.
 	Omitted     []string
 	OperationID string
-	HandOver    bool
-	At          time.Time
+	// HandOverID names the hand-over that the backup is, or is "".
+	HandOverID string
+	At         time.Time
 }
 
 func goalMember(id string) string { return "registry-goals/" + authority.GoalHash16(id) }
+
+func registryMember(id string) string { return goalMember(id) + "/source-registry/registry.json" }
+
+func captureOf(id string) string { return captures + "/" + authority.GoalHash(id) }
 
 type writer struct {
 	ctx       context.Context
@@ -62,22 +72,24 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 	var r registry.Registry
 	r.SetRoot(s.Place.Root())
 	r.Put(s.Entry)
-	if err := w.addText(goalMember(id)+"/source-registry/registry.json", r.Text(), s.At); err != nil {
+	r.PutProjectRecord(id, s.Registry.ProjectRecord(id, r.Entry(id).Text("project_id")))
+	// Newest reads only this member, so it stays the first.
+	if err := w.addText(registryMember(id), r.Text(), s.At); err != nil {
 		return err
 	}
 	for _, file := range inv.files {
-		if err := w.addFile(file.member, file.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // an agent removed it meanwhile
+		if err := w.addFile(file); err != nil && !errors.Is(err, fs.ErrNotExist) { // an agent removed it meanwhile
 			return err
 		}
 	}
-	if capture := captures + "/" + authority.GoalHash(id); s.Archive != "" {
-		if err := errors.Join(w.addFile(capture+"/writer-fence.json", s.Place.WriterFence()), w.addFile(capture+"/authority.jsonl", s.Archive)); err != nil {
+	if s.Archive != "" {
+		if err := w.addFile(sourceFile{member: captureOf(id) + "/authority.jsonl", path: s.Archive}); err != nil {
 			return err
 		}
 	}
 	m := tarManifest{SchemaVersion: manifestSchema, CreatedAt: s.At.UTC().Format(time.RFC3339), Project: s.Project, RuntimeRoot: s.Place.Root(), Included: inv.targets}
 	m.Execution.Members = w.checksums
-	if m.OwnText, err = ownFormat.Encode(own{ownFormat.Schema, s.OperationID, s.HandOver, s.Home, s.Retained, inv.Omitted()}); err != nil {
+	if m.OwnText, err = ownFormat.Encode(inv.own()); err != nil {
 		return err
 	}
 	text, err := json.MarshalIndent(m, "", "  ")
@@ -87,26 +99,36 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 	return errors.Join(w.addText(manifestName, text, s.At), w.tar.Close(), zipped.Close(), buffered.Flush())
 }
 
-// addFile adds a file as long as it is now. LoopX replaces its files or appends to them.
-func (w *writer) addFile(member, path string) error {
-	file, err := system.Open(path)
+func (inv *Inventory) own() own {
+	s := inv.source
+	return own{SchemaVersion: ownFormat.Schema, OperationID: s.OperationID, HandOver: s.HandOverID != "", HandOverID: s.HandOverID, Home: s.Home,
+		Retained: s.Retained, Omitted: inv.Omitted(), Store: s.Store.Kind, Tenant: s.Store.Tenant, ExecuteBits: runtime.GOOS != "windows"}
+}
+
+// addFile adds a file. LoopX replaces its files or appends to them, and a log is cut where it ended when it was listed.
+func (w *writer) addFile(source sourceFile) error {
+	file, err := system.Open(source.path)
 	if err != nil {
-		return cannotRead(path, err)
+		return cannotRead(source.path, err)
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return cannotRead(path, err)
+		return cannotRead(source.path, err)
 	}
-	return w.add(member, info.Size(), info.ModTime(), sourceReader{file})
+	size := info.Size()
+	if source.log != nil && os.SameFile(source.log, info) {
+		size = min(size, source.log.Size())
+	}
+	return w.add(source.member, size, Mode(info), info.ModTime(), sourceReader{file})
 }
 
 func (w *writer) addText(member string, text []byte, at time.Time) error {
-	return w.add(member, int64(len(text)), at, bytes.NewReader(text))
+	return w.add(member, int64(len(text)), 0o600, at, bytes.NewReader(text))
 }
 
-func (w *writer) add(member string, size int64, modified time.Time, content io.Reader) error {
-	if err := w.tar.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: member, Size: size, Mode: 0o600, ModTime: modified.Truncate(time.Second)}); err != nil {
+func (w *writer) add(member string, size int64, mode fs.FileMode, modified time.Time, content io.Reader) error {
+	if err := w.tar.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: member, Size: size, Mode: int64(mode), ModTime: modified.Truncate(time.Second)}); err != nil {
 		return err
 	}
 	sum := sha256.New()

@@ -12,16 +12,17 @@ func init() {
 			"Use another backup. `export --to backup:FILE` backs up a Goal in any store.").final(),
 		failure("backup_outdated", 3, "A store on this host has every commit of the backup, and more.",
 			"Follow `status`. If it offers no command, write that store to an archive with `export --from`, and restore the archive.").run("status"),
-		failure("goal_exists", 3, "The Goal is already here and is not lost, or another project uses its id.",
-			"To look at the backup, restore it in another folder with another `--runtime-root`.").run("status"),
-		failure("goal_in_server", 3, "The Goal's authority is a server or a service, which may only be unreachable.",
-			"Bring the server back. If it is gone for good, restore in another folder with another `--runtime-root`.").run("status"),
+		failure("goal_exists", 3, "The Goal is already here and no part of it is missing, or another project uses its id.",
+			"Where a part differs, `--take backup:PART` takes the backup's. To look at the backup, restore it in another folder with another `--runtime-root`.").run("status"),
+		acceptable("goal_in_server", "The Goal's authority is a server or a service, or was one when the backup was written. A restore to SQLite would make a second Goal.",
+			"On a new machine, add `--postgres URL` and follow \"A Goal in PostgreSQL\" in docs/backup.md; accept only if that server is gone for good. "+
+				"On a host that uses the server, follow `status`.").run("status").byRecord().conditional(),
 		failure("hand_over_undone", 3, "This hand-over failed or was aborted, and the Goal is back.", "Preview a new one.").retry(),
 		acceptable("handed_over", "The Goal was handed over, and may be live on another machine.",
 			"Hand it back from there and `restore` that file. Accept only if the file was never restored, or that copy is gone.").or(6).byRecord(),
 		acceptable("runtime_root_lost", "The runtime root that the project's registry names does not exist.",
 			"Mount its disk. Accept only if it is gone for good.").byRecord(),
 		acceptable("commands_in_backup", "The backup has commands that LoopX or an agent would run on this machine.",
-			"Read them in the preview. Accept them only if you trust whoever made the file."),
+			"Read them in the preview. Accept them only if you trust whoever made the file.").conditional(),
 	)
 }

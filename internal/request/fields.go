@@ -24,7 +24,7 @@ const (
 
 // fields are in the order in which they are spelled. A key is part of stored fingerprints, and must never change.
 var fields = []field{
-	principal, target, backup, leftovers,
+	principal, target, backup, versions, leftovers,
 	boolean("hand-over", "hand_over", only("export"), func(r *Request) *bool { return &r.HandOver }),
 	boolean("follow", "follow", only(imports), func(r *Request) *bool { return &r.Follow }),
 	limit("for", "", only(imports), func(r *Request) *time.Duration { return &r.For }),
@@ -81,6 +81,19 @@ var backup = field{flag: "FILE", commands: only("restore", "export"),
 			return []string{r.Backup}
 		}
 		return flagged("to", "backup:"+r.Backup)
+	}}
+
+// versions are not in the fingerprint: the plan binds what they choose.
+var versions = field{flag: "take", commands: only("restore"),
+	read: func(flags Flags, r *Request) error {
+		r.Take = flags.StringSlice("take")
+		return nil
+	},
+	spell: func(r Request) (line []string) {
+		for _, choice := range r.Take {
+			line = append(line, "--take", choice)
+		}
+		return line
 	}}
 
 // leftovers are not in the fingerprint: the plan binds them.

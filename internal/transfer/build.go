@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
@@ -77,10 +78,10 @@ func (x *restore) buildFence(op cutover.Operation) error {
 	if err := atomicfile.MkdirAll(staged.Transition(), 0o700); err != nil {
 		return err
 	}
-	if fence.ReadWriterFence(x.f.Place).State == fence.WriterFenceEngaged {
+	if fence.ReadWriterFence(x.f.Place).State == fence.WriterFenceEngaged && !x.here.namesake {
 		return atomicfile.Copy(x.f.Place.WriterFence(), staged.WriterFence())
 	}
-	created := x.entry.Text("creation_operation_id")
+	created := x.finalEntry().Text("creation_operation_id")
 	if created == "" {
 		return fence.ColdImport{OperationID: op.OperationID, Plan: op.Fingerprint}.EngageOldest(staged)
 	}
@@ -97,8 +98,12 @@ func (x *restore) buildFence(op cutover.Operation) error {
 
 // finishStage adds the versions that lost, makes the extracted files durable, and drops the locks that an import left among them.
 func (x *restore) finishStage() error {
-	for _, name := range slices.Sorted(maps.Keys(x.declined)) {
-		if err := side.PutFile(filepath.Join(x.stage.Dir, declinedFolder, name), x.declined[name]); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(x.losers)) {
+		folder := replacedFolder
+		if strings.HasPrefix(name, declinedFolder+"/") {
+			folder = ""
+		}
+		if err := side.PutFile(filepath.Join(x.stage.Dir, folder, filepath.FromSlash(name)), x.losers[name]); err != nil {
 			return err
 		}
 	}

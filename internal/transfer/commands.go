@@ -78,6 +78,14 @@ func (x *restore) listCommands(ctx context.Context) error {
 	if away := x.here.handedOver; away != nil {
 		own = append(own, []byte(away.Entry))
 	}
+	for name, file := range x.choices.quarantined { // they were this host's own
+		if base, rest, isFile := splitName(name); isFile {
+			part, _ := parts.Classify(x.goal.ID, base, rest)
+			_ = known.addFolder(ctx, part, file)
+		} else if text, _ := x.otherVersion(name, nil); name == nameEntry {
+			own = append(own, text)
+		}
+	}
 	_ = known.addText(x.here.state) // what cannot be read is not known
 	for _, text := range own {
 		_ = known.addJSON(text, parts.IsCommandKey)

@@ -1,153 +1,160 @@
 package transfer
 
 import (
+	"bytes"
 	"slices"
-	"strings"
-
-	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
 // An outcome is what a restore does with one part of a Goal.
 type outcome uint8
 
 const (
-	equal      outcome = iota
-	missing            // this host lacks it, and takes the backup's
-	behind             // this host has an earlier version, and takes the backup's
-	handedOver         // the versions differ, and the file is a hand-over
-	ahead              // this host's version is the later one, and stays
-	conflict           // both have changed, and this host's stays
+	missing    outcome = iota // this host lacks it, and takes the backup's
+	removed                   // only this host has it, and a hand-over moves it to the quarantine
+	replaced                  // this host's version goes to the quarantine
+	kept                      // this host's version stays, and lacks something that the backup's has
+	extended                  // this host's version stays, and has all of the backup's
+	obstructed                // a link or a folder is in the way of the backup's file
 )
 
-func (o outcome) takesBackup() bool { return o == missing || o == behind || o == handedOver }
-
-// age is what is known of this host's version of a part, apart from its content.
-type age uint8
-
-const (
-	ageUnknown age = iota
-	olderThanBackup
-	newerThanBackup
-)
-
-// difference is what each version of a part has alone.
-type difference struct{ here, backup []string }
-
-// diff compares lines regardless of their order.
-func diff(here, backup []string) difference {
-	return difference{without(here, backup), without(backup, here)}
+// age is what a part's own evidence says of this host's version. The zero value says nothing.
+type age struct {
+	older bool
+	why   string
 }
 
-func without(lines, others []string) []string {
-	count := map[string]int{}
-	for _, line := range others {
-		count[line]++
+// versions are this host's and the backup's version of a part.
+type versions struct {
+	part string // what messages call its kind
+	name string // what --take calls it
+	// here and theirs are the texts that are shown and searched for each other. Both are nil if the part is no text.
+	here, theirs []byte
+	// equal means the same bytes, apart from line ends and what a restore rewrites.
+	equal bool
+	// absent says that this host has no version, or only an empty one or a stub.
+	absent bool
+	// remark describes a difference that the texts do not show.
+	remark string
+	// evidence may be nil. It is asked for only if nothing else decides.
+	evidence func() age
+	// hostContains and backupContains say that one version has all of the other, in order.
+	hostContains, backupContains bool
+}
+
+// texts makes the versions of a part that is text.
+func texts(part, name string, here, theirs []byte) versions {
+	v := versions{part: part, name: name, here: unixLineEnds(here), theirs: unixLineEnds(theirs)}
+	if v.equal = bytes.Equal(v.here, v.theirs); !v.equal {
+		v.hostContains, v.backupContains = containsLines(v.here, v.theirs), containsLines(v.theirs, v.here)
 	}
-	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
-		count[line]--
-		return count[line] >= 0
-	})
+	return v
 }
 
-// decide judges a part that both sides have. No common ancestor is known, so a version counts as
-// behind only if the backup has all of it, or if it is known to be the older one.
-func decide(d difference, a age, isHandOver bool) outcome {
-	switch {
-	case len(d.here)+len(d.backup) == 0:
-		return equal
-	case isHandOver:
-		return handedOver
-	case a == newerThanBackup:
-		return ahead
-	case a == olderThanBackup, len(d.here) == 0:
-		return behind
-	case len(d.backup) == 0:
-		return ahead
-	}
-	return conflict
-}
+func unixLineEnds(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) }
 
-// finding is a part in which this host and the backup differ.
-type finding struct {
-	part, file string // file is empty unless the part is a folder
-	outcome    outcome
-	difference
-}
-
-// shownFindings bounds the differences that a preview shows.
-const shownFindings = 12
-
-// found records how a part was judged, and reports whether the backup's version is taken.
-func (x *restore) found(part string, o outcome, d difference) bool {
-	return x.record(finding{part: part, outcome: o, difference: d})
-}
-
-func (x *restore) record(f finding) bool {
-	if f.outcome == equal {
-		return false
-	}
-	if judged := (judgement{f.part, f.outcome}); !slices.Contains(x.judged, judged) {
-		x.judged = append(x.judged, judged)
-	}
-	if f.outcome != missing {
-		if x.differing++; x.differing <= shownFindings {
-			x.findings = append(x.findings, f)
+// containsLines reports whether whole has each line of some, in the same order.
+func containsLines(whole, some []byte) bool {
+	for line := range bytes.Lines(whole) {
+		if rest, is := bytes.CutPrefix(some, line); is && (len(rest) == 0 || bytes.HasSuffix(line, []byte("\n"))) {
+			some = rest
 		}
 	}
-	return f.outcome.takesBackup()
+	return len(some) == 0
 }
 
-// judgement is the outcome of a part, or of some of its files.
-type judgement struct {
-	part    string
+// isBlank reports whether a file was emptied, as a redirection or a power loss leaves it.
+func isBlank(text []byte) bool { return len(bytes.Trim(text, "\x00\t\r\n ")) == 0 }
+
+// judge decides a part, records any difference, and reports whether the other version is to be written.
+func (x *restore) judge(v versions) (take bool) {
+	source := x.choices.sourceOf(v.name)
+	if v.equal {
+		return false
+	}
+	o, why := x.decide(v, source)
+	x.found(v, o, why)
+	return o == missing || o == replaced
+}
+
+// decide has every rule by which one version of a part wins. No common ancestor is known, so
+// without the user's word or evidence in the part itself, this host's stays.
+func (x *restore) decide(v versions, source string) (_ outcome, why string) {
+	switch {
+	case v.absent:
+		return missing, ""
+	case source == takeHost:
+		return kept, "--take says so"
+	case source == takeBackup:
+		return replaced, "--take says so"
+	case source != "":
+		return replaced, "--take asks for the version that " + source + " quarantined"
+	case x.isHandOver():
+		return replaced, "the file is a hand-over"
+	}
+	var a age
+	if v.evidence != nil {
+		a = v.evidence()
+	}
+	switch {
+	case v.hostContains && !a.older:
+		return extended, "it has all of the backup's"
+	case x.isRepeat(): // the user may have chosen this version since
+		return kept, "this file was restored here before"
+	case a.older:
+		return replaced, a.why
+	case a.why != "":
+		return kept, a.why
+	case v.backupContains:
+		return replaced, "the backup's has all of it"
+	case x.here.namesake:
+		return replaced, "it belongs to the other Goal of this id"
+	}
+	return kept, "nothing shows which is later"
+}
+
+// isHandOver reports whether the Goal comes from where it has been working. A hand-over that this host
+// has restored before, or has worked on from, is an ordinary backup.
+func (x *restore) isHandOver() bool {
+	return x.file.HandOver && !x.here.workedOn && x.here.server == nil && x.earlier == nil
+}
+
+// isRepeat reports whether the Goal is here, and this file was restored to it before.
+func (x *restore) isRepeat() bool { return x.keepsStore && x.earlier != nil }
+
+// difference is a part in which this host and the backup differ.
+type difference struct {
+	name    string
 	outcome outcome
+	why     string
+	diff    []string
 }
 
-// partsWith names the parts that have one of the outcomes.
-func (x *restore) partsWith(outcomes ...outcome) (names []string) {
-	for _, j := range x.judged {
-		if slices.Contains(outcomes, j.outcome) && !slices.Contains(names, j.part) {
-			names = append(names, j.part)
+// shownDiffs bounds the diffs of a preview. Every part that differs is named.
+const shownDiffs = 20
+
+func (x *restore) found(v versions, o outcome, why string) {
+	if (o == missing || o == replaced) && !slices.Contains(x.restored, v.part) {
+		x.restored = append(x.restored, v.part)
+	}
+	if o == missing {
+		return
+	}
+	d := difference{name: v.name, outcome: o, why: why}
+	if x.diffs < shownDiffs && o != removed && o != obstructed {
+		x.diffs, d.diff = x.diffs+1, diffOf(v)
+	}
+	x.differences = append(x.differences, d)
+}
+
+// lacks records a part that comes back without a version of this host to compare it with.
+func (x *restore) lacks(part string) { x.found(versions{part: part}, missing, "") }
+
+// namesWith lists the parts that have one of the outcomes.
+func (x *restore) namesWith(outcomes ...outcome) (names []string) {
+	for _, d := range x.differences {
+		if slices.Contains(outcomes, d.outcome) {
+			names = append(names, d.name)
 		}
 	}
 	return names
-}
-
-func (x *restore) restoredParts() []string { return x.partsWith(missing, behind, handedOver) }
-
-// noteDifferences shows each part that both sides have in different versions.
-func (x *restore) noteDifferences() {
-	results := map[outcome]string{behind: "this host's is behind, and is replaced", handedOver: "the hand-over's replaces this host's",
-		ahead: "this host's is the later one, and stays", conflict: "both have changed; this host's stays"}
-	for _, f := range x.findings {
-		x.note("Differs", strings.TrimSuffix(f.part+", "+f.file, ", ")+": "+results[f.outcome])
-		x.noteLines("Only here", f.here)
-		x.noteLines("In backup", f.backup)
-	}
-	if x.differing > shownFindings {
-		x.note("Differs", "and "+screen.Count(x.differing-shownFindings, "other file"))
-	}
-}
-
-func (x *restore) noteLines(label string, lines []string) {
-	const most, width = 10, 200
-	for _, line := range lines[:min(len(lines), most)] {
-		if runes := []rune(line); len(runes) > width {
-			line = string(runes[:width]) + "..."
-		}
-		x.note(label, line)
-	}
-	if len(lines) > most {
-		x.note(label, "and "+screen.Count(len(lines)-most, "more line"))
-	}
-}
-
-// textLines returns the lines that are not blank, without the white space that git or an editor may change.
-func textLines(text []byte) (lines []string) {
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
-		if line = strings.TrimSpace(line); line != "" {
-			lines = append(lines, line)
-		}
-	}
-	return lines
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -39,7 +40,10 @@ type destination struct {
 	copies   []reconcile.Copy // those that verify, also retired ones
 	damaged  bool             // a store at a default location does not
 	verifies authority.Cursor // before its first defect
-	diverged bool             // the live store and the backup each have commits that the other lacks
+	server   *server          // nil unless the Goal is open in PostgreSQL
+	// namesake marks a live store that shares no commit with the backup's: it is another Goal of this id.
+	namesake bool
+	workedOn bool // this host has seen commits that continue the backup
 
 	// recorded is the newest head in the manifest or the hand-over, and seen the highest cursor that anything shows.
 	recorded manifest.Binding
@@ -63,16 +67,28 @@ func (d *destination) anyEntry() registry.Object {
 }
 
 func (d *destination) authority() manifest.Binding {
+	if d.server != nil {
+		return d.server.binding
+	}
 	return cutover.Seen{Observation: d.status.Observation, Verdict: d.status.Observation.Authority()}.Authority()
 }
 
 // liveStore returns the selected store if it verifies and agents can write to it, or nil.
 func (d *destination) liveStore() *reconcile.Copy {
+	if d.server != nil {
+		return &d.server.Copy
+	}
 	i := slices.IndexFunc(d.copies, func(c reconcile.Copy) bool { return c.Selected })
 	if i < 0 || d.handedOver != nil || !d.status.Position.Live() {
 		return nil
 	}
 	return &d.copies[i]
+}
+
+// isUnused reports whether the live store has only the commit with which LoopX created a Goal.
+func (d *destination) isUnused() bool {
+	live := d.liveStore()
+	return live != nil && d.server == nil && live.End() == 1 && strings.HasPrefix(live.Operations[0], "goal-create:")
 }
 
 // examine gathers what this host has and knows. It refuses a Goal that no backup may be restored to.
@@ -99,7 +115,10 @@ func (x *restore) examine(ctx context.Context, open *record.Record) (err error) 
 	if d.status, err = x.f.Status(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(x.notServed(ctx), x.notShared()); err != nil {
+	if err = x.findServer(ctx); err == nil && d.server == nil {
+		err = x.notServed(ctx)
+	}
+	if err := errors.Join(err, x.notShared()); err != nil {
 		return err
 	}
 	if x.plan.Limits["replaces"], err = fingerprint(ctx, x.f, x.stateFile); err != nil {
@@ -223,7 +242,7 @@ func (x *restore) notFrozen() error {
 func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	d, ofMarkdown := &x.here, x.contents.Kind == authority.KindLegacy
 	if d.liveStore() != nil {
-		return ofMarkdown, nil
+		return ofMarkdown && !d.isUnused(), nil
 	}
 	switch {
 	case d.handedOver != nil, !usedHere(x.f), d.state == nil, d.status.Observation.WriterFence.State != fence.WriterFenceAbsent,
@@ -260,6 +279,10 @@ func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
 // readCopies verifies the copies that adopt would compare.
 func (x *restore) readCopies(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
+	if d.server != nil {
+		d.copies = []reconcile.Copy{d.server.Copy}
+		return x.readHead(ctx)
+	}
 	all, err := reconcile.Local(ctx, g, d.status.Manifest, d.status.Observation)
 	if err != nil {
 		return err
@@ -318,20 +341,27 @@ func fingerprint(ctx context.Context, f *cutover.Flow, stateFile string) (string
 func (x *restore) reconcile() error {
 	d, file := &x.here, x.history.digests
 	end := x.history.End.Cursor
+	if d.server != nil {
+		return x.compareWithServer()
+	}
+	defer func() { d.workedOn = d.seen > end && !x.holds(hold.OtherCommits) }()
 	if live := d.liveStore(); live != nil {
 		shared := live.Shared(file)
-		if shared == 0 {
-			return hold.Refuse(hold.KindRefused, "goal_exists", "the Goal %s that is here shares no commit with the backup's; "+
-				"if it was only created by mistake, remove it with LoopX first", x.goal.ID)
-		}
-		d.diverged = shared < end && shared < live.End()
-		if x.keepsStore = shared == end || d.diverged && !x.file.HandOver; x.keepsStore {
-			if d.diverged {
-				x.note("Warning", "the backup has "+screen.Count(end-shared, "other commit")+" after cursor "+shared.String()+", which cannot be merged")
-			}
+		diverged := shared < end && shared < live.End()
+		d.namesake = shared == 0
+		switch x.keepsStore = shared == end || diverged && !d.namesake && !x.file.HandOver; {
+		case x.keepsStore && diverged:
+			x.unrestorable = "the backup has " + screen.Count(end-shared, "other commit") + " after cursor " + shared.String() + ", which cannot be merged"
 			return nil
-		}
-		if !d.diverged {
+		case x.keepsStore:
+			return nil
+		case d.namesake && d.isUnused():
+			x.note("Replaces", "a store that has only the commit of its creation")
+			d.copies = slices.DeleteFunc(d.copies, func(c reconcile.Copy) bool { return c.End() == 1 })
+			if d.recorded.Cursor == 1 {
+				d.recorded = manifest.Binding{}
+			}
+		case !diverged:
 			x.note("Replaces", "a store that lacks the backup's last "+screen.Count(end-shared, "commit"))
 		}
 	}
@@ -384,14 +414,17 @@ func (x *restore) holdHandedOver() {
 			x.hold("handed_over", at, "this backup was written here, and the Goal may be live where it was handed over to")
 		case !x.file.HandOver:
 			x.hold("handed_over", at, "this backup is no hand-over, so the Goal may still be live on the machine that wrote it")
-		case x.restoredBefore() != nil:
+		case x.earlier != nil:
 			x.hold("handed_over", at, "this file ended an earlier hand-over, and the Goal may be live where it went since")
 		}
 	}
 }
 
-// fileID names the export that wrote the file, or is empty. Unlike the digest, it outlasts repacking.
+// fileID names the hand-over or export that wrote the file, or is empty. Unlike the digest, it outlasts repacking.
 func (x *restore) fileID() string {
+	if x.file.HandOverID != "" {
+		return x.file.HandOverID
+	}
 	if x.file.OperationID == "" {
 		return ""
 	}

@@ -20,25 +20,33 @@ import (
 
 const (
 	partEntry = "registry entry"
-	// entryName is the name of a registry entry in the quarantine.
-	entryName = "registry-entry.json"
+	nameEntry = "settings"
+	entryFile = "registry-entry.json" // in the quarantine
 )
 
 // chooseEntry judges the registry entry, and adapts the chosen one to this machine.
 func (x *restore) chooseEntry(ctx context.Context) error {
 	here, theirs := x.hostEntry(), x.backupEntry()
-	if x.here.entry == nil {
-		x.found(partEntry, missing, difference{})
-	} else if !isOf(x.here.entry, x.f.Registration.Project) {
-		x.found("paths in the "+partEntry, missing, difference{})
+	if text, err := x.otherVersion(nameEntry, nil); err != nil {
+		return err
+	} else if earlier, _ := registry.ParseObject(text); earlier != nil {
+		theirs = x.relocated(earlier, earlier.Text("repo"))
 	}
-	take := here == nil
-	if here != nil && theirs != nil {
-		d := diff(settings(here), settings(theirs))
-		o := decide(d, x.entryAge(ctx, d), x.isHandOver())
-		if take = x.found(partEntry, o, d); !take && o != equal {
-			x.declined[entryName] = theirs.JSON()
-		}
+	if x.here.entry == nil {
+		x.lacks(partEntry)
+	} else if !isOf(x.here.entry, x.f.Registration.Project) {
+		x.lacks("paths in the " + partEntry)
+	}
+	v := texts(partEntry, nameEntry, settings(here), settings(theirs))
+	v.absent, v.equal = here == nil, v.equal || theirs == nil
+	v.evidence = func() age { return x.entryAge(ctx) }
+	// Where the Goal has been in use, a setting that only the backup has may be a permission that was taken away.
+	v.backupContains = v.backupContains && !usedHere(x.f)
+	take := x.judge(v) || here == nil
+	if !take && !v.equal {
+		x.losers[declined(entryFile)] = theirs.JSON()
+	} else if take && here != nil && x.here.entry == nil { // register quarantines only the project's
+		x.losers[entryFile] = here.JSON()
 	}
 	switch away := x.here.handedOver; {
 	case !take:
@@ -98,55 +106,67 @@ func (x *restore) backupEntry() registry.Object {
 	return x.relocated(entry, x.goal.Project)
 }
 
-// entryAge asks the registry when LoopX last changed it, and git whether anybody has since it was committed.
-func (x *restore) entryAge(ctx context.Context, d difference) age {
-	if len(d.here)+len(d.backup) == 0 {
-		return ageUnknown
-	}
-	changed := x.here.synced.Text("synced_at")
+// entryAge asks git, or the time at which LoopX copied the entry to the machine's registry. The project
+// registry's updated_at is no evidence, since any of its Goals changes it.
+func (x *restore) entryAge(ctx context.Context) age {
 	if x.here.entry != nil {
-		fields, _ := registry.ParseObject(x.here.registry.Text()) // it has just been spelled
-		changed = fields.Text("updated_at")
+		return x.committedAge(ctx, x.f.Registration.Path, settings(x.here.entry), func(text []byte) []byte {
+			committed, _ := registry.Parse(text) // one that is no registry has no settings
+			return settings(committed.Entry(x.goal.ID))
+		})
 	}
-	if at, err := time.Parse(time.RFC3339, changed); err == nil && !at.Before(x.written().Truncate(time.Second)) {
-		return newerThanBackup
+	if at, err := time.Parse(time.RFC3339, x.here.synced.Text("synced_at")); err == nil && at.Before(x.written()) {
+		return age{older: true, why: "it was copied to the machine's registry before the backup"}
 	}
-	if x.here.entry == nil {
-		return olderThanBackup // only LoopX writes the machine's registry
-	}
-	return x.committedAge(ctx, x.f.Registration.Path, settings(x.here.entry), func(text []byte) []string {
-		committed, _ := registry.Parse(text) // one that is no registry has no settings
-		return settings(committed.Entry(x.goal.ID))
+	return age{}
+}
+
+// rewrittenKeys are those that placeEntry sets or removes.
+var rewrittenKeys = []string{"repo", "state_file", "creation_operation_id", "coordination.storage_target"}
+
+// settings spells each value of an entry as a line, except those that a restore rewrites or never installs.
+func settings(entry registry.Object) []byte {
+	return valueLines(entry.JSON(), func(path []string) bool {
+		group, _ := parts.GroupOf(path...)
+		return group.Reach() == parts.Stays || slices.Contains(rewrittenKeys, strings.Join(path, "."))
 	})
 }
 
-// settings spells each value of an entry as a line, except those that tie it to one host.
-func settings(entry registry.Object) (lines []string) {
+// valueLines spells a JSON object with a line for each value, in the order of its keys and of its lists.
+func valueLines(text []byte, skip func(path []string) bool) []byte {
+	var lines bytes.Buffer
+	encoder := json.NewEncoder(&lines)
+	encoder.SetEscapeHTML(false)
+	line := func(label string, value any) {
+		lines.WriteString(label + ": ")
+		_ = encoder.Encode(value) // it was decoded from JSON
+	}
 	var add func(path []string, value any)
 	add = func(path []string, value any) {
-		if group, _ := parts.GroupOf(path...); group == parts.Identity || group.Reach() == parts.Stays {
-			return
-		}
+		label := strings.Join(path, ".")
 		object, isObject := value.(map[string]any)
-		for _, key := range slices.Sorted(maps.Keys(object)) {
-			add(append(slices.Clip(path), key), object[key])
-		}
 		items, isList := value.([]any)
-		if !isObject && !isList && value != nil {
-			items = []any{value}
-		}
-		for _, item := range items {
-			var text bytes.Buffer
-			encoder := json.NewEncoder(&text)
-			encoder.SetEscapeHTML(false)
-			_ = encoder.Encode(item) // it was decoded from JSON
-			lines = append(lines, strings.Join(path, ".")+": "+strings.TrimSpace(text.String()))
+		switch {
+		case skip(path):
+		case isObject && (len(object) > 0 || label == "" || label == "coordination"): // placeEntry may empty that one
+			for _, key := range slices.Sorted(maps.Keys(object)) {
+				add(append(slices.Clip(path), key), object[key])
+			}
+		case isList:
+			lines.WriteString(label + ":\n")
+			for _, item := range items {
+				line(label+"[]", item)
+			}
+		default:
+			line(label, value)
 		}
 	}
 	var fields any
-	_ = json.Unmarshal(entry.JSON(), &fields) // it was parsed before
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	_ = decoder.Decode(&fields) // it was parsed before
 	add(nil, fields)
-	return lines
+	return lines.Bytes()
 }
 
 // newEntry is the entry of a Goal whose backup has none.

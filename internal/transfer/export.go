@@ -11,11 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -54,7 +52,7 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	}
 	written, err := writeAndPublish(ctx, f, r, source)
 	if err != nil {
-		return cutover.Result{}, err
+		return written, err
 	}
 	done.Facts, done.Notes = written.Facts, written.Notes
 	return done, nil
@@ -74,33 +72,42 @@ func writtenBefore(ctx context.Context, f *cutover.Flow, r cutover.Request) *bac
 		}
 	}
 	for _, path := range candidates {
-		if file, err := backup.Open(ctx, path); err == nil && file.OperationID == r.OperationID {
+		if file, err := backup.Open(ctx, path); err == nil && file.OperationID == r.OperationID && file.Check(f.Place.GoalID()) == nil {
 			return file
 		}
 	}
 	return nil
 }
 
-// writeAndPublish writes a backup that no record has to precede.
-func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, source record.Record) (cutover.Result, error) {
-	source.ID, source.OperationID = exportID(f, r), r.OperationID
-	work := workFolder(source.File, source.ID)
+// writeAndPublish writes a backup that no record has to precede. One that lacks a file or a commit is
+// still the best there is, so it is published, and then reported as a failure.
+func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s source) (cutover.Result, error) {
+	s.ID, s.OperationID = exportID(f, r), r.OperationID
+	work := workFolder(s.File, s.ID)
 	removeAbandonedWork(f, filepath.Dir(work))
-	err := makeWorkFolder(work)
+	var incomplete error
+	release, err := claimWorkFolder(work)
 	if err == nil {
-		release := holdWorkFolder(work)
-		if err = writeBackup(ctx, f, &source); err == nil {
-			err = publishBackup(ctx, &source)
+		if incomplete, err = writeBackup(ctx, f, &s.Record, s.lost); err == nil {
+			err = publishBackup(ctx, &s.Record)
 		}
 		release()
 	}
 	left := removeWorkFolder(work)
 	if err != nil {
-		return cutover.Result{}, ofDestination(source.File, err)
+		return cutover.Result{}, ofDestination(s.File, err)
 	}
-	result := published(&source)
+	result := published(&s.Record)
+	for _, sentence := range s.lost { // --yes --output json prints no preview
+		result.Notes = append(result.Notes, note("Warning", sentence))
+	}
 	if left != nil {
 		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; the next export removes it"))
+	}
+	if incomplete != nil {
+		cause := hold.AsRefusal(incomplete)
+		return cutover.Result{Effect: "the backup is " + cmp.Or(result.Facts["file"], "in the pipe")},
+			hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)
 	}
 	return result, nil
 }
@@ -115,7 +122,7 @@ func published(r *record.Record) cutover.Result {
 
 // exportAgain replaces the lost file of a hand-over. It is recorded, so that an abort removes it too.
 func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	var source record.Record
+	var source source
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
 			source, p, err = planBackup(ctx, f, r)
@@ -141,8 +148,8 @@ func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutov
 
 // planBackup verifies the authority, and describes it as a record would. Commits made after the
 // preview are included, so the plan binds the store and no cursor.
-func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source record.Record, p cutover.Plan, err error) {
-	if source, err = backupSource(ctx, f, r); err != nil {
+func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source source, p cutover.Plan, err error) {
+	if source, err = findSource(ctx, f, r); err != nil {
 		return source, p, err
 	}
 	source.Command = r.Command
@@ -152,9 +159,6 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	p = newPlan(f, r)
 	p.Target = cutover.PlanSide{Kind: kindBackup, Elsewhere: true, Place: cutover.Target{Path: r.Backup}.Place()}
 	p.Source = cutover.PlanSide{Kind: source.Store.Kind, Tenant: source.Store.Tenant}
-	if p.Notes, err = noteFiles(ctx, f, r, &source); err != nil {
-		return source, p, err
-	}
 	commits, to := "history", "to the file, and read it back"
 	if source.Store.Kind == authority.KindLegacy {
 		commits = "leases"
@@ -164,7 +168,8 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	}
 	p.Effects = []string{"write the Goal's " + commits + ", files and settings " + to}
 	if source.Store.Kind == authority.KindLegacy {
-		return source, p, nil
+		p.Notes, err = noteFiles(ctx, f, r, &source)
+		return source, p, err
 	}
 	g := f.Goal()
 	var newest authority.Canonical
@@ -181,12 +186,14 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	state := head.Of(newest)
 	source.Store.Identity, p.Source.Identity = lineage.Identity, lineage.Identity
 	p.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: lineage.Transactions, Bytes: lineage.Bytes, HeadBytes: int64(len(newest))}
-	return source, p, nil
+	source.nameMissingCommands(f, newest)
+	p.Notes, err = noteFiles(ctx, f, r, &source)
+	return source, p, err
 }
 
 // noteFiles tells a preview where the backup goes, and what of the Goal it leaves out.
-func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *record.Record) ([]cutover.Note, error) {
-	files, err := describeFiles(ctx, f, source)
+func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *source) ([]cutover.Note, error) {
+	files, err := describeFiles(ctx, f, &source.Record, source.lost)
 	if err != nil {
 		return nil, err
 	}
@@ -195,6 +202,10 @@ func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *
 	}
 	inventory, err := backup.TakeInventory(files)
 	if err != nil {
+		return nil, err
+	}
+	// A hand-over must be whole, and the files are all that a Goal in Markdown has.
+	if err := inventory.Unread(); err != nil && (r.HandOver || source.State != "" || source.Store.Kind == authority.KindLegacy) {
 		return nil, err
 	}
 	notes := []cutover.Note{note("File", source.File)}
@@ -213,69 +224,4 @@ func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *
 		notes = append(notes, note(LeftOut, sentence))
 	}
 	return notes, nil
-}
-
-// backupSource finds the authority and the project's registry entry. A Goal that was handed over
-// has both in its record, so that a lost file can be written again.
-func backupSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (source record.Record, err error) {
-	switch open, err := record.Open(f.Folder); {
-	case err != nil:
-		return source, err
-	// A nightly export into a folder must not go on writing hand-overs of a Goal that lives elsewhere.
-	case open != nil && open.State == record.HandedOver && !r.HandOver && !isFolder(r.Backup):
-		return *open, stillFenced(ctx, f, open)
-	case open != nil:
-		return source, open.Refusal()
-	}
-	now, err := f.Look(ctx)
-	if err != nil {
-		return source, err
-	}
-	if errors.Is(now.Observation.SelectedErr, authority.ErrUnavailable) {
-		return source, now.Observation.SelectedErr
-	}
-	if now.Verdict.Blocked {
-		return source, hold.Refuse(hold.KindRefused, "no_store_is_authority", "no store is the authority now: %s", now.Verdict.Detail)
-	}
-	at, id := f.Registration, f.Place.GoalID()
-	source = record.Record{GoalID: id, Store: now.Authority(), Registry: at.Path, Project: at.Project, StateFile: at.StateFile}
-	if at.Path == "" {
-		return source, hold.Refuse(hold.KindUsage, "registry_required", "a backup includes the Goal's registry entry: run export in the project's folder, or give --registry")
-	}
-	given, err := registry.Read(at.Path)
-	if own := given.Entry(id).Text("source_registry"); err == nil && own != "" && filepath.Base(at.Path) == registry.Global {
-		source.Registry = pathname.Resolve(own, at.Project)
-		given, err = registry.Read(source.Registry)
-	}
-	if err == nil && given.Entry(id) == nil {
-		err = hold.Refuse(hold.KindRefused, "goal_not_registered", "the project's registry has no Goal %q", id)
-	}
-	machine, _ := registry.Read(filepath.Join(f.Place.Root(), registry.Global)) // LoopX cannot use a damaged one either
-	source.Entry, source.Global = string(given.Entry(id).JSON()), machine.Entry(id) != nil
-	return source, err
-}
-
-// describeFiles is what a backup needs to know of the Goal's files. An archive of a rollback that is
-// not as it was written is left out, so that it does not prevent a backup of the rest.
-func describeFiles(ctx context.Context, f *cutover.Flow, r *record.Record) (backup.Source, error) {
-	s := backup.Source{Place: f.Place, Project: r.Project, StateFile: r.StateFile, Entry: []byte(r.Entry),
-		OperationID: r.OperationID, HandOver: r.State != "", At: f.Now(), CodexHome: os.Getenv("CODEX_HOME")}
-	if home, err := os.UserHomeDir(); err == nil {
-		s.Home, s.CodexHome = pathname.Resolve(home, ""), cmp.Or(s.CodexHome, filepath.Join(home, ".codex"))
-	}
-	if r.Store.Kind != authority.KindLegacy {
-		return s, nil
-	}
-	snap, err := f.Folder.Load()
-	archive := snap.Manifest.BroughtBack()
-	if err != nil || archive == nil {
-		return s, err
-	}
-	path := filepath.Join(f.Place.Root(), filepath.FromSlash(archive.Where))
-	if seal, err := export.ProveArchive(ctx, path); err == nil && seal.SHA256 == archive.SHA256 {
-		s.Retained = archive
-	} else {
-		s.Omitted = []string{path + " is missing or damaged, so the receipts from before the Goal's rollback are left out"}
-	}
-	return s, ctx.Err()
 }

@@ -36,7 +36,7 @@ func chooseFile(f *cutover.Flow, r cutover.Request, handOver bool) (string, erro
 	case isFolder(file):
 		const longest = 100
 		goal := unportable.ReplaceAllString(f.Place.GoalID(), "_")
-		file = filepath.Join(file, goal[:min(len(goal), longest)]+f.Now().UTC().Format("-2006-01-02T150405Z")+datedSuffix(f, r))
+		file = filepath.Join(file, goal[:min(len(goal), longest)]+f.Now().UTC().Format(backup.DateLayout)+datedSuffix(f, r))
 	}
 	dir := filepath.Dir(file)
 	if !isFolder(dir) {
@@ -44,7 +44,7 @@ func chooseFile(f *cutover.Flow, r cutover.Request, handOver bool) (string, erro
 	}
 	if there, err := side.Exists(file); err != nil {
 		return "", ofDestination(file, err)
-	} else if there {
+	} else if there && (r.Execute || file == r.Backup) { // a dated name that is taken is that of the same operation, whose execution is replayed
 		return "", hold.Refuse(hold.KindConflict, "archive_exists", "%s exists already, and is never overwritten; --to backup:FOLDER picks a new name each time", filepath.Base(file))
 	}
 	if err := system.Writable(dir, os.Geteuid()); err != nil {
@@ -135,14 +135,27 @@ func removeWorkFolder(work string) error {
 	return faultio.RemoveAll(work)
 }
 
-// holdWorkFolder shows other exports that a work folder is in use, where the drive has locks.
-func holdWorkFolder(work string) (release func()) {
-	dir, err := system.Open(work)
-	if err != nil {
-		return func() {}
+// claimWorkFolder makes a work folder and shows other exports that it is in use, where the drive has
+// locks. Until then they may take it for an abandoned one, so it is made again if it is gone.
+func claimWorkFolder(work string) (release func(), err error) {
+	const attempts = 100
+	for range attempts {
+		if err := makeWorkFolder(work); err != nil {
+			return nil, err
+		}
+		dir, err := system.Open(work)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return func() {}, nil // without locks, the folder's age decides
+		} else if err != nil {
+			continue
+		}
+		if locked, unsupported := system.TryLock(dir.Fd()); unsupported != nil || locked && pathname.Exists(work) {
+			return func() { _ = dir.Close() }, nil
+		}
+		_ = dir.Close()
+		time.Sleep(time.Millisecond) // the other export is removing it
 	}
-	_, _ = system.TryLock(dir.Fd()) // without locks, the folder's age decides
-	return func() { _ = dir.Close() }
+	return nil, hold.Refuse(hold.KindUnreachable, "lock_timeout", "another export holds the folder %s", work)
 }
 
 // removeAbandonedWork removes what killed exports have left in a folder. A lock on a network drive may
@@ -156,21 +169,21 @@ func removeAbandonedWork(f *cutover.Flow, dir string) {
 		if err != nil || !info.IsDir() {
 			continue
 		}
-		unused, known := isUnlocked(work)
+		unused, known, unlock := tryLock(work)
 		if old := time.Since(info.ModTime()) > abandonedAfter; old && !known || unused && (old || strings.HasPrefix(name, workPrefix+exportsOf(f))) {
 			_ = faultio.RemoveAll(work) // it must not prevent a backup, and the next one tries again
 		}
+		unlock()
 	}
 }
 
-func isUnlocked(work string) (unlocked, known bool) {
+func tryLock(work string) (locked, known bool, unlock func()) {
 	dir, err := system.Open(work)
 	if err != nil {
-		return false, false
+		return false, false, func() {}
 	}
-	defer dir.Close()
-	unlocked, err = system.TryLock(dir.Fd())
-	return unlocked, err == nil
+	locked, err = system.TryLock(dir.Fd())
+	return locked, err == nil, func() { _ = dir.Close() }
 }
 
 // tryDestination does to a small file what a hand-over will do to its own, and leaves the work folder.
@@ -190,33 +203,38 @@ func tryDestination(r *record.Record) error {
 }
 
 // writeBackup writes the file in its work folder and reads it back as restore would. It fills in
-// the record's digest and head.
-func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record) error {
-	source, err := describeFiles(ctx, f, r)
+// the record's digest and head. incomplete says why a file that was written lacks part of the Goal.
+func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []string) (incomplete, err error) {
+	source, err := describeFiles(ctx, f, r, lost)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	write := func() error {
 		inventory, err := backup.TakeInventory(source)
 		if err != nil {
 			return err
 		}
+		incomplete = cmp.Or(incomplete, inventory.Unread())
 		return atomicfile.ReplaceFrom(unpublished(r), 0o600, func(out io.Writer) error { return backup.Write(ctx, out, inventory) })
 	}
 	if r.Store.Kind == authority.KindLegacy {
 		err = locked(ctx, f, r.StateFile, CommandExport, write)
 	} else {
+		seen, _ := f.Folder.Seen() // status reports a damaged one
 		// The history comes first, so that the files have the validation command of each of its Todos.
 		source.Archive = filepath.Join(workFolder(r.File, r.ID), "history")
 		if err = writeHistory(ctx, f, r, source.Archive); err == nil {
+			if incomplete = checkHasSeenCommits(ctx, f, r.Store, seen); incomplete != nil {
+				source.Omitted = append(source.Omitted, hold.AsRefusal(incomplete).Sentence)
+			}
 			err = errors.Join(write(), faultio.Remove(source.Archive))
 		}
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	r.SHA256, err = readBack(ctx, unpublished(r), r.GoalID)
-	return err
+	return incomplete, err
 }
 
 func writeHistory(ctx context.Context, f *cutover.Flow, r *record.Record, path string) error {

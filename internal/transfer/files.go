@@ -1,7 +1,7 @@
 package transfer
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,27 +11,18 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/registry"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// declinedFolder holds, in the stage and then in the quarantine, the backup's versions that lost to this host's.
-const declinedFolder = "from-backup"
-
-// folder is one of the Goal's folders that the backup has.
+// folder is one of the Goal's folders.
 type folder struct {
 	parts.File
 	id             string
@@ -41,8 +32,8 @@ type folder struct {
 	trusted string
 }
 
-// stagedFolders lists the folders to install.
-func stagedFolders(stage backup.Stage, root, project string) (folders []folder) {
+// foldersOf lists the Goal's folders, in the stage and on this host.
+func foldersOf(stage backup.Stage, root, project string) (folders []folder) {
 	id := stage.Place.GoalID()
 	for _, part := range parts.Copied() {
 		target := part.In(root, project, id)
@@ -50,9 +41,7 @@ func stagedFolders(stage backup.Stage, root, project string) (folders []folder) 
 		if part.Base == parts.Project {
 			f.trusted = project
 		}
-		if pathname.Exists(f.staged) {
-			folders = append(folders, f)
-		}
+		folders = append(folders, f)
 	}
 	return folders
 }
@@ -65,29 +54,39 @@ func hostPath(f *cutover.Flow, part parts.File) string {
 type stagedFile struct {
 	part           parts.File
 	staged, target string
-	// name is its path in the record and in the quarantine.
+	// name is its path in the quarantine.
 	name string
 	// exists says that target is a regular file, and blocked that a link or something else is in its way.
 	exists, blocked bool
+	// emptyFolder says that only folders without a file are in its place.
+	emptyFolder bool
 }
 
 // eachFile visits the staged files of a folder, except one that would take the place of the state file.
 func (f folder) eachFile(ctx context.Context, stateFile string, visit func(stagedFile) error) error {
-	base := map[parts.Base]string{parts.Root: "runtime-root", parts.Project: "project"}[f.Base]
+	if !pathname.Exists(f.staged) {
+		return nil
+	}
 	return filepath.WalkDir(f.staged, func(staged string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return errors.Join(err, ctx.Err())
 		}
 		rest := staged[len(f.staged)+1:]
 		inBase := path.Join(f.Path(f.id), filepath.ToSlash(rest))
-		file := stagedFile{staged: staged, target: filepath.Join(f.target, rest), name: path.Join(base, inBase)}
+		file := stagedFile{staged: staged, target: filepath.Join(f.target, rest), name: joinName(f.Base, inBase)}
 		if pathname.Same(file.target, stateFile) {
 			return nil
 		}
 		file.part, _ = parts.Classify(f.id, f.Base, inBase)
 		info, err := os.Lstat(file.target)
+		trusted := f.trusted
+		if slices.Contains(linkableParts, file.part) {
+			trusted = filepath.Join(f.target, path.Base(file.part.Path(f.id)))
+		}
 		switch {
-		case linked(f.trusted, file.target), errors.Is(err, syscall.ENOTDIR), err == nil && !info.Mode().IsRegular():
+		case err == nil && info.IsDir() && !linked(trusted, file.target) && hasOnly(file.target, func(string) bool { return false }):
+			file.emptyFolder = true
+		case linked(trusted, file.target), errors.Is(err, syscall.ENOTDIR), err == nil && !info.Mode().IsRegular():
 			file.blocked = true
 		case err == nil:
 			file.exists = true
@@ -96,6 +95,35 @@ func (f folder) eachFile(ctx context.Context, stateFile string, visit func(stage
 		}
 		return visit(file)
 	})
+}
+
+// linkableParts lie in goals/ID. Each may be a link, such as to another disk, which LoopX and export follow too.
+var linkableParts = []parts.File{parts.Runs, parts.Declarations, parts.Leases}
+
+// eachHostFile visits the regular files that this host has in a folder, without LoopX's locks.
+func (f folder) eachHostFile(ctx context.Context, visit func(name, file string) error) error {
+	tops := []string{""}
+	for _, part := range linkableParts {
+		if top := path.Base(part.Path(f.id)); f.File == parts.GoalFolder && linked(f.target, filepath.Join(f.target, top)) {
+			tops = append(tops, top)
+		}
+	}
+	for _, top := range tops {
+		dir := filepath.Join(f.target, top)
+		if !isFolder(dir) || linked(f.trusted, f.target) {
+			continue
+		}
+		err := filepath.WalkDir(dir+string(filepath.Separator), func(file string, entry fs.DirEntry, err error) error { // the separator follows a link
+			if err != nil || !entry.Type().IsRegular() || backup.Transient(file) {
+				return errors.Join(err, ctx.Err())
+			}
+			return visit(joinName(f.Base, f.Path(f.id), file[len(f.target):]), file)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // linked reports whether a path, or a folder between it and base, is a link.
@@ -110,59 +138,161 @@ func linked(base, path string) bool {
 
 // chooseFiles judges each file of the Goal's folders.
 func (x *restore) chooseFiles(ctx context.Context) error {
-	var blocked []string
-	judge := func(file stagedFile) error {
-		switch {
-		case file.blocked:
-			blocked = append(blocked, file.target)
-		case file.exists:
-			o, d, err := x.compareFile(ctx, file)
-			if err != nil {
-				return err
-			}
-			if x.record(finding{file.part.Name, filepath.Base(file.target), o, d}) {
-				x.overwrites = append(x.overwrites, file.name)
-			}
-		default:
-			x.found(file.part.Name, missing, difference{})
-		}
-		return nil
-	}
-	for _, f := range stagedFolders(x.stage, x.f.Place.Root(), x.f.Registration.Project) {
-		if err := f.eachFile(ctx, x.stateFile, judge); err != nil {
+	folders := foldersOf(x.stage, x.f.Place.Root(), x.f.Registration.Project)
+	if x.isHandOver() {
+		if err := x.findFilesOnlyHere(ctx, folders); err != nil {
 			return err
 		}
 	}
-	if len(blocked) > 0 {
-		x.note("Warning", "the restore leaves out "+screen.Count(len(blocked), "file")+" with a link or a folder in the way, such as "+blocked[0])
+	for _, f := range folders {
+		if err := f.eachFile(ctx, x.stateFile, func(file stagedFile) error { return x.chooseFile(ctx, f, file) }); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// compareFile judges a file that both sides have. Most are logs, so one that begins the other is the earlier.
-func (x *restore) compareFile(ctx context.Context, file stagedFile) (outcome, difference, error) {
-	switch grown, related, err := growth(file.target, file.staged); {
-	case err != nil || related && grown == 0:
-		return equal, difference{}, err
-	case related && grown < 0 && !x.isHandOver():
-		return equal, difference{}, nil // the backup has nothing that is not here
-	case related && grown > 0:
-		return behind, difference{backup: []string{screen.Size(grown) + " more"}}, nil
-	}
-	const shown = 1 << 20
-	here, errHere := system.ReadAtMost(file.target, shown)
-	theirs, errTheirs := system.ReadAtMost(file.staged, shown)
-	d, a := difference{[]string{"other content"}, []string{"other content"}}, ageUnknown
-	switch {
-	case errHere != nil || errTheirs != nil || slices.Contains(here, 0) || slices.Contains(theirs, 0):
-	case file.part == parts.Cadence:
-		d, a = diff(textLines(here), textLines(theirs)), cadenceAge(here, theirs)
-	case file.part.Base == parts.Project:
-		d, a = diff(textLines(here), textLines(theirs)), x.committedAge(ctx, file.target, textLines(here), textLines)
+func (x *restore) chooseFile(ctx context.Context, f folder, file stagedFile) (err error) {
+	v := versions{part: file.part.Name, name: spelled(file.name), absent: true}
+	switch source := x.choices.sourceOf(v.name); {
+	case file.blocked && !x.isClearedAway(f, file):
+		x.found(v, obstructed, "a link, file or folder is in its way; move that away and restore again")
+		return nil
+	case !file.exists:
+	case file.target == runIndexOf(x.f) && (!x.isHandOver() || source == takeHost):
+		return x.chooseRuns(file)
 	default:
-		d = diff(textLines(here), textLines(theirs))
+		if v, err = x.compareFile(ctx, file); err != nil {
+			return err
+		}
 	}
-	return decide(d, a, x.isHandOver()), d, nil
+	if x.judge(v) && file.exists {
+		x.overwrites = append(x.overwrites, v.name)
+	}
+	return nil
+}
+
+// findFilesOnlyHere lists what a hand-over moves to the quarantine. The links stay, since no backup carries one.
+func (x *restore) findFilesOnlyHere(ctx context.Context, folders []folder) error {
+	// Paths are compared with links resolved, since the notes of a project in the home folder are goals/ID.
+	stays := map[string]bool{x.stateFile: true, pathname.Resolve(x.file.Path, ""): true}
+	for _, entry := range x.here.registry.Entries {
+		stays[pathname.Resolve(entry.Text("state_file"), x.f.Registration.Project)] = true
+	}
+	for _, f := range folders {
+		err := f.eachFile(ctx, x.stateFile, func(file stagedFile) error {
+			if file.exists {
+				stays[pathname.Resolve(file.target, "")] = true
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, f := range folders {
+		err := f.eachHostFile(ctx, func(name, file string) error {
+			_, rest, _ := splitName(name)
+			resolved := pathname.Resolve(file, "")
+			if stays[resolved] || !x.file.Carries(f.File) || x.keepsStore && f.Base == parts.Root && parts.Leases.Contains(f.id, rest) {
+				return nil
+			}
+			if stays[resolved] = true; x.choices.sourceOf(spelled(name)) != takeHost {
+				x.removes[spelled(name)] = true
+				x.found(versions{name: spelled(name)}, removed, "the hand-over does not have it")
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isClearedAway reports whether the hand-over removes all that is in a file's way: a file in the place of one of
+// its folders, or a folder in its own place.
+func (x *restore) isClearedAway(f folder, file stagedFile) bool {
+	if !x.isHandOver() {
+		return false
+	}
+	for above := path.Dir(file.name); above != "."; above = path.Dir(above) {
+		if x.removes[spelled(above)] {
+			return true
+		}
+	}
+	return !linked(f.trusted, file.target) && hasOnly(file.target, func(rest string) bool { return x.removes[spelled(file.name+rest)] })
+}
+
+// hasOnly reports whether a folder has nothing but folders and files that are accepted, by their paths in it.
+func hasOnly(dir string, accepts func(rest string) bool) bool {
+	return filepath.WalkDir(dir, func(inner string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() && !accepts(filepath.ToSlash(inner[len(dir):])) {
+			return fs.ErrExist
+		}
+		return err
+	}) == nil
+}
+
+// compareFile reads the two versions of a file that both sides have.
+func (x *restore) compareFile(ctx context.Context, file stagedFile) (v versions, err error) {
+	name := spelled(file.name)
+	grown, related, errGrowth := growth(file.target, file.staged)
+	modeHere, modeTheirs, errModes := x.compareModes(file)
+	isLog := file.part.Base == parts.Root && path.Ext(name) == ".jsonl"
+	continued := isLog && grown < 0 && !x.isHandOver() && x.choices.sources[name] == "" // as agents do all day
+	if err := errors.Join(errGrowth, errModes); err != nil || related && (grown == 0 || continued) && modeHere == modeTheirs {
+		return versions{name: name, equal: true}, err
+	}
+	here, errHere := system.ReadAtMost(file.target, system.MaxState)
+	theirs, errTheirs := system.ReadAtMost(file.staged, system.MaxState)
+	if err := cmp.Or(errHere, errTheirs); err != nil && !errors.Is(err, system.ErrTooLong) {
+		return v, err
+	}
+	if isLog { // its rows are for programs, and too long for a diff
+		v = versions{part: file.part.Name, name: name, hostContains: related && grown < 0, backupContains: related && grown > 0}
+	} else if errHere == nil && errTheirs == nil && !slices.Contains(here, 0) && !slices.Contains(theirs, 0) {
+		v = texts(file.part.Name, name, here, theirs)
+		v.equal = v.equal && !x.isHandOver() // the sender's script must keep its line ends
+	} else {
+		v = versions{part: file.part.Name, name: name, remark: "the files are binary or too large for a diff"}
+	}
+	if modeHere != modeTheirs {
+		v.equal, v.hostContains, v.backupContains = false, false, false
+		v.remark = map[bool]string{true: "only this host's is executable", false: "only the other is executable"}[modeHere > modeTheirs]
+	}
+	v.absent = errHere == nil && isBlank(here) && (errTheirs != nil || !isBlank(theirs)) && x.choices.quarantined[name] == "" && !x.isHandOver()
+	v.evidence = func() age {
+		if file.part == parts.Cadence {
+			return cadenceAge(here, theirs)
+		}
+		if file.part.Base != parts.Project || errHere != nil {
+			return age{}
+		}
+		if a := x.committedAge(ctx, file.target, here, wholeFile); a.older && hasCommittedMode(ctx, file.target, modeHere != 0o600) {
+			return a
+		}
+		return age{}
+	}
+	return v, nil
+}
+
+// compareModes returns both files' modes. If the backup has no execute bits, the staged file gets this host's.
+func (x *restore) compareModes(file stagedFile) (here, theirs fs.FileMode, err error) {
+	target, errTarget := os.Stat(file.target)
+	staged, errStaged := os.Stat(file.staged)
+	if err := errors.Join(errTarget, errStaged); err != nil {
+		return 0, 0, err
+	}
+	recorded := x.file.ExecuteBits && file.part != parts.Runs // LoopX creates a run's files with any mode that the umask allows
+	if here, theirs = backup.Mode(target), backup.Mode(staged); here == theirs || recorded || x.choices.quarantined[spelled(file.name)] != "" {
+		return here, theirs, nil
+	}
+	opened, err := faultio.OpenFile(file.staged, os.O_RDWR, 0)
+	if err != nil {
+		return 0, 0, err
+	}
+	return here, here, errors.Join(opened.Chmod(here), opened.Close())
 }
 
 // growth reports whether one of two files begins with the other, and by how many bytes the second is longer.
@@ -198,105 +328,28 @@ func cadenceAge(here, theirs []byte) age {
 	var a, b struct{ Revision int64 }
 	switch {
 	case json.Unmarshal(here, &a) != nil || json.Unmarshal(theirs, &b) != nil || a == b:
-		return ageUnknown
+		return age{}
 	case a.Revision < b.Revision:
-		return olderThanBackup
+		return age{older: true, why: "it has a lower revision"}
 	}
-	return newerThanBackup
+	return age{why: "it has a higher revision"}
 }
 
 // prepareFiles makes the staged files what they will be on this host, so that they can be compared.
-func (x *restore) prepareFiles() error {
+func (x *restore) prepareFiles(context.Context) error {
 	if x.keepsStore { // the leases of that time have ended, or are in the store
 		if err := faultio.RemoveAll(x.stage.Path(parts.Leases)); err != nil {
 			return err
 		}
 	}
-	index, runs := filepath.Join(x.stage.Path(parts.Runs), "index.jsonl"), hostPath(x.f, parts.Runs)
-	if !pathname.Exists(index) {
-		return nil
-	}
-	err := atomicfile.ReplaceFrom(index, 0o600, func(out io.Writer) error {
-		return eachLine(index, func(line []byte) error {
-			_, err := out.Write(append(repointed(line, runs), '\n'))
-			return err
-		})
-	})
-	if errors.Is(err, bufio.ErrTooLong) { // LoopX writes a few kilobytes
-		return hold.Refuse(hold.KindRefused, "backup_invalid", "a row of the run history's index.jsonl exceeds %s", system.MiB(system.MaxState))
-	}
-	return err
-}
-
-// repointed makes a row of the run history's index name its files in runs. It keeps only the
-// base name of each path, so that a row cannot make LoopX read another file.
-func repointed(line []byte, runs string) (row []byte) {
-	done := 0
-	for at, value := range valuesOf(line, func(key string) bool { return key == "json_path" || key == "markdown_path" }) {
-		var old string
-		if json.Unmarshal(value, &old) != nil || old == "" {
-			continue
-		}
-		if now := filepath.Join(runs, path.Base(path.Clean("/"+strings.ReplaceAll(old, `\`, "/")))); now != old {
-			row, done = slices.Concat(row, line[done:at], registry.Quote(now)), at+len(value)
-		}
-	}
-	return append(row, line[done:]...)
-}
-
-// files installs the Goal's folders. Of two versions of a file, the one that loses goes to the quarantine.
-func (in installation) files(ctx context.Context) error {
-	overwrites := map[string]bool{}
-	for _, name := range in.open.Overwrites {
-		overwrites[name] = true
-	}
-	install := func(file stagedFile) error {
-		switch {
-		case file.blocked:
-			return nil
-		case !file.exists, overwrites[file.name], in.open.OverwritesAll():
-			return in.replace(file.staged, file.target, file.name)
-		}
-		if grown, related, err := growth(file.target, file.staged); err != nil || related && grown <= 0 {
-			return err
-		}
-		return copyTo(file.staged, in.kept(path.Join(declinedFolder, file.name)))
-	}
-	for _, f := range stagedFolders(in.stage, in.f.Place.Root(), in.open.Project) {
-		moved, err := f.moveWhole(in.open.StateFile)
-		if err == nil && !moved {
-			err = f.eachFile(ctx, in.open.StateFile, install)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// moveWhole renames a folder into place if this host has none, which saves a flush for each file.
-func (f folder) moveWhole(stateFile string) (moved bool, err error) {
-	if there, err := side.Exists(f.target); err != nil || there || linked(f.trusted, f.target) || pathname.Within(stateFile, f.target) {
-		return false, err
-	}
-	if err := atomicfile.MkdirAll(filepath.Dir(f.target), 0o700); err != nil {
-		return false, err
-	}
-	if err := atomicfile.Move(f.staged, f.target); !errors.Is(err, syscall.EXDEV) {
-		return true, err
-	}
-	return false, nil
-}
-
-func copyTo(from, to string) error {
-	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+	if err := x.findQuarantined(); err != nil {
 		return err
 	}
-	return atomicfile.Copy(from, to)
+	return x.repointRunIndex()
 }
 
-// partsDigest binds a plan to what it writes besides the store and the state file.
+// partsDigest binds a plan to what it writes besides the store.
 func (x *restore) partsDigest() string {
-	text, _ := json.Marshal([]any{string(x.entry.JSON()), x.overwrites, x.instructions}) // they are strings
+	text, _ := json.Marshal([]any{string(x.entry.JSON()), x.state != nil, x.overwrites, x.removes, x.instructions, x.projectRecord, x.offers, x.r.Take}) // they are strings
 	return authority.DigestOf(text).String()
 }

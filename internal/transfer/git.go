@@ -1,11 +1,12 @@
 package transfer
 
 import (
+	"bytes"
 	"context"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -15,22 +16,30 @@ func (x *restore) written() time.Time {
 	return at
 }
 
-// committedAge tells a checkout of an older commit from a file that somebody edited. The file's own
-// time cannot, since a clone gives every file the present one. here is the file's content as lines returns it.
-func (x *restore) committedAge(ctx context.Context, path string, here []string, lines func([]byte) []string) age {
-	git := func(args ...string) []byte {
-		cmd := exec.CommandContext(ctx, "git", append([]string{"--literal-pathspecs"}, args...)...)
-		cmd.Dir = filepath.Dir(path)
-		out, _ := cmd.Output() // without git or a repository the age stays unknown
-		return out
-	}
-	name := filepath.Base(path)
-	seconds, err := strconv.ParseInt(strings.TrimSpace(string(git("log", "-1", "--no-show-signature", "--format=%ct", "--", name))), 10, 64)
+func git(ctx context.Context, file string, args ...string) []byte {
+	cmd := exec.CommandContext(ctx, "git", append([]string{"--literal-pathspecs"}, args...)...)
+	cmd.Dir = filepath.Dir(file)
+	out, _ := cmd.Output() // without git or a repository there is no evidence
+	return out
+}
+
+// committedAge tells a checkout of an older commit from a part that somebody edited. The file's own
+// time cannot, since a clone gives every file the present one. partOf cuts the part out of the file.
+func (x *restore) committedAge(ctx context.Context, file string, here []byte, partOf func([]byte) []byte) age {
+	name := filepath.Base(file)
+	seconds, err := strconv.ParseInt(string(bytes.TrimSpace(git(ctx, file, "log", "-1", "--no-show-signature", "--format=%ct", "--", name))), 10, 64)
 	if err != nil || seconds >= x.written().Unix() {
-		return ageUnknown
+		return age{}
 	}
-	if d := diff(here, lines(git("cat-file", "blob", "HEAD:./"+name))); len(d.here)+len(d.backup) > 0 {
-		return ageUnknown
+	if committed := partOf(git(ctx, file, "cat-file", "blob", "HEAD:./"+name)); !bytes.Equal(unixLineEnds(committed), unixLineEnds(here)) {
+		return age{}
 	}
-	return olderThanBackup
+	return age{older: true, why: "git shows that it was last changed before the backup"}
+}
+
+func wholeFile(text []byte) []byte { return text }
+
+// hasCommittedMode reports whether git has the same execute bit for a file.
+func hasCommittedMode(ctx context.Context, file string, executable bool) bool {
+	return runtime.GOOS == "windows" || bytes.HasPrefix(git(ctx, file, "ls-tree", "HEAD", "--", filepath.Base(file)), []byte("100755")) == executable
 }

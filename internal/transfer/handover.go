@@ -22,7 +22,7 @@ import (
 )
 
 func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	var source record.Record
+	var source source
 	id := idOf("handover", f.Principal, r.OperationID)
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Found: func(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
@@ -192,8 +192,8 @@ func fenceAndWrite(ctx context.Context, f *cutover.Flow, open *record.Record) er
 	} else if !probe.Refused {
 		return hold.Refuse(hold.KindUnproved, "fence_does_not_hold", "a write went through the fence")
 	}
-	if err := writeBackup(ctx, f, open); err != nil {
-		return err
+	if incomplete, err := writeBackup(ctx, f, open, nil); err != nil || incomplete != nil {
+		return cmp.Or(err, incomplete)
 	}
 	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessUntouched))
 	if err == nil && now.End.Revision != open.Store.Revision { // a journal has no fence of its own

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -18,7 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
@@ -158,15 +156,7 @@ func TestMarkdownIsBackedUpButNotHandedOver(t *testing.T) {
 
 func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	d := pgtest.New(t)
-	operator := d.Role(t, "operator")
-	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
-	must(t, err)
-	t.Setenv("PGPASSWORD", d.Password())
-	m := withShop(t)
-	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	toServer := migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}
-	must(t, m.do(toServer, "needs_service_runtime", "rehearsal_missing"))
-	server := side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
+	m, server := inServer(t, d)
 	must(t, m.direct(server, "in-the-server"))
 
 	file := m.export(false)
@@ -175,10 +165,7 @@ func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 			t.Errorf("%s names the server", member.Name)
 		}
 	}
-	refused(t, m.restore(file), "goal_in_server")
-	elsewhere := newMachine(t, "shop")
-	elsewhere.options.Postgres, elsewhere.options.Tenant = m.options.Postgres, "acme"
-	refused(t, elsewhere.restore(file, "commands_in_backup"), "goal_in_server")
+	refused(t, m.restore(file), "goal_exists")
 
 	copied := newMachine(t, "shop")
 	must(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))

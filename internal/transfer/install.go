@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -44,14 +41,14 @@ func install(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover
 	in := installation{f, open, stage}
 	if !in.selected() {
 		changed := false
-		err := locked(ctx, f, open.StateFile, CommandRestore, func() error {
+		err := lockedForInstall(ctx, f, open.StateFile, func() error {
 			if changed = in.changed(ctx); changed {
 				return hold.Refuse(hold.KindUnproved, "step_unfinished", "the Goal has changed since; run restore again, or abort")
 			}
 			if !in.hasStage(ctx) {
 				return hold.Refuse(hold.KindConflict, "plan_changed", "the store that the restore had staged is gone; run restore again")
 			}
-			return inOrder(ctx, in.block, in.register, in.keepDeclined, in.files, in.instructions, in.stateFile, in.store, in.publish)
+			return inOrder(ctx, in.block, in.register, in.keepLosers, in.files, in.instructions, in.stateFile, in.store, in.publish)
 		})
 		if changed {
 			return cutover.Result{}, unfinished(open, err)
@@ -59,7 +56,7 @@ func install(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover
 			return in.fail(ctx, err)
 		}
 	}
-	if err := inOrder(ctx, in.leaveServer, in.leaveService, in.closeManifest); err != nil {
+	if err := inOrder(ctx, in.projectRecord, in.offers, in.leaveServer, in.leaveService, in.closeManifest); err != nil {
 		return cutover.Result{}, unfinished(open, err)
 	}
 	result, err := in.conclude(ctx)
@@ -129,27 +126,18 @@ func (in installation) entered(ctx context.Context) bool {
 	return err == nil && now.Identity == in.open.Store.Identity
 }
 
-// kept is where a file goes that the restore replaces.
-func (in installation) kept(name string) string {
-	return filepath.Join(in.f.Folder.Quarantine(in.open.ID), filepath.FromSlash(name))
-}
-
-// vacancy is kept for a file with that digest. It never names one with other content, which an earlier run may have put there.
-func (in installation) vacancy(name string, content authority.Digest) string {
-	if there, _, err := side.DigestFile(in.kept(name)); errors.Is(err, fs.ErrNotExist) || err == nil && there == content {
-		return in.kept(name)
-	}
-	return in.kept(name + "." + content.String()[:12])
-}
-
 // block stops every writer: the frozen selector those of a store, the writer fence those of Markdown files.
-func (in installation) block(context.Context) error {
+func (in installation) block(ctx context.Context) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(in.f.Place.Selector()), 0o700); err != nil {
 		return err
 	}
 	if err := freeze(in.f, in.open); err != nil {
 		return err
 	}
+	return in.writerFence(ctx)
+}
+
+func (in installation) writerFence(context.Context) error {
 	return in.replace(in.stage.Place.WriterFence(), in.f.Place.WriterFence(), filepath.Base(in.f.Place.WriterFence()))
 }
 
@@ -160,27 +148,12 @@ func (in installation) register(ctx context.Context) error {
 		return err
 	}
 	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
-	if old := project.Entry(in.open.GoalID); old != nil && !slices.Equal(settings(old), settings(entry)) {
-		if err := side.PutFile(in.vacancy(entryName, authority.DigestOf(old.JSON())), old.JSON()); err != nil {
+	if old := project.Entry(in.open.GoalID); old != nil && !bytes.Equal(settings(old), settings(entry)) {
+		if err := side.PutFile(in.vacancy(entryFile, authority.DigestOf(old.JSON())), old.JSON()); err != nil {
 			return err
 		}
 	}
 	return register(ctx, in.f, in.open)
-}
-
-// keepDeclined quarantines the backup's entry and state file where this host's stay.
-func (in installation) keepDeclined(context.Context) error {
-	staged := filepath.Join(in.stage.Dir, declinedFolder)
-	files, err := os.ReadDir(staged)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	for _, file := range files {
-		if err := copyTo(filepath.Join(staged, file.Name()), in.kept(declinedFolder+"/"+file.Name())); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // register writes a record's entry into the project's registry.
@@ -227,27 +200,6 @@ func move(from, to string) error {
 		return err
 	}
 	return atomicfile.Remove(from)
-}
-
-// replace copies a staged file over another, which goes to the quarantine first if it differs.
-func (in installation) replace(staged, target, name string) error {
-	if same, err := in.keep(staged, target, name); same || err != nil {
-		return err
-	}
-	return copyTo(staged, target)
-}
-
-func (in installation) keep(staged, target, name string) (same bool, err error) {
-	old, _, err := side.DigestFile(target)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	} else if err != nil {
-		return false, err
-	}
-	if now, _, err := side.DigestFile(staged); err != nil || now == old {
-		return true, err
-	}
-	return false, copyTo(target, in.vacancy(name, old))
 }
 
 // stateFile keeps the owner and the mode of a file that is there.

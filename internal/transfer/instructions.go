@@ -1,12 +1,16 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -14,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -77,49 +82,126 @@ func scopeOf(place authority.Place, entry registry.Object, stateFile, agent stri
 	return scope, filepath.Join(place.Root(), parts.Preferences.Path(place.GoalID()), authority.DigestOf(scope).String())
 }
 
-// chooseInstructions judges the remembered instructions of each agent, key by key.
-func (x *restore) chooseInstructions(ctx context.Context) error {
+// instructionsFolder begins the name of an instruction in --take and in the quarantine.
+const instructionsFolder = "instructions"
+
+// instructionName is safe as a path whatever the agent and the key are.
+func instructionName(agent string, r canonical.Map) string {
+	const longest = 100
+	name := agent + "." + r.Text("key")
+	if safe := unportable.ReplaceAllString(name, "_"); safe != name || len(name) > longest || strings.Contains(agent, ".") {
+		name = strings.ToValidUTF8(safe[:min(len(safe), longest)], "") + "-" + authority.DigestOf([]byte(agent + "\n" + r.Text("key"))).String()[:8]
+	}
+	return instructionsFolder + "/" + name
+}
+
+func instructionJSON(agent string, r canonical.Map) []byte {
+	text, _ := json.Marshal(record.Instruction{Agent: agent, Record: string(r.Spell())}) // they are strings
+	return text
+}
+
+// otherInstructions reads the backup's instructions by agent, with those that --take wants from a quarantine.
+func (x *restore) otherInstructions(ctx context.Context) (byAgent map[string]preferences, complete bool, err error) {
 	staged := x.stage.Path(parts.Preferences)
 	folders, err := os.ReadDir(staged)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, false, err
+	}
+	byAgent, complete = map[string]preferences{}, x.file.Carries(parts.Preferences)
+	for _, folder := range folders {
+		if theirs, err := loadPreferences(ctx, x.f.Stores, filepath.Join(staged, folder.Name())); err == nil {
+			byAgent[theirs.agent] = theirs
+		} else {
+			complete = false
+			x.warnOfInstructions(err)
+		}
+	}
+	for name := range x.choices.quarantined {
+		if !strings.HasPrefix(name, instructionsFolder+"/") {
+			continue
+		}
+		var earlier record.Instruction
+		text, err := x.otherVersion(name, nil)
+		if err = cmp.Or(err, json.Unmarshal(text, &earlier)); err != nil {
+			return nil, false, err
+		}
+		theirs, r := byAgent[earlier.Agent], canonical.MapOf([]byte(earlier.Record))
+		theirs.records = append(slices.DeleteFunc(theirs.records, func(other canonical.Map) bool { return other.Text("key") == r.Text("key") }), r)
+		slices.SortFunc(theirs.records, func(a, b canonical.Map) int { return strings.Compare(a.Text("key"), b.Text("key")) })
+		byAgent[earlier.Agent] = theirs
+	}
+	return byAgent, complete, ctx.Err()
+}
+
+// warnOfInstructions only warns: they are advice to agents, and must not keep the Goal from coming back.
+func (x *restore) warnOfInstructions(err error) {
+	x.unrestorable = "an agent's " + parts.Preferences.Name + " cannot be read, and are left out: " + hold.FirstLine(err)
+}
+
+// chooseInstructions judges the remembered instructions of each agent, key by key.
+func (x *restore) chooseInstructions(ctx context.Context) error {
+	byAgent, complete, err := x.otherInstructions(ctx)
+	if err != nil {
 		return err
 	}
-	for _, folder := range folders {
-		theirs, err := loadPreferences(ctx, x.f.Stores, filepath.Join(staged, folder.Name()))
-		var here preferences
-		if err == nil {
-			_, dir := scopeOf(x.f.Place, x.finalEntry(), x.stateFile, theirs.agent)
-			here, err = loadPreferences(ctx, x.f.Stores, dir)
+	mirrors := x.isHandOver() && complete
+	if mirrors {
+		scopes, _ := backup.PreferenceScopes(x.f.Place.Root()) // what cannot be read stays
+		for _, scope := range scopes {
+			if _, listed := byAgent[scope.AgentID]; !listed && scope.GoalID == x.goal.ID {
+				byAgent[scope.AgentID] = preferences{}
+			}
 		}
-		if err == nil {
-			x.mergeInstructions(here, theirs)
-		} else { // they are advice to agents, and must not keep the Goal from coming back
-			x.note("Warning", "the restore leaves out an agent's "+parts.Preferences.Name+", which cannot be read: "+hold.FirstLine(err))
+	}
+	for _, agent := range slices.Sorted(maps.Keys(byAgent)) {
+		_, dir := scopeOf(x.f.Place, x.finalEntry(), x.stateFile, agent)
+		here, err := loadPreferences(ctx, x.f.Stores, dir)
+		if err != nil {
+			x.warnOfInstructions(err)
+			continue
 		}
+		if mirrors {
+			here.records = slices.DeleteFunc(here.records, func(r canonical.Map) bool { return byAgent[agent].index(r.Text("key")) < 0 && x.forgets(agent, r) })
+		}
+		x.mergeInstructions(agent, here, byAgent[agent])
 	}
 	return ctx.Err()
 }
 
-func (x *restore) mergeInstructions(here, theirs preferences) {
-	spelled := func(r canonical.Map) []string {
-		return []string{theirs.agent + ", " + r.Text("key") + " (" + r.Text("state") + "): " + r.Text("statement")}
+// forgets removes an instruction that a hand-over does not have, unless the user keeps it.
+func (x *restore) forgets(agent string, r canonical.Map) bool {
+	name := instructionName(agent, r)
+	if x.choices.sourceOf(name) == takeHost {
+		return false
 	}
+	x.found(versions{name: name}, removed, "the hand-over does not have it")
+	x.losers[name] = instructionJSON(agent, r)
+	x.instructions = append(x.instructions, record.Instruction{Agent: agent, Record: string(r.Spell()), Forget: true})
+	return true
+}
+
+func (x *restore) mergeInstructions(agent string, here, theirs preferences) {
+	lines := func(r canonical.Map) []byte { return valueLines(r.Spell(), func([]string) bool { return false }) }
 	room := maxPreferences - len(here.records)
 	for _, r := range theirs.records {
-		o, d := missing, difference{}
-		if i := here.index(r.Text("key")); i >= 0 {
-			a := newerThanBackup
-			if here.records[i].Text("recorded_at") < r.Text("recorded_at") { // LoopX writes them in UTC, with equal digits
-				a = olderThanBackup
+		name, i := instructionName(agent, r), here.index(r.Text("key"))
+		v := versions{part: parts.Preferences.Name, name: name, absent: true}
+		if i >= 0 {
+			v = texts(v.part, name, lines(here.records[i]), lines(r))
+			v.evidence = func() age { // LoopX writes these times in UTC, with equal digits
+				return map[int]age{-1: {older: true, why: "it was recorded earlier"}, 1: {why: "it was recorded later"}}[strings.Compare(here.records[i].Text("recorded_at"), r.Text("recorded_at"))]
 			}
-			d = diff(spelled(here.records[i]), spelled(r))
-			o = decide(d, a, x.isHandOver())
 		} else if room--; room < 0 {
-			x.note("Warning", "the restore leaves out an instruction for which LoopX has no room: "+spelled(r)[0])
+			x.found(v, obstructed, "LoopX has no room for another instruction of this agent")
+			x.losers[declined(name)] = instructionJSON(agent, r)
 			continue
 		}
-		if x.found(parts.Preferences.Name, o, d) {
-			x.instructions = append(x.instructions, record.Instruction{Agent: theirs.agent, Record: string(r.Spell())})
+		if x.judge(v) {
+			if x.instructions = append(x.instructions, record.Instruction{Agent: agent, Record: string(r.Spell())}); i >= 0 {
+				x.losers[name] = instructionJSON(agent, here.records[i])
+			}
+		} else if !v.equal {
+			x.losers[declined(name)] = instructionJSON(agent, r)
 		}
 	}
 }
@@ -129,14 +211,15 @@ func (in installation) instructions(ctx context.Context) error {
 	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
 	for _, instruction := range in.open.Instructions {
 		scope, dir := scopeOf(in.f.Place, entry, in.open.StateFile, instruction.Agent)
-		if err := in.remember(ctx, scope, dir, canonical.MapOf([]byte(instruction.Record))); err != nil {
+		if err := in.remember(ctx, scope, dir, instruction); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (in installation) remember(ctx context.Context, scope []byte, dir string, r canonical.Map) error {
+func (in installation) remember(ctx context.Context, scope []byte, dir string, instruction record.Instruction) error {
+	r := canonical.MapOf([]byte(instruction.Record))
 	ref := preferencesIn(dir, side.AccessCreate)
 	if !pathname.Exists(ref.IdentityFile) {
 		ref.Identity = side.MintIdentity(authority.KindFile, preferencesID, uuid.NewString())
@@ -153,9 +236,14 @@ func (in installation) remember(ctx context.Context, scope []byte, dir string, r
 		records = append(records, other.Spell())
 	}
 	switch i := now.index(r.Text("key")); {
+	case instruction.Forget && i < 0: // an interrupted run has committed it
+		return nil
+	case instruction.Forget:
+		records = slices.Delete(records, i, i+1)
+		r.SetText("state", "retired")
 	case i < 0:
 		records = append(records, r.Spell())
-	case slices.Equal(records[i], r.Spell()): // an interrupted run has committed it
+	case slices.Equal(records[i], r.Spell()):
 		return nil
 	default:
 		records[i] = r.Spell()

@@ -12,7 +12,6 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
@@ -131,8 +130,8 @@ func TestExportNeedsALiveGoalOfThisHostAndItsRegistry(t *testing.T) {
 	m.exportsNothing(t, goal, true, hold.LedElsewhere)
 	goal = m.goal()
 	goal.Flow.Registration.Path = ""
-	m.exportsNothing(t, goal, false, "registry_required")
-	must(t, m.do(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
+	m.exportsNothing(t, goal, true, "registry_required")
+	must(t, os.Remove(m.place.Database()))
 	m.exportsNothing(t, m.goal(), false, "no_store_is_authority")
 }
 

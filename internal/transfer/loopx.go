@@ -50,6 +50,10 @@ func checked(ctx context.Context, f *cutover.Flow, done *record.Record, result c
 	if f.Registration, err = fence.ReadRegistry(done.Registry, done.GoalID); err != nil {
 		return result, err
 	}
+	if done.Store.Tenant != "" && fence.ReadSelector(f.Place).State == fence.SelectorAbsent { // LoopX cannot find the server yet
+		result.Next, result.Idle = joinServer(f, done.Store), false
+		return result, nil
+	}
 	if slices.ContainsFunc(done.Accepted, func(a manifest.Accepted) bool { return loopx.IsProblem(a.Hold) }) {
 		return result, nil
 	}

@@ -4,56 +4,100 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
-	"strings"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// ErrLacksNothing is the cause of the refusal of a Goal that needs no restore.
-var ErrLacksNothing = errors.New("lacks nothing that the backup has")
+// The causes of the refusal of a Goal to which a restore would write nothing.
+var (
+	errLacksNothing = errors.New("lacks nothing that the backup has")
+	errOnlyDiffers  = errors.New("differs from the backup")
+)
 
-// checkSomethingIsLacking refuses a Goal that keeps its store and needs nothing else from the backup.
-func (x *restore) checkSomethingIsLacking() error {
-	conflicts := x.partsWith(conflict)
-	if len(x.restoredParts()) > 0 || len(conflicts) > 0 && !x.hostIsLater() {
+// NothingMissing reports whether a restore was refused because the Goal has all its parts.
+func NothingMissing(err error) bool {
+	return errors.Is(err, errLacksNothing) || errors.Is(err, errOnlyDiffers)
+}
+
+// checkSomethingIsLacking refuses a Goal that keeps its store and all its parts. The first restore of a
+// file that has other versions goes ahead, and keeps them in the quarantine.
+func (x *restore) checkSomethingIsLacking(context.Context) error {
+	others, fenced := x.namesWith(kept, obstructed), x.here.status.Observation.WriterFence.State == fence.WriterFenceEngaged
+	if !x.keepsStore || x.writesParts() || len(others) > 0 && !x.isRepeat() || x.joinsServer() && !fenced {
 		return nil
 	}
-	state, rest := "here and healthy", ""
-	if x.head == nil {
-		state = "here, in Markdown files"
+	x.writesNothing = true
+	state := "is here and healthy"
+	if x.staysInMarkdown() {
+		state = "is here, in Markdown files"
+	} else if x.joinsServer() {
+		state = "has its parts here and its commits in the server"
 	}
-	if later := x.partsWith(ahead, conflict); len(later) > 0 {
-		rest = "; it keeps its own later " + strings.Join(later, ", ")
+	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s %s, ", x.goal.ID, state)
+	switch {
+	case x.unrestorable != "":
+		refusal.Sentence += "but " + x.unrestorable
+	case len(others) > 0:
+		refusal.Sentence += fmt.Sprintf("but %s in %s, such as %s", errOnlyDiffers, screen.Count(len(others), "part"), others[0])
+		refusal.Err = errOnlyDiffers
+	default:
+		refusal.Sentence += "and " + errLacksNothing.Error()
+		refusal.Err = errLacksNothing
 	}
-	if x.here.diverged {
-		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is %s, with other commits than the backup has; the two cannot be merged", x.goal.ID, state)
-	}
-	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is %s, and %s%s", x.goal.ID, state, ErrLacksNothing, rest)
-	refusal.Err = ErrLacksNothing
 	return refusal
+}
+
+func (x *restore) writesParts() bool { return len(x.restored)+len(x.namesWith(removed)) > 0 }
+
+// explainNothingMissing adds to that refusal the parts that differ, and the command that takes the backup's.
+func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
+	if take := x.otherChoices(); len(take) > 0 {
+		result.Next = []cutover.Way{{Do: cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: take}}}
+	}
+	if x.joinsServer() {
+		result.Next = joinServer(x.f, x.here.server.binding)
+	}
+	if len(x.differences) > 0 && !x.r.Execute {
+		x.plan.Holds, x.plan.Notes = nil, x.differenceNotes(true)
+		result.Plan = &x.plan
+	}
+	return result
 }
 
 // installParts restores the parts beside a store that stays. It freezes nothing and records no
 // intent: each part is complete once it is written, and a new restore finds those that are still lacking.
 func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
+	if x.joinsServer() {
+		if err := x.buildFence(op); err != nil {
+			return cutover.Result{}, err
+		}
+	}
 	if err := x.finishStage(); err != nil {
 		return cutover.Result{}, err
 	}
 	done := x.intent(op, x.here.authority())
 	in := installation{x.f, &done, x.stage}
-	steps := []func(context.Context) error{in.keepDeclined, in.files, in.instructions}
+	steps := []func(context.Context) error{in.keepLosers, in.files, in.instructions, in.offers}
+	if x.joinsServer() { // first, or the restored files would be a second Goal
+		steps = slices.Insert(steps, 0, in.writerFence)
+	}
 	if x.state != nil {
 		steps = append(steps, x.stageStateFile, in.stateFile)
 	}
 	if x.entry != nil { // last, so that LoopX finds the Goal whole
 		steps = append(steps, in.register)
 	}
-	err := locked(ctx, x.f, x.stateFile, CommandRestore, func() error {
+	steps = append(steps, in.projectRecord)
+	err := lockedForInstall(ctx, x.f, x.stateFile, func() error {
 		if now, err := legacy.ReadState(x.stateFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		} else if x.state != nil && !bytes.Equal(now, x.here.state) {
@@ -68,11 +112,17 @@ func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutov
 	if err == nil {
 		err = done.Keep(x.f.Folder, record.Restored)
 	}
+	if err == nil && !x.writesParts() {
+		result.Facts[FactParts] = "unchanged"
+	}
 	return result, err
 }
 
 // stageStateFile renders the Todos of the live store into the chosen state file. The caller holds LoopX's locks.
 func (x *restore) stageStateFile(ctx context.Context) error {
+	if x.staysInMarkdown() {
+		return side.PutFile(x.stage.StateFile(), x.state)
+	}
 	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), x.here.authority()), side.History.Load)
 	if err != nil {
 		return err

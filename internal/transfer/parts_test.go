@@ -128,7 +128,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				works(t, m)
 				return old, m.export(false)
 			},
-			preview: []string{"lacks the backup's last 1 commit"}, prose: []string{"No discounts."}, entry: []string{"agent-east"},
+			preview: []string{"lacks the backup's last 1 commit", "settings: this host's stays"}, prose: []string{"No discounts."}, entry: []string{"!agent-east"},
 			quarantined: map[string]string{"*.sqlite": "add-docs"}, commits: 5,
 		},
 		"a clone that is behind": {
@@ -137,7 +137,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				works(t, m)
 				return clone, m.export(false)
 			},
-			preview: []string{"prose: this host's is behind", "In backup: Non-Goals: - No discounts.", `In backup: coordination.registered_agents: "agent-east"`},
+			preview: []string{"prose: this host's goes to the quarantine, since the backup's has all of it", "+ - No discounts.", `+ coordination.registered_agents[]: "agent-east"`},
 			prose:   []string{"No discounts."}, entry: []string{"agent-east"},
 			quarantined: map[string]string{"ACTIVE_GOAL_STATE.md": "Ship it", "registry-entry.json": "agent-north"}, commits: 5,
 		},
@@ -173,7 +173,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				write(t, filepath.Join(clone.project, notes), "Buy salt.\n")
 				return clone, m.export(false)
 			},
-			preview: []string{"prose: both have changed", "Only here: Non-Goals: - No credit.", "In backup: Non-Goals: - No discounts.", "Only here: Buy salt."},
+			preview: []string{"prose: this host's stays, since nothing shows", "- - No credit.", "+ - No discounts.", "- Buy salt."},
 			prose:   []string{"No credit.", "!No discounts."}, entry: []string{"agent-west", "!agent-east"},
 			quarantined: map[string]string{"from-backup/ACTIVE_GOAL_STATE.md": "No discounts.", "from-backup/registry-entry.json": "agent-east",
 				"from-backup/project/" + notes: "flour"}, commits: 5,
@@ -188,7 +188,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				write(t, filepath.Join(clone.project, notes), "Buy salt.\n")
 				return clone, m.export(true)
 			},
-			preview: []string{"prose: the hand-over's replaces"}, prose: []string{"!No credit.", "No discounts."}, entry: []string{"!agent-west", "agent-east"},
+			preview: []string{"prose: this host's goes to the quarantine, since the file is a hand-over"}, prose: []string{"!No credit.", "No discounts."}, entry: []string{"!agent-west", "agent-east"},
 			quarantined: map[string]string{"ACTIVE_GOAL_STATE.md": "No credit.", "registry-entry.json": "agent-west", "project/" + notes: "salt"}, commits: 5,
 		},
 		"an old hand-over does not undo later work": {
@@ -206,11 +206,11 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				before := read(t, m.options.Registry)
 				m.addAgent(t, "agent-east")
 				file := m.export(false)
-				write(t, m.options.Registry, strings.Replace(before, "{", `{"updated_at": "2999-01-01T00:00:00+00:00",`, 1))
+				write(t, m.options.Registry, before)
 				must(t, os.Remove(m.place.Database()))
 				return m, file
 			},
-			preview: []string{"registry entry: this host's is the later one"}, entry: []string{"!agent-east"}, commits: 4,
+			preview: []string{"settings: this host's stays"}, entry: []string{"!agent-east"}, commits: 4,
 		},
 		"a clone whose registry has a second Goal": {
 			prepare: func(t *testing.T, m *machine) (*machine, string) {
@@ -305,7 +305,12 @@ func TestTwoLiveHistories(t *testing.T) {
 	for _, m := range []*machine{namesake, other} { // each import has a first commit of its own
 		must(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: saved(t, backuptest.State), HandoffMode: map[bool]string{true: "hard_lease", false: "soft_claim"}[m == other]}))
 	}
-	refused(t, namesake.restore(other.export(true)), "goal_exists")
+	file = other.export(false)
+	namesake.held(file, "other_commits:1")
+	must(t, namesake.restore(file, "other_commits:1"))
+	if got, want := namesake.operations(), other.operations(); !slices.Equal(got, want) {
+		t.Errorf("the store has %q, want %q", got, want)
+	}
 }
 
 // A clone has the Markdown files of a Goal that never ran on this machine.

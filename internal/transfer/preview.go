@@ -31,18 +31,33 @@ func (x *restore) describe() {
 		p.Limits[limitNewProject] = "true"
 		p.Notes = append(p.Notes, newProjectWarning(x.f.Registration.Project))
 	}
-	if names := x.restoredParts(); len(names) > 0 {
-		x.note("Restores", strings.Join(names, ", "))
+	if len(x.restored) > 0 {
+		x.note("Restores", strings.Join(x.restored, ", "))
 	}
-	x.noteDifferences()
+	if p.Notes = append(p.Notes, x.differenceNotes(true)...); len(x.otherChoices()) > 0 {
+		x.note("To choose", "add --take backup:PART or --take host:PART; without :PART it stands for every part that differs")
+	}
+	p.Notes = append(p.Notes, x.warningNotes()...)
 	p.Notes = append(p.Notes, details...)
 	x.noteOmissions()
-	if x.keepsStore {
+	switch {
+	case x.joinsServer():
+		x.note("History", "stays in PostgreSQL, under tenant "+x.here.server.binding.Tenant+"; agents on this host can work after adopt --to")
+	case x.keepsStore:
 		x.note("History", "stays as it is; agents can go on working")
-	} else {
+	default:
 		x.describeHistory()
 	}
 	p.Effects = x.effects()
+}
+
+func (x *restore) warningNotes() (notes []cutover.Note) {
+	for _, text := range append(slices.Clone(x.warnings), x.unrestorable) {
+		if text != "" {
+			notes = append(notes, note("Warning", text))
+		}
+	}
+	return notes
 }
 
 func (x *restore) describeHistory() {
@@ -56,7 +71,7 @@ func (x *restore) describeHistory() {
 			}
 		}
 	}
-	if earlier := x.restoredBefore(); earlier != nil {
+	if earlier := x.earlier; earlier != nil {
 		x.note("Warning", "this file was already restored here on "+earlier.At.Format("2006-01-02"))
 	}
 	x.note("Unknown", "whether the Goal had later commits or is live elsewhere; two copies cannot be merged")
@@ -85,16 +100,15 @@ func (x *restore) effects() (effects []string) {
 		}
 	}
 	replaces, markdown := !x.keepsStore, x.contents.Kind == authority.KindLegacy
-	differs := len(x.partsWith(behind, handedOver, ahead, conflict)) > 0
 	add(replaces && !markdown, "copy the history to a new SQLite store and verify the copy")
 	add(replaces && markdown, "import the Todos and leases of the Markdown files into a new SQLite store, and compare both")
-	add(x.keepsStore || differs || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil,
+	add(x.keepsStore || len(x.differences) > 0 || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil,
 		"keep each version that loses in the Goal's quarantine folder")
 	if m := x.here.status.Manifest; m != nil && replaces {
 		add(true, fmt.Sprintf("close migration %s, which can then no longer be rolled back", m.MigrationID))
 	}
 	add(gateway.Joined(x.f.Place), "remove this host's token for the service; the Goal is then this host's own")
-	add(true, "write the Goal's files and its registry entry")
+	add(replaces || x.writesParts(), "write the Goal's files and its registry entry")
 	add(replaces, "select the new store, and check the Goal with LoopX")
 	return effects
 }

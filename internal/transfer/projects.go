@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"os"
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/internal/backup"
@@ -19,18 +18,13 @@ type Project struct {
 	Err error
 }
 
-// FindProjects looks for the project of each Goal of a backup under a home folder.
-func FindProjects(file *backup.File, home string) []Project {
-	projects := make([]Project, len(file.IDs))
-	for i, id := range file.IDs {
-		goal, err := file.Goal(id)
-		p := Project{GoalID: id, Old: goal.Project, Err: err}
-		if rest, inside := backup.Below(goal.Home, goal.Project); err == nil && goal.Home != "" && inside && filepath.IsLocal(rest) {
-			p.New = filepath.Join(home, filepath.FromSlash(rest))
-			info, err := os.Stat(p.New)
-			p.Exists = err == nil && info.IsDir()
-		}
-		projects[i] = p
+// FindProject looks for the project of a Goal of a backup under a home folder.
+func FindProject(file *backup.File, id, home string) Project {
+	goal, err := file.Goal(id)
+	p := Project{GoalID: id, Old: goal.Project, Err: err}
+	if rest, inside := backup.Below(goal.Home, goal.Project); err == nil && goal.Home != "" && inside && filepath.IsLocal(rest) {
+		p.New = filepath.Join(home, filepath.FromSlash(rest))
+		p.Exists = isFolder(p.New)
 	}
-	return projects
+	return p
 }

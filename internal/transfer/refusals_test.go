@@ -155,7 +155,7 @@ func TestFilesAreNotWrittenThroughALink(t *testing.T) {
 	if os.Symlink(outside, filepath.Join(clone.project, ".loopx", "domain-state")) != nil { // Windows needs a privilege
 		return
 	}
-	mentions(t, "the preview", notesOf(clone.held(file, "commands_in_backup")), "leaves out 1 file with a link")
+	mentions(t, "the preview", notesOf(clone.held(file, "commands_in_backup")), "Not restored: project/.loopx/domain-state/shop/ledger.json")
 	must(t, clone.restore(file, "commands_in_backup"))
 	if names, err := os.ReadDir(outside); err != nil || len(names) > 0 {
 		t.Errorf("the link's target has %v: %v", names, err)
@@ -249,11 +249,13 @@ func TestAFailedRestoreIsUndone(t *testing.T) {
 	file := source.export(false)
 	away := source.clone(t)
 	must(t, away.restore(file))
+	write(t, filepath.Join(away.place.Root(), "goals", "shop", "only-here.txt"), "It may be a validation command.")
 	away.export(true)
 	file = source.export(true)
 	for name, m := range map[string]*machine{"a clone": clone, "a damaged store": damaged, "a Goal that was handed over": away} {
 		decisive := func() (texts []string) {
-			for _, path := range []string{m.place.Selector(), m.place.WriterFence(), m.place.Database(), m.stateFile(), m.options.Registry} {
+			for _, path := range []string{m.place.Selector(), m.place.WriterFence(), m.place.Database(), m.stateFile(), m.options.Registry,
+				filepath.Join(m.place.Root(), "goals", "shop", "only-here.txt")} {
 				text, err := os.ReadFile(path)
 				texts = append(texts, fmt.Sprint(strings.Join(strings.Fields(string(text)), ""), err != nil))
 			}

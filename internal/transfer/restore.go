@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,7 +18,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/validation"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -46,16 +49,27 @@ type restore struct {
 	// head is that of the authority after the restore. It is nil for Markdown files.
 	head authority.Canonical
 
-	judged    []judgement
-	findings  []finding // the first of the differing parts and files
-	differing int
-	stateFile string
+	choices choices
+	// earlier is the record of an earlier restore of the same file here, or nil.
+	earlier     *record.Record
+	restored    []string // the kinds of part that are written
+	differences []difference
+	diffs       int // how many of them have one
+	// unrestorable describes something that the backup has and that this host will go on lacking, or is "".
+	unrestorable  string
+	warnings      []string // for the preview and the result
+	writesNothing bool     // the restore was refused for that
+	stateFile     string
 	// What is to be written. entry and state are nil if this host's stay untouched.
-	entry        registry.Object
-	state        []byte
-	overwrites   []string
-	instructions []record.Instruction
-	declined     map[string][]byte // the backup's entry and state file where they lost, by name
+	entry                 registry.Object
+	state                 []byte
+	overwrites            []string
+	removes               map[string]bool
+	instructions          []record.Instruction
+	projectRecord, offers string
+	// losers are the versions that lose and are no file of the Goal's folders, by their paths in the quarantine.
+	losers  map[string][]byte
+	offered map[string]validation.Command // after the restore, by digest
 	// suggestedMode completes the next command where Markdown files need a handoff mode.
 	suggestedMode string
 
@@ -68,8 +82,11 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if f.Registration.Path == "" || filepath.Base(f.Registration.Path) == registry.Global {
 		return cutover.Result{}, hold.Refuse(hold.KindUsage, "registry_required", "restore needs the project's registry: run it in the project's folder")
 	}
-	x := &restore{f: f, r: r, file: file, id: idOf("restore", f.Principal, r.OperationID), declined: map[string][]byte{}}
+	x := &restore{f: f, r: r, file: file, id: idOf("restore", f.Principal, r.OperationID), losers: map[string][]byte{}, removes: map[string]bool{}}
 	var err error
+	if x.choices, err = parseChoices(r.Take); err != nil {
+		return cutover.Result{}, err
+	}
 	if x.rootMissing, err = checkRoot(f.Registration, f.Place); err != nil { // before once makes the root
 		return cutover.Result{}, err
 	}
@@ -82,13 +99,22 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 			err := x.makePlan(ctx)
 			return x.plan, err
 		},
-		Do: x.execute,
+		Do: func(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
+			result, err := x.execute(ctx, op)
+			if err != nil {
+				return result, err
+			}
+			return x.reportChoices(result), nil
+		},
 	})
 	if x.open == nil && x.stage.Dir != "" {
 		err = errors.Join(err, faultio.RemoveAll(x.stage.Dir))
 	}
 	if x.suggestedMode != "" && len(result.Next) > 0 {
 		result.Next[0].Do.HandoffMode = x.suggestedMode
+	}
+	if x.writesNothing {
+		return x.explainNothingMissing(result), err
 	}
 	if !r.Execute || err != nil {
 		return result, err
@@ -149,7 +175,7 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if registry.IsRemote(x.goal.Entry) {
 		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup's registry says that another host had the authority of Goal %s", x.goal.ID)
 	}
-	x.plan = newPlan(x.f, x.r)
+	x.plan, x.earlier = newPlan(x.f, x.r), x.restoredBefore()
 	x.plan.Source = cutover.PlanSide{Kind: kindBackup, Place: x.file.SHA256.String()}
 	x.plan.Target = cutover.PlanSide{Kind: authority.KindSQLite, Place: cutover.Target{Path: x.f.Registration.Path}.Place()}
 	if x.rootMissing {
@@ -158,7 +184,13 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if err := x.examine(ctx, open); err != nil {
 		return err
 	}
-	if err := inOrder(ctx, x.unpack, x.chooseHistory, x.chooseParts, x.listCommands); err != nil {
+	if err := inOrder(ctx, x.unpack, x.chooseHistory, x.chooseParts); err != nil {
+		return err
+	}
+	if err := x.choices.checkAllKnown(); err != nil {
+		return err
+	}
+	if err := inOrder(ctx, x.checkSomethingIsLacking, x.listCommands); err != nil {
 		return err
 	}
 	asked := x.r.Accept
@@ -200,18 +232,22 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 	}
 	if x.head = x.history.head; x.keepsStore {
 		x.head, x.plan.Target.Kind = x.here.head, x.here.authority().Kind
+		if x.head != nil && x.contents.Kind == authority.KindLegacy {
+			if lacking := legacy.Unknown(x.backupState, x.head); len(lacking) > 0 {
+				x.unrestorable = "the backup's Markdown files have " + screen.Count(len(lacking), "Todo") + " that the store lacks, such as " + lacking[0]
+			}
+		}
 	}
 	return nil
 }
 
 // chooseParts judges everything but the history.
 func (x *restore) chooseParts(ctx context.Context) error {
-	if err := x.prepareFiles(); err != nil {
-		return err
-	}
-	steps := []func(context.Context) error{x.chooseEntry, x.chooseFiles, x.chooseInstructions}
+	steps := []func(context.Context) error{x.prepareFiles, x.chooseEntry, x.chooseProjectRecord, x.chooseOffers, x.chooseFiles, x.chooseInstructions}
 	if !x.importIsHeld() {
-		steps = slices.Insert(steps, 1, x.chooseState)
+		steps = slices.Insert(steps, 4, x.chooseState)
+	} else {
+		x.choices.sourceOf(nameProse) // it is judged once the holds are cleared
 	}
 	if err := inOrder(ctx, steps...); err != nil {
 		return err
@@ -223,7 +259,7 @@ func (x *restore) chooseParts(ctx context.Context) error {
 	if delete(x.plan.Limits, "replaces"); x.state != nil {
 		x.plan.Limits["state_file"] = authority.DigestOf(x.here.state).String()
 	}
-	return x.checkSomethingIsLacking()
+	return nil
 }
 
 // finalEntry is the Goal's entry after the restore.
@@ -234,21 +270,12 @@ func (x *restore) finalEntry() registry.Object {
 	return x.entry
 }
 
-// hostIsLater reports whether this host has gone on from the backup.
-func (x *restore) hostIsLater() bool {
-	return x.here.seen > x.history.End.Cursor && !x.here.diverged || x.here.diverged && x.keepsStore || x.restoredBefore() != nil
-}
-
-// isHandOver reports whether the Goal comes from where it has been working, so that the backup's parts win.
-func (x *restore) isHandOver() bool {
-	return x.here.handedOver != nil || x.file.HandOver && x.contents.Kind != authority.KindLegacy && !x.hostIsLater()
-}
-
 // checkNewStore raises the holds that stand against a new store.
 func (x *restore) checkNewStore(ctx context.Context) error {
 	if x.keepsStore {
 		return nil
 	}
+	x.holdBackupOfServer()
 	room, err := x.f.Goal().Room(manifest.Binding{Kind: authority.KindSQLite}, x.history.Lineage)
 	if x.plan.Holds = append(x.plan.Holds, room...); err != nil {
 		return err
@@ -317,6 +344,7 @@ func (x *restore) intent(op cutover.Operation, store manifest.Binding) record.Re
 	r.Registry, r.Entry, r.Project, r.StateFile = x.f.Registration.Path, string(x.finalEntry().JSON()), x.f.Registration.Project, x.stateFile
 	r.FileID = x.fileID()
 	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.before()
+	r.Removes, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.projectRecord, x.offers
 	return r
 }
 

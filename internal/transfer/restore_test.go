@@ -281,7 +281,7 @@ func TestALostStoreIsReplaced(t *testing.T) {
 			if len(rows) != 5 || last.Epochs()[validated] != 8 {
 				t.Errorf("there are %d commits, and the epochs are %v", len(rows), last.Epochs())
 			}
-			if !strings.HasSuffix(read(t, m.stateFile()), "- Written after the backup.\n") || m.quarantined(t, "ACTIVE_GOAL_STATE.md") != prose || read(t, runs) != "{}\n" {
+			if !strings.HasSuffix(read(t, m.stateFile()), "- Written after the backup.\n") || m.quarantined(t, "ACTIVE_GOAL_STATE.md") != prose || !strings.HasSuffix(read(t, runs), "}\n{}\n") {
 				t.Error("the newer prose or run history was not kept")
 			}
 			if damaged != nil && m.quarantined(t, "*.sqlite") != string(damaged) || name == "overwritten" && m.quarantined(t, "*-wal") != "its log" {

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-const partProse = "prose"
+const nameProse = "prose"
 
 // blankState is the state file of a Goal whose backup has none.
 const blankState = `---
@@ -66,26 +67,43 @@ func (x *restore) locateStateFile() error {
 	return nil
 }
 
-// chooseState judges the prose. x.state stays nil if the state file is not to be written.
+// loopxStub is what LoopX writes in the place of a lost state file (projection_document.py).
+const loopxStub = "# Recovered Todo projection\n\n> Regenerated from canonical Todo authority. Non-Todo sections are not in this provider " +
+	"snapshot and were not recovered. This is a Todo projection, not a complete Goal-state restore."
+
+// chooseState judges the prose or, where the Markdown files stay the authority, the whole state file.
+// x.state stays nil if that is not to be written.
 func (x *restore) chooseState(ctx context.Context) error {
-	here, take := x.here.state, x.backupState != nil
-	if here == nil {
-		x.found(partProse, missing, difference{})
-	} else if take {
-		o, d := x.compareProse(ctx)
-		if take = x.found(partProse, o, d) || o == equal && x.isHandOver() && !x.keepsStore; !take && o != equal {
-			x.declined[filepath.Base(x.stateFile)] = x.backupState
-		}
+	here := x.here.state
+	theirs, err := x.otherVersion(nameProse, x.backupState)
+	if err != nil {
+		return err
+	}
+	partOf, isEmpty := proseOf, isStub
+	if x.staysInMarkdown() {
+		partOf, isEmpty = wholeFile, isBlank
+	}
+	v := texts(nameProse, nameProse, partOf(here), partOf(theirs))
+	v.absent = here == nil || isEmpty(here)
+	// A stub is never taken for a version, so that it replaces no prose.
+	v.equal = here != nil && (v.equal || isEmpty(theirs) && !x.isHandOver() || theirs == nil)
+	v.evidence = func() age { return x.committedAge(ctx, x.stateFile, v.here, partOf) }
+	take := x.judge(v)
+	if !take && !v.equal {
+		x.losers[declined(filepath.Base(x.stateFile))] = theirs
 	}
 	switch {
-	case take:
-		x.state = x.backupState
+	case theirs != nil && (take || x.isHandOver() && !x.keepsStore && v.equal):
+		x.state = theirs
 	case here == nil:
 		x.state = []byte(blankState)
-	case x.keepsStore:
+	case x.keepsStore && !x.joinsServer():
 		return nil
 	default:
 		x.state = here
+	}
+	if x.staysInMarkdown() {
+		return nil
 	}
 	x.holdLostTodos(ctx)
 	known, err := x.declarations()
@@ -101,57 +119,50 @@ func (x *restore) chooseState(ctx context.Context) error {
 	return nil
 }
 
-func (x *restore) compareProse(ctx context.Context) (outcome, difference) {
-	prose := proseLines(x.here.state)
-	d := diff(prose, proseLines(x.backupState))
-	if len(d.here)+len(d.backup) == 0 {
-		return equal, d
-	}
-	// LoopX rewrites these sections as agents work, so their old lines are no sign of an edit.
-	routine := func(line string) bool {
-		heading, _, _ := strings.Cut(line, ": ")
-		return parts.SectionReach(heading) == parts.Travels
-	}
-	var a age
-	switch shown, theirs := shownCursor(x.here.state), shownCursor(x.backupState); {
-	case shown > theirs, x.keepsStore && x.head == nil: // live Markdown files are never written to
-		a = newerThanBackup
-	case shown < theirs && len(slices.DeleteFunc(slices.Clone(d.here), routine)) == 0:
-		a = olderThanBackup
-	default:
-		a = x.committedAge(ctx, x.stateFile, prose, proseLines)
-	}
-	return decide(d, a, x.isHandOver()), d
-}
+// staysInMarkdown reports whether this host's Markdown files are the authority, before and after the restore.
+func (x *restore) staysInMarkdown() bool { return x.keepsStore && x.head == nil }
 
-// proseLines returns what a state file says outside its Todos, each line behind the heading of its section.
-func proseLines(state []byte) (lines []string) {
+// proseOf returns a state file without what LoopX and a restore rewrite: its Todo sections and its time stamp.
+func proseOf(state []byte) (prose []byte) {
 	blocks, err := legacy.Parse(state).Blocks()
 	if err != nil {
-		return textLines(state)
+		return state
 	}
 	for _, block := range blocks {
-		if block.Todos != legacy.RoleUnknown {
+		if block.Todos != legacy.RoleUnknown || strings.TrimSpace(block.Text) == "" { // blank lines are a block only next to a Todo section
 			continue
 		}
-		for _, line := range textLines([]byte(block.Text)) {
-			switch key, _, _ := strings.Cut(line, ":"); {
-			case block.FrontMatter && parts.FrontMatterReach(key) == parts.Travels: // LoopX's own time stamp
-			case block.Heading == "":
-				lines = append(lines, line)
-			case !strings.HasPrefix(line, "## "):
-				lines = append(lines, block.Heading+": "+line)
+		for line := range strings.Lines(block.Text) {
+			if key, _, _ := strings.Cut(line, ":"); !block.FrontMatter || parts.FrontMatterReach(key) != parts.Travels {
+				prose = append(prose, line...)
 			}
 		}
 	}
-	return lines
+	return prose
+}
+
+// isStub reports whether a state file has no prose of a person: it was emptied, or written in the place
+// of a lost one, and since then only LoopX has written to it.
+func isStub(state []byte) bool {
+	blocks, err := legacy.Parse(unixLineEnds(state)).Blocks()
+	if err != nil || bytes.Equal(proseOf(state), proseOf([]byte(blankState))) {
+		return err == nil || isBlank(state)
+	}
+	var frontMatter, text string
+	for _, block := range blocks {
+		if block.FrontMatter {
+			frontMatter = block.Text
+		} else if block.Todos == legacy.RoleUnknown && parts.SectionReach(block.Heading) != parts.Travels {
+			text += block.Text
+		}
+	}
+	return strings.TrimSpace(text) == loopxStub || frontMatter == "" && isBlank([]byte(text))
 }
 
 // isOldCheckout reports whether the project's state file, Todos included, is as git had it before the
 // backup was written, and differs from the backup's.
 func (x *restore) isOldCheckout(ctx context.Context) bool {
-	here := textLines(x.here.state)
-	return len(diff(here, textLines(x.backupState)).backup) > 0 && x.committedAge(ctx, x.stateFile, here, textLines) == olderThanBackup
+	return !texts("", "", x.here.state, x.backupState).equal && x.committedAge(ctx, x.stateFile, x.here.state, wholeFile).older
 }
 
 // holdLostTodos raises a hold for work that only the project's state file has, since that file is about to be rendered again.
@@ -187,6 +198,9 @@ func (x *restore) declarations() (known []legacy.Validation, err error) {
 
 func (x *restore) missingValidations(known []legacy.Validation) {
 	have := map[string]bool{"": true}
+	for digest := range x.offered {
+		have[digest] = true
+	}
 	for _, v := range known {
 		have[v.Digest()] = true
 	}

@@ -1,7 +1,7 @@
 // Package transfer takes a Goal into a machine from a backup, and out of it into one.
 //
 // A restore unpacks the Goal into a private stage, and judges each part against this host's version
-// (restore.go, compare.go). If the store is among those to restore, it builds and verifies a new one,
+// (restore.go; the rules are in compare.go). If the store is among those to restore, it builds and verifies a new one,
 // records its intent, and installs everything behind a frozen selector (build.go, install.go).
 // Otherwise it only writes the other parts (partial.go). A hand-over freezes and fences the Goal,
 // writes the file, records it, and only then gives the file its name (handover.go). Both go through
@@ -27,8 +27,11 @@ const (
 	CommandExport  = "export"
 )
 
-// FactStore is among the facts of a restore that left the store as it was.
-const FactStore = "store"
+// FactStore and FactParts are among the facts of a restore that left the store, or all other parts, as they were.
+const (
+	FactStore = "store"
+	FactParts = "parts"
+)
 
 // kindBackup stands for the file in a plan.
 const kindBackup authority.Kind = "backup"

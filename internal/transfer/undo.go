@@ -117,10 +117,10 @@ func (in installation) undo(ctx context.Context) (left []cutover.Note, err error
 	if err := in.undoStore(ctx); err != nil {
 		return nil, err
 	}
-	for i, err := range []error{in.putBack(in.open.StateFile, in.stage.StateFile(), before.StateFile), in.undoEntry(ctx)} {
+	for i, err := range []error{in.putBack(in.open.StateFile, in.stage.StateFile(), before.StateFile), in.undoEntry(ctx), in.putBackRemoved()} {
 		if err != nil {
 			left = append(left, note("Warning", fmt.Sprintf("the %s was not put back (%s), and any earlier one is in %s",
-				[]string{"state file", partEntry}[i], hold.FirstLine(err), in.kept(""))))
+				[]string{"state file", partEntry, "content of the Goal's folders"}[i], hold.FirstLine(err), in.kept(""))))
 		}
 	}
 	if len(left) > 0 && !before.WriterFence { // without the fence, the restored files would be a Goal in Markdown files
@@ -184,7 +184,7 @@ func (in installation) undoEntry(ctx context.Context) error {
 		return err
 	}
 	if now := entry.JSON(); !sameJSON(now, in.open.Entry) {
-		if err := side.PutFile(in.vacancy(editedFolder+"/"+entryName, authority.DigestOf(now)), now); err != nil {
+		if err := side.PutFile(in.vacancy(editedFolder+"/"+entryFile, authority.DigestOf(now)), now); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,8 @@ import (
 type VerifiedGoal struct {
 	GoalID  string `json:"goal_id"`
 	Project string `json:"project,omitempty"`
+	// Tenant is that of a Goal which was in PostgreSQL.
+	Tenant string `json:"tenant_id,omitempty"`
 	// Markdown marks a Goal in Markdown files. Its commits are those from before a rollback, if any.
 	Markdown bool `json:"markdown"`
 	// Cursor and OperationID are those of the newest commit.
@@ -36,7 +38,7 @@ type VerifiedGoal struct {
 // looks at no runtime root, so it cannot tell which holds a restore would meet.
 func Verify(ctx context.Context, stores side.Stores, file *backup.File, id string) (found VerifiedGoal, err error) {
 	goal, err := file.Goal(id)
-	if found = (VerifiedGoal{GoalID: id, Project: goal.Project}); err != nil {
+	if found = (VerifiedGoal{GoalID: id, Project: goal.Project, Tenant: file.Tenant}); err != nil {
 		return found, err
 	}
 	dir, err := filepath.Abs(filepath.Join(os.TempDir(), "loopx-migrate-verify-"+uuid.NewString()))

@@ -19,10 +19,14 @@ import (
 
 const openName = "transfer.json"
 
-// Only the record of a restore has version 2. Release 0.4.0 would finish an open one without some of the Goal's parts.
-const schemaV1 = "loopx_migrate_transfer_v1"
+// A record has the oldest version that says all of it. An open restore has the newest, since an
+// earlier release would finish it without some of the Goal's parts.
+const (
+	schemaV1 = "loopx_migrate_transfer_v1"
+	schemaV2 = "loopx_migrate_transfer_v2"
+)
 
-var format = versioned.Format{Schema: "loopx_migrate_transfer_v2", Older: []string{schemaV1}, Encoding: versioned.Sealed}
+var format = versioned.Format{Schema: "loopx_migrate_transfer_v3", Older: []string{schemaV1, schemaV2}, Encoding: versioned.Sealed}
 
 // The states of an open record. Each is saved before the effects that lead out of it.
 const (
@@ -79,6 +83,11 @@ type Record struct {
 	Ends string `json:"ends,omitempty"`
 	// Overwrites names the files of this host that a restore replaces with the backup's.
 	Overwrites []string `json:"overwrites,omitempty"`
+	// Removes names those that a hand-over does not have.
+	Removes []string `json:"removes,omitempty"`
+	// ProjectRecord and Offers are JSON, or empty if the restore does not write them.
+	ProjectRecord string `json:"project_record,omitempty"`
+	Offers        string `json:"offers,omitempty"`
 	// Instructions are the remembered instructions that a restore commits.
 	Instructions []Instruction `json:"instructions,omitempty"`
 	// Before lets a restore be undone.
@@ -100,6 +109,8 @@ type Before struct {
 type Instruction struct {
 	Agent  string `json:"agent_id"`
 	Record string `json:"record"`
+	// Forget removes the record with that key.
+	Forget bool `json:"forget,omitempty"`
 }
 
 // OverwritesAll reports whether release 0.4.0 began a restore that ends a hand-over. It listed no files, and replaced them all.
@@ -179,8 +190,8 @@ func read(path string) (*Record, error) {
 func (r Record) write(path, state string) error {
 	r.SchemaVersion, r.State = format.Schema, state
 	if state != Restoring {
-		r.Overwrites, r.Instructions, r.Before = nil, nil, nil
-		if r.FileID == "" {
+		r.Overwrites, r.Removes, r.Instructions, r.Before, r.ProjectRecord, r.Offers = nil, nil, nil, nil, "", ""
+		if r.SchemaVersion = schemaV2; r.FileID == "" {
 			r.SchemaVersion = schemaV1
 		}
 	}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+)
+
+// backupsIn returns the backup of each Goal in a file, or in a folder that export --all has written.
+// warnings name what in a folder is passed over.
+func backupsIn(ctx context.Context, path string) (choices []backup.Choice, warnings []string, err error) {
+	if !backup.IsCollection(path) {
+		file, err := backup.Open(ctx, path)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, id := range file.IDs {
+			choices = append(choices, backup.Choice{GoalID: id, Path: path, File: file})
+		}
+		return choices, nil, nil
+	}
+	choices, warnings, err = backup.Newest(ctx, path)
+	for _, c := range choices {
+		if c.OtherProject != "" {
+			warnings = append(warnings, "earlier backups of "+c.GoalID+" are of the project "+c.OtherProject+"; give one of those files to restore that")
+		}
+	}
+	return choices, warnings, err
+}
+
+// handedOverLater says why the newest backup in a folder is not restored unasked, or is "".
+func handedOverLater(c backup.Choice) string {
+	if c.HandOver == "" {
+		return ""
+	}
+	return "its newest file is a hand-over, so it may be live on another machine; only if it is not, restore " + c.HandOver
+}
+
+// newestBackupOf chooses the file for one Goal in a folder. id may be empty if the folder has only one.
+func newestBackupOf(ctx context.Context, folder, id string) (string, error) {
+	choices, _, err := backup.Newest(ctx, folder)
+	if err != nil {
+		return "", err
+	}
+	var ids []string
+	for _, c := range choices {
+		ids = append(ids, c.GoalID)
+	}
+	i := slices.Index(ids, id)
+	switch {
+	case id == "" && len(ids) == 1:
+		i = 0
+	case id == "":
+		return "", usage(goals.GoalOpen, "the folder has backups of %d Goals; give --all, or choose one with --goal-id: %.2000s", len(ids), strings.Join(ids, ", "))
+	case i < 0:
+		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", "))
+	}
+	if why := handedOverLater(choices[i]); why != "" {
+		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s", ids[i], why)
+	}
+	return choices[i].Path, choices[i].Err
+}

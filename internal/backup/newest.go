@@ -1,0 +1,152 @@
+package backup
+
+import (
+	"archive/tar"
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// DateLayout is the time, in UTC, in the name that export gives a file in a folder.
+const DateLayout = "-2006-01-02T150405Z"
+
+var datedName = regexp.MustCompile(`^(.+)(-\d{4}-\d\d-\d\dT\d{6}Z)-[0-9a-f]{6}\.tar\.gz$`)
+
+// Choice is the backup that a folder has for one Goal.
+type Choice struct {
+	GoalID string
+	// Path is the newest file that is no hand-over, or "" if there is none. File is nil if Err says why it cannot be read.
+	Path string
+	File *File
+	Err  error
+	// HandOver is the path of a later hand-over, or "". The Goal may be live where that was restored.
+	HandOver string
+	// OtherProject is another project of which the folder has an earlier backup under this id, or "".
+	OtherProject string
+}
+
+// listed is one Goal in one file of a folder.
+type listed struct {
+	path, id, project string
+	written, modified time.Time
+}
+
+// IsCollection reports whether a path is a folder of backup files, as opposed to one unpacked backup.
+func IsCollection(dir string) bool {
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() || pathname.Exists(filepath.Join(dir, manifestName)) {
+		return false
+	}
+	entries, _ := os.ReadDir(dir) // Open reports the error
+	return slices.ContainsFunc(entries, isPacked)
+}
+
+func isPacked(entry os.DirEntry) bool {
+	return !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") && strings.HasSuffix(entry.Name(), ".tar.gz")
+}
+
+// Newest finds each Goal's newest backup in a folder, by the time that the file states. It never
+// passes over a damaged one for an older one. ignored has a sentence for each file that is of no known Goal.
+func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, nil, unreadable(err)
+	}
+	byGoal := map[string][]listed{}
+	for _, entry := range slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return !isPacked(entry) }) {
+		goals, err := listGoals(ctx, filepath.Join(dir, entry.Name()))
+		if err != nil {
+			ignored = append(ignored, quote(entry.Name())+" is passed over: "+hold.AsRefusal(err).Sentence)
+		}
+		for _, goal := range goals {
+			if info, err := entry.Info(); err == nil {
+				goal.modified = info.ModTime() // a file states whole seconds
+			}
+			byGoal[goal.id] = append(byGoal[goal.id], goal)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(byGoal)) {
+		choices = append(choices, choose(ctx, byGoal[id]))
+	}
+	if ctx.Err() == nil && len(choices) == 0 {
+		return nil, nil, hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup that can be read: %s", strings.Join(ignored[:min(len(ignored), 3)], "; "))
+	}
+	return choices, ignored, ctx.Err()
+}
+
+func choose(ctx context.Context, files []listed) Choice {
+	slices.SortFunc(files, func(a, b listed) int {
+		return cmp.Or(b.written.Compare(a.written), b.modified.Compare(a.modified), strings.Compare(b.path, a.path))
+	})
+	c := Choice{GoalID: files[0].id}
+	for i, newest := range files {
+		file, err := Open(ctx, newest.path)
+		if err == nil && file.HandOver {
+			c.HandOver = cmp.Or(c.HandOver, newest.path)
+			continue
+		}
+		if c.Path, c.File = newest.path, file; err != nil {
+			refusal := *hold.AsRefusal(err)
+			refusal.Sentence = filepath.Base(newest.path) + ": " + refusal.Sentence
+			if c.Err = &refusal; i+1 < len(files) {
+				refusal.Sentence += "; the one before it is " + files[i+1].path
+			}
+		}
+		if j := slices.IndexFunc(files[i:], func(l listed) bool { return l.project != "" && l.project != newest.project }); j >= 0 && err == nil {
+			c.OtherProject = files[i+j].project
+		}
+		break
+	}
+	return c
+}
+
+// listGoals says what a file has. A year of nightly backups is much to read, so of an export it reads only the beginning.
+func listGoals(ctx context.Context, path string) (goals []listed, err error) {
+	if first, is := peekExport(ctx, path); is {
+		return []listed{first}, nil
+	}
+	file, err := Open(ctx, path)
+	if named := datedName.FindStringSubmatch(filepath.Base(path)); err != nil && named != nil {
+		written, _ := time.Parse(DateLayout, named[2]) // an impossible date is the oldest
+		return []listed{{path: path, id: named[1], written: written}}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	written, _ := time.Parse(time.RFC3339, file.Created) // a file without a time is the oldest
+	for _, id := range file.IDs {
+		goal, _ := file.Goal(id) // its restore reports the error
+		goals = append(goals, listed{path: path, id: id, project: goal.Project, written: written})
+	}
+	return goals, nil
+}
+
+// peekExport reads the first member of a file that Write has written: the Goal's registry, with the time of the backup.
+func peekExport(ctx context.Context, path string) (first listed, is bool) {
+	file, err := system.Open(path)
+	if err != nil {
+		return first, false
+	}
+	defer file.Close()
+	_ = new(File).eachInTar(ctx, bufio.NewReader(file), func(h *tar.Header, content io.Reader) error { // Open reports what is wrong
+		text, _ := io.ReadAll(io.LimitReader(content, maxRegistry))
+		r, _ := registry.Parse(text)
+		if ids := r.IDs(); len(ids) == 1 && h.Name == registryMember(ids[0]) {
+			first, is = listed{path: path, id: ids[0], project: r.Entry(ids[0]).Text("repo"), written: h.ModTime}, true
+		}
+		return errors.New("the first member was read")
+	})
+	return first, is
+}

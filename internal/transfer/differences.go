@@ -1,0 +1,65 @@
+package transfer
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/rogpeppe/go-internal/diff"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+)
+
+// differenceNotes names every part that differs, and first those that only this host has.
+func (x *restore) differenceNotes(withDiffs bool) (notes []cutover.Note) {
+	says := map[outcome]struct{ label, text string }{
+		removed:    {"Only here", "goes to the quarantine"},
+		replaced:   {"Differs", "this host's goes to the quarantine"},
+		kept:       {"Differs", "this host's stays"},
+		extended:   {"Differs", "this host's stays"},
+		obstructed: {"Not restored", "the backup's goes to the quarantine"},
+	}
+	for _, d := range slices.SortedStableFunc(slices.Values(x.differences), func(a, b difference) int { return cmp.Compare(a.outcome, b.outcome) }) {
+		notes = append(notes, note(says[d.outcome].label, fmt.Sprintf("%s: %s, since %s", d.name, says[d.outcome].text, d.why)))
+		for _, line := range d.diff {
+			if withDiffs {
+				notes = append(notes, note("", line))
+			}
+		}
+	}
+	return notes
+}
+
+// unseen matches the white space that a table would drop.
+var unseen = regexp.MustCompile(`^ +| +$|  +|\t`)
+
+// diffOf spells a unified diff from this host's version to the other.
+func diffOf(v versions) (lines []string) {
+	const most, width = 30, 300
+	const header = 3 // lines that name the two files
+	unified := strings.Split(strings.TrimSuffix(string(diff.Diff("", v.here, "", v.theirs)), "\n"), "\n")
+	unified = unified[min(header, len(unified)):]
+	for i, line := range unified[:min(len(unified), most)] {
+		if utf8.RuneCountInString(line) > width {
+			line = string([]rune(line)[:width]) + "..."
+		}
+		switch mark := line[:1]; {
+		case i == 0:
+			line += " (- this host, + the other)"
+		case mark == "+", mark == "-", mark == " ":
+			line = strings.Replace(mark, " ", "|", 1) + " " + unseen.ReplaceAllStringFunc(line[1:], strings.NewReplacer(" ", "·", "\t", "→").Replace)
+		}
+		lines = append(lines, line)
+	}
+	if len(unified) > most {
+		lines = append(lines, "and "+screen.Count(len(unified)-most, "more line"))
+	}
+	if v.remark != "" {
+		lines = append(lines, v.remark)
+	}
+	return lines
+}

@@ -1,0 +1,191 @@
+package transfer
+
+import (
+	"cmp"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Found is a Goal that export --all has to back up. If Set is nil, Err says why it cannot, and ID may be the name of a file.
+type Found struct {
+	ID  string
+	Set *goals.Set
+	Err error
+}
+
+// search collects the Goals of a machine.
+type search struct {
+	look   goals.Looking
+	found  []Found
+	opened map[string]bool    // registries
+	listed map[[3]string]bool // by runtime root, id and project, and with "" for any project
+}
+
+// FindGoals lists every Goal that has a store or a registry entry, or only those of a project's registry
+// that c names. The machine's registry is not enough: loopx project register does not write it.
+func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
+	s := search{look: func() (fence.Surroundings, error) { return around, nil }, opened: map[string]bool{}, listed: map[[3]string]bool{}}
+	first, err := goals.OpenAll(c, s.look)
+	root := pathname.Resolve(c.RuntimeRoot, around.Folder)
+	if named := cmp.Or(c.Registry, around.Registry); named != "" && filepath.Base(named) != registry.Global {
+		if err != nil {
+			return nil, err
+		}
+		s.add(first)
+		return s.found, nil
+	} else if err == nil {
+		root = first.Root
+	} else if named != "" {
+		root = filepath.Dir(pathname.Resolve(named, around.Folder))
+	} else if root == "" {
+		root, _ = fence.DefaultRoot(around) // err says what is wrong
+	}
+	if err != nil && !isFolder(root) {
+		return nil, err
+	}
+	machine := filepath.Join(root, registry.Global)
+	s.addRegistry(machine, root, c.RuntimeRoot)
+	entries, _ := registry.Read(machine) // addRegistry has reported it
+	for _, entry := range entries.Entries {
+		if own := entry.Text("source_registry"); own != "" { // it may have Goals that were never copied
+			s.addRegistry(pathname.Resolve(own, entry.Text("repo")), root, "")
+		}
+	}
+	if own := registry.Enclosing(around.Folder); c.Registry+c.RuntimeRoot == "" {
+		s.addRegistry(own, "", "")
+	}
+	s.addStores(root, around)
+	return s.found, nil
+}
+
+func (s *search) add(set *goals.Set) {
+	for _, id := range set.IDs {
+		home, _ := set.Home(id) // its export reports the error
+		if key := [3]string{set.Root, id, home.Registration.Project}; !s.listed[key] {
+			s.listed[key], s.listed[[3]string{set.Root, id}] = true, true
+			s.found = append(s.found, Found{ID: id, Set: set})
+		}
+	}
+}
+
+// addRegistry adds the Goals of a registry, if it exists and root is "" or its runtime root.
+func (s *search) addRegistry(path, root, given string) {
+	if s.opened[path] || path == "" || !pathname.Exists(path) {
+		return
+	}
+	s.opened[path] = true
+	switch set, err := goals.Open(goals.Choice{Registry: path, RuntimeRoot: given}, s.look); {
+	case err != nil:
+		s.found = append(s.found, Found{ID: path, Err: err})
+	case root == "" || pathname.Same(set.Root, root):
+		s.add(set)
+	}
+}
+
+// addStores adds the Goals that have a store, a selector or a hand-over, and are in no registry so far.
+func (s *search) addStores(root string, around fence.Surroundings) {
+	stores := map[string]bool{}
+	for _, pattern := range []string{"authority/sqlite-v0/authority-*.sqlite", "authority/file-v0/authority-store-*.json", "authority/provider-*.json"} {
+		names, _ := fs.Glob(os.DirFS(root), pattern) // the patterns are well formed
+		for _, name := range names {
+			stores[filepath.Join(root, filepath.FromSlash(name))] = true
+		}
+	}
+	var projects []string
+	for _, id := range append(s.idsUnder(root), goalsNamedIn(root)...) {
+		place, err := authority.NewPlace(root, id)
+		if err != nil {
+			continue
+		}
+		hasStore := stores[place.Database()] || stores[place.Journal()] || stores[place.Selector()]
+		for _, path := range []string{place.Database(), place.Journal(), place.Selector()} {
+			delete(stores, path)
+		}
+		if !hasStore || s.listed[[3]string{root, id}] {
+			continue
+		}
+		if open, _ := record.Open(manifest.Open(place)); open == nil { // export reports a damaged one
+			if projects == nil {
+				projects = registriesInHome(around.Home)
+			}
+			s.addProjectOf(place, projects)
+		}
+		if !s.listed[[3]string{root, id}] {
+			s.add(&goals.Set{Choice: goals.Choice{RuntimeRoot: root}, Root: root, IDs: []string{id}})
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(stores)) {
+		s.found = append(s.found, Found{ID: filepath.Base(path), Err: hold.Refuse(hold.KindRefused, "goal_not_registered",
+			"nothing says which Goal %s belongs to; run export in its project, or move the file away", path)})
+	}
+}
+
+func (s *search) idsUnder(root string) (ids []string) {
+	for _, found := range s.found {
+		if found.Set != nil && found.Set.Root == root {
+			ids = append(ids, found.ID)
+		}
+	}
+	return ids
+}
+
+// goalsNamedIn lists the ids in a runtime root's selectors, fences and folders. Unlike fence.GoalsUnder, it needs no registry.
+func goalsNamedIn(root string) (ids []string) {
+	for _, pattern := range []string{"authority/provider-*.json", "authority-transition/file-v0/legacy-writer-fence-*.json"} {
+		names, _ := fs.Glob(os.DirFS(root), pattern) // the patterns are well formed
+		for _, name := range names {
+			text, _ := system.ReadAtMost(filepath.Join(root, filepath.FromSlash(name)), system.MaxMarker) // another file may name the Goal
+			fields, _ := registry.ParseObject(text)
+			ids = append(ids, fields.Text("goal_id"))
+		}
+	}
+	folders, _ := os.ReadDir(filepath.Join(root, "goals"))
+	for _, folder := range folders {
+		ids = append(ids, folder.Name())
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// registriesInHome lists the registries of the projects up to three levels below the home folder.
+func registriesInHome(home string) []string {
+	paths := []string{}
+	for pattern := ".loopx/registry.json"; home != "" && strings.Count(pattern, "/") <= 4; pattern = "[^.]*/" + pattern {
+		names, _ := fs.Glob(os.DirFS(home), pattern) // the pattern is well formed
+		for _, name := range names {
+			paths = append(paths, filepath.Join(home, filepath.FromSlash(name)))
+		}
+	}
+	return paths
+}
+
+// addProjectOf adds a Goal with the registry that has its entry. A clone's copy of that registry names
+// another folder, and does not count.
+func (s *search) addProjectOf(place authority.Place, registries []string) {
+	for _, path := range registries {
+		info, err := os.Stat(path)
+		project, _ := registry.Read(path) // it may be any project's
+		entry := project.Entry(place.GoalID())
+		if err != nil || system.Foreign(path, info) || entry == nil || !isOf(entry, pathname.Resolve(projectOf(path), "")) {
+			continue
+		}
+		if set, err := goals.Open(goals.Choice{Registry: path}, s.look); err == nil && pathname.Same(set.Root, place.Root()) {
+			s.add(set)
+			return
+		}
+	}
+}

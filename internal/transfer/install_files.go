@@ -1,0 +1,239 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"syscall"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+const (
+	// declinedFolder holds, in the stage and then in the quarantine, the backup's versions that lost to this host's.
+	declinedFolder = "from-backup"
+	// replacedFolder holds, in the stage, this host's versions that lose and are no file of their own.
+	replacedFolder = "replaced"
+)
+
+func declined(name string) string { return path.Join(declinedFolder, name) }
+
+func setOf(names []string) map[string]bool {
+	set := make(map[string]bool, len(names))
+	for _, name := range names {
+		set[name] = true
+	}
+	return set
+}
+
+// files installs the Goal's folders. Of two versions of a file, the one that loses goes to the quarantine.
+func (in installation) files(ctx context.Context) error {
+	overwrites := setOf(in.open.Overwrites)
+	install := func(file stagedFile) error {
+		switch {
+		case file.blocked:
+		case file.emptyFolder:
+			return errors.Join(faultio.RemoveAll(file.target), copyTo(file.staged, file.target))
+		case !file.exists, overwrites[spelled(file.name)], in.open.OverwritesAll():
+			return in.replace(file.staged, file.target, file.name)
+		case file.target == runIndexOf(in.f):
+			return joinRunIndex(file)
+		default:
+			if grown, related, err := growth(file.target, file.staged); err != nil || related && grown <= 0 {
+				return err
+			}
+		}
+		return copyTo(file.staged, in.kept(declined(file.name)))
+	}
+	folders := foldersOf(in.stage, in.f.Place.Root(), in.open.Project)
+	if err := in.removeFilesOnlyHere(ctx, folders); err != nil {
+		return err
+	}
+	for _, f := range folders {
+		moved, err := f.moveWhole(in.open.StateFile)
+		if err == nil && !moved {
+			err = f.eachFile(ctx, in.open.StateFile, install)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeFilesOnlyHere quarantines what the hand-over does not have, and removes the folders that are then empty.
+func (in installation) removeFilesOnlyHere(ctx context.Context, folders []folder) error {
+	removes := setOf(in.open.Removes)
+	for _, f := range folders {
+		if len(removes) == 0 {
+			break
+		}
+		err := f.eachHostFile(ctx, func(name, file string) error {
+			if !removes[spelled(name)] {
+				return nil
+			}
+			content, _, err := side.DigestFile(file)
+			if err == nil {
+				err = copyTo(file, in.vacancy(name, content))
+			}
+			if err != nil {
+				return err
+			}
+			return atomicfile.Remove(file)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, name := range in.open.Removes {
+		base, rest, _ := splitName(name)
+		for dir := path.Dir(rest); ; dir = path.Dir(dir) {
+			part, known := parts.Classify(in.open.GoalID, base, dir)
+			if !known || dir == part.Path(in.open.GoalID) || !removeIfEmpty(in.hostFile(base, dir)) {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+func (in installation) hostFile(base parts.Base, rest string) string {
+	return filepath.Join(map[parts.Base]string{parts.Root: in.f.Place.Root(), parts.Project: in.open.Project}[base], filepath.FromSlash(rest))
+}
+
+func removeIfEmpty(dir string) (gone bool) {
+	entries, err := os.ReadDir(dir)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 && faultio.Remove(dir) == nil
+}
+
+// putBackRemoved undoes removeFilesOnlyHere, since the Goal that comes back may need those files.
+func (in installation) putBackRemoved() error {
+	removes := setOf(in.open.Removes)
+	if len(removes) == 0 || !isFolder(in.kept("")) {
+		return nil
+	}
+	return eachQuarantined(in.kept(""), in.open.StateFile, func(name, rel, file string) error {
+		base, rest, _ := splitName(rel)
+		if _, err := os.Lstat(in.hostFile(base, rest)); !removes[name] || !errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return copyTo(file, in.hostFile(base, rest))
+	})
+}
+
+// moveWhole renames a folder into place if this host has none, which saves a flush for each file.
+func (f folder) moveWhole(stateFile string) (moved bool, err error) {
+	if !pathname.Exists(f.staged) {
+		return false, nil
+	}
+	if there, err := side.Exists(f.target); err != nil || there || linked(f.trusted, f.target) || pathname.Within(stateFile, f.target) {
+		return false, err
+	}
+	if err := atomicfile.MkdirAll(filepath.Dir(f.target), 0o700); err != nil {
+		return false, err
+	}
+	if err := atomicfile.Move(f.staged, f.target); !errors.Is(err, syscall.EXDEV) {
+		return true, err
+	}
+	return false, nil
+}
+
+// keepLosers quarantines the versions that lose and are no file of the Goal's folders.
+func (in installation) keepLosers(context.Context) error {
+	for folder, to := range map[string]string{declinedFolder: declinedFolder, replacedFolder: ""} {
+		staged := filepath.Join(in.stage.Dir, folder)
+		if !pathname.Exists(staged) {
+			continue
+		}
+		err := filepath.WalkDir(staged, func(file string, entry fs.DirEntry, err error) error {
+			if err != nil || entry.IsDir() {
+				return err
+			}
+			content, _, err := side.DigestFile(file)
+			if err != nil {
+				return err
+			}
+			return copyTo(file, in.vacancy(path.Join(to, filepath.ToSlash(file[len(staged)+1:])), content))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replace copies a staged file over another, which goes to the quarantine first if it differs.
+func (in installation) replace(staged, target, name string) error {
+	if same, err := in.keep(staged, target, name); same && haveSameMode(staged, target) || err != nil {
+		return err
+	} else if same && !pathname.Exists(in.kept(name)) {
+		if err := copyTo(target, in.kept(name)); err != nil {
+			return err
+		}
+	}
+	return copyTo(staged, target)
+}
+
+func haveSameMode(first, second string) bool {
+	a, errFirst := os.Stat(first)
+	b, errSecond := os.Stat(second)
+	return errFirst == nil && errSecond == nil && backup.Mode(a) == backup.Mode(b)
+}
+
+// keep quarantines a file unless it has the content of the staged one.
+func (in installation) keep(staged, target, name string) (same bool, err error) {
+	old, _, err := side.DigestFile(target)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	if now, _, err := side.DigestFile(staged); err != nil || now == old {
+		return true, err
+	}
+	return false, copyTo(target, in.vacancy(name, old))
+}
+
+// kept is where a file goes that the restore replaces.
+func (in installation) kept(name string) string {
+	return filepath.Join(in.f.Folder.Quarantine(in.open.ID), filepath.FromSlash(name))
+}
+
+// vacancy is kept for a file with that digest. It never names one with other content, which an earlier run may have put there.
+func (in installation) vacancy(name string, content authority.Digest) string {
+	if there, _, err := side.DigestFile(in.kept(name)); errors.Is(err, fs.ErrNotExist) || err == nil && there == content {
+		return in.kept(name)
+	}
+	return in.kept(name + "." + content.String()[:12])
+}
+
+// copyTo makes a durable, private copy that keeps the owner's execute bit.
+func copyTo(from, to string) error {
+	source, err := system.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	info, err := source.Stat()
+	if err == nil {
+		err = atomicfile.MkdirAll(filepath.Dir(to), 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	return atomicfile.ReplaceFrom(to, backup.Mode(info), func(out io.Writer) error {
+		_, err := io.Copy(out, source)
+		return err
+	})
+}

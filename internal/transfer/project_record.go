@@ -1,0 +1,82 @@
+package transfer
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+
+	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+)
+
+const (
+	nameProjectRecord = "project-record"
+	projectRecordFile = "project-record.json" // in the quarantine
+)
+
+// chooseProjectRecord judges what loopx project register and bind-session keep beside the Goal's entry.
+func (x *restore) chooseProjectRecord(context.Context) error {
+	project := x.finalEntry().Text("project_id")
+	found := x.here.registry.ProjectRecord(x.goal.ID, project)
+	here := x.relocatedRecord(found, x.here.entry.Text("repo"))
+	text, err := x.otherVersion(nameProjectRecord, recordJSON(x.relocatedRecord(x.goal.ProjectRecord, x.goal.Project)))
+	if err != nil {
+		return err
+	}
+	var theirs registry.ProjectRecord
+	if json.Unmarshal(text, &theirs) != nil || theirs.IsZero() { // earlier releases carried none
+		theirs = here
+	}
+	theirs = x.here.registry.Admissible(x.goal.ID, theirs)
+	v := texts("project record", nameProjectRecord, recordLines(here), recordLines(theirs))
+	v.absent = here.IsZero()
+	chosen := here
+	if x.judge(v) {
+		if chosen = theirs; !v.absent {
+			x.losers[projectRecordFile] = recordJSON(here)
+		}
+	} else if !v.equal {
+		x.losers[declined(projectRecordFile)] = recordJSON(theirs)
+	}
+	if !bytes.Equal(recordLines(chosen), recordLines(found)) {
+		x.lacks(v.part)
+		x.projectRecord = string(recordJSON(chosen))
+	}
+	return nil
+}
+
+func recordJSON(p registry.ProjectRecord) []byte {
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(p) // its values were parsed
+	return text.Bytes()
+}
+
+func recordLines(p registry.ProjectRecord) []byte {
+	return valueLines(recordJSON(p), func([]string) bool { return false })
+}
+
+// relocatedRecord moves the project's knowledge root from another project's folder to this one.
+func (x *restore) relocatedRecord(p registry.ProjectRecord, from string) registry.ProjectRecord {
+	fields, _ := registry.ParseObject(p.Project) // without one there is no root
+	if rest, inside := backup.Below(from, fields.Text("knowledge_root")); inside && from != "" && rest == "." {
+		fields.SetText("knowledge_root", x.f.Registration.Project)
+		p.Project = fields.JSON()
+	}
+	return p
+}
+
+// projectRecord writes the chosen record. LoopX refuses to register a project whose record has no Goal,
+// so this comes when the restore can no longer be undone.
+func (in installation) projectRecord(ctx context.Context) error {
+	var chosen registry.ProjectRecord
+	if in.open.ProjectRecord == "" {
+		return nil
+	} else if err := json.Unmarshal([]byte(in.open.ProjectRecord), &chosen); err != nil {
+		return err
+	}
+	return registry.Edit(ctx, in.open.Registry, in.f.LockWait, func(project *registry.Registry) {
+		project.PutProjectRecord(in.open.GoalID, chosen)
+	})
+}

@@ -1,0 +1,88 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A Goal in PostgreSQL stays there. Beside a server that has it open, a restore brings back the other parts.
+
+// server is the Goal in a PostgreSQL server that answers.
+type server struct {
+	reconcile.Copy
+	binding manifest.Binding
+	// unselected marks a new machine. The restore fences its Markdown files, and adopt then selects the server.
+	unselected bool
+}
+
+// findServer looks for the Goal in the server that this host uses, or that a new machine is configured for.
+func (x *restore) findServer(ctx context.Context) (err error) {
+	d, g := &x.here, x.f.Goal()
+	s := server{binding: d.authority()}
+	switch o := d.status.Observation; {
+	case d.handedOver != nil, gateway.Joined(x.f.Place), registry.IsRemote(d.anyEntry()):
+		return nil
+	case s.binding.Tenant != "" && d.status.Position.Live():
+	case o.Selector.State == fence.SelectorAbsent && len(o.Stores()) == 0 && d.status.Manifest == nil && x.f.Server != "" &&
+		(o.WriterFence.State == fence.WriterFenceEngaged || !usedHere(x.f)):
+		s.binding, s.unselected = manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(x.f.Tenant, x.file.Tenant)}, true
+	default:
+		return nil
+	}
+	ref := g.Live(s.binding, side.AccessUntouched)
+	now, err := x.f.Stores.Glance(ctx, ref)
+	if s.binding.Tenant == "" || err != nil || !now.Open || now.End.Cursor == 0 {
+		return ctx.Err() // notServed says what that means
+	}
+	if s.Copy, err = reconcile.Read(ctx, g, ref); err != nil {
+		return err
+	}
+	s.Selected, s.binding.Identity = true, now.Identity
+	d.server = &s
+	return nil
+}
+
+// compareWithServer lets the server's history stay, unless the backup is of another Goal or has left that server.
+func (x *restore) compareWithServer() error {
+	shared, end := x.here.server.Shared(x.history.digests), x.history.End.Cursor
+	if shared == 0 || shared < end && x.file.HandOver {
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, with other commits than the backup has; "+
+			"to replace it, hand it over or roll it back first", x.goal.ID)
+	}
+	if x.keepsStore = true; shared < end {
+		x.unrestorable = fmt.Sprintf("the backup has %s after cursor %s that the server lacks", screen.Count(end-shared, "commit"), shared)
+	}
+	return nil
+}
+
+// joinsServer reports whether this host will have the Goal's parts, and has yet to select its server.
+func (x *restore) joinsServer() bool { return x.here.server != nil && x.here.server.unselected }
+
+// joinServer is the command that follows such a restore.
+func joinServer(f *cutover.Flow, store manifest.Binding) []cutover.Way {
+	to := cutover.Target{Kind: store.Kind, Server: f.Server, Tenant: store.Tenant}
+	return []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
+}
+
+// holdBackupOfServer keeps a host that knows nothing of the backup's server from making a second Goal unasked.
+func (x *restore) holdBackupOfServer() {
+	d := &x.here
+	selected := d.status.Observation.Selector.Selection
+	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {
+		return
+	}
+	x.hold("goal_in_server", x.file.Tenant, `the Goal was in PostgreSQL and may still be live there; to continue in the server, add --postgres URL `+
+		`and then adopt it ("A Goal in PostgreSQL" in docs/backup.md); accepting makes a second Goal in SQLite`)
+}

@@ -1,0 +1,114 @@
+package transfer_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+var toServer = migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}
+
+func urlOf(d *pgtest.Database, role string) string {
+	return "postgres://" + role + "@127.0.0.1:" + strconv.Itoa(d.Port()) + "/" + d.Name + "?sslmode=disable"
+}
+
+// inServer is a machine whose Goal is in a database, under the tenant acme.
+func inServer(t *testing.T, d *pgtest.Database) (*machine, side.Ref) {
+	t.Helper()
+	operator := d.Role(t, "operator")
+	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
+	must(t, err)
+	t.Setenv("PGPASSWORD", d.Password())
+	m := withShop(t)
+	m.options.Postgres, m.options.Tenant = urlOf(d, operator), "acme"
+	must(t, m.do(toServer, "needs_service_runtime", "rehearsal_missing"))
+	return m, side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
+}
+
+// acceptingAll executes a request with whatever holds it raises.
+func (m *machine) acceptingAll(r migrate.Request) error {
+	plan, _ := m.goal().Preview(m.t.Context(), r)
+	for _, h := range plan.Holds {
+		r = accepting(r, h.Code+":"+h.Record)
+	}
+	return m.do(r)
+}
+
+func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
+	d := pgtest.New(t)
+	desk, server := inServer(t, d)
+	file := desk.export(false)
+	must(t, desk.direct(server, "after-the-backup"))
+
+	must(t, os.Remove(desk.stateFile()))
+	must(t, desk.restore(file))
+	mentions(t, "the state file", read(t, desk.stateFile()), "> Ship it", "provider_revision=postgresql:")
+
+	laptop := newMachine(t, "shop")
+	mentions(t, "the hold", laptop.held(file, "commands_in_backup", "goal_in_server:acme").Holds[1].Detail, "docs/backup.md")
+	laptop.options.Postgres = desk.options.Postgres
+	result, err := laptop.restored(file)
+	must(t, err)
+	if pathname.Exists(laptop.place.Database()) || laptop.commit("second-goal") == nil || laptop.status().Verdict.Kind != "" {
+		t.Fatal("the laptop has a Goal of its own")
+	}
+	must(t, laptop.do(result.Next[0].Do))
+	laptop.options.Postgres = urlOf(d, pgtest.Admin)
+	must(t, laptop.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
+	if s := laptop.status(); !s.Position.Live() || s.Verdict.Kind != migrate.PostgreSQL {
+		t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
+	}
+
+	separate := newMachine(t, "shop")
+	must(t, separate.restore(file, "commands_in_backup", "goal_in_server:acme"))
+	must(t, separate.commit("elsewhere"))
+	refused(t, laptop.restore(separate.export(true)), "goal_in_server")
+
+	// The steps that the manual gives for a hand-over between machines that use one server.
+	next := newMachine(t, "shop")
+	next.options.Postgres, next.options.Tenant = desk.options.Postgres, "acme"
+	must(t, next.restore(laptop.export(true), "commands_in_backup"))
+	next.options.Postgres = urlOf(d, pgtest.Admin)
+	must(t, next.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
+	must(t, next.acceptingAll(toServer))
+	must(t, next.direct(server, "served-again"))
+}
+
+func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
+	primary := pgtest.Own(t)
+	d := primary.Database(t)
+	m, server := inServer(t, d)
+	standby := d.On(primary.Standby(t))
+	primary.WaitForNobody(t)
+	standby.Exec(t, "SELECT pg_wal_replay_pause()")
+	for standby.Text(t, "SELECT pg_get_wal_replay_pause_state()") != "paused" {
+		time.Sleep(10 * time.Millisecond)
+	}
+	onPrimary, onStandby := m.options.Postgres, urlOf(standby, pgtest.Admin)
+	m.options.Postgres = onStandby
+	m.export(false) // it is up to date
+	m.options.Postgres = onPrimary
+	must(t, m.direct(server, "not-replayed"))
+	m.status()
+	m.options.Postgres = onStandby
+	file := filepath.Join(t.TempDir(), "shop.tar.gz")
+	err := m.do(exportTo(file))
+	refused(t, err, hold.CommitsMissing)
+	mentions(t, "the error", err.Error(), "was written", "1 commit", "standby")
+	other := newMachine(t, "shop")
+	must(t, other.restore(file, "commands_in_backup", "goal_in_server:acme"))
+	if slices.Contains(other.operations(), "not-replayed") {
+		t.Error("the standby was not behind")
+	}
+}

@@ -1,0 +1,200 @@
+package transfer
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// The sources of --take SOURCE[:PART], besides the id of an earlier restore, which stands for its quarantine.
+const (
+	takeBackup = "backup"
+	takeHost   = "host"
+)
+
+var restoreID = regexp.MustCompile(`^restore-[0-9a-f]{16}$`)
+
+// choices are the values of --take.
+type choices struct {
+	sources map[string]string // by part; "" stands for every part that is not named
+	// quarantines are the restores of which every part is wanted.
+	quarantines []string
+	// quarantined has the paths of the versions that come from a quarantine, by part.
+	quarantined map[string]string
+	known       map[string]bool // the parts of sources that the restore has met
+}
+
+func parseChoices(values []string) (choices, error) {
+	c := choices{sources: map[string]string{}, quarantined: map[string]string{}, known: map[string]bool{"": true}}
+	for _, value := range values {
+		source, part, named := strings.Cut(value, ":")
+		switch other, twice := c.sources[spelled(part)]; {
+		case source != takeBackup && source != takeHost && !restoreID.MatchString(source), named && part == "":
+			return c, hold.Refuse(hold.KindUsage, "flag_value", "--take is %q and must be backup, host or restore-ID, alone or followed by :PART", value)
+		case !named && restoreID.MatchString(source):
+			c.quarantines = append(c.quarantines, source)
+		case twice && other != source:
+			return c, hold.Refuse(hold.KindUsage, "flags_exclude", "--take asks for both %s and %s", other, value)
+		default:
+			c.sources[spelled(part)] = source
+		}
+	}
+	return c, nil
+}
+
+// spelled is a name as JSON has it, which holds only UTF-8.
+func spelled(name string) string { return string([]rune(name)) }
+
+// sourceOf returns the version that the user has chosen for a part, or "".
+func (c *choices) sourceOf(name string) string {
+	if source, named := c.sources[name]; named {
+		c.known[name] = true
+		return source
+	}
+	return c.sources[""]
+}
+
+// checkAllKnown refuses a part that the Goal does not have, so that a typing error does not pass for a choice.
+func (c *choices) checkAllKnown() error {
+	for _, name := range slices.Sorted(maps.Keys(c.sources)) {
+		if !c.known[name] {
+			return hold.Refuse(hold.KindUsage, "flag_value", "--take names %q, which is no part in the backup; the preview without --take lists the parts that differ", name)
+		}
+	}
+	return nil
+}
+
+// eachQuarantined visits the versions of this host that a restore has moved to a folder. rel is the path in it.
+func eachQuarantined(dir, stateFile string, visit func(name, rel, file string) error) error {
+	names := map[string]string{filepath.Base(stateFile): nameProse, entryFile: nameEntry, projectRecordFile: nameProjectRecord}
+	return filepath.WalkDir(dir, func(file string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		rel := filepath.ToSlash(file[len(dir)+1:])
+		switch top, _, _ := strings.Cut(rel, "/"); {
+		case names[rel] != "":
+			return visit(names[rel], rel, file)
+		case top == baseNames[parts.Root], top == baseNames[parts.Project], top == instructionsFolder:
+			return visit(spelled(rel), rel, file)
+		}
+		return nil
+	})
+}
+
+// findQuarantined looks up the versions that --take wants from earlier restores, and stages those that are files.
+func (x *restore) findQuarantined() error {
+	c := &x.choices
+	for _, source := range slices.Compact(slices.Concat(c.quarantines, slices.Sorted(maps.Values(c.sources)))) {
+		if !restoreID.MatchString(source) {
+			continue
+		}
+		err := eachQuarantined(x.f.Folder.Quarantine(source), x.stateFile, func(name, rel, file string) error {
+			if chosen, named := c.sources[name]; named && chosen != source || !named && !slices.Contains(c.quarantines, source) {
+				return nil
+			}
+			c.sources[name], c.quarantined[name], c.known[name] = source, file, true
+			if base, rest, isFile := splitName(rel); isFile {
+				return x.restage(file, filepath.Join(x.stage.Base(base), filepath.FromSlash(rest)))
+			}
+			return nil
+		})
+		if errors.Is(err, fs.ErrNotExist) {
+			return hold.Refuse(hold.KindRefused, "file_missing", "this host's quarantine has no %s; prune may have removed it", source)
+		} else if err != nil {
+			return err
+		}
+	}
+	for name, source := range c.sources {
+		if restoreID.MatchString(source) && c.quarantined[name] == "" {
+			return hold.Refuse(hold.KindUsage, "flag_value", "the quarantine of %s has no part %q", source, name)
+		}
+	}
+	return nil
+}
+
+// restage puts a quarantined file in the place of the backup's, and of any staged file that is in the way.
+func (x *restore) restage(from, staged string) error {
+	for dir := filepath.Dir(staged); pathname.Within(dir, x.stage.Dir); dir = filepath.Dir(dir) {
+		if pathname.Exists(dir) && !isFolder(dir) {
+			return errors.Join(remove(dir), copyTo(from, staged))
+		}
+	}
+	return errors.Join(faultio.RemoveAll(staged), copyTo(from, staged))
+}
+
+// otherVersion is the quarantined version of a part if --take asks for that, and otherwise the backup's.
+func (x *restore) otherVersion(name string, ofBackup []byte) ([]byte, error) {
+	if file := x.choices.quarantined[name]; file != "" {
+		return system.ReadAtMost(file, system.MaxState)
+	}
+	return ofBackup, nil
+}
+
+// factOtherVersions is among the facts of a restore that chose between versions. OtherVersions reads it.
+const factOtherVersions = "other_versions"
+
+// otherChoices are the values of --take that reverse each choice of this restore.
+func (x *restore) otherChoices() (values []string) {
+	const mostNamed = 8
+	add := func(source string, names []string) {
+		if len(names) > mostNamed {
+			values, names = append(values, source), nil
+		}
+		for _, name := range names {
+			values = append(values, source+":"+name)
+		}
+	}
+	add(takeBackup, x.namesWith(kept, extended))
+	add(x.id, x.namesWith(replaced, removed))
+	return values
+}
+
+// reportChoices adds to a result what differed, and how to choose otherwise.
+func (x *restore) reportChoices(result cutover.Result) cutover.Result {
+	result.Notes = slices.Concat(x.differenceNotes(false), x.warningNotes(), result.Notes)
+	if values := x.otherChoices(); len(values) > 0 {
+		text, _ := json.Marshal(values) // they are strings
+		if result.Facts == nil {
+			result.Facts = map[string]string{}
+		}
+		result.Facts[factOtherVersions] = string(text)
+	}
+	return result
+}
+
+// OtherVersions removes from the facts of a restore the values of Request.Take that reverse its choices, and returns them.
+func OtherVersions(facts map[string]string) (take []string) {
+	_ = json.Unmarshal([]byte(facts[factOtherVersions]), &take) // most restores have none
+	delete(facts, factOtherVersions)
+	return take
+}
+
+// baseNames begin the name of a file in --take, in a record and in the quarantine.
+var baseNames = map[parts.Base]string{parts.Root: "runtime-root", parts.Project: "project"}
+
+func joinName(base parts.Base, elements ...string) string {
+	return path.Join(baseNames[base], filepath.ToSlash(filepath.Join(elements...)))
+}
+
+func splitName(name string) (base parts.Base, rest string, isFile bool) {
+	for base, top := range baseNames {
+		if rest, is := strings.CutPrefix(name, top+"/"); is {
+			return base, rest, true
+		}
+	}
+	return 0, "", false
+}
