@@ -52,7 +52,7 @@ func (c *Cluster) UseTLS(t testing.TB, required bool) (certificate string) {
 	if required {
 		kind = "hostssl"
 	}
-	c.replace(t, "pg_hba.conf", "local all all trust\nlocal replication all trust\n"+kind+" all all 127.0.0.1/32 scram-sha-256\n")
+	c.replace(t, "pg_hba.conf", "local all all trust\nlocal replication all trust\n"+kind+" all all 127.0.0.1/32 scram-sha-256\n") //nolint:dupword // database and role
 	c.Restart(t, "ssl = on")
 	return certificate
 }
