@@ -53,7 +53,8 @@ func FindValidations(ctx context.Context, g *side.Goal, projection authority.Can
 		if v.carried = !errors.Is(err, gateway.ErrServiceOutdated); !v.carried {
 			err = nil
 		}
-	} else if v.carried = serves(g.Place); v.carried {
+	} else { // a restore brings offers to a host that serves nobody yet
+		v.carried = serves(g.Place)
 		offered, err = gateway.OfferedValidations(g.Place, validation.Digests(needs))
 	}
 	for _, need := range needs {
