@@ -59,9 +59,9 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if err := e.checkHook(program); err != nil {
 		return nil, err
 	}
-	if root := e.defaultRoot(g); root != "" {
-		launch.Config.Follow = root
-		e.followDecisions(ctx, root, "")
+	if set, err := goals.Open(g.Choice, e.surroundings); err == nil && set.Root != "" {
+		launch.Config.Follow = set.Root
+		e.followDecisions(ctx, set.Root, set.IDs...) // a sleeping service must not delay the commands of other projects
 	}
 	status, err := launch.Exec()
 	if err != nil {
@@ -70,8 +70,8 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	return &answer.Answer{Shown: true, Refusal: &hold.Refusal{Kind: hold.Kind(status)}}, nil
 }
 
-func (e *env) followDecisions(ctx context.Context, root, goal string) {
-	for _, err := range gateway.FollowDecisions(ctx, root, goal) {
+func (e *env) followDecisions(ctx context.Context, root string, ids ...string) {
+	for _, err := range gateway.FollowDecisions(ctx, root, ids...) {
 		e.progress.Warn(view.Sentence(err.Error()))
 	}
 }

@@ -40,6 +40,7 @@ type Host struct {
 	Place    authority.Place
 	Registry string // the project's
 	Dir      string // for this package's files
+	Stamp    string // a file whose modification time is InstalledAt
 }
 
 // Update is the service's answer to a host that had the decisions with the digest Known.
@@ -209,8 +210,13 @@ func (h Host) Install(ctx context.Context, u Update) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
+	turnDiffers := r.turnDiffers()
 	if r, err = h.newRound(u, true); err != nil {
 		return err
+	}
+	if turnDiffers {
+		end, unstamped := h.stampInstallation() // a stop is installed all the same
+		defer func() { err = errors.Join(err, unstamped, end()) }()
 	}
 	r.run(context.WithoutCancel(ctx)) // each wait is short, and an interruption would go on record as a failure
 	return errors.Join(r.failure(), r.save())

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
@@ -239,7 +240,11 @@ func (h Host) editEntries(ctx context.Context, registration fence.Registration, 
 				summarized = append(summarized, field.Key)
 			}
 		}
-		return withPolicy(entry, withKeysOf(source, entry, summarized...))
+		synced := withPolicy(entry, withKeysOf(source, entry, summarized...))
+		if differs && write && entry.Get("synced_at") != nil { // or LoopX's dashboard asks for sync-global
+			synced.SetText("synced_at", time.Now().UTC().Format("2006-01-02T15:04:05-07:00"))
+		}
+		return synced
 	}, nil)
 	return differs || globalDiffers, err
 }

@@ -18,6 +18,8 @@ type Report struct {
 	// Withheld names what the owner has and this host does not get.
 	Withheld []string
 	OwnStop  bool
+	// Obstacle says why agents of this host get no turn, if that is known without an installation.
+	Obstacle error
 	// Warnings say all that and why, and name the local changes that were undone lately.
 	Warnings []string
 }
@@ -29,6 +31,7 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 		return report, err
 	}
 	r.run(ctx)
+	report.Obstacle = r.findObstacle(r.failedBefore)
 	warn := func(text string) { report.Warnings = append(report.Warnings, text) }
 
 	var waiting []string
@@ -45,7 +48,7 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 	}
 	if waiting != nil {
 		warn("This host differs from the serving host in: " + strings.Join(waiting, ", ") +
-			". The next loopx-migrate exec, or a running gateway, installs the owner's version.")
+			". The next command of LoopX installs the owner's version.")
 	}
 
 	if report.OwnStop = r.ownStop; r.ownStop {

@@ -18,6 +18,9 @@ import (
 // ErrServiceOutdated says that the service runs release 0.4, which sends only the list of agents.
 var ErrServiceOutdated = errors.New("the service runs an older release")
 
+// fetchLimit keeps a sleeping service from holding up a command for long.
+const fetchLimit = 5 * time.Second
+
 // joinedGoal is a Goal of this host that a service holds.
 type joinedGoal struct {
 	*client
@@ -34,7 +37,7 @@ func openJoined(place authority.Place) (joinedGoal, error) {
 		return joinedGoal{}, errChanged
 	}
 	return joinedGoal{joinedClient(place, *selected),
-		decisions.Host{Place: place, Registry: link.Registry, Dir: filepath.Dir(LinkPath(place))}}, nil
+		decisions.Host{Place: place, Registry: link.Registry, Dir: filepath.Dir(LinkPath(place)), Stamp: LinkPath(place)}}, nil
 }
 
 // fetchDecisions asks for the owner's decisions. They are sent only if this host has others.
@@ -65,17 +68,16 @@ func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Descr
 	return d, err
 }
 
-// FollowDecisions puts the owner's decisions in force for a joined Goal of a runtime root, or for all
-// if goal is empty. LoopX reads them from local files before it opens a store, so whoever starts LoopX
-// calls this first. It needs neither a gateway nor LoopX, and returns an error for each Goal that may be out of date.
-func FollowDecisions(ctx context.Context, root, goal string) (failures []error) {
-	// A sleeping service must not hold up the commands of other Goals for long.
-	const limit = 5 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// FollowDecisions puts the owner's decisions in force for those of the named Goals that a runtime root has
+// joined; an empty name stands for all. LoopX reads them from local files before it opens a store, so whoever
+// starts LoopX calls this first. It returns an error for each Goal that may be out of date, and on which
+// confirmTurn may then refuse a turn.
+func FollowDecisions(ctx context.Context, root string, goals ...string) (failures []error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
 	// join runs LoopX, whose hook calls this. The first installation is join's, which also brings the local sections.
 	places := slices.DeleteFunc(JoinedGoals(root), func(place authority.Place) bool {
-		return goal != "" && place.GoalID() != goal || changingLink(place)
+		return !slices.Contains(goals, "") && !slices.Contains(goals, place.GoalID()) || changingLink(place)
 	})
 	results := make([]error, len(places))
 	var running sync.WaitGroup
@@ -84,6 +86,7 @@ func FollowDecisions(ctx context.Context, root, goal string) (failures []error) 
 			j, err := openJoined(place)
 			if err == nil {
 				_, err = j.installDecisions(ctx, false)
+				awaitNextSecond(j.host)
 			}
 			results[i] = err
 		})
@@ -99,22 +102,10 @@ func FollowDecisions(ctx context.Context, root, goal string) (failures []error) 
 
 // CompareDecisions reports how this host differs from the owner's decisions, or fails with ErrServiceOutdated. It writes nothing.
 func CompareDecisions(ctx context.Context, place authority.Place) (report decisions.Report, err error) {
-	j, err := openJoined(place)
-	if err != nil {
-		return report, err
-	}
-	for range 3 {
-		var update decisions.Update
-		if _, update, err = j.fetchDecisions(ctx, false); err != nil {
-			break
-		}
-		if update.Digest == "" {
-			return report, ErrServiceOutdated
-		}
-		if report, err = j.host.Compare(ctx, update); !errors.Is(err, decisions.ErrSuperseded) {
-			break
-		}
-	}
+	err = withDecisions(ctx, place, func(h decisions.Host, u decisions.Update) (err error) {
+		report, err = h.Compare(ctx, u)
+		return err
+	})
 	return report, err
 }
 

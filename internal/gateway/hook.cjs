@@ -23,6 +23,7 @@
  */
 
 const PACKAGE = "/loopx/control_plane/";
+const SERVICE_TENANT = "loopx-migrate-service";
 const WRAP = "loopx-migrate.withGateway";
 // LoopX gives up after 10 to 15 s (reads) and 45 s (writes); our reason has to arrive before that.
 const READ_TIMEOUT_MS = 12000;
@@ -30,6 +31,8 @@ const COMMIT_TIMEOUT_MS = 30000;
 const READ_WAIT_MS = 8000;
 const WRITE_WAIT_MS = 25000;
 const POLL_MS = 150;
+// How long before its answer LoopX may have read the registry, where it does not say.
+const LONGEST_DECISION_MS = 10000;
 
 /** @type {import("node:async_hooks").AsyncLocalStorage<Attempt> | undefined} */
 let attempts;
@@ -236,7 +239,7 @@ function openStore(root, {goal_id, tenant_id, store_identity}, reopen) {
   }
   return {
     providerKind: "postgresql",
-    storeIdentity: async () => await mismatch() ?? call("identity", goal),
+    storeIdentity: async () => await mismatch(tenant_id === SERVICE_TENANT) ?? call("identity", goal),
     async loadAuthority() {
       const answer = await follow(call("load", goal), (store) => store.loadAuthority());
       const attempt = attempts?.getStore();
@@ -353,10 +356,68 @@ function forSharedLeases(change) {
 }
 
 /**
- * The LoopX functions that are rebound as their modules load. CheckLoopX in release.go has the same list.
- * @type {Record<string, {name: string, wrap: (original: AnyFunction) => AnyFunction, bound?: boolean}>}
+ * The runtime root and the Goal on which a request is about to give an agent a turn, and when LoopX read its registry.
+ * @param {string} method
+ * @param {any} params
+ * @returns {{root: string, goal: string, readAt: number} | undefined}
+ */
+function turnIn(method, params) {
+  const earliest = Date.now() - LONGEST_DECISION_MS;
+  const packet = method === "work_item.context.plan" && params?.packet;
+  if (packet?.goal_id && (packet.should_run || packet.safe_bypass_allowed)) {
+    const read = packet.projection_envelope?.sources?.find?.((/** @type {any} */ source) => source?.source_id === "registry");
+    return {root: packet.runtime_root, goal: packet.goal_id, readAt: Date.parse(read?.last_read_at) || earliest};
+  }
+  // Releases after 2.1 send only a part of the decision there. This earlier request does not tell its time.
+  if (method === "work_item.interaction_reads.project" && params?.should_run && !sendsWholeDecision()) {
+    const word = /--runtime-root ((?:'[^']*'|"'"|[^\s'])+)/.exec(params.command_prefix)?.[1] ?? "";
+    return {root: word.replaceAll(/'([^']*)'|"(')"/g, "$1$2"), goal: params.goal_id, readAt: earliest};
+  }
+  return undefined;
+}
+
+/** @type {boolean | undefined} */
+let wholeDecision;
+
+function sendsWholeDecision() {
+  try {
+    wholeDecision ??= require("node:fs").readFileSync(new URL(`${packageURL}work_items/context_readback.py`), "utf8").includes('{"packet": payload}');
+  } catch {
+    wholeDecision = false;
+  }
+  return wholeDecision;
+}
+
+/**
+ * LoopX takes a stop from local files. Before it gives a turn on a joined Goal, the gateway confirms that
+ * they held the owner's current decisions; see turn.go.
+ * @param {AnyFunction} dispatch
+ * @returns {AnyFunction}
+ */
+function withTurnCheck(dispatch) {
+  return async (...args) => {
+    const turn = turnIn(args[1], args[2]);
+    const selector = turn ? await readSelector(turn.root, turn.goal) : "";
+    if (turn && selector.includes(`"${SERVICE_TENANT}"`)) {
+      const {goal_id, tenant_id, store_identity} = JSON.parse(selector);
+      const answer = tenant_id === SERVICE_TENANT && await call("describe",
+        {runtime_root: turn.root, goal_id, tenant_id, store_identity, follows: true, registry_read_at_ms: turn.readAt});
+      if (answer && answer.status !== "described") {
+        // LoopX shows the message of its own errors only. If that class is gone, this throws too.
+        const {EffectRuntimeConflictError} = await import(`${packageURL}effect_runtime_errors.ts`);
+        throw new EffectRuntimeConflictError(`the owner's decisions could not be confirmed: ${answer.reason}`, answer.reason_code);
+      }
+    }
+    return dispatch(...args);
+  };
+}
+
+/**
+ * The LoopX functions that are rebound as their modules load. CheckLoopX in release.go has those that every shared Goal needs.
+ * @type {Record<string, {name: string, wrap: (original: AnyFunction) => AnyFunction, joinedOnly?: boolean, bound?: boolean}>}
  */
 const REBOUND = {
+  "effect_runtime_handlers.ts": {name: "dispatchEffectRuntimeMethod", wrap: withTurnCheck, joinedOnly: true},
   "coordination/local_authority_provider.ts": {name: "openLocalAuthorityStoreHandle", wrap: withGateway},
   "coordination/local_authority_write.ts": {name: "withCanonicalWriter", wrap: withRetry},
   "work_items/task_lease_eligibility.ts": {name: "leaseOwnerRejection",
@@ -371,11 +432,13 @@ let packageURL = "";
 
 /**
  * Refuses a shared Goal to a LoopX in which a function could not be rebound.
+ * @param {boolean} joined
  * @returns {Promise<Answer | undefined>}
  */
-async function mismatch() {
+async function mismatch(joined) {
   if (!packageURL) return undefined;
   for (const [file, target] of Object.entries(REBOUND)) {
+    if (target.joinedOnly && !joined) continue;
     if (!target.bound) await import(packageURL + file).catch(() => {}); // LoopX loads modules on demand
     if (!target.bound) {
       return {status: "failed", reason_code: "loopx_hook_mismatch",
@@ -398,7 +461,7 @@ function install() {
   attempts = new (require("node:async_hooks").AsyncLocalStorage)();
   try {
     settings = JSON.parse(require("node:fs").readFileSync(`${__dirname}/gateway.json`, "utf8"));
-    announce();
+    if (settings.address) announce(); // an installed hook has a locator of its own
   } catch {
     // Without settings the variable names the gateway.
   }

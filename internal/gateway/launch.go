@@ -1,19 +1,24 @@
 package gateway
 
 import (
+	"bufio"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // Launch is a command to be run with access to shared Goals.
@@ -86,10 +91,55 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 
 // inherits reports whether an outer exec or a service, which has the credential, serves this process already.
 func (l Launch) inherits() bool {
-	address := lookup(l.Env, addressVariable)
-	return address != "" && !l.Explicit && !slices.ContainsFunc(l.Env, isCredential) &&
-		strings.Contains(lookup(l.Env, "NODE_OPTIONS"), hookName) &&
-		slices.ContainsFunc(sockets(address), func(path string) bool { return ping(path) == nil })
+	return lookup(l.Env, addressVariable) != "" && !l.Explicit && !slices.ContainsFunc(l.Env, isCredential) && Serves(l.Env)
+}
+
+// UnderExec reports whether an environment has the variables of exec or of gateway --print-env. They
+// can outlive their gateway, as in a terminal multiplexer.
+func UnderExec(env []string) bool {
+	return lookup(env, addressVariable) != "" || preloadedHook(env) != ""
+}
+
+var preloadPattern = regexp.MustCompile(`--require="((?:[^"\\]|\\.)*hook\.cjs)"`)
+
+func preloadedHook(env []string) string {
+	found := preloadPattern.FindStringSubmatch(lookup(env, "NODE_OPTIONS"))
+	if found == nil {
+		return ""
+	}
+	return strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(found[1])
+}
+
+// Serves reports whether those variables lead to a hook and to a gateway that admits this user.
+// loader.py decides in the same way whether the installed hook steps aside.
+func Serves(env []string) bool {
+	hook := preloadedHook(env)
+	if hook == "" || !pathname.Exists(hook) {
+		return false
+	}
+	var settings struct{ Address string }
+	text, _ := system.ReadFile(filepath.Join(filepath.Dir(hook), settingsName))
+	_ = json.Unmarshal(text, &settings) // without settings the variable names the gateway
+	for _, address := range []string{settings.Address, lookup(env, addressVariable)} {
+		if address != "" && slices.ContainsFunc(sockets(address), admitsUser) {
+			return true
+		}
+	}
+	return false
+}
+
+// admitsUser is also true of a gateway that is too busy to greet.
+func admitsUser(socket string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	conn, err := dial(ctx, socket)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = conn.Close() }() // nothing was sent
+	_ = conn.SetReadDeadline(time.Now().Add(time.Second))
+	greeting, err := bufio.NewReader(conn).ReadString('\n')
+	return errors.Is(err, os.ErrDeadlineExceeded) || err == nil && !strings.Contains(greeting, "gateway_user_not_admitted")
 }
 
 // ServeParent serves on the socket inherited from Launch.Exec until the parent process ends.

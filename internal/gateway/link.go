@@ -238,6 +238,9 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 		return s.fail(out, r, err)
 	}
 	s.roots.Store(place.Root(), true)
+	if r.method == "describe" && r.arguments[argTurn] != nil {
+		return s.confirmTurn(ctx, out, place, r)
+	}
 	delete(r.arguments, "runtime_root")
 	switch r.method {
 	case "identity":

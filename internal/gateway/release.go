@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// rebound are the LoopX functions that the hook wraps, by file.
+// rebound are the LoopX functions that the hook wraps for every shared Goal, by file.
 var rebound = map[string]string{
 	"coordination/local_authority_provider.ts": "openLocalAuthorityStoreHandle(",
 	"coordination/local_authority_write.ts":    "withCanonicalWriter<",

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -23,6 +24,9 @@ func unhooked(tmp string) (locators []string) {
 		return nil // the hook of an earlier release does not announce itself
 	}
 	for _, path := range glob(tmp, "loopx-effect-runtime-*/runtime-*.json") {
+		if strings.Count(filepath.Base(path), "-") > 1 {
+			continue // the installed hook adds its digest to the name
+		}
 		var locator struct {
 			PID   int    `json:"pid"`
 			Token string `json:"token"`

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -20,8 +21,6 @@ if TYPE_CHECKING:
 
 HERE = os.path.dirname(__file__)
 MODE = os.environ.get("LOOPX_MIGRATE_HOOK")  # "off", or "probe" to report whether the change fits
-# exec and gateway --print-env bring their own hook and follow the owner's decisions themselves.
-UNDER_EXEC = "hook.cjs" in os.environ.get("NODE_OPTIONS", "") and MODE != "probe"
 # A gateway follows for five minutes after a shared call. This covers a dashboard that was idle for longer.
 FOLLOW_AGAIN_SECONDS = 30
 REMEMBER_FAILURE_SECONDS = 20
@@ -45,6 +44,47 @@ def option(name: str) -> str | None:
 
 def short_hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def admits_user(path: str) -> bool:
+    """Whether a gateway at a socket takes this user's calls. One that is too busy to greet does."""
+    import socket
+
+    try:
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(1)
+            connection.connect(path)
+            greeting = connection.recv(4096)
+            return bool(greeting) and b"gateway_user_not_admitted" not in greeting
+    except (socket.timeout, BlockingIOError):
+        return True
+    except OSError:
+        return False
+
+
+def gateway_serves(hook: str) -> bool:
+    """Whether the hook of exec or gateway --print-env finds a gateway. Serves in package gateway decides alike."""
+    try:
+        configured = json.loads(read(os.path.join(os.path.dirname(hook), "gateway.json"))).get("address")
+    except (OSError, ValueError):
+        configured = None
+    for address in filter(None, (configured, os.environ.get("LOOPX_MIGRATE_GATEWAY"))):
+        sockets = [os.path.join(address, name) for name in os.listdir(address) if name.endswith(".sock")] if os.path.isdir(address) else [address]
+        if any(map(admits_user, sockets)):
+            return os.path.exists(hook)
+    return False
+
+
+def drop_ended_exec() -> bool:
+    """Removes the hook of each exec that has ended from the environment. Returns whether that of a running one is left."""
+    options = os.environ.get("NODE_OPTIONS", "")
+    if "hook.cjs" not in options:
+        return False
+    for found in re.finditer(r'--require="((?:[^"\\]|\\.)*hook\.cjs)"', options):
+        if MODE != "probe" and gateway_serves(re.sub(r"\\(.)", r"\1", found[1])):
+            return True
+        os.environ["NODE_OPTIONS"] = os.environ["NODE_OPTIONS"].replace(found[0], "").strip()
+    return False
 
 
 def preload_hook(runtime: Any) -> None:
@@ -98,7 +138,8 @@ def recent_failure(root: str, goal_hash: str) -> tuple[str, str] | None:
 def isolate_goals(queue: Any) -> None:
     """Has LoopX's listings show an unreachable shared Goal as blocked, where they would fail for all Goals."""
     context, isolated = queue._active_state_goal_context, queue.RetiredTodoEventSourceError
-    if not issubclass(isolated, Exception):
+    release = tuple(map(int, sys.modules["loopx"].__version__.split(".")[:2]))
+    if not issubclass(isolated, Exception) or release > (2, 1):  # later releases isolate a Goal themselves
         return
 
     def goal_context(*args: Any, **named: Any) -> Any:
@@ -128,17 +169,19 @@ def isolate_goals(queue: Any) -> None:
     queue._active_state_goal_context = goal_context
 
 
-def follow_decisions(root: str) -> None:
-    """Installs the owner's decisions of the joined Goals that this command may concern."""
-    goal = option("--goal-id")
-    records = os.path.join(root, "authority-transition", "loopx-migrate")
-    joined = [name for name in ([short_hash(goal)] if goal else os.listdir(records))
-              if os.path.exists(os.path.join(records, name, "service", "link.json"))]
-    if not all(recent_failure(root, name) for name in joined):
+def follow_decisions(root: str, registry: str) -> None:
+    """Installs the owner's decisions of the joined Goals that this command may concern. After a failure the hook refuses a turn."""
+    named = option("--goal-id")
+    goals = [named] if named else [entry["id"] for entry in json.loads(read(registry))["goals"] if "id" in entry]
+    joined = [goal for goal in goals if not recent_failure(root, short_hash(goal))
+              and os.path.exists(os.path.join(root, "authority-transition", "loopx-migrate", short_hash(goal), "service", "link.json"))]
+    if joined:
         settings = json.loads(read(os.path.join(HERE, "gateway.json")))
-        words = [settings["program"], "--runtime-root=" + root, *(["--goal-id=" + goal] if goal else []), "exec-gateway", "follow"]
-        subprocess.run(words, env={"HOME": settings["home"], "LOOPX_MIGRATE_CONFIG": "off"}, cwd="/",
-                       stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, timeout=30)
+        followers = [subprocess.Popen([settings["program"], "--runtime-root=" + root, "--goal-id=" + goal, "exec-gateway", "follow"], cwd="/",
+                                      env={"HOME": settings["home"], "LOOPX_MIGRATE_CONFIG": "off"}, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+                     for goal in joined]
+        for follower in followers:
+            follower.wait(30)
 
 
 def runtime_roots(registry: str) -> list[str]:
@@ -169,9 +212,11 @@ def follow_before_reading() -> None:
             return
         try:
             if os.path.basename(args[0]) in names and is_due(registry := os.path.abspath(args[0])):
+                if registry != next(iter(due)) and not option("--goal-id"):
+                    return  # LoopX only checks the health of the other registries
                 for root in runtime_roots(registry):
                     if os.path.isdir(os.path.join(root, "authority-transition", "loopx-migrate")) and is_due(root):
-                        follow_decisions(root)
+                        follow_decisions(root, registry)
         except Exception:
             pass  # a file descriptor, or a registry that LoopX will report
 
@@ -209,7 +254,7 @@ class Changer:
 
 def install() -> None:
     changes: dict[str, Callable[[Any], None]] = {"loopx.control_plane.work_items.attention_queue": isolate_goals}
-    if not UNDER_EXEC:
+    if not drop_ended_exec():  # a running exec brings its own hook, and follows the owner's decisions itself
         follow_before_reading()
         changes["loopx.control_plane.effect_runtime"] = preload_hook
     sys.meta_path.insert(0, Changer(changes))

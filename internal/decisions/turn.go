@@ -1,0 +1,108 @@
+package decisions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// turnParts decide whether an agent gets a turn. The prose does not.
+var turnParts = []string{partPolicy, partGate, partCadence}
+
+// ErrArrivedLate says that LoopX read this host's files before the owner's newest decisions were in them.
+var ErrArrivedLate = errors.New("they arrived while the command was running; run it again")
+
+// installationBound is more than an installation waits for all its locks.
+const installationBound = 30 * time.Second
+
+// ConfirmInForce fails unless the owner's stop, settings, gate and cadence are in force, and were so
+// when LoopX read them at readAt. It installs what is missing, so that the next command finds it.
+func (h Host) ConfirmInForce(ctx context.Context, u Update, readAt time.Time) error {
+	r, err := h.newRound(u, false)
+	if err != nil {
+		return err
+	}
+	r.run(ctx)
+	if err := r.findObstacle(nil); err != nil {
+		return err
+	}
+	if r.turnDiffers() {
+		return cmp.Or(h.Enforce(ctx, u), ErrArrivedLate)
+	}
+	if !h.InstalledAt().Before(readAt) {
+		return ErrArrivedLate
+	}
+	return nil
+}
+
+// Enforce is Install, but fails only if a part that decides a turn is not in force afterwards.
+func (h Host) Enforce(ctx context.Context, u Update) error {
+	failed := h.Install(ctx, u)
+	r, err := h.newRound(u, false)
+	if err != nil {
+		return err
+	}
+	r.run(ctx)
+	if err := r.findObstacle(nil); err != nil || !r.turnDiffers() {
+		return err
+	}
+	return cmp.Or(failed, errors.New("another program keeps changing them"))
+}
+
+func (r *round) turnDiffers() bool {
+	return slices.ContainsFunc(r.differs, func(part string) bool { return slices.Contains(turnParts, part) })
+}
+
+// findObstacle returns why a part that decides a turn cannot be in force. failures, by part, are those of
+// an earlier installation; they count where the part still differs.
+func (r *round) findObstacle(failures map[string]string) error {
+	sent := map[string]bool{partPolicy: r.Set.Policy != "", partGate: r.Set.History != nil, partCadence: r.Set.Cadence != nil}
+	for _, part := range turnParts {
+		why := r.Failures[part]
+		if why == "" && slices.Contains(r.differs, part) {
+			why = failures[part]
+		}
+		if !sent[part] {
+			why = "the serving host does not send it"
+			if i := slices.IndexFunc(r.Set.Withheld, func(w Withheld) bool { return w.Name == part }); i >= 0 {
+				why = r.Set.Withheld[i].Reason
+			}
+		}
+		if why != "" {
+			return errors.New("the " + part + ": " + why)
+		}
+	}
+	return nil
+}
+
+// InstalledAt is when a part that decides a turn was last changed on this host. It lies in the
+// future during an installation.
+func (h Host) InstalledAt() time.Time {
+	info, err := os.Stat(h.Stamp)
+	if err != nil || time.Until(info.ModTime()) > installationBound { // the clock was set back
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
+// stampInstallation records for all processes that the parts which decide a turn are changing, and
+// with end, that they have. Setting a file's time needs no free space.
+func (h Host) stampInstallation() (end func() error, err error) {
+	if h.Stamp == "" {
+		return func() error { return nil }, nil
+	}
+	return func() error { return touch(h.Stamp, time.Now()) }, touch(h.Stamp, time.Now().Add(installationBound))
+}
+
+func touch(path string, to time.Time) error {
+	file, err := system.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(system.Touch(file.Fd(), to), file.Close())
+}

@@ -1,0 +1,86 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+)
+
+// argTurn makes describe the hook's question whether an agent may start a turn. Its value is when LoopX
+// read the registry, in Unix milliseconds. An older gateway passes it on to the service, which ignores it.
+const argTurn = "registry_read_at_ms"
+
+// DecisionsPending is the reason code of a joined host on which the owner's decisions are not in force.
+const DecisionsPending = "decisions_pending"
+
+// confirmTurn answers "described" only if LoopX has decided on the owner's current decisions.
+func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority.Place, r request) error {
+	if s.Root != "" && !pathname.Same(s.Root, r.root) { // another user's gateway installs nothing for the agents
+		return send(out, reply("described"))
+	}
+	ms, _ := strconv.ParseInt(string(r.arguments[argTurn]), 10, 64) // an invalid time is older than any installation
+	err := withDecisions(ctx, place, func(h decisions.Host, u decisions.Update) error {
+		return h.ConfirmInForce(ctx, u, time.UnixMilli(ms))
+	})
+	if err != nil && !errors.Is(err, ErrServiceOutdated) {
+		return s.fail(out, r, err)
+	}
+	return send(out, reply("described"))
+}
+
+// withDecisions fetches the owner's decisions for use, and again if another process installed newer ones
+// meanwhile. A failure on this host has the reason DecisionsPending.
+func withDecisions(ctx context.Context, place authority.Place, use func(decisions.Host, decisions.Update) error) error {
+	if changingLink(place) {
+		return refuse(errBusy.Reason, "this host is joining or leaving the Goal")
+	}
+	j, err := openJoined(place)
+	if err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, fetchLimit)
+	defer cancel()
+	for range 3 {
+		var update decisions.Update
+		if _, update, err = j.fetchDecisions(limited, false); err != nil {
+			return err
+		}
+		if update.Digest == "" {
+			return ErrServiceOutdated
+		}
+		if err = use(j.host, update); !errors.Is(err, decisions.ErrSuperseded) {
+			break
+		}
+	}
+	if err != nil {
+		return hold.Refuse(hold.KindUnproved, DecisionsPending, "%s", Explain(err))
+	}
+	return nil
+}
+
+// EnforceDecisions installs the owner's decisions, as an agent's next command would. It fails with
+// DecisionsPending if that command would get no turn.
+func EnforceDecisions(ctx context.Context, place authority.Place) error {
+	return withDecisions(ctx, place, func(h decisions.Host, u decisions.Update) error { return h.Enforce(ctx, u) })
+}
+
+// IsDecisionsPending reports whether an error has that reason.
+func IsDecisionsPending(err error) bool {
+	refusal, is := errors.AsType[*hold.Refusal](err)
+	return is && refusal.Reason == DecisionsPending
+}
+
+// awaitNextSecond lets the second of the last installation end. LoopX tells only in whole seconds when
+// it read the registry, so a command that starts earlier would get no turn.
+func awaitNextSecond(h decisions.Host) {
+	if wait := time.Until(h.InstalledAt().Truncate(time.Second).Add(time.Second)); wait <= time.Second {
+		time.Sleep(wait)
+	}
+}

@@ -1,0 +1,230 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// pair is a serving host, and a joined one whose network can be cut.
+type pair struct {
+	plainUser
+	desk computer
+	// cutFor is how many of the next connections fail, and offline makes all fail.
+	cutFor  atomic.Int32
+	offline atomic.Bool
+	// route runs a command of the joined host as its agents do. It is empty with the hook.
+	route []string
+}
+
+func newPair(t *testing.T) *pair {
+	p := &pair{}
+	p.plainUser, p.desk, _ = newPlainUser(t)
+	p.rerouteLink()
+	p.desk.loopx("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P1] Grease the winch", "--task-class", "advancement_task").done(t)
+	return p
+}
+
+func (p *pair) record(name string) string {
+	return filepath.Join(p.home, ".loopx", "authority-transition", "loopx-migrate", fixture.SHA256([]byte(goalID))[:16], "service", name)
+}
+
+func (p *pair) registry() string { return filepath.Join(p.project, ".loopx", "registry.json") }
+
+func (p *pair) rerouteLink() {
+	service := p.run("cat", p.record("link.json")).is("address")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(p.t, err)
+	p.t.Cleanup(func() { _ = listener.Close() })
+	go func() {
+		for inside, err := listener.Accept(); err == nil; inside, err = listener.Accept() {
+			if p.offline.Load() || p.cutFor.Add(-1) >= 0 {
+				_ = inside.Close()
+			} else {
+				go relayTo(service, inside)
+			}
+		}
+	}()
+	replaceIn(p.t, p.record("link.json"), service, listener.Addr().String())
+}
+
+func (p *pair) useHook() { p.route = nil; p.migrate("hook", "--yes").done(p.t) }
+
+func (p *pair) useExec() {
+	p.migrate("hook", "--remove", "--yes").done(p.t)
+	p.route = []string{p.program, "exec", "--"}
+}
+
+// line is a command of the joined host's user, whose background processes stay within the test.
+func (p *pair) line(route []string, words ...string) []string {
+	return slices.Concat([]string{"env", "TMPDIR=" + p.home, "PATH=" + filepath.Dir(p.loopxProgram) + ":" + os.Getenv("PATH")}, route, words)
+}
+
+func (p *pair) asAgent(words ...string) answer {
+	p.t.Helper()
+	return p.run(p.line(p.route, slices.Concat([]string{p.loopxProgram, "--format", "json"}, words, []string{"--goal-id", goalID})...)...)
+}
+
+func (p *pair) shouldRun() answer {
+	p.t.Helper()
+	return p.asAgent("quota", "should-run", "--agent-id", "ben")
+}
+
+func (p *pair) owner(operation string) {
+	p.t.Helper()
+	p.desk.loopx("goal-lifecycle", "--goal-id", goalID, "--operation", operation, "--actor-kind", "owner", "--execute").done(p.t)
+}
+
+// whileReadOnly mounts a directory read-only, which also stops root.
+func whileReadOnly(t testing.TB, dir string) (undo func()) {
+	if err := unix.Mount(dir, dir, "", unix.MS_BIND, ""); errors.Is(err, unix.EPERM) {
+		t.Skip("only root can mount")
+	}
+	undo = func() { _ = unix.Unmount(dir, unix.MNT_DETACH) } // it may be called twice
+	t.Cleanup(undo)
+	must(t, unix.Mount("", dir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	return undo
+}
+
+// whileLocked holds a lock file as a suspended LoopX does.
+func whileLocked(t testing.TB, path string) (undo func()) {
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	must(t, err)
+	must(t, unix.Flock(int(file.Fd()), unix.LOCK_EX))
+	undo = func() { _ = file.Close() } // it may be called twice
+	t.Cleanup(undo)
+	return undo
+}
+
+func whileAway(t testing.TB, path string) (undo func()) {
+	must(t, os.Rename(path, path+".away"))
+	return func() { must(t, os.Rename(path+".away", path)) }
+}
+
+// obstacles keep a stop from following. The gateway's own tests have one for each error path; these show that LoopX obeys.
+var obstacles = []struct {
+	name        string
+	short, read bool // it also runs without LOOPX_MIGRATE_LONG; todo list still succeeds
+	says        string
+	cause       func(*pair) (undo func())
+}{
+	{name: "the network returns after the first connection", short: true, read: true, cause: func(p *pair) func() { p.cutFor.Store(1); return func() {} }},
+	{name: "the registry cannot be locked", short: true, read: true, says: "the policy", cause: func(p *pair) func() {
+		lock := p.registry() + ".lock"
+		must(p.t, errors.Join(os.RemoveAll(lock), os.Mkdir(lock, 0o700)))
+		return func() { must(p.t, os.Remove(lock)) }
+	}},
+	{name: "the project is read-only", read: true, says: "the policy", cause: func(p *pair) func() { return whileReadOnly(p.t, filepath.Dir(p.registry())) }},
+	{name: "the registry is locked", read: true, says: "the policy", cause: func(p *pair) func() { return whileLocked(p.t, p.registry()+".lock") }},
+	{name: "another installation hangs", read: true, says: "lock", cause: func(p *pair) func() { return whileLocked(p.t, p.record("followed.json.lock")) }},
+	{name: "the record is of a later release", read: true, cause: func(p *pair) func() { return replaceIn(p.t, p.record("followed.json"), "followed_v1", "followed_v9") }},
+	{name: "the owner's registry is away", read: true, says: "on the serving host", cause: func(p *pair) func() {
+		return whileAway(p.t, filepath.Join(p.desk.project, ".loopx", "registry.json"))
+	}},
+	{name: "the network is down", cause: func(p *pair) func() { p.offline.Store(true); return func() { p.offline.Store(false) } }},
+	{name: "the token is lost", cause: func(p *pair) func() { return whileAway(p.t, p.record("link.json")) }},
+	{name: "the Goal is frozen", cause: func(p *pair) func() {
+		p.desk.tool("freeze", "--to=file:", "--no-loopx-check", "--yes").done(p.t)
+		return func() { p.desk.tool("abort", "--no-loopx-check", "--yes").done(p.t) }
+	}},
+}
+
+// The owner stops the Goal while the joined host is idle. Whatever keeps the stop from following, no agent is told to run.
+func TestInteropAStopIsNeverMissed(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*pair){"hook": (*pair).useHook, "exec": (*pair).useExec} {
+		t.Run(name, func(t *testing.T) {
+			if name == "hook" && !fixture.Long() {
+				t.Skip("both have the same guard")
+			}
+			t.Parallel()
+			p := newPair(t)
+			prepare(p)
+			for _, c := range obstacles {
+				if !c.short && !fixture.Long() {
+					continue
+				}
+				if a := p.shouldRun(); a.is("decision") != "run" {
+					t.Fatalf("before %q: %s", c.name, a.text)
+				}
+				if p.route == nil {
+					p.endBackgroundProcesses()
+				}
+				awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+				p.owner("stop")
+				undo := c.cause(p)
+				if a := p.shouldRun(); a.at("should_run") != false || !strings.Contains(a.is("reason"), c.says) {
+					t.Errorf("%s: %.1500s", c.name, a.text)
+				}
+				if c.read && fixture.Long() {
+					p.asAgent("todo", "list").done(t)
+					if a := p.local.run(p.line(p.route, p.loopxProgram, "--format=json", "quota", "should-run", "--goal-id", localGoal)...); a.at("ok") != true {
+						t.Errorf("%s: the local Goal: %.1500s", c.name, a.text)
+					}
+				}
+				undo()
+				p.owner("resume")
+			}
+		})
+	}
+}
+
+// Later releases send the background process only a part of their decision.
+func TestLongAStopIsNotMissedByALaterLoopX(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	replaceIn(t, filepath.Join(p.site, "loopx", "control_plane", "work_items", "context_readback.py"),
+		`{"packet": payload}`, `{"packet": {key: value for key, value in payload.items() if key not in ("goal_id", "runtime_root")}}`)
+	p.useExec()
+	awaitThat(t, "the Goal runs", func() bool { return p.shouldRun().is("decision") == "run" })
+	awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+	p.owner("stop")
+	whileLocked(t, p.registry()+".lock")
+	if a := p.shouldRun(); a.at("should_run") != false || !strings.Contains(a.is("reason"), "the policy") {
+		t.Errorf("%.1500s", a.text)
+	}
+}
+
+// A terminal multiplexer keeps the variables of an exec that has ended.
+func TestLongTheHookOutlivesAnExec(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	p.useHook()
+	saved := p.run(p.line(nil, p.program, "exec", "--", python(), "-c", "import json, os; print(json.dumps(dict(os.environ)))")...).done(t)
+	awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+	p.route = []string{"env"}
+	for _, name := range []string{"NODE_OPTIONS", "TMPDIR", "LOOPX_MIGRATE_GATEWAY"} {
+		p.route = append(p.route, name+"="+saved.is(name))
+	}
+	p.asAgent("todo", "list").done(t)
+	if a := p.run(p.line(p.route, p.program, "status", "--output=json")...).done(t); a.at("facts", "hook_missing") != nil || strings.Contains(a.is("facts", "health", "summary"), "exec") {
+		t.Error(a.text)
+	}
+}
+
+func TestLongASleepingServiceSparesOtherProjects(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	p.useHook()
+	for _, route := range [][]string{nil, {p.program, "exec", "--"}} {
+		p.endBackgroundProcesses()
+		p.offline.Store(true)
+		if a := p.local.run(p.line(route, p.loopxProgram, "--format=json", "quota", "plan")...).done(t); strings.Contains(a.text, "may not be in force") {
+			t.Errorf("through %q: %s", route, a.text[len(a.text)-300:])
+		}
+		if a := p.run(p.line(route, p.loopxProgram, "--format=json", "quota", "plan")...); !strings.Contains(a.text, "may not be in force") {
+			t.Errorf("through %q, the joined Goal is not followed", route)
+		}
+	}
+}
