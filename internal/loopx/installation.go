@@ -54,9 +54,8 @@ type Installation struct {
 // lookups are remembered for all projects of one Installation.
 type lookups struct {
 	projects sync.Map // *lookup by project
-	// These are the same in every project. Both are by path.
-	entryPoints  sync.Map // Program
-	nodeVersions sync.Map // string
+	// entryPoints are the same in every project.
+	entryPoints sync.Map // Program by path
 }
 
 type lookup struct {

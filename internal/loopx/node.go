@@ -1,8 +1,10 @@
 package loopx
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,6 +23,23 @@ type Node struct {
 
 	behindShim string          // the executable, if Path is a shim or a wrapper
 	as         *system.Account // who asked that shim, if not this process's user
+
+	// These say why it has no Version.
+	timedOut, badOptions bool
+}
+
+// failedNode is the Node.js whose command has ended with err.
+func failedNode(ctx context.Context, err error) Node {
+	exit, exited := errors.AsType[*exec.ExitError](err)
+	return Node{timedOut: ctx.Err() != nil, badOptions: exited && os.Getenv("NODE_OPTIONS") != "" &&
+		(bytes.Contains(exit.Stderr, []byte("NODE_OPTIONS")) || bytes.Contains(exit.Stderr, []byte("preload")))}
+}
+
+func (n Node) describeFailure() (cause, remedy string) {
+	if n.badOptions {
+		return "the node on PATH does not start with this NODE_OPTIONS", "correct or unset NODE_OPTIONS"
+	}
+	return "there is no working node on PATH", "put a current Node.js 24 first on PATH"
 }
 
 // Node is the Node.js that LoopX starts in the project: the first on the PATH of its process.
@@ -111,7 +130,7 @@ func askNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node,
 	// A shim or a preloaded script may print more.
 	found := regexp.MustCompile(`(?m)^v(\d\S*) (\S+) ([^\r\n]*)`).FindStringSubmatch(string(out))
 	if err != nil || found == nil {
-		return Node{}, ""
+		return failedNode(ctx, err), ""
 	}
 	return Node{Path: path, Version: found[1], SQLite: found[2]}, found[3]
 }
@@ -123,8 +142,10 @@ func (i *Installation) NodeProblem(ctx context.Context) *Problem {
 	}
 	const remedy = "; put a current Node.js 24 first on PATH"
 	switch node := i.Node(ctx); {
+	case node.timedOut: // that shows nothing
 	case node.Version == "":
-		return &Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and there is no working node on PATH" + remedy}
+		cause, first := node.describeFailure()
+		return &Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and " + cause + "; " + first}
 	case !i.AdmitsSQLite(node.SQLite):
 		return &Problem{NodeTooOld, fmt.Sprintf("LoopX cannot open SQLite with Node.js %s (SQLite library: %s)%s", node.Version, node.SQLite, remedy)}
 	}

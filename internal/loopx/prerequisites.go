@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // minimumNode is the oldest Node.js that LoopX starts its background process with, newest release first.
@@ -31,40 +32,50 @@ func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy stri
 		if p.Release.before(needs.since) || i.AdmitsSQLite == nil {
 			continue
 		}
-		found := "there is no working node on PATH"
-		if version := i.nodeVersion(ctx, p); version != "" {
-			if !Release(version).before(needs.node) {
-				break
-			}
-			found = "the one on PATH is " + version
+		node := i.nodeVersion(ctx, p)
+		if node.timedOut || node.Version != "" && !Release(node.Version).before(needs.node) {
+			break
 		}
-		return fmt.Sprintf("%s needs Node.js %s or later, and %s", name, needs.node, found), "put a current Node.js 24 first on PATH"
+		found, remedy := node.describeFailure()
+		if node.Version != "" {
+			found = "the one on PATH is " + node.Version
+		}
+		return fmt.Sprintf("%s needs Node.js %s or later, and %s", name, needs.node, found), remedy
 	}
 	return "", ""
 }
 
-// nodeVersion is the Version of Node. An executable answers --version without starting its engine, in a
-// tenth of the time, and alike in every project.
-func (i *Installation) nodeVersion(ctx context.Context, p Program) string {
+// versions are the answers to --version, by path. They last as long as the process, which may serve a whole fleet.
+var versions sync.Map
+
+// nodeVersion is Node, perhaps without its SQLite. An executable answers --version without starting its
+// engine, in a tenth of the time, and alike in every project.
+func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
 	path, err := i.lookPath("node", i.pathOf(p))
 	if err != nil {
-		return ""
+		return Node{}
 	}
-	if version, is := i.lookups().nodeVersions.Load(path); is {
-		return version.(string)
+	file, err := os.Stat(path)
+	if err != nil {
+		return Node{}
+	}
+	for _, answers := range []*sync.Map{&executables, &versions} {
+		if known, is := answers.Load(path); is && unchanged(known.(executable).file, file) {
+			return known.(executable).node
+		}
 	}
 	if Owner(i.dir()) != nil || !isNodeItself(path) {
-		return i.Node(ctx).Version
+		return i.Node(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
 	defer cancel()
 	out, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {
-		return ""
+		return failedNode(ctx, err)
 	}
-	version := strings.TrimPrefix(strings.TrimSpace(string(out)), "v")
-	i.lookups().nodeVersions.Store(path, version)
-	return version
+	node := Node{Path: path, Version: strings.TrimPrefix(strings.TrimSpace(string(out)), "v")}
+	versions.Store(path, executable{file, node})
+	return node
 }
 
 // isNodeItself tells Node.js from a shim, which is a script or a link to its version manager.
