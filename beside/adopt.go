@@ -130,7 +130,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 		return a, err
 	}
 	if len(a.plan.Holds) == 0 && a.action != actionJoin {
-		return a, a.nothingToAdoptError()
+		return a, a.nothingToAdoptError(ctx)
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
 	return a, err
@@ -138,7 +138,10 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 
 // nothingToAdoptError refuses an adoption that found no difference, and says so if PostgreSQL was
 // not checked.
-func (a *adoption) nothingToAdoptError() error {
+func (a *adoption) nothingToAdoptError(ctx context.Context) error {
+	if shown, err := a.flow.Display(ctx); err == nil && shown != nil && len(shown.Remarks) > 0 && shown.Remarks[0].Code == hold.CommitsMissing {
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "%s. This host knows no such copy; to go on without one, run `loopx-migrate project --confirm`", shown.Remarks[0].Detail)
+	}
 	if a.serverState.Identity == "" && !a.req.Detach {
 		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "this runtime root shows no sign of a restore. PostgreSQL was not checked: "+
 			"if the Goal was ever there, give --postgres and --tenant")

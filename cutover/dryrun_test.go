@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -49,10 +50,10 @@ func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 		acceptsAll: "yes",
 		refusesAll: "no",
 		"exit 1":   "no",
-		`echo '{"ok":false,"error_code":"goal_acceptance_unbound"}'; exit 1`:                                              "yes",
-		`echo '{"ok":false,"error_code":"owner_only","code":"owner_only"}'; exit 1`:                                       "yes",
-		`echo '{"ok":false,"error_code":"provider_read_unavailable"}'; exit 1`:                                            "no",
-		`mkdir "$0.once" || exec echo '{"ok":true}'; echo '{"ok":false,"error_code":"authority_source_changed"}'; exit 1`: "yes",
+		`echo '{"ok":false,"error_code":"goal_acceptance_unbound"}'; exit 1`:                                                                                   "yes",
+		`echo '{"ok":false,"error_code":"owner_only","code":"owner_only"}'; exit 1`:                                                                            "yes",
+		`echo '{"ok":false,"error_code":"provider_read_unavailable"}'; exit 1`:                                                                                 "no",
+		`case "$*" in *quota*) exit 2;; esac; mkdir "$0.once" || exec echo '{"ok":true}'; echo '{"ok":false,"error_code":"authority_source_changed"}'; exit 1`: "yes",
 	} {
 		r := registeredRig(t)
 		commands := r.askingLoopX("2.1.1", body)
@@ -115,13 +116,58 @@ func TestStatusMakesNoDryRunWhereItTellsNothing(t *testing.T) {
 	}
 }
 
-// A dry run would record itself as the last holder of the Markdown file's lock.
-func TestStatusListsAGoalInMarkdown(t *testing.T) {
+// A dry run records itself as the last holder of the Markdown file's lock.
+func TestStatusKeepsTheEvidenceInALock(t *testing.T) {
 	t.Parallel()
-	r := newFilesRig(t)
-	commands := r.askingLoopX("1.2.0", refusesAll)
-	if h := r.health(); h.Answer != "no" || !strings.Contains(commands(), "todo list") || strings.Contains(commands(), "todo add") {
-		t.Errorf("%s, after %q", h.Summary, commands())
+	const old, recent, died = `{"pid":7,"released_at":"then"}`, `{"pid":7,"host":"desk","released_at":"then"}`, `{"pid":7,"host":"desk"}`
+	for _, c := range []struct {
+		release, holder string
+		dryRun          bool
+	}{{"1.2.0", "", true}, {"1.2.0", recent, true}, {"1.2.0", old, false}, {"1.2.0", died, false}, {"1.0.5", old, true}, {"1.0.5", recent, false}, {"1.0.5", "", false}} {
+		r := newFilesRig(t)
+		if err := os.WriteFile(r.flow.Registration.StateFile+".lock", []byte(c.holder), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		commands := r.askingLoopX(c.release, refusesAll)
+		if h := r.health(); h.Answer != "no" || strings.Contains(commands(), "todo list") == c.dryRun || strings.Contains(commands(), "todo add") != c.dryRun {
+			t.Errorf("%+v: %s, after %q", c, h.Summary, commands())
+		}
+	}
+}
+
+func TestStatusAsksForATurn(t *testing.T) {
+	t.Parallel()
+	const unhealthy = `echo '{"ok":false,"groups":{}}'; exit 1`
+	for _, c := range []struct{ plan, status, answer, says string }{
+		{`echo '{"ok":true,"groups":{"eligible":[{"goal_id":"GOAL"}]}}'`, "", "yes", "would give a turn"},
+		{`echo '{"ok":true,"groups":{"paused":[{"goal_id":"GOAL","quota":{"reason":"stopped"}}],"blocked_health":[{"goal_id":"other"}]}}'`, "", "yes", "(stopped)"},
+		{`echo '{"ok":true,"groups":{"blocked_health":[{"goal_id":"GOAL","recommended_action":"mend it"}]}}'`, "", "no", "mend it"},
+		{unhealthy, `echo '{"ok":false,"contract":{"errors":["a secret is public"]}}'; exit 1`, "no", "a secret is public"},
+		{unhealthy, acceptsAll, "yes", "passed a dry run"}, // another Goal's fault
+		{`echo '{"ok":false,"envelope":{}}'; exit 1`, refusesAll, "yes", "passed a dry run"},
+		{"echo usage; exit 2", refusesAll, "yes", "passed a dry run"},
+	} {
+		r := registeredRig(t)
+		plan := strings.ReplaceAll(c.plan, "GOAL", r.flow.Place.GoalID())
+		commands := r.askingLoopX("2.1.1", `case " $* " in *" plan "*) `+plan+`;; *" status "*) `+c.status+`;; *) `+acceptsAll+`;; esac`)
+		if h := r.health(); h.Answer != c.answer || !strings.Contains(h.LoopX.Summary, c.says) || strings.Contains(commands(), "should-run") {
+			t.Errorf("%s: %s; %s", c.plan, h.Summary, h.LoopX.Summary)
+		}
+	}
+}
+
+func TestSlowLoopXIsUnknown(t *testing.T) {
+	t.Parallel()
+	for _, slow := range []string{"todo", "quota"} {
+		r := registeredRig(t)
+		r.askingLoopX("2.1.1", `case " $* " in *" `+slow+` "*) sleep 600;; esac; `+acceptsAll)
+		if _, err := r.flow.LoopX.Find(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		r.flow.LoopX.Timeout = time.Second
+		if h := r.health(); h.Answer != "unknown" || h.Err() == nil || hold.AsRefusal(h.Err()).Kind != hold.KindUnproved || !strings.Contains(h.Summary, "--loopx-timeout") {
+			t.Errorf("a slow %s: %s, %v", slow, h.Summary, h.Err())
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,9 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -20,7 +21,7 @@ import (
 // Health answers the question "can agents work on this Goal?". Every report on a Goal prints this
 // answer instead of deriving its own. Its JSON form contains no absolute path.
 type Health struct {
-	// Answer is "yes" if the authority would take a write now and the project's LoopX can use it,
+	// Answer is "yes" if the authority would take a write now and LoopX finds the Goal healthy enough for a turn,
 	// "no" if something is known to stop agents, and "unknown" if something could not be examined.
 	Answer string `json:"agents_can_work"`
 	// Reason is the reason code of any answer but "yes".
@@ -165,6 +166,10 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	if x.checkSharedGoal(); h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
+	if x.checkRegistryOfJoinedHost() {
+		return
+	}
+	h.Shared.Reach = x.findAgentsReach(ctx)
 	x.checkRegisteredAfterHandOverAbort()
 	x.warnOfStuckLocks()
 	x.warnOfRetiredStoreWrites()
@@ -177,14 +182,27 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 			h.Agents = position.AgentsNothing
 		}
 	}
-	if s.Position.Row().ID != "restore_interrupted" { // resume writes the state file
+	// The state file shows the hook's server, and resume writes it after an interrupted restore.
+	if x.checkHookUsesThisServer() && s.Position.Row().ID != "restore_interrupted" {
 		x.checkStateFile(ctx, head)
 	}
 	x.checkLoopXCanUseGoal(ctx, head, checked)
-	if h.Answer == yes && seen.Authority().Tenant != "" && !plain.Works(ctx, f.LoopX) {
-		h.Summary += " through loopx-migrate exec or gateway"
+	x.checkRequestLimit(ctx, head)
+	if h.Answer == yes && seen.Authority().Tenant != "" && !h.Shared.Reach.ByHook() {
+		h.Summary += " through loopx-migrate exec"
 	}
-	s.Idle = s.Idle && h.err == nil && h.Answer != no && h.Running.PID == 0
+	s.Idle = (s.Idle || x.needsNoMigration()) && h.err == nil && h.Answer != no && h.Running.PID == 0
+}
+
+// needsNoMigration reports whether a Goal that was never migrated is healthy where it is.
+func (x examination) needsNoMigration() bool {
+	h := &x.Health
+	if x.Position.Row().ID != "not_migrated" || len(x.Next) == 0 || x.Next[0].Do.Command != CommandCutover {
+		return false
+	}
+	store := x.f.Goal().Store(&manifest.Manifest{Source: x.seen.Authority()}, side.Source).Traits()
+	inDatabase := !store.Files && !store.Bare
+	return inDatabase || h.Answer == yes && h.LoopX != nil && h.LoopX.Passed()
 }
 
 // checkRegisteredAfterHandOverAbort finds an abort of a hand-over that has unfrozen the Goal, but could not
@@ -259,13 +277,15 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 		head, err = x.f.loadHead(ctx, side.Beside(g, live))
 	}
 	if damage.Is(err) {
-		x.markWritesBlocked(writable.Finding{Code: string(authority.ReasonProtocolViolation), Cause: "its store is damaged", Remedy: "locate the damage with verify, and restore the store from a backup"})
+		x.markWritesBlocked(*writable.Damaged())
 		h.Agents = position.AgentsNothing
 		return head
 	}
 	var report writable.Report
-	if err == nil {
+	if err == nil && x.asksLoopX() {
 		report, err = writable.Check(ctx, g, live, head)
+	} else if err == nil {
+		report, err = writable.CheckQuickly(ctx, g, live, head)
 	}
 	switch {
 	case report.Obstacle != nil:
@@ -280,7 +300,10 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 		h.warn(w.Code, w.Cause)
 		x.Idle = false
 	}
+	reach, obstacle := h.Shared.Reach, x.enforceDecisions(ctx)
 	h.Shared = sharedgoal.Check(ctx, g)
+	h.Shared.Reach = reach
+	x.checkDecisionsInForce(cmp.Or(obstacle, h.Shared.DecisionsObstacle()))
 	for _, text := range h.Shared.Warnings() {
 		h.warn("", text)
 	}

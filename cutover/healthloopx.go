@@ -2,10 +2,12 @@ package cutover
 
 import (
 	"context"
+	"os"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -19,7 +21,7 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 		return
 	}
 	known := x.f.lookUpLoopXCompatibility(ctx, x.seen, head.Projection)
-	if checked == nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal && h.Answer == yes && !isLoopXKnownIncompatible(known) {
+	if checked == nil && x.asksLoopX() && h.Answer == yes && !isLoopXKnownIncompatible(known) {
 		checked = x.f.testLoopXCanWrite(ctx, x.seen)
 	}
 	if known != nil && known.Remedy != "" && checked != nil && checked.Status != loopx.NotChecked && !checked.Unusable() {
@@ -30,7 +32,7 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 			known = checked
 		}
 	}
-	if known == nil || !x.Position.Live() {
+	if x.checkHook(checked) || known == nil || !x.Position.Live() {
 		return
 	}
 	recheck := Request{Command: "status", CheckLoopX: true}
@@ -41,6 +43,11 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // LoopX's problem is only a symptom of the missing store
 		h.Answer = ""
 		h.worsenAnswer(no, h.Reason, h.Cause)
+	case known.TimedOut:
+		if h.worsenAnswer(unknown, known.Reason, known.Doubt) && h.err == nil {
+			h.err = hold.Refuse(hold.KindUnproved, known.Reason, "%s", known.Doubt)
+			x.suggestNextStep("allow more time with --loopx-timeout, or wait until the machine is less busy", Request{Command: "status"})
+		}
 	case known.Status == loopx.NotChecked:
 		if known.Doubt != "" && h.worsenAnswer(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
 			if known.Reason == legacy.CodeStateUnreadable {
@@ -83,6 +90,13 @@ func (x examination) suggestLoopXFix(report *loopx.Report, recheck Request) {
 	need := "repair or upgrade LoopX"
 	if report.Reason == loopx.CheckFailed {
 		need = "correct what LoopX reports, or repair its installation"
+	}
+	switch reach := x.Health.Shared.Reach; {
+	case !report.Plain:
+	case reach.UnderExec && !gateway.Serves(os.Environ()):
+		need = "leave the environment of the exec that has ended, and start a new one"
+	case reach.ByHook() && !x.Health.Joined:
+		need = "correct what LoopX reports; the hook takes passwords only from ~/.pgpass"
 	}
 	x.suggestNextStep(need, recheck)
 	if i := slices.IndexFunc(steps, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 && len(x.Next) == 1 {

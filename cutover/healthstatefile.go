@@ -30,7 +30,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	_, statErr := os.Stat(project)
 	switch d := h.Display; {
 	case project != "" && errors.Is(statErr, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
-		x.reportMissingProject(inStore)
+		x.reportMissingProject(ctx, inStore)
 	case d.Missing:
 		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
 	case d.Elsewhere != "":
@@ -46,7 +46,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 		if remark.Code == "file_too_large" && !inStore && h.Live {
 			x.suggestNextStep("shorten it, if the Goal is to be migrated", Request{Command: "status"})
 		}
-		if remark.Code == side.WorkOutside && h.err == nil {
+		if (remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing) && h.err == nil {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
 		}
 	}
@@ -74,12 +74,16 @@ func (x examination) reportMissingStore() {
 
 // reportMissingProject handles a Goal that the registry still lists although its project folder is
 // gone.
-func (x examination) reportMissingProject(inStore bool) {
+func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 	const cause = "its project folder is gone"
 	remedy := "if the project was moved, correct its repo in the registry; if it was deleted, run `" +
 		screen.Shell([]string{"loopx", "retire-global-goal", "--goal-id", x.f.Place.GoalID(), "--execute"}) + "`"
 	if !inStore {
 		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
+		return
+	}
+	if x.findRelease(ctx).NeedsStateFile() {
+		x.markNoTurn(legacy.CodeStateMissing, cause, remedy, Request{Command: "status"})
 		return
 	}
 	x.Health.warn(legacy.CodeStateMissing, cause+", and the store stays in the runtime root: "+remedy)
@@ -96,6 +100,11 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 		if h.Answer == yes && h.err == nil {
 			x.suggestNextStep(need, project)
 		}
+	}
+	if errors.Is(unread, fs.ErrNotExist) && x.findRelease(ctx).NeedsStateFile() {
+		x.markNoTurn(legacy.CodeStateMissing, "its state file is missing, and LoopX gives no turn without one",
+			"restore the state file; or have LoopX create one without its prose, by any write such as `loopx todo add`", Request{Command: "status"})
+		return
 	}
 	if errors.Is(unread, fs.ErrNotExist) {
 		h.warn(legacy.CodeStateMissing, "the state file is missing. Restore it, or LoopX's next write creates one without its prose")

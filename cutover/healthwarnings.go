@@ -3,6 +3,7 @@ package cutover
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -35,7 +36,26 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 			stray.Detail += ". LoopX's next write discards it. To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
 		}
 	}
+	if found != nil {
+		found = append(findCommitsThatOnlyStateFileShows(g, head), found...)
+	}
 	return append(found, findRollbackObstacles(g, m)...)
+}
+
+// findCommitsThatOnlyStateFileShows returns a warning if the state file was rendered from this very database at a
+// later commit, as after a sync tool has replaced the database. A database's revision is its identity and a cursor.
+func findCommitsThatOnlyStateFileShows(g *side.Goal, head authority.Head) []hold.Hold {
+	store, isDatabase := strings.CutSuffix(string(head.Revision), ":"+head.Cursor.String())
+	state, _ := legacy.ReadState(g.Registration.StateFile) // a file that cannot be read shows nothing
+	marks, _ := legacy.Watermarks(state)
+	for _, mark := range marks {
+		text, same := strings.CutPrefix(string(mark.Revision), store+":")
+		if shown, err := authority.ParseCursor(text); isDatabase && same && err == nil && shown > head.Cursor {
+			return []hold.Hold{{Code: hold.CommitsMissing, Record: "state_file", Detail: "the store has lost commits: the state file shows it at cursor " + shown.String() +
+				", and it ends at " + head.Cursor.String() + ". Before agents write again, put back a newer copy if there is one, such as a sync tool's conflict copy beside the database"}}
+		}
+	}
+	return nil
 }
 
 // isStateFileMalformed reports whether the state file has a syntax that LoopX refuses.

@@ -73,11 +73,11 @@ func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head aut
 	case last != nil && last.Reason == loopx.CheckFailed:
 		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, with another store or Node.js")
 	case here && last.Passed:
-		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+"; it last checked on "+last.At.Format("2006-01-02 15:04 MST"))
+		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal; it last checked on "+last.At.Format("2006-01-02 15:04 MST"))
 	case !c.Release.Known():
 		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx tests it")
 	default:
-		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal"+check.Through(seen.Verdict.Kind)+", judging by its release; no check is on record")
+		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal, judging by its release; no check is on record")
 	}
 	report.CheckedAt = last.At
 	return report
@@ -111,7 +111,7 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 			report.Summary += "; the result could not be recorded (" + hold.AsRefusal(err).Sentence + ")"
 		}
 	}
-	if report.Unusable() {
+	if report.Unusable() || report.TimedOut {
 		return report, hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "%s", report.Summary)
 	}
 	return report, nil
@@ -227,6 +227,9 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 			why = hold.FirstLine(err)
 		}
 		result.LoopX = &loopx.Report{Status: loopx.Failed, Reason: loopx.CheckFailed, Summary: "the check with LoopX failed: " + why}
+	}
+	if result.LoopX != nil && result.LoopX.TimedOut {
+		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: loopx.CheckFailed, Sentence: f.describeMove(result) + "; " + result.LoopX.Doubt, Err: stoppedCheckError{err}}
 	}
 	if result.LoopX.Unusable() {
 		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", result.LoopX.Summary)

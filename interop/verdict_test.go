@@ -26,6 +26,8 @@ type condition struct {
 	short       bool   // also runs without LOOPX_MIGRATE_LONG
 	// hidden is a condition that only running LoopX shows. Lists know it once --check-loopx has recorded it.
 	hidden bool
+	// unlisted is a condition that only status itself sees.
+	unlisted bool
 	// listed is the code that lists give, with exit status 0, where they see that LoopX lacks a program.
 	listed string
 	says   string // on the screen of status
@@ -59,7 +61,7 @@ var conditions = []condition{
 	}},
 	{store: "sqlite", name: "merge conflict", short: true, answer: "yes", code: "state_file_conflict", cause: (*scene).conflict},
 	{store: "sqlite", name: "emptied state file", answer: "yes", code: "section_missing", cause: func(s *scene) { s.write(s.stateFile(), "") }},
-	{store: "sqlite", name: "removed state file", answer: "yes", code: "state_file_missing", cause: func(s *scene) { s.removeAll(s.stateFile()) }},
+	{store: "sqlite", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *scene) { s.removeAll(s.stateFile()) }},
 	{store: "sqlite", name: "mounted state file", answer: "yes", code: "state_file_mounted", cause: func(s *scene) { s.mount(s.stateFile(), 0) }},
 	{store: "sqlite", name: "read-only project", answer: "yes", code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.stateFile())) }},
 
@@ -117,6 +119,31 @@ var conditions = []condition{
 		must(s.t, os.Mkdir(s.runtime(), 0o700))
 	}},
 
+	{store: "sqlite", name: "tracked registry", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git rm --cached", cause: (*scene).trackRegistry},
+	{store: "sqlite", name: "git clone without the registry", answer: "yes", cause: inProject("git init -q; echo registry.json > .gitignore; git add -A")},
+	{store: "sqlite", name: "stopped by the owner", answer: "yes", says: "stopped by owner", cause: byLoopX("goal-lifecycle", "--operation", "stop", "--actor-kind", "owner", "--execute")},
+	{store: "sqlite", name: "rejected gate", answer: "yes", says: "no ordinary turn", cause: byLoopX("operator-gate", "--decision", "reject", "--reason-summary", "Windy")},
+	{store: "sqlite", name: "no quota", answer: "yes", says: "no ordinary turn", cause: byLoopX("configure-goal", "--quota-compute", "0", "--execute")},
+	{store: "sqlite", name: "another project deleted", answer: "yes", cause: otherProject(`rm -r "$PWD"`)},
+	{store: "sqlite", name: "another registry tracked", answer: "yes", cause: otherProject("git init -q; git add -f .loopx/registry.json")},
+	{store: "sqlite", name: "damaged registry of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "registry.global.json", cause: inRuntime("echo '{' > registry.global.json")},
+	{store: "sqlite", name: "no registry of the machine", answer: "yes", cause: inRuntime("rm registry.global.json")},
+	{store: "sqlite", name: "torn event log", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn", cause: inRuntime(`echo '{"a' >> goals/*/rollout-event-log.jsonl`)},
+	{store: "sqlite", name: "torn run history", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "delete line 1", cause: inRuntime(tearsRuns)},
+	{store: "sqlite", name: "damaged configuration of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn",
+		cause: inRuntime("mkdir -p machine; echo '{' > machine/configuration.json")},
+	{store: "sqlite", name: "changed receipt", unlisted: true, answer: "no", exit: 6, code: "provider_protocol_violation", says: "its store is damaged", cause: func(s *scene) {
+		s.addTodo().done(s.t)
+		s.addTodo().done(s.t)
+		inSQLite(`UPDATE commits SET receipts = '[{"changed":true}]' WHERE cursor = (SELECT max(cursor) - 1 FROM commits)`)(s)
+	}},
+	{store: "sqlite", name: "conflict copy", answer: "yes", exit: 6, code: "commits_missing", says: "the store has lost commits", cause: (*scene).syncOlderDatabase},
+	{store: "sqlite", name: "invalid NODE_OPTIONS", unlisted: true, answer: "no", code: "node_cannot_open_sqlite", says: "correct or unset NODE_OPTIONS", cause: func(s *scene) {
+		s.ownRuntime()
+		s.env = append(s.env, "NODE_OPTIONS=--no-such-option")
+	}},
+
+	{store: "file", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: (*scene).trackRegistry},
 	{store: "file", name: "Node.js 20", answer: "no", exit: 6, code: checkFailed, listed: notUsable, says: "the one on PATH is 20.19.0",
 		cause: node(`[ "$1" = --version ] && echo v20.19.0 || echo v20.19.0 none "$0"`)},
 	{store: "file", name: "broken Node.js", answer: "no", exit: 6, code: checkFailed, listed: notUsable, cause: node("exit 1")},
@@ -132,11 +159,17 @@ var conditions = []condition{
 	{store: "legacy", name: "row typed twice", answer: "yes", cause: func(s *scene) {
 		s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] call the bank\n- [ ] call the bank\n")
 	}},
+	{store: "legacy", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git tracks its registry", cause: (*scene).trackRegistry},
+	{store: "legacy", name: "another project deleted", answer: "yes", cause: otherProject(`rm -r "$PWD"`)},
+	{store: "legacy", name: "torn run history", answer: "yes", cause: inRuntime(tearsRuns)},
+	{store: "legacy", name: "held lock", answer: "no", exit: 6, code: "lock_stuck", says: "keeps the state file locked", cause: func(s *scene) { whileLocked(s.t, s.stateFile()+".lock") }},
+	{store: "legacy", name: "read-only lock", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(s.stateFile() + ".lock") }},
 	{store: "legacy", name: "read-only project", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.stateFile())) }},
 	{store: "legacy", name: "mounted state file", answer: "no", exit: 6, code: "state_file_mounted", cause: func(s *scene) { s.mount(s.stateFile(), 0) }},
 	{store: "legacy", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *scene) { s.removeAll(s.stateFile()) }},
 
 	{store: "postgresql", name: "healthy", cause: nothing, answer: "yes"},
+	{store: "postgresql", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: (*scene).trackRegistry},
 	{store: "postgresql", name: "stopped server", answer: "no", exit: 7, code: "selected_store_unreadable", cause: func(s *scene) { s.server.Stop() }},
 	{store: "postgresql", name: "read-only database", answer: "no", exit: 6, code: refusesWrites, cause: sql("ALTER DATABASE postgres SET default_transaction_read_only = on")},
 	{store: "postgresql", name: "read-only agents", short: true, answer: "no", exit: 6, code: refusesWrites, cause: sql("ALTER ROLE AGENTS SET default_transaction_read_only = on")},
@@ -160,6 +193,7 @@ const (
 	refusesWrites = "provider_write_unavailable"
 	checkFailed   = "loopx_check_failed"
 	notUsable     = "loopx_not_usable"
+	tearsRuns     = `cd goals/*; mkdir -p runs; printf '{"a' >> runs/index.jsonl`
 	auditTrigger  = "CREATE TABLE audit (id UNIQUE); CREATE TRIGGER log AFTER INSERT ON commits BEGIN INSERT INTO audit VALUES (new.operation_id); END"
 )
 
@@ -168,7 +202,7 @@ func triggerThat(statement string) string {
 		"CREATE TRIGGER added BEFORE INSERT ON loopx_control_plane.authority_commits FOR EACH ROW EXECUTE FUNCTION public.added()"
 }
 
-// Every reporter is asked about every condition. The judge is LoopX, adding a Todo as an agent would.
+// Every reporter is asked about every condition. The judge is LoopX, asking for a turn and adding a Todo as an agent would.
 func TestVerdict(t *testing.T) {
 	t.Parallel()
 	for _, c := range conditions {
@@ -179,7 +213,7 @@ func TestVerdict(t *testing.T) {
 			t.Parallel()
 			s := newScene(t, c)
 			c.cause(s)
-			before := s.besideStores()
+			before, logs := s.besideStores(), s.logs()
 			screen := s.screen("--goal-id", goalID, "status")
 			if screen.want(t, "the screen of status", c, c.exit); !strings.Contains(strings.Join(strings.Fields(screen.text), " "), c.says) {
 				t.Errorf("status does not say %q:\n%s", c.says, screen.text)
@@ -188,6 +222,9 @@ func TestVerdict(t *testing.T) {
 				afterCheck(s).want(t, "status --check-loopx", c, c.exit)
 			}
 			for _, r := range reporters {
+				if c.unlisted && r.name != "status" {
+					continue
+				}
 				seen := c
 				if c.listed != "" && r.name != "status" {
 					seen.code, seen.exit = c.listed, 0
@@ -200,6 +237,9 @@ func TestVerdict(t *testing.T) {
 			if after := s.besideStores(); after != before {
 				t.Errorf("the reporters changed the stores' directory:\n%s\nwas\n%s", after, before)
 			}
+			if after := s.logs(); after != logs {
+				t.Errorf("the reporters changed LoopX's logs or quota:\n%s\nwas\n%s", after, logs)
+			}
 			if !c.hidden && fixture.Long() {
 				exit := c.exit
 				if c.answer == "no" {
@@ -207,7 +247,7 @@ func TestVerdict(t *testing.T) {
 				}
 				afterCheck(s).want(t, "status --check-loopx", c, exit)
 			}
-			if wrote, said := s.agentWrites(); wrote != (c.answer == "yes" || c.writes) {
+			if wrote, said := s.agentWorks(); wrote != (c.answer == "yes" || c.writes) {
 				t.Errorf("the answer is %s, and LoopX said: %s", c.answer, said)
 			}
 		})
@@ -253,21 +293,26 @@ func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
 	s.addTodo().done(t)
 }
 
-// Plain LoopX does not reach PostgreSQL, so only there does a dry run say anything.
+// Outside exec, status gives LoopX a gateway of its own.
 func TestLongStatusAsksLoopXUnderExec(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, condition{store: "postgresql"})
-	s.tool("status").done(t).saysOfLoopX(t, "compatible", "through loopx-migrate exec")
+	s.tool("status").done(t).saysOfLoopX(t, "compatible", "has just passed a dry run")
 	command(t, s.environment(), slices.Concat(s.host.agent, s.line("--goal-id", goalID, "status"))...).done(t).saysOfLoopX(t, "compatible", "has just passed a dry run")
 }
 
-// The lock of the state file records its last holder, which is the evidence for loopx_0_5_1_seen.
-func TestStatusLeavesMarkdownUntouched(t *testing.T) {
+// The lock of the state file records its last holder, which is the evidence for loopx_0_5_1_seen and for a writer that died.
+func TestStatusKeepsTheEvidenceInMarkdown(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t, "1.2.0")
-	before := fixture.TreeHash(t, d.root)
-	d.tool("status").done(t).saysOfLoopX(t, "compatible", "has just listed")
-	fixture.Unchanged(t, d.root, before)
+	s := &scene{desk: newDesk(t, "1.2.0"), search: os.Getenv("PATH")}
+	s.tool("status").done(t).saysOfLoopX(t, "compatible", "has just passed a dry run")
+	for _, key := range []string{`"host"`, `"released_at"`} {
+		undo := replaceIn(t, s.stateFile()+".lock", key, `"other"`)
+		before := fixture.TreeHash(t, s.root)
+		s.tool("status").done(t).saysOfLoopX(t, "compatible", "has just listed")
+		fixture.Unchanged(t, s.root, before)
+		undo()
+	}
 }
 
 // Ctrl-C and --timeout during the check leave a finished move, and say so.

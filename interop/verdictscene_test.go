@@ -100,13 +100,66 @@ func (s *scene) output(argv []string) (text string, exit int) {
 	return fmt.Sprint(string(said), failed), cmd.ProcessState.ExitCode()
 }
 
-func (s *scene) agentWrites() (bool, string) {
-	argv := s.lineBy(s.path, "todo", "add", "--role", "agent", "--text", "[P2] The judge's")
-	if s.host != nil {
-		argv = slices.Concat(s.host.agent, argv)
+func (s *scene) agentWorks() (bool, string) {
+	for _, words := range [][]string{{"quota", "should-run"}, {"todo", "add", "--role", "agent", "--text", "[P2] The judge's"}} {
+		argv := s.lineBy(s.path, words...)
+		if s.host != nil {
+			argv = slices.Concat(s.host.agent, argv)
+		}
+		if text, exit := s.output(argv); exit != 0 {
+			return false, text
+		}
 	}
-	text, exit := s.output(argv)
-	return exit == 0, text
+	return true, "ok"
+}
+
+// logs has a digest of each file in which LoopX keeps the Goal's events, runs and quota.
+func (s *scene) logs() (list string) {
+	_ = filepath.WalkDir(filepath.Join(s.runtime(), "goals"), func(path string, _ os.DirEntry, _ error) error { // the root may be missing
+		if text, err := os.ReadFile(path); err == nil && !strings.HasSuffix(path, ".lock") {
+			list += path + " " + fixture.SHA256(text) + "\n"
+		}
+		return nil
+	})
+	return list
+}
+
+func (s *scene) shellIn(dir, script string) {
+	if text, exit := s.output([]string{"sh", "-ec", `cd "$0"; ` + script, dir}); exit != 0 {
+		s.t.Fatal(text)
+	}
+}
+
+func inProject(script string) func(*scene) { return func(s *scene) { s.shellIn(".", script) } }
+
+func inRuntime(script string) func(*scene) { return func(s *scene) { s.shellIn(s.runtime(), script) } }
+
+func byLoopX(words ...string) func(*scene) { return func(s *scene) { s.ask(words...).done(s.t) } }
+
+func (s *scene) trackRegistry() { s.shellIn(".", "git init -q; git add -f .loopx/registry.json") }
+
+// otherProject adds another Goal to the runtime root, and runs a script in its project.
+func otherProject(script string) func(*scene) {
+	return func(s *scene) {
+		dir := filepath.Join(s.root, "other")
+		must(s.t, os.Mkdir(dir, 0o700))
+		command(s.t, nil, s.path, "--registry", filepath.Join(dir, ".loopx", "registry.json"), "--runtime-root", s.runtime(), "--format=json",
+			"bootstrap", "--project", dir, "--goal-id", "other", "--objective", "Grow it").done(s.t)
+		s.shellIn(dir, script)
+	}
+}
+
+// syncOlderDatabase puts another version in the place of the database, as a sync tool does after a conflict.
+func (s *scene) syncOlderDatabase() {
+	older := filepath.Join(s.t.TempDir(), "older.sqlite")
+	inSQLite("VACUUM INTO '" + older + "'")(s)
+	s.addTodo().done(s.t)
+	if text, exit := s.output([]string{python(), "-c", "import sqlite3, sys; sqlite3.connect(sys.argv[1]).backup(sqlite3.connect(sys.argv[2], timeout=60))", older, s.database()}); exit != 0 {
+		s.t.Fatal(text)
+	}
+	if a := s.tool("adopt"); !strings.Contains(a.text, "the store has lost commits") {
+		s.t.Errorf("adopt: %s", a.text)
+	}
 }
 
 // besideStores lists the names in the directories of the stores.

@@ -2,7 +2,6 @@ package view
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -36,8 +35,7 @@ const (
 	stateInDoubt = "IN DOUBT" // agents may be writing to the wrong store, or the state is unknown
 )
 
-// Tonight builds the status screen of a Goal. If no action is needed, as after an abort or a
-// rollback, the screen does not propose another migration.
+// Tonight builds the status screen of a Goal. If no action is needed, it proposes no command.
 func Tonight(goal string, s cutover.Status) Night {
 	if s.Health.Answer == "" { // the status did not come from Flow.Status
 		s.Health = cutover.HealthOf(goal, s.Position)
@@ -56,7 +54,7 @@ func Tonight(goal string, s cutover.Status) Night {
 		n.since = timeStateBegan(s)
 	}
 	if n.idle = s.Idle; n.idle {
-		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() })
+		n.nextSteps = nil
 	}
 	if len(n.nextSteps) == 2 && n.nextSteps[0].Do.Command == cutover.CommandCutover && n.nextSteps[1].Do.Command == cutover.CommandFreeze {
 		n.nextSteps = n.nextSteps[:1] // freeze would only start the same migration step by step
@@ -67,8 +65,18 @@ func Tonight(goal string, s cutover.Status) Night {
 	for _, w := range h.Warnings {
 		n.Notes = append(n.Notes, screen.Clean(formatWarning(w)))
 	}
-	if r := h.LoopX; r != nil && h.Live && r.Doubt == "" && r.Version != "" && !strings.Contains(h.Summary, r.Summary) && !r.Unusable() {
+	n.idle = n.idle && len(h.Warnings) == 0
+	if h.Answer != "yes" {
+		return n
+	}
+	if r := h.LoopX; r != nil && r.Version != "" {
 		n.Notes = append(n.Notes, screen.Clean(Sentence(r.Summary)))
+	}
+	switch reach := h.Shared.Reach; {
+	case reach.Seen:
+		n.Notes = append(n.Notes, "Plain loopx reaches this Goal.")
+	case reach.LacksHook():
+		n.Notes, n.idle = append(n.Notes, "Plain loopx needs the hook for this Goal: `loopx-migrate hook --confirm`."), false
 	}
 	return n
 }
@@ -248,6 +256,8 @@ func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] 
 func (n Night) describeNextStep(w position.Way) string {
 	outcome := ""
 	switch {
+	case w.Do.Command == "hook":
+		return "repair the hook:"
 	case w.Do.Command == "leave":
 		return "leave the Goal:"
 	case n.health.Joined && w.Do.Command == position.CommandAdopt:

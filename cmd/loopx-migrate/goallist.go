@@ -7,7 +7,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -28,6 +30,9 @@ func showGoals(a *answer.Answer, found []goals.State) {
 		}
 	}
 	a.Show(view.Goals(found), stopping.table("Agents are stopped"), other.table("Needs attention"))
+	if slices.ContainsFunc(found, func(one goals.State) bool { return one.Health.Shared.Reach.State == plain.Absent }) {
+		a.Show(screen.Pairs("", "No hook", sharedgoal.WithoutHook+hookRemedy))
+	}
 }
 
 // workingGoals is the verdict on a list.

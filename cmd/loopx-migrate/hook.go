@@ -30,10 +30,15 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 		return nil, err
 	}
 	if len(plan.Write)+len(plan.Remove) == 0 {
-		a := &answer.Answer{Status: "nothing_to_do", Sentence: "The hook is installed already. Nothing was changed."}
+		a := &answer.Answer{Status: "nothing_to_do", Sentence: "The hook is not installed. Nothing was changed."}
 		if remove {
-			a.Sentence = "The hook is not installed. Nothing was changed."
+			return a, nil
 		}
+		if err := probeHook(ctx, g); err != nil {
+			return nil, err
+		}
+		a.Sentence = "The hook is installed already. Nothing was changed."
+		e.showHookLogin(ctx, g, a)
 		return a, nil
 	}
 	digest := "sha256:" + plan.Digest().String()
@@ -53,14 +58,21 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	if err := plan.Apply(); err != nil {
 		return nil, err
 	}
-	a.Status, a.Sentence = answer.Done, "The hook is removed. Shared Goals need loopx-migrate exec again."
+	a.Status, a.Sentence = answer.Done, "The hook is removed. Shared Goals need loopx-migrate exec again. Restart a LoopX dashboard that is running: it keeps its access until then."
 	if remove {
 		return a, nil
 	}
-	if err := plain.Probe(ctx, g.installation); err != nil {
-		return &answer.Answer{Effect: "The files were written; hook --remove removes them. exec works without them."},
-			hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "LoopX does not load the hook: %s", err)
+	if err := probeHook(ctx, g); err != nil {
+		return &answer.Answer{Effect: "The files were written; hook --remove removes them. exec works without them."}, err
 	}
-	a.Sentence = "Plain loopx now reaches shared Goals. Restart a LoopX dashboard that is running."
+	a.Sentence = "The hook is installed, and LoopX loads it. Restart a LoopX dashboard that is running."
+	e.showHookLogin(ctx, g, a)
 	return a, nil
+}
+
+func probeHook(ctx context.Context, g globals) error {
+	if err := plain.Probe(ctx, g.installation); err != nil {
+		return hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "LoopX does not load the hook: %s; use exec", err)
+	}
+	return nil
 }

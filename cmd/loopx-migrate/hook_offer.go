@@ -1,58 +1,53 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"os"
-	"runtime"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
 const hookRemedy = " Run `loopx-migrate hook --confirm`, or run all of LoopX under `loopx-migrate exec`."
 
-// hookState says whether plain LoopX reaches a shared Goal: "installed", "absent" or "broken", with
-// a text for people. Both are empty for a local Goal, and where there is no LoopX to install it into.
+// hookState returns the state of the hook for a Goal that has just become shared, with a text for people.
+// Both are empty for a local Goal, and where there is no LoopX to install it into.
 func hookState(ctx context.Context, flow *cutover.Flow) (state, text string) {
-	selected := fence.ReadSelector(flow.Place).Selection
-	home, err := os.UserHomeDir()
-	if selected == nil || selected.Provider != authority.KindPostgreSQL || err != nil || runtime.GOOS == "windows" {
+	if selected := fence.ReadSelector(flow.Place).Selection; selected == nil || selected.Provider != authority.KindPostgreSQL {
 		return "", ""
 	}
-	p, err := flow.LoopX.Find(ctx)
-	if err != nil || p.Release == "" {
+	switch reach := plain.FindReach(ctx, flow.LoopX); reach.State {
+	case "":
 		return "", ""
+	case plain.Absent:
+		return reach.State, sharedgoal.WithoutHook + hookRemedy
+	case plain.Broken:
+		return reach.State, "Plain loopx cannot open this Goal: " + screen.Clean(reach.Fault) + "." + hookRemedy
 	}
-	const effect = " Outside a project its status, quota plan and dashboard then fail for all your Goals." + hookRemedy
-	switch err := (plain.User{Home: home}).Check(p); {
-	case err == nil:
-		return "installed", "Plain loopx reaches this Goal."
-	case errors.Is(err, plain.ErrNotInstalled):
-		return "absent", "Plain loopx cannot open this Goal." + effect
-	default:
-		return "broken", "Plain loopx cannot open this Goal: " + screen.Clean(err.Error()) + "." + effect
+	asking := *flow
+	asking.LoopX = flow.LoopX.With(loopx.DryRunEachGoal)
+	s, _ := asking.Status(ctx) // with an error, the answer is "unknown" and says why
+	switch reach := s.Health.Shared.Reach; {
+	case s.Health.Answer != "yes":
+		return cmp.Or(reach.State, plain.Installed), view.Sentence(screen.Clean(s.Health.Summary)) + " See `loopx-migrate status`."
+	case reach.Seen:
+		return reach.State, "Plain loopx reaches this Goal."
 	}
-}
-
-// showHook adds that state to a status.
-func showHook(ctx context.Context, a *answer.Answer, flow *cutover.Flow) {
-	if state, text := hookState(ctx, flow); state != "" {
-		a.Fact("hook", state)
-		a.Night.Notes = append(a.Night.Notes, text)
-	}
+	return plain.Installed, "The hook was not tried on this Goal; `loopx-migrate status` does that."
 }
 
 // offerHook asks whether to install the hook for a Goal that has just become shared, if ask is not
 // nil. It returns the resulting state. Only this question and the command hook install it, never a --yes.
 func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask *prompt) (state, text string) {
-	if state, text = hookState(ctx, flow); ask == nil || state == "" || state == "installed" {
+	if state, text = hookState(ctx, flow); ask == nil || state == "" || state == plain.Installed {
 		return state, text
 	}
 	d := &dialog{out: e.stderr, color: g.color, prompt: ask, shown: map[string]bool{}}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -82,14 +83,22 @@ func TestScreenRules(t *testing.T) {
 	}
 }
 
-func TestGoldenScreensFitAndExplainTheirCodes(t *testing.T) {
+// goldenScreens returns the screens that the golden files show, by name.
+func goldenScreens(t *testing.T) map[string]string {
 	states, err := os.ReadFile(filepath.Join("..", "..", "position", "testdata", "screens.txt"))
 	scripts, unlisted := filepath.Glob(filepath.Join("testdata", "script", "*.txtar"))
 	slow, slowUnlisted := filepath.Glob(filepath.Join("testdata", "script", "slow", "*.txtar"))
 	if err != nil || unlisted != nil || slowUnlisted != nil {
 		t.Fatal(err, unlisted, slowUnlisted)
 	}
-	screens := map[string]string{"screens.txt": regexp.MustCompile(`(?m)^# .*`).ReplaceAllString(string(states), "")}
+	screens := map[string]string{}
+	for _, state := range strings.Split("\n"+string(states), "\n# ") {
+		name, text, _ := strings.Cut(state, "\n")
+		// A state can have several screens. Each begins with its headline.
+		for i, screen := range strings.Split(regexp.MustCompile(`(?m)^[A-Z]{2}`).ReplaceAllString(text, "\x00$0"), "\x00") {
+			screens[fmt.Sprint("screens.txt ", name, " ", i)] = screen
+		}
+	}
 	for _, path := range append(scripts, slow...) {
 		script, err := txtar.ParseFile(path)
 		if err != nil {
@@ -104,9 +113,45 @@ func TestGoldenScreensFitAndExplainTheirCodes(t *testing.T) {
 	if len(screens) < 15 {
 		t.Errorf("only %d golden screens were found", len(screens))
 	}
-	for name, text := range screens {
+	return screens
+}
+
+func TestGoldenScreensFitAndExplainTheirCodes(t *testing.T) {
+	for name, text := range goldenScreens(t) {
 		for _, fault := range screenFaults(text) {
 			t.Errorf("%s: %s", name, fault)
+		}
+	}
+}
+
+var (
+	saysNo    = regexp.MustCompile(`^(BLOCKED|FROZEN)|gents (cannot work|can neither|can read \S+ and cannot)`)
+	saysWorks = regexp.MustCompile(`gents (can|may still) (work|write)( on [^0-9]|[^ ])|Plain loopx reaches|can use this Goal|would give a turn|Nothing has to be done`)
+	toRun     = regexp.MustCompile(`loopx(-migrate)? (--\S+ )*[a-z-]+`)
+)
+
+// contradiction returns what a screen says that excludes each other, or "".
+func contradiction(screen string) string {
+	text := strings.Join(strings.Fields(regexp.MustCompile(`(?m)^\$ .*`).ReplaceAllString(screen, "")), " ")
+	if no, works := saysNo.FindString(text), saysWorks.FindString(text); no != "" && works != "" {
+		return no + " and " + works
+	}
+	if _, rest, idle := strings.Cut(text, "Nothing has to be done"); idle && toRun.MatchString(rest) {
+		return "Nothing has to be done and " + toRun.FindString(rest)
+	}
+	return ""
+}
+
+func TestNoGoldenScreenContradictsItself(t *testing.T) {
+	for _, text := range []string{"BLOCKED: agents cannot work on shop\n  Plain loopx\n  reaches this Goal.", "FROZEN\nAgents can work on shop.",
+		"LIVE\n  Nothing has to be done.\n  Run `loopx-migrate hook --confirm`."} {
+		if contradiction(text) == "" {
+			t.Errorf("not noticed: %s", text)
+		}
+	}
+	for name, text := range goldenScreens(t) {
+		if found := contradiction(text); found != "" {
+			t.Errorf("%s says %s:\n%s", name, found, text)
 		}
 	}
 }

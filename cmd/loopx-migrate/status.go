@@ -8,10 +8,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -76,14 +74,9 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	place := goal.Flow.Place
 	seen := view.Seen{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
 	night := seen.Tonight(place.GoalID())
-	if s.Health.Live && !s.Health.Joined && s.Verdict.Kind == authority.KindPostgreSQL {
-		for _, note := range sharedgoal.Consequences() {
-			night.Notes = append(night.Notes, note.Label+": "+note.Text+".")
-		}
-	}
 	a.Night, a.Color = &night, g.color
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
-	if showHook(ctx, a, goal.Flow); s.Health.Live {
+	if s.Health.Live {
 		showTeam(a, place, e.now())
 	}
 	if e.details {

@@ -34,7 +34,7 @@ var layers = []layer{
 	{"internal/systemd", "", "writes unit files, and knows no command"},
 	{"internal/storename", "authority", "the spellings of the kinds of stores"},
 	{"internal/loopx", nouns + base + "internal/registry legacy fence", "what each LoopX release can use, and how to run one"},
-	{"internal/loopx/check", nouns + base + "internal/plain legacy manifest fence hold side internal/loopx internal/gateway internal/jsondiff", "compares LoopX's answers with a store, and knows no migration step"},
+	{"internal/loopx/check", nouns + base + "internal/plain internal/registry legacy manifest fence hold side internal/loopx internal/gateway internal/jsondiff", "compares LoopX's answers with a store, and knows no migration step"},
 	{"internal/loopx/storecheck", nouns + base + "internal/jsondiff internal/loopx parity", "compares LoopX's store code with the stores that it is handed"},
 	{"internal/jsondiff", "authority authority/canonical", "finds and words the first difference of two values"},
 	{"internal/failures", "authority evidence parity", "words a failed rehearsal, for the terminal and the page alike"},

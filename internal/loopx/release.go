@@ -34,6 +34,11 @@ var (
 	// Earlier releases open the store, but their commands reject its answers.
 	usesPostgreSQL = span{since: "2.0.0"}
 	storeLeases    = span{since: "1.1.0"}
+	namesLockHost  = span{since: "1.2.0"}
+	// What makes quota should-run refuse a turn.
+	needsStateFile = span{since: "2.0.0"}
+	needsWholeRuns = span{since: "1.2.4"}
+	limitsRequests = span{since: "2.0.0", until: "2.2.0"}
 
 	journals = map[authority.Format]span{
 		authority.FormatFileV0: {since: "1.0.0", until: "1.2.1"},
@@ -116,6 +121,18 @@ func (r Release) IgnoresSelector() bool { return !r.in(obeysFreeze) }
 
 // ReadsLegacy reports whether the release lists a Goal in the legacy files.
 func (r Release) ReadsLegacy() bool { return r.in(readsLegacy) }
+
+// NamesHostInLocks reports whether the release writes its host name into a lock's record.
+func (r Release) NamesHostInLocks() bool { return r.in(namesLockHost) }
+
+// NeedsStateFile reports whether the release gives no turn on a Goal in a store whose state file is missing.
+func (r Release) NeedsStateFile() bool { return r.in(needsStateFile) }
+
+// NeedsWholeRunHistory reports whether the release gives no turn if a line of the run history is no JSON.
+func (r Release) NeedsWholeRunHistory() bool { return r.in(needsWholeRuns) }
+
+// LimitsRequests reports whether the release has the limit of hold.PlanningLimit.
+func (r Release) LimitsRequests() bool { return r.in(limitsRequests) }
 
 // NeedsOldestFormats reports whether the release cannot read the writer fence
 // or the field list that LoopX's own import writes.

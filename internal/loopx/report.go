@@ -20,6 +20,10 @@ type Report struct {
 	Doubt string `json:"-"`
 	// Remedy is what a person does first about an unusable installation, if that is known.
 	Remedy string `json:"-"`
+	// TimedOut is set if the check has shown nothing because LoopX ran out of time.
+	TimedOut bool `json:"-"`
+	// Plain is set if LoopX ran as the user would start it, and not in a session with a gateway of its own.
+	Plain bool `json:"-"`
 }
 
 // Values of Report.Status.
@@ -33,6 +37,9 @@ const (
 
 // Unusable reports whether the installed LoopX is known not to work on the Goal.
 func (r *Report) Unusable() bool { return r != nil && (r.Status == Incompatible || r.Status == Failed) }
+
+// Passed reports whether a check that ran LoopX has succeeded.
+func (r *Report) Passed() bool { return r.Status == Compatible || r.Status == Checked }
 
 // Tells reports whether a check has found anything, if only a reason for doubt.
 func (r *Report) Tells() bool { return r.Status != NotChecked || r.Doubt != "" }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -41,7 +42,7 @@ func findHookableSites(p loopx.Program) ([]string, error) {
 	}
 	sites := sitePackages(p)
 	if len(sites) == 0 {
-		return nil, hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "LoopX's package is not beside %s, as pip, pipx and uv put it; use exec", p.Path)
+		return nil, hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "the hook needs a LoopX that pip, pipx or uv has installed, and this one has no package beside its program; use exec, or install LoopX that way")
 	}
 	return sites, checkFit(p, sites)
 }
@@ -74,16 +75,35 @@ func checkFit(p loopx.Program, sites []string) error {
 			source, _ := system.ReadFile(filepath.Join(site, "loopx", "control_plane", filepath.FromSlash(want.file)))
 			return bytes.Contains(source, []byte(want.text))
 		}) {
-			return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "%s of LoopX %s is not as the hook needs it", want.file, p.Release)
+			return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "%s of LoopX %s is not as the installed hook needs it; use exec", want.file, p.Release)
 		}
+	}
+	if usesStdio(sites) {
+		return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "the hook does not work with %s=stdio; use exec", transportVariable)
 	}
 	return nil
 }
 
+const transportVariable = "LOOPX_EFFECT_RUNTIME_TRANSPORT"
+
+// usesStdio reports whether LoopX starts Node.js for each command, in a way that the loader does not change.
+// Releases up to 2.1 ignore the variable.
+func usesStdio(sites []string) bool {
+	return os.Getenv(transportVariable) == "stdio" && slices.ContainsFunc(sites, func(site string) bool {
+		source, _ := system.ReadFile(filepath.Join(site, "loopx", "control_plane", "effect_runtime.py"))
+		return bytes.Contains(source, []byte(transportVariable)) || pathname.Exists(filepath.Join(site, "loopx", "control_plane", "runtime", "stdio_transport.py"))
+	})
+}
+
 // Check returns why a LoopX does not reach shared Goals without exec, or nil. It only reads files.
+// The error is a hold.Refusal if installing the hook again would not help.
 func (u User) Check(p loopx.Program) error {
 	if !u.Consented() {
 		return ErrNotInstalled
+	}
+	sites, err := findHookableSites(p)
+	if err != nil {
+		return err
 	}
 	s, err := u.readSettings()
 	if err != nil {
@@ -96,32 +116,18 @@ func (u User) Check(p loopx.Program) error {
 	}
 	for _, path := range []string{u.dir(), u.path(loaderName)} {
 		if info, err := os.Stat(path); err != nil || info.Mode().Perm()&0o022 != 0 {
-			return fmt.Errorf("other users can write to %s, so it is not loaded", path)
+			return fmt.Errorf("other users can write to ~/%s, so it is not loaded", strings.TrimPrefix(path, filepath.Clean(u.Home)+"/"))
 		}
 	}
 	if _, err := exec.LookPath(s.Program); err != nil {
-		return fmt.Errorf("the hook starts %s, which is gone", s.Program)
+		return errors.New("the hook starts a loopx-migrate which is gone")
 	}
-	sites := sitePackages(p)
-	if !slices.ContainsFunc(sites, func(site string) bool {
-		return has(filepath.Join(site, lineName), line()) || has(filepath.Join(u.userSite(site), lineName), line())
-	}) {
-		return fmt.Errorf("this LoopX lacks %s, as after a reinstallation", lineName)
-	}
-	if err := checkFit(p, sites); err != nil {
-		return errors.New(hold.AsRefusal(err).Sentence)
+	for _, site := range sites { // any of them may belong to the Python that runs LoopX
+		if !has(filepath.Join(site, lineName), line()) && !has(filepath.Join(u.userSite(site), lineName), line()) {
+			return fmt.Errorf("this LoopX lacks %s, as after a reinstallation or an upgrade of Python", lineName)
+		}
 	}
 	return nil
-}
-
-// Works reports whether a LoopX reaches shared Goals without exec for the user of this process.
-func Works(ctx context.Context, i *loopx.Installation) bool {
-	home, err := os.UserHomeDir()
-	if err != nil || !(User{home}).Consented() {
-		return false
-	}
-	p, err := i.Find(ctx)
-	return err == nil && p.Path != "" && User{home}.Check(p) == nil
 }
 
 // Probe starts LoopX, and fails unless the loader runs in it and its change fits. The loader then ends the command.

@@ -145,3 +145,27 @@ func TestRemovalFindsTheLineWithoutLoopX(t *testing.T) {
 		t.Error("the hook is still there")
 	}
 }
+
+func TestRemovalDeletesOnlyTheUsersOwnLines(t *testing.T) {
+	u, p, site := installed(t)
+	if plan := (User{Home: t.TempDir()}).PlanRemoval(p); plan.Remove != nil {
+		t.Errorf("a user who has never installed the hook removes %v", plan.Remove)
+	}
+	other := filepath.Join(site, "notes.txt")
+	s, err := u.readSettings()
+	s.Lines = append(s.Lines, other)
+	must(t, errors.Join(err, os.WriteFile(other, nil, 0o600), settingsFormat.Write(u.path(settingsName), s)))
+	if plan := u.PlanRemoval(p); slices.Contains(plan.Remove, other) {
+		t.Error("a file that the settings name is removed, although it is no line")
+	}
+	if line := filepath.Join(site, lineName); os.Chown(line, os.Geteuid()+1, -1) == nil && slices.Contains(u.PlanRemoval(p).Remove, line) {
+		t.Error("another user's line is removed")
+	}
+}
+
+func TestAnArchiveInstallationIsSentToExec(t *testing.T) {
+	_, err := User{Home: t.TempDir()}.PlanInstall(loopx.Program{Path: filepath.Join(t.TempDir(), "release", "scripts", "loopx"), Release: "2.1.1"}, "/bin/sh", "")
+	if err == nil || !strings.Contains(err.Error(), "use exec") {
+		t.Error(err)
+	}
+}

@@ -8,18 +8,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // PlanRemoval plans the removal from every LoopX that has the hook. p may be the zero value.
-// A line that this user cannot remove stays, and does nothing for a user without the loader.
+// Other users of an installation need its line too, so only the user who wrote a line removes it. It does
+// nothing for a user without the loader.
 func (u User) PlanRemoval(p loopx.Program) Plan {
+	if !pathname.Exists(u.dir()) {
+		return Plan{user: u}
+	}
 	s, _ := u.readSettings() // the line of p is found without them
 	for _, site := range sitePackages(p) {
 		s.Lines = append(s.Lines, filepath.Join(site, lineName), filepath.Join(u.userSite(site), lineName))
 	}
 	plan := Plan{user: u}
 	for _, path := range s.Lines {
-		if filepath.Base(path) == lineName && pathname.Exists(path) && gateway.CanWrite(filepath.Dir(path)) && !slices.Contains(plan.Remove, path) {
+		if filepath.Base(path) == lineName && isOwnFile(path) && gateway.CanWrite(filepath.Dir(path)) && !slices.Contains(plan.Remove, path) {
 			plan.Remove = append(plan.Remove, path)
 		}
 	}
@@ -28,4 +33,13 @@ func (u User) PlanRemoval(p loopx.Program) Plan {
 		plan.Remove = append(plan.Remove, u.path(entry.Name()))
 	}
 	return plan
+}
+
+func isOwnFile(path string) bool {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return false
+	}
+	file, known := system.Of(info)
+	return !known || file.UID == os.Geteuid()
 }

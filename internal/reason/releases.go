@@ -10,7 +10,7 @@ func init() {
 			"Migrate the Goal to SQLite, or run `loopx authority-archive upgrade --execute`.").ofLoopX(),
 		acceptable("shadow_state_moved", "LoopX promoted the Goal under another runtime root, and refuses writes in this one.",
 			"Move the named `state.json` out of the runtime root.").ofLoopX(),
-		failure("loopx_check_failed", 6, "The installed LoopX failed a dry run of a write, or did not list the Goal as it is stored. A migration before the check is complete and lost nothing.",
+		failure("loopx_check_failed", 6, "The installed LoopX failed a dry run of a write, would give no turn, ran out of time, or did not list the Goal as it is stored. A migration before the check is complete and lost nothing.",
 			"Repair what the message names and run `status`, or roll back."),
 	)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/decisions"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/validation"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -26,6 +27,9 @@ type clock interface {
 
 // Report is what this host lacks to work on a shared Goal.
 type Report struct {
+	// Reach is set by the caller, who knows the agents' LoopX.
+	Reach plain.Reach
+
 	validations Validations
 	directory   string        // of the validation commands, relative to the runtime root
 	skew        time.Duration // the server's clock minus this host's; zero within maxSkew
@@ -50,7 +54,9 @@ func Check(ctx context.Context, g *side.Goal) (r Report) {
 	var err error
 	if reached && gateway.Joined(g.Place) {
 		r.decisions, err = gateway.CompareDecisions(ctx, g.Place)
-		if r.serviceOutdated = errors.Is(err, gateway.ErrServiceOutdated); !r.serviceOutdated {
+		if r.serviceOutdated = errors.Is(err, gateway.ErrServiceOutdated); gateway.IsDecisionsPending(err) {
+			r.decisions.Obstacle = err
+		} else if !r.serviceOutdated {
 			r.noteUnexamined("Whether the owner's decisions are in force here", err)
 		}
 	} else if serves(g.Place) {
@@ -93,6 +99,9 @@ func (r *Report) noteUnexamined(question string, err error) {
 		r.unexamined = append(r.unexamined, question+" is unknown: "+gateway.Explain(err)+".")
 	}
 }
+
+// DecisionsObstacle says why the owner's decisions cannot be in force on this joined host, or is nil.
+func (r Report) DecisionsObstacle() error { return r.decisions.Obstacle }
 
 // HasOffers reports whether project can install validation commands.
 func (r Report) HasOffers() bool { return len(r.validations.Offered) > 0 }
@@ -142,6 +151,7 @@ func (r Report) Facts() (facts []any) {
 	add("service_outdated", true, r.serviceOutdated)
 	add("hosts_outdated", r.outdatedHosts, len(r.outdatedHosts) > 0)
 	add("server_clock_offset_ms", r.skew.Milliseconds(), r.skew != 0)
+	add("hook", r.Reach.State, r.Reach.State != "")
 	add("hook_missing", true, r.unhooked)
 	return facts
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -36,8 +37,16 @@ type Report struct {
 // patience is how long one transaction may hold a store before it counts as stuck. LoopX's take milliseconds.
 const patience = 2 * time.Second
 
-// Check examines what a write of LoopX needs: its lock directory and the store.
+// Check is CheckQuickly, and also verifies what a write reads back after its commit.
 func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (r Report, err error) {
+	if r, err = CheckQuickly(ctx, g, live, head); err == nil && r.Obstacle == nil {
+		r.Obstacle, err = readBack(ctx, g, live, head)
+	}
+	return r, err
+}
+
+// CheckQuickly examines what a write of LoopX needs: its lock directory and the store.
+func CheckQuickly(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (r Report, err error) {
 	const block = 4096
 	c := checker{g, agentUID(g), &r}
 	locks, path := filepath.Dir(g.Place.MaintenanceLock()), g.Live(live, side.AccessUntouched).Path
@@ -50,6 +59,9 @@ func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head author
 			return r, nil
 		}
 		r.Obstacle = cmp.Or(r.Obstacle, StateFile(g))
+		if err := c.stateFileLock(ctx, path); err != nil {
+			return r, err
+		}
 		fallthrough
 	case authority.KindFile: // each write makes a new copy of the file
 		size := sizeOf(path)
@@ -160,6 +172,51 @@ func (c checker) database(ctx context.Context, path string, head authority.Head)
 		err = lockfile.Pause(ctx, 20*time.Millisecond)
 	}
 	return err
+}
+
+// stateFileLock examines the lock that every write to a Markdown Goal takes. A holder that records itself is judged by
+// lockfile.FindStuck.
+func (c checker) stateFileLock(ctx context.Context, state string) error {
+	if err := c.access(lockfile.KernelFile(state), "the state file's lock"); err != nil {
+		return err
+	}
+	first, held := lockfile.HeldWithoutRecord(state)
+	for pid, end := first, time.Now().Add(patience); held && pid == first; pid, held = lockfile.HeldWithoutRecord(state) {
+		if time.Now().After(end) {
+			holder := "another process"
+			if pid > 0 {
+				holder = fmt.Sprint("process ", pid)
+			}
+			c.stop("lock_stuck", holder+" keeps the state file locked", "end "+holder+", or have it release the lock")
+			break
+		}
+		if err := lockfile.Pause(ctx, 20*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readBack verifies what a write to SQLite reads after its commit, when it looks its receipt up: the rows since
+// the newest checkpoint, at most 64.
+func readBack(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (*Finding, error) {
+	if live.Kind != authority.KindSQLite || head.Cursor == 0 {
+		return nil, nil
+	}
+	_, err := side.Patiently(ctx, side.Beside(g, live), func(ref side.Ref) (authority.Page, error) {
+		return side.Ask(ctx, g.Stores, ref, func(store side.History, ctx context.Context) (authority.Page, error) {
+			return store.Scan(ctx, head.Cursor-1, 1)
+		})
+	})
+	if damage.Is(err) {
+		return Damaged(), nil
+	}
+	return nil, err
+}
+
+// Damaged is the finding on a store that LoopX refuses as damaged.
+func Damaged() *Finding {
+	return &Finding{string(authority.ReasonProtocolViolation), "its store is damaged", "locate the damage with verify, and restore the store from a backup"}
 }
 
 // triggers tries what somebody has added to the database's schema.

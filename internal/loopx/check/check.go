@@ -40,7 +40,7 @@ func (c Checker) Name() string { return "LoopX " + string(c.Release) }
 // Through ends a sentence that says LoopX can use a kind of store.
 func Through(kind authority.Kind) string {
 	if kind == authority.KindPostgreSQL {
-		return " (through loopx-migrate exec)"
+		return " (through the hook or exec)"
 	}
 	return ""
 }

@@ -3,9 +3,11 @@ package check
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -17,15 +19,15 @@ import (
 // gatewayVariable is set under exec, where LoopX reaches PostgreSQL.
 const gatewayVariable = "LOOPX_MIGRATE_GATEWAY"
 
-// DryRun has LoopX take the path of a write up to its commit, as the user would type it. It returns
-// nil if LoopX cannot be asked that way.
+// DryRun has LoopX take the path of a write up to its commit, and asks whether it would give a turn. It
+// returns nil if LoopX cannot be asked that way.
 func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report {
-	if !c.canDryRun(ctx, kind) {
+	if !c.canDryRun(kind) {
 		return nil
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	run := c.runAsUser
-	if asUser := c.asUser(ctx); !asUser || loopx.Owner(c.Goal.Place.Root()) != nil {
+	run, asUser := c.runAsUser, c.asUser(ctx, kind)
+	if !asUser || loopx.Owner(c.Goal.Place.Root()) != nil {
 		l, err := c.openLister(ctx, kind)
 		if err != nil {
 			return nil
@@ -38,18 +40,19 @@ func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report 
 			run = l.session.Run
 		}
 	}
-	switch err := c.dryRun(ctx, run, kind); {
-	case err != nil:
-		return c.failure(ctx, kind, err)
-	case kind == authority.KindLegacy:
-		return c.Report(loopx.Compatible, "", c.Name()+" has just listed this Goal")
+	passed, err := c.askBothQuestions(ctx, run, kind)
+	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+passed)
+	if err != nil {
+		report = c.failure(ctx, kind, err)
 	}
-	return c.Report(loopx.Compatible, "", c.Name()+" has just passed a dry run of a write")
+	report.Plain = asUser
+	return report
 }
 
 // canDryRun is false where the result would say nothing about the agents. Another user than theirs would
-// also leave locks that they cannot read; root can become their user.
-func (c Checker) canDryRun(ctx context.Context, kind authority.Kind) bool {
+// also leave locks that they cannot read; root can become their user. After a move to PostgreSQL, an
+// enclosing exec may not know that server yet.
+func (c Checker) canDryRun(kind authority.Kind) bool {
 	info, err := os.Stat(c.Goal.Place.Root())
 	if err != nil || c.Installation.SkipCheck || c.Installation.DryRuns == loopx.NoDryRun || c.Goal.Registration.Path == "" {
 		return false
@@ -57,20 +60,19 @@ func (c Checker) canDryRun(ctx context.Context, kind authority.Kind) bool {
 	if file, known := system.Of(info); known && file.UID != os.Geteuid() && os.Geteuid() > 0 {
 		return false
 	}
-	return kind != authority.KindPostgreSQL || c.reachesServer(ctx)
-}
-
-// reachesServer reports whether LoopX, started as the user would, can open the Goal in PostgreSQL. After
-// a move, the surrounding exec may not know that server yet.
-func (c Checker) reachesServer(ctx context.Context) bool {
-	return c.Installation.DryRuns == loopx.DryRunEachGoal && loopx.Owner(c.Goal.Place.Root()) == nil &&
-		(os.Getenv(gatewayVariable) != "" || plain.Works(ctx, c.Installation))
+	return kind != authority.KindPostgreSQL || c.Installation.DryRuns == loopx.DryRunEachGoal
 }
 
 // asUser reports whether a dry run takes the agents' background process. Where none runs, LoopX starts one
 // that agents then inherit with its Node.js and environment, so only the user's own status may do that.
-func (c Checker) asUser(ctx context.Context) bool {
+// Without exec and the hook, that process cannot open PostgreSQL.
+func (c Checker) asUser(ctx context.Context, kind authority.Kind) bool {
 	owner := loopx.Owner(c.Goal.Place.Root())
+	if kind == authority.KindPostgreSQL {
+		if reach := plain.FindReach(ctx, c.Installation); owner != nil || !reach.UnderExec && !reach.ByHook() {
+			return false
+		}
+	}
 	return !loopx.RuntimeOf(owner).Idle() ||
 		c.Installation.DryRuns == loopx.DryRunEachGoal && owner == nil && c.Installation.NodeProblem(ctx) == nil
 }
@@ -90,13 +92,35 @@ func (c Checker) runAsUser(ctx context.Context, g loopx.Goal, args ...string) (l
 	return c.Installation.Run(ctx, command)
 }
 
-// dryRun returns why LoopX would not take a write, or nil.
-func (c Checker) dryRun(ctx context.Context, run runner, kind authority.Kind) error {
-	args := []string{"todo", "add", "--dry-run", "--role", "agent", "--task-class", "advancement_task", "--text", "[P4] loopx-migrate dry run"}
-	if kind == authority.KindLegacy {
-		args = []string{"todo", "list"} // a dry run would replace the lock's last holder, which tells of LoopX 0.5.1
+func (c Checker) goal() loopx.Goal {
+	return loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}
+}
+
+// askBothQuestions makes the dry run and, for status, asks for a turn beside it. passed says what LoopX did.
+func (c Checker) askBothQuestions(ctx context.Context, run runner, kind authority.Kind) (passed string, err error) {
+	run = c.withTimeLimit(run)
+	var turn string
+	var noTurn error
+	var asking sync.WaitGroup
+	if c.Installation.DryRuns == loopx.DryRunEachGoal {
+		asking.Go(func() { turn, noTurn = c.askForTurn(ctx, run) })
 	}
-	goal := loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}
+	args := []string{"todo", "add", "--dry-run", "--role", "agent", "--task-class", "advancement_task", "--text", "[P4] loopx-migrate dry run"}
+	passed, failed := "passed a dry run of a write", "fails a dry run of a write"
+	if kind == authority.KindLegacy && !c.mayReplaceLockHolder() {
+		args, passed, failed = []string{"todo", "list"}, "listed this Goal", "cannot list the Goal"
+	}
+	err = c.dryRun(ctx, run, args)
+	asking.Wait()
+	if _, known := errors.AsType[noTurnError](noTurn); err == nil || known && timedOut(err) {
+		return passed + turn, noTurn
+	}
+	return "", dryRunError{err, failed}
+}
+
+// dryRun returns why LoopX would not take a write, or nil.
+func (c Checker) dryRun(ctx context.Context, run runner, args []string) error {
+	goal := c.goal()
 	reply, err := run(ctx, goal, args...)
 	if err == nil && reply.Code() == "authority_source_changed" { // the registry was rewritten meanwhile
 		reply, err = run(ctx, goal, args...)
@@ -104,10 +128,7 @@ func (c Checker) dryRun(ctx context.Context, run runner, kind authority.Kind) er
 	if err == nil && reply.Code() != "" && !byPolicy(reply) {
 		err = refusalError(strings.TrimPrefix(reply.Refusal(), "refused: "))
 	}
-	if err != nil {
-		return dryRunError{err}
-	}
-	return nil
+	return err
 }
 
 // byPolicy reports whether LoopX reached the store, and the Goal's own rules refused this Todo.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -20,10 +21,38 @@ type refusalError string
 func (r refusalError) Error() string { return string(r) }
 
 // dryRunError marks the failure of a dry run, as opposed to that of the listing beside it.
-type dryRunError struct{ error }
+type dryRunError struct {
+	error
+	verb string // what LoopX does, as "fails a dry run"
+}
 
 // Unwrap returns the failure.
 func (e dryRunError) Unwrap() error { return e.error }
+
+// timeoutError says that a command was ended at this limit.
+type timeoutError time.Duration
+
+// Error names the limit.
+func (e timeoutError) Error() string { return "it did not answer within " + time.Duration(e).String() }
+
+func timedOut(err error) bool {
+	_, is := errors.AsType[timeoutError](err)
+	return is
+}
+
+// withTimeLimit has a command that runs out of time fail with a timeoutError.
+func (c Checker) withTimeLimit(run runner) runner {
+	limit := cmp.Or(c.Installation.Timeout, loopx.DefaultTimeout)
+	return func(ctx context.Context, g loopx.Goal, args ...string) (loopx.Reply, error) {
+		limited, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		reply, err := run(limited, g, args...)
+		if err != nil && limited.Err() != nil && ctx.Err() == nil {
+			err = timeoutError(limit)
+		}
+		return reply, err
+	}
+}
 
 // failure reports a failed check. A cause that is known here replaces LoopX's message, which is then about a symptom.
 func (c Checker) failure(ctx context.Context, kind authority.Kind, err error) *loopx.Report {
@@ -35,23 +64,29 @@ func (c Checker) failure(ctx context.Context, kind authority.Kind, err error) *l
 	if lacks, remedy := c.Installation.Lacks(ctx, c.Program); lacks != "" {
 		return failed(lacks, remedy)
 	}
-	_, dry := errors.AsType[dryRunError](err)
+	if noTurn, is := errors.AsType[noTurnError](err); is {
+		return failed(c.Name()+" gives no turn: "+noTurn.cause, cmp.Or(noTurn.remedy, "correct what `loopx status` reports"))
+	}
+	dryRun, dry := errors.AsType[dryRunError](err)
 	var fault, remedy string
-	if dry {
+	if dry || timedOut(err) {
 		fault, remedy = loopx.RuntimeOf(loopx.Owner(c.Goal.Place.Root())).Fault()
 	}
 	switch cause := cmp.Or(fault, loopx.Explain(err)); {
+	case fault == "" && timedOut(err):
+		why := c.Name() + " was too slow for its check: " + cause + "; --loopx-timeout allows more"
+		report := c.NotChecked(why)
+		report.Reason, report.Doubt, report.TimedOut = loopx.CheckFailed, why, true
+		return report
 	case kind == authority.KindLegacy && fault == "" && c.blamesFiles(ctx, err):
 		why := fmt.Sprintf("the Markdown files have a defect, which inspect names, and %s cannot list them (%s)", c.Name(), cause)
 		report := c.NotChecked(why)
 		report.Reason, report.Doubt = legacy.CodeStateUnreadable, why
 		return report
 	case !dry:
-		return failed("the check with "+c.Name()+" failed: "+cause, "")
-	case kind == authority.KindLegacy:
-		return failed(c.Name()+" cannot list the Goal: "+cause, remedy)
+		return failed("the check with "+c.Name()+" failed: "+cause, remedy)
 	default:
-		return failed(c.Name()+" fails a dry run of a write: "+cause, remedy)
+		return failed(c.Name()+" "+dryRun.verb+": "+cause, remedy)
 	}
 }
 

@@ -24,10 +24,11 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
 	report, err := c.list(ctx, live)
-	if err == nil {
-		return report
+	if err != nil {
+		report = c.failure(ctx, live.Kind, err)
 	}
-	return c.failure(ctx, live.Kind, err)
+	report.Plain = live.Kind == authority.KindPostgreSQL && c.canDryRun(live.Kind) && c.asUser(ctx, live.Kind)
+	return report
 }
 
 // list uses the background process that the command's Goals share. A failure there may be the work of
@@ -46,7 +47,7 @@ func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx
 	var refused error
 	var dryRun sync.WaitGroup
 	if run := c.dryRunner(ctx, r.lister, live.Kind); run != nil && (!passed || c.Installation.DryRuns == loopx.DryRunEachGoal) {
-		dryRun.Go(func() { refused = c.dryRun(ctx, run, live.Kind) })
+		dryRun.Go(func() { _, refused = c.askBothQuestions(ctx, run, live.Kind) })
 	}
 	report, err = c.listIn(ctx, r.lister, live)
 	dryRun.Wait()
@@ -59,12 +60,10 @@ func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx
 // dryRunner is what makes the dry run beside a listing, or nil if none is made.
 func (c Checker) dryRunner(ctx context.Context, l *lister, kind authority.Kind) runner {
 	switch {
-	case l.unable != "" || !c.canDryRun(ctx, kind):
+	case l.unable != "" || !c.canDryRun(kind):
 		return nil
-	case c.asUser(ctx):
+	case c.asUser(ctx, kind):
 		return c.runAsUser
-	case kind == authority.KindLegacy: // it would be the same listing
-		return nil
 	}
 	return l.session.For(c.Installation).Run
 }
@@ -96,7 +95,7 @@ func (c Checker) listIn(ctx context.Context, r *lister, live manifest.Binding) (
 		if difference := reply.Difference(live.Kind, at); difference != "" {
 			return nil, errors.New(difference)
 		}
-		report = c.Report(loopx.Checked, "", "checked with "+c.Name()+Through(live.Kind))
+		report = c.Report(loopx.Checked, "", "checked with "+c.Name())
 		if live.Kind != authority.KindLegacy {
 			report.Cursor = at.Cursor
 		}
@@ -117,7 +116,7 @@ func (c Checker) listing(ctx context.Context, s *loopx.Session, live manifest.Bi
 	if unread != nil && live.Kind != authority.KindLegacy {
 		return loopx.Reply{}, at, unread
 	}
-	reply, err := s.Run(ctx, loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}, "todo", "list")
+	reply, err := c.withTimeLimit(s.Run)(ctx, c.goal(), "todo", "list")
 	if err != nil {
 		return reply, at, err
 	}

@@ -1,0 +1,81 @@
+package cutover
+
+import (
+	"context"
+	"os"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// findAgentsReach returns how agents reach a shared Goal. It is zero for a local Goal, and where agents run
+// as another user, whose hook this process cannot see.
+func (x examination) findAgentsReach(ctx context.Context) plain.Reach {
+	if x.f.LoopX == nil || x.seen.Authority().Tenant == "" {
+		return plain.Reach{}
+	}
+	if info, err := os.Stat(x.f.Place.Root()); err == nil {
+		if root, known := system.Of(info); known && root.UID != os.Geteuid() {
+			return plain.Reach{}
+		}
+	}
+	return plain.FindReach(ctx, x.f.LoopX)
+}
+
+// checkHook judges the installed hook by its files and by checked, a report of LoopX that may be nil.
+// It reports whether agents depend on a hook that does not work.
+func (x examination) checkHook(checked *loopx.Report) (broken bool) {
+	h, reach := &x.Health, &x.Health.Shared.Reach
+	if !reach.ByHook() || !x.Position.Live() {
+		return false
+	}
+	ran := checked != nil && checked.Plain
+	reach.Seen = ran && checked.Passed()
+	if ran && reach.State == plain.Installed && strings.Contains(checked.Summary, "local_authority_provider_unavailable") {
+		reach.State, reach.Fault, reach.NeedsExec = plain.Broken, "LoopX does not load the hook", true
+	}
+	if reach.State != plain.Broken {
+		return false
+	}
+	if reach.Seen && !reach.NeedsExec {
+		h.warn(loopx.HookMismatch, "plain loopx may fail once its background process ends: "+reach.Fault+". Run `loopx-migrate hook --confirm`")
+		x.Idle = false
+		return false
+	}
+	reach.Seen = false
+	cause := "plain loopx cannot open it: " + reach.Fault
+	if !h.worsenAnswer(no, loopx.HookMismatch, cause) {
+		return true
+	}
+	if h.err == nil {
+		h.err = hold.Refuse(hold.KindUnproved, loopx.HookMismatch, "%s", cause)
+	}
+	if reach.NeedsExec {
+		x.suggestNextStep("run all of LoopX under `loopx-migrate exec`, and remove the hook with `loopx-migrate hook --remove --confirm`", Request{Command: "status"})
+	} else {
+		x.suggestNextStep("", Request{Command: "hook"})
+	}
+	return true
+}
+
+// checkHookUsesThisServer reports whether it does. A command can be given another server than the agents', such
+// as a restored copy, and what it finds there says nothing about them.
+func (x examination) checkHookUsesThisServer() bool {
+	h := &x.Health
+	if !h.Shared.Reach.ByHook() || h.Joined || x.f.Server == "" {
+		return true
+	}
+	host, _ := x.f.Folder.LoadHost() // the state of the Goal reports a record that cannot be read
+	hooks := plain.CurrentUser().Server(host.Postgres)
+	address, err := pgurl.Parse(hooks)
+	if hooks == "" || err != nil || pgurl.SameDatabase(hooks, x.f.Server) {
+		return true
+	}
+	h.Warnings = append(h.Warnings, Warning{Summary: "plain loopx connects to another address than this command did. " +
+		"If that is wrong, run `loopx-migrate hook --postgres URL --confirm`", Path: address.Conceal()})
+	return false
+}

@@ -1,0 +1,64 @@
+package plain
+
+import (
+	"context"
+	"errors"
+	"os"
+	"runtime"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+)
+
+// The states of the hook, as JSON output names them.
+const (
+	Absent    = "absent"
+	Installed = "installed"
+	Broken    = "broken"
+)
+
+// Reach is how the agents of this process's user reach shared Goals.
+type Reach struct {
+	// State is that of the hook. It is empty where there is no LoopX to install it into.
+	State string
+	// Fault says why the hook is Broken. NeedsExec is set if installing it again would not help.
+	Fault     string
+	NeedsExec bool
+	// UnderExec is set if LoopX takes the hook and the gateway of an enclosing exec instead.
+	UnderExec bool
+	// Seen is set once plain LoopX has opened the Goal.
+	Seen bool
+}
+
+// ByHook reports whether agents depend on the installed hook.
+func (r Reach) ByHook() bool { return !r.UnderExec && (r.State == Installed || r.State == Broken) }
+
+// LacksHook reports whether agents have neither the hook nor an enclosing exec.
+func (r Reach) LacksHook() bool { return !r.UnderExec && r.State == Absent }
+
+// CurrentUser is the user of this process. Its Home is empty if there is none.
+func CurrentUser() User {
+	home, _ := os.UserHomeDir()
+	return User{home}
+}
+
+// FindReach judges by the environment and the files. It does not start LoopX.
+func FindReach(ctx context.Context, i *loopx.Installation) (r Reach) {
+	u, env := CurrentUser(), os.Environ()
+	consented := u.Home != "" && u.Consented()
+	r.UnderExec = gateway.UnderExec(env) && (!consented || gateway.Serves(env))
+	p, err := i.Find(ctx)
+	switch {
+	case err != nil || p.Release == "" || u.Home == "" || runtime.GOOS == "windows":
+	case !consented:
+		r.State = Absent
+	default:
+		r.State = Installed
+		if err := u.Check(p); err != nil {
+			_, r.NeedsExec = errors.AsType[*hold.Refusal](err)
+			r.State, r.Fault = Broken, gateway.Explain(err)
+		}
+	}
+	return r
+}
