@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -136,9 +135,6 @@ func extractPostgresMessage(err error) string {
 		SQLState() string
 	}
 	if cause, is := errors.AsType[serverError](err); is {
-		if known := diagnosis.Of(err); known.What != "" {
-			return cause.Error() + ": " + known.Error()
-		}
 		return cause.Error()
 	}
 	return ""

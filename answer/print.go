@@ -187,8 +187,8 @@ func causeMessages(err error) []string {
 	if !is || store.Error() != err.Error() {
 		return []string{err.Error()}
 	}
-	if diagnosis.Of(err).What != "" {
-		return causeMessages(store.Err)
+	if cause := diagnosis.Of(err); cause.What != "" { // the cause and its remedy have places of their own
+		return []string{strings.ReplaceAll(store.Err.Error(), ": "+cause.Error(), "")}
 	}
 	return append([]string{store.Detail}, causeMessages(store.Err)...)
 }

@@ -65,7 +65,7 @@ func TestManualTasks_Slow(t *testing.T) {
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Following a live Goal"}},
 		{"goal-file-v1", "", "JSON journal", []string{"rehearsal.md"}},
-		{"goal-file-v1", "", "PostgreSQL", []string{"postgresql.md#Migrate a Goal", "hook.md#Run a command"}},
+		{"goal-file-v1", " --accept needs_service_runtime --accept rehearsal_missing --reason test", "PostgreSQL", []string{"postgresql.md#Use three roles", "hook.md#Run a command"}},
 		{"legacy/small", legacyAnswers, "SQLite", []string{"migrate-legacy.md"}},
 	} {
 		t.Run(filepath.Base(task.sections[0]), func(t *testing.T) {
@@ -79,6 +79,7 @@ func TestManualTasks_Slow(t *testing.T) {
 				operator, agents := db.Role(t, "operator"), db.Role(t, "loopx")
 				env = append(env, "LOOPX_MIGRATE_POSTGRES="+db.URL(operator, db.Port()), "LOOPX_MIGRATE_TENANT=harbour")
 				edits = append(edits, "role operator", "role "+operator, "role loopx", "role "+agents,
+					"loopx-migrate hook ", "echo ", // it needs LoopX, and the interop tests follow the recipe that installs it
 					"'postgres://owner@db.example/loopx?sslmode=verify-full'", "'"+db.Cluster.URL(db.Name, pgtest.Admin)+"'",
 					"'postgres://agents@db.example/loopx?sslmode=verify-full'", "'"+db.Cluster.URL(db.Name, agents)+"'")
 			}

@@ -41,6 +41,9 @@ func (e *serverError) Error() string {
 			b.WriteString(", " + part.name + " " + part.value)
 		}
 	}
+	if e.cause.What != "" {
+		b.WriteString(": " + e.cause.Error())
+	}
 	return b.String()
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
 const secret = "hunter2-and-a-half"
@@ -124,13 +123,13 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		}
 		var all strings.Builder
 		for e := err; e != nil; e = errors.Unwrap(e) {
-			all.WriteString(e.Error() + ": " + diagnosis.Of(err).Error() + "\n")
+			all.WriteString(e.Error() + "\n")
 		}
 		if !strings.Contains(all.String(), c.said) {
 			t.Errorf("%s: %s\nwant %s", c.before, all.String(), c.said)
 		}
 	}
-	if said := diagnosis.Of(answerAs("load", "", &pgconn.PgError{Code: "57014", Message: secret}, unreadable)).Error(); !strings.Contains(said, "statement_timeout") || strings.Contains(said, secret) {
+	if said := redacted(&pgconn.PgError{Code: "57014", Message: secret}).Error(); !strings.Contains(said, "statement_timeout") || strings.Contains(said, secret) {
 		t.Errorf("57014: %s", said)
 	}
 }
