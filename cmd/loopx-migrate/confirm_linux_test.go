@@ -119,7 +119,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	if n := strings.Count(c.read, "? ["); n != 2 {
 		t.Errorf("%d questions:\n%s", n, c.read)
 	}
-	kept := strings.Replace(regexp.MustCompile(`Original +(\S+)`).FindStringSubmatch(c.read)[1], "~", l.home, 1)
+	kept := filepath.Join(l.home, ".loopx", "authority-transition", "loopx-migrate", "*", "frozen")
 	if originals, _ := filepath.Glob(filepath.Join(kept, "*", "files.json")); len(originals) != 1 {
 		t.Errorf("no original in %s", kept)
 	}
