@@ -159,7 +159,9 @@ func TestLongRestoreAfterAnAgentWrote(t *testing.T) {
 				laptop := born(t)
 				if worked {
 					laptop.addsTodo(goalID, "Written in between")
-					laptop.tool("restore", file, "--yes").refused(t, "other_commits")
+					if a := laptop.tool("restore", file, "--yes"); a.reason() != "other_commits" {
+						t.Fatalf("a store with work is not held: %s", a.text)
+					}
 					laptop.restores(file)
 				} else {
 					laptop.tool("restore", file, "--yes").done(t)
@@ -176,7 +178,7 @@ func TestLongRestoreAfterAnAgentWrote(t *testing.T) {
 			desk.loopx("project", "register", "--project-id", "harbour", "--project-kind", "work", "--knowledge-root", ".", "--goal-id", goalID,
 				"--objective", "Lift", "--acceptance", "It lifts", "--next-effect", "Lift", "--stop-condition", "Storm").done(t)
 			desk.loopx("project", "bind-session", "--session-id", "one", "--goal-id", goalID).done(t)
-			desk.loopx("register-agent", "--goal-id", goalID, "--agent-id", "ana", "--execute").done(t)
+			desk.loopx("configure-goal", "--goal-id", goalID, "--registered-agent", "ana", "--execute").done(t)
 			must(t, os.WriteFile(filepath.Join(desk.project, goalFolder, "check.sh"), []byte("#!/bin/sh\n"), 0o700))
 			desk.put(goalFolder+"/order.md", "- one\n- two\n")
 			desk.put(goalFolder+"/old.md", "Old.\n")
@@ -238,7 +240,7 @@ func TestLongAWeekOfNightlyBackups(t *testing.T) {
 		for _, id := range ids {
 			agent(dead, id, "todo", "add", "--role", "agent", "--text", fmt.Sprint("Day ", day)).done(t)
 		}
-		dead.at(".").run("env", "PGPASSWORD="+server.Password(), program(t, built), "export", "--all", "--to", "backup:"+drive, "--yes").done(t)
+		dead.at(".").run("env", "PGPASSWORD="+server.Password(), program(t, built), "--output=json", "export", "--all", "--to", "backup:"+drive, "--yes").done(t)
 	}
 	if files, err := os.ReadDir(drive); err != nil || len(files) != 35 {
 		t.Fatalf("the drive has %d files: %v", len(files), err)

@@ -50,6 +50,10 @@ func (w *workstation) path(elem ...string) string {
 
 func (w *workstation) file() string { return w.path("drive", "shop.tar.gz") }
 
+func (w *workstation) note(name string) string {
+	return w.path("project", ".loopx", "goals", "shop", name)
+}
+
 func (w *workstation) tool(words ...string) reply {
 	w.t.Helper()
 	return w.exec(nil, w.typed(words...))
@@ -165,6 +169,8 @@ func transfers() map[string]func(w *workstation) []string {
 			other := newWorkstation(w.t)
 			other.perform("restore", w.file())
 			other.writes("on-the-road")
+			w.check(os.WriteFile(w.note("plan"), []byte("only here"), 0o600))
+			w.check(errors.Join(os.Mkdir(other.note("plan"), 0o700), os.WriteFile(other.note("plan/today"), []byte("theirs"), 0o600)))
 			other.perform(handOver(other)...)
 			w.operations = other.operations
 			w.check(os.Remove(w.file()))
@@ -243,6 +249,12 @@ func (w *workstation) breakAndRecover(words, line []string, fault string, n int)
 		w.settled()
 	} else if w.works(); len(w.onDrive()) > 0 {
 		w.t.Errorf("the drive still has %q", w.onDrive())
+	}
+	if words[0] == "restore" && filepath.Base(words[1]) == "shop.tar.gz" { // it was handed back
+		kept, _ := filepath.Glob(filepath.Join(w.place.Migration(), "quarantine", "*", "project", ".loopx", "goals", "shop", "plan"))
+		if text, err := os.ReadFile(w.note("plan/today")); string(text) != "theirs" || len(kept) == 0 {
+			w.t.Errorf("the sender's note is %q, and this host's is in %q: %v", text, kept, err)
+		}
 	}
 }
 

@@ -43,9 +43,14 @@ func homeWithShop(t *testing.T, program string) string {
 	return home
 }
 
-func TestBackupsOfRelease040(t *testing.T) {
+func TestBackupsOfRelease040(t *testing.T) { testBackupsOf(t, "cdcd3163") }
+
+func TestBackupsOfRelease050(t *testing.T) { testBackupsOf(t, "dedd2185") }
+
+func testBackupsOf(t *testing.T, release string) {
+	t.Helper()
 	t.Parallel()
-	old, now := released.Program(t, "cdcd3163", "loopx-migrate"), fixture.Program(t, "loopx-migrate")
+	old, now := released.Program(t, release, "loopx-migrate"), fixture.Program(t, "loopx-migrate")
 	desk := homeWithShop(t, old)
 	inHome(t, desk, now, inProject+"export --to backup:new.tar.gz --yes", 0, "")
 	inHome(t, t.TempDir(), old, "restore "+filepath.Join(desk, "new.tar.gz"), 3, "format_newer")

@@ -3,6 +3,7 @@ package transfer
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"path/filepath"
 	"syscall"
@@ -73,6 +74,10 @@ func (in installation) conclude(ctx context.Context) (result cutover.Result, err
 		return result, err
 	}
 	result = cutover.Result{Facts: facts(open), Notes: syncGlobal(ctx, f, open)}
+	if len(open.OtherVersions) > 0 {
+		text, _ := json.Marshal(open.OtherVersions) // they are strings
+		result.Facts[factOtherVersions] = string(text)
+	}
 	if pathname.Exists(in.kept("")) {
 		result.Facts["quarantine"] = f.Place.Rel(in.kept(""))
 	}

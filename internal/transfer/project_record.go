@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
@@ -18,8 +17,8 @@ const (
 func (x *restore) chooseProjectRecord(context.Context) error {
 	project := x.finalEntry().Text("project_id")
 	found := x.here.registry.ProjectRecord(x.goal.ID, project)
-	here := x.relocatedRecord(found, x.here.entry.Text("repo"))
-	text, err := x.otherVersion(nameProjectRecord, recordJSON(x.relocatedRecord(x.goal.ProjectRecord, x.goal.Project)))
+	here := x.relocatedRecord(found)
+	text, err := x.otherVersion(nameProjectRecord, recordJSON(x.relocatedRecord(x.goal.ProjectRecord)))
 	if err != nil {
 		return err
 	}
@@ -57,10 +56,9 @@ func recordLines(p registry.ProjectRecord) []byte {
 	return valueLines(recordJSON(p), func([]string) bool { return false })
 }
 
-// relocatedRecord moves the project's knowledge root from another project's folder to this one.
-func (x *restore) relocatedRecord(p registry.ProjectRecord, from string) registry.ProjectRecord {
-	fields, _ := registry.ParseObject(p.Project) // without one there is no root
-	if rest, inside := backup.Below(from, fields.Text("knowledge_root")); inside && from != "" && rest == "." {
+// relocatedRecord makes this project the knowledge root, as LoopX does when it registers one. No path comes from the file.
+func (x *restore) relocatedRecord(p registry.ProjectRecord) registry.ProjectRecord {
+	if fields, _ := registry.ParseObject(p.Project); fields.Get("knowledge_root") != nil {
 		fields.SetText("knowledge_root", x.f.Registration.Project)
 		p.Project = fields.JSON()
 	}

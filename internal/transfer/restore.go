@@ -344,7 +344,7 @@ func (x *restore) intent(op cutover.Operation, store manifest.Binding) record.Re
 	r.Registry, r.Entry, r.Project, r.StateFile = x.f.Registration.Path, string(x.finalEntry().JSON()), x.f.Registration.Project, x.stateFile
 	r.FileID = x.fileID()
 	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.before()
-	r.Removes, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.projectRecord, x.offers
+	r.Removes, r.OtherVersions, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.otherChoices(), x.projectRecord, x.offers
 	return r
 }
 

@@ -163,16 +163,9 @@ func (x *restore) otherChoices() (values []string) {
 	return values
 }
 
-// reportChoices adds to a result what differed, and how to choose otherwise.
+// reportChoices adds to a result what differed.
 func (x *restore) reportChoices(result cutover.Result) cutover.Result {
 	result.Notes = slices.Concat(x.differenceNotes(false), x.warningNotes(), result.Notes)
-	if values := x.otherChoices(); len(values) > 0 {
-		text, _ := json.Marshal(values) // they are strings
-		if result.Facts == nil {
-			result.Facts = map[string]string{}
-		}
-		result.Facts[factOtherVersions] = string(text)
-	}
 	return result
 }
 

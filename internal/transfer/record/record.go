@@ -85,6 +85,8 @@ type Record struct {
 	Overwrites []string `json:"overwrites,omitempty"`
 	// Removes names those that a hand-over does not have.
 	Removes []string `json:"removes,omitempty"`
+	// OtherVersions are the values of --take that reverse the restore's choices.
+	OtherVersions []string `json:"other_versions,omitempty"`
 	// ProjectRecord and Offers are JSON, or empty if the restore does not write them.
 	ProjectRecord string `json:"project_record,omitempty"`
 	Offers        string `json:"offers,omitempty"`
@@ -190,7 +192,8 @@ func read(path string) (*Record, error) {
 func (r Record) write(path, state string) error {
 	r.SchemaVersion, r.State = format.Schema, state
 	if state != Restoring {
-		r.Overwrites, r.Removes, r.Instructions, r.Before, r.ProjectRecord, r.Offers = nil, nil, nil, nil, "", ""
+		r.Overwrites, r.Removes, r.OtherVersions, r.Instructions, r.Before = nil, nil, nil, nil, nil
+		r.ProjectRecord, r.Offers = "", ""
 		if r.SchemaVersion = schemaV2; r.FileID == "" {
 			r.SchemaVersion = schemaV1
 		}
