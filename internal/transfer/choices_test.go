@@ -286,5 +286,7 @@ func TestOffersComeBackAsOffers(t *testing.T) {
 		if has, _ := validation.Installed(laptop.place, laptop.stateFile()); len(has) > 0 || offered[digest].String() != `"make test"` {
 			t.Errorf("the laptop has installed %v, and is offered %v", has, offered)
 		}
+		must(t, laptop.acceptingAll(migrate.Request{Command: "project"}))
 	}
+	mentions(t, "the state file", read(t, laptop.stateFile()), "make%20test")
 }
