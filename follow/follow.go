@@ -15,7 +15,8 @@ import (
 // The timing of polls.
 const (
 	defaultInterval = time.Second
-	pollTimeDivisor = 10              // polling takes at most 1/pollTimeDivisor of the time
+	pollTimeDivisor = 10              // short polls take at most 1/pollTimeDivisor of the time
+	longestPause    = 3 * time.Second // unless Often is longer
 	unreadableGrace = 5 * time.Second // how long to retry an unreadable store, which may be being replaced
 	maxLockWait     = time.Second     // how long one poll waits for the lock of another command
 )
@@ -68,8 +69,8 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 		} else if f.progress.Waits = f.describeTemporaryError(err); f.progress.Waits == "" {
 			return f.progress, refuseIfDiverged(err)
 		}
+		pause := pauseAfterPoll(time.Since(began), f.Often)
 		f.Show(f.progress)
-		pause := max(f.Often, (pollTimeDivisor-1)*time.Since(began))
 		if f.For != 0 {
 			pause = min(pause, f.For-time.Since(first))
 		}
@@ -82,6 +83,11 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 		case <-time.After(pause):
 		}
 	}
+}
+
+// pauseAfterPoll returns how long to wait after a poll that took the given time.
+func pauseAfterPoll(took, shortest time.Duration) time.Duration {
+	return max(shortest, min((pollTimeDivisor-1)*took, longestPause))
 }
 
 // verifyCandidateAndCatchUp compares the source and the candidate in full, unless an earlier
