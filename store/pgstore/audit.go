@@ -105,6 +105,7 @@ func (a *audit) run(ctx context.Context, s *session) error {
 // sealed proves the rows, and then what surrounds them.
 func (a *audit) sealed(ctx context.Context, s *session) error {
 	around := s.queueSurroundings(a.behind)
+	s.queueForeignObjects(func(name string, _ bool) { a.note("extra_object", "pg_catalog", name) })
 	if err := a.stream(ctx, s); err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func (a *audit) sealed(ctx context.Context, s *session) error {
 		return authority.Rewritten("the remembered row is gone").At(uint64(a.from.Cursor)).
 			Field("authority_commits.cursor")
 	}
-	return cmp.Or(around.noSealBeyond(*a.head), a.meetsHead(*a.head, around.moved), around.nothingForeign())
+	return cmp.Or(around.noSealBeyond(*a.head), a.meetsHead(*a.head, around.moved), around.noStrayRows())
 }
 
 // atStart refuses a bookmark that cannot stand in this history.
@@ -318,7 +319,6 @@ type surroundings struct {
 	moved      []byte    // updated_at of the head
 	sealBeyond *int64    // the first seal behind the last row: there was a row once
 	strays     [2]*int64 // in each of listTables, the first row that belongs to no commit
-	foreign    *string   // a trigger or rule on LoopX's tables that neither LoopX nor this program makes
 }
 
 var listTables = [2]string{"authority_events", "authority_receipts"}
@@ -336,11 +336,6 @@ func (s *session) queueSurroundings(behind authority.Cursor) *surroundings {
 			AND (SELECT TRUE FROM loopx_control_plane.authority_commits AS c WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor = x.cursor LIMIT 1) IS NULL`,
 			s.tenant, s.goal, int64(behind))
 	}
-	s.queueScan([]any{&found.foreign}, `SELECT min(f.name || ' on ' || c.relname) FROM pg_catalog.pg_class AS c JOIN (
-			SELECT tgrelid AS relation, 'trigger ' || tgname AS name FROM pg_catalog.pg_trigger WHERE NOT tgisinternal AND NOT starts_with(tgname, 'loopx_migrate_')
-			UNION ALL SELECT ev_class, 'rule ' || rulename FROM pg_catalog.pg_rewrite WHERE rulename <> '_RETURN'
-		) AS f ON f.relation = c.oid
-		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(c.relname, 'authority_')`)
 	return found
 }
 
@@ -354,15 +349,12 @@ func (s *surroundings) noSealBeyond(h headRow) error {
 	return defect("authority_heads.cursor", "the database was restored or rewound: this cursor was sealed once").At(uint64(*s.sealBeyond))
 }
 
-// nothingForeign refuses stray rows, and objects that can change what is committed.
-func (s *surroundings) nothingForeign() error {
+// noStrayRows refuses events and receipts that belong to no commit.
+func (s *surroundings) noStrayRows() error {
 	for i, cursor := range s.strays {
 		if cursor != nil {
 			return defect(listTables[i], "the row belongs to no commit").At(uint64(*cursor))
 		}
-	}
-	if s.foreign != nil {
-		return defect("pg_trigger", *s.foreign+" is neither LoopX's nor this program's")
 	}
 	return nil
 }

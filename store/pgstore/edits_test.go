@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -188,8 +189,8 @@ func TestAnchor(t *testing.T) {
 	}
 }
 
-// A trigger or rule of somebody else can change what is committed, so nothing is proved beside it.
-func TestAuditRefusesForeignTriggers(t *testing.T) {
+// The seals prove the rows whatever else stands in the database, so a foreign trigger or rule is only noted.
+func TestAuditNotesForeignTriggers(t *testing.T) {
 	b := installed(t)
 	s := b.store(t, freshGoal())
 	history(t, s, 1)
@@ -199,10 +200,11 @@ func TestAuditRefusesForeignTriggers(t *testing.T) {
 		"CREATE RULE sly AS ON DELETE TO " + rows + "commits DO INSTEAD NOTHING":                                   "DROP RULE sly ON " + rows + "commits",
 	} {
 		b.Exec(t, made)
-		_, err := s.Audit(t.Context(), nil, nil)
-		var found *authority.Error
-		if !errors.As(err, &found) || found.Class != authority.ClassFailed || found.Field != "pg_trigger" {
-			t.Errorf("%s: %v", made, err)
+		lineage, err := s.Audit(t.Context(), nil, nil)
+		if err != nil || !slices.ContainsFunc(lineage.Findings, func(f authority.Finding) bool {
+			return f.Code == "extra_object" && strings.Contains(f.Detail, " sly on ")
+		}) {
+			t.Errorf("%s: %v, %v", made, lineage.Findings, err)
 		}
 		b.Exec(t, dropped)
 	}

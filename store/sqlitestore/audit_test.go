@@ -71,10 +71,10 @@ func TestAuditSeesWhatLoopXDoesNot(t *testing.T) {
 		field      string
 	}{
 		"application id": {[]string{"PRAGMA application_id = 7"}, "", FindingApplicationID, ""},
-		"trigger":        {[]string{"CREATE TRIGGER t AFTER INSERT ON commits BEGIN SELECT 1; END"}, authority.ReasonDefect, "", "sqlite_master"},
+		"trigger":        {[]string{"CREATE TRIGGER t AFTER INSERT ON commits BEGIN SELECT 1; END"}, "", FindingExtraObject, "sqlite_master"},
 		"trigger named as ours": {[]string{"CREATE TRIGGER loopx_migrate_fence_head_insert BEFORE INSERT ON head BEGIN DELETE FROM commits; SELECT RAISE(ABORT, 'loopx_migrate_fence:x'); END"},
 			authority.ReasonDefect, "", "sqlite_master"},
-		"view":            {[]string{"CREATE VIEW receipts AS SELECT * FROM commits"}, authority.ReasonDefect, "", "sqlite_master"},
+		"view":            {[]string{"CREATE VIEW receipts AS SELECT * FROM commits"}, "", FindingExtraObject, "sqlite_master"},
 		"index":           {[]string{"CREATE INDEX i ON commits(state_digest)"}, "", FindingExtraObject, "sqlite_master"},
 		"schema text":     {[]string{"ALTER TABLE head ADD COLUMN note"}, "", FindingSchema, "sqlite_master"},
 		"blob receipts":   {[]string{"UPDATE commits SET receipts = CAST(receipts AS BLOB) WHERE cursor = 4"}, authority.ReasonProtocolViolation, "", "commits.receipts"},

@@ -11,7 +11,7 @@ import (
 
 // Codes of harmless oddities that only a SQLite store has.
 const (
-	// FindingExtraObject: an index beside LoopX's own.
+	// FindingExtraObject: an index, a trigger or a view that is neither LoopX's nor this program's.
 	FindingExtraObject = "extra_object"
 	// FindingFence: triggers of this tool's fence stand in the database.
 	FindingFence = "fence_engaged"
@@ -66,7 +66,8 @@ func (s *session) firstText(query string) (text string, err error) {
 	return text, err
 }
 
-// inspectObjects notes what is not LoopX's, and refuses what could change a commit or an answer. sqlite_ names are SQLite's own.
+// inspectObjects notes what is not LoopX's. That is no defect: the rows are verified by their digests, whatever
+// has written them. sqlite_ names are SQLite's own.
 func (a *audit) inspectObjects(s *session) error {
 	fence, err := s.fence()
 	if err != nil {
@@ -83,8 +84,6 @@ func (a *audit) inspectObjects(s *session) error {
 		code := ""
 		switch defined := definition(name); {
 		case kind == "trigger" && strings.HasPrefix(name, fencePrefix):
-		case kind == "trigger" || kind == "view": // LoopX makes none; a trigger can change what is committed
-			return defect("sqlite_master", fmt.Sprintf("%s %q is neither LoopX's nor this program's", kind, name))
 		case kind == "table" && defined == "":
 			code = authority.FindingExtraTable
 		case kind != "table":

@@ -1,0 +1,38 @@
+package pgstore
+
+import "context"
+
+// foreignObjectsQuery lists what others have attached to LoopX's tables, and whether it is made to intercept a DELETE.
+// In tgtype, 2 is BEFORE and 8 is DELETE.
+const foreignObjectsQuery = `SELECT f.name || ' on ' || c.relname, f.deletes FROM pg_catalog.pg_class AS c JOIN (
+		SELECT tgrelid AS relation, 'trigger ' || tgname AS name, tgtype & 10 = 10 AS deletes FROM pg_catalog.pg_trigger
+			WHERE NOT tgisinternal AND NOT starts_with(tgname, 'loopx_migrate_')
+		UNION ALL SELECT ev_class, 'rule ' || rulename, ev_type = '4' FROM pg_catalog.pg_rewrite WHERE rulename <> '_RETURN'
+		UNION ALL SELECT k.confrelid, 'foreign key ' || k.conname || ' of ' || t.relname, TRUE
+			FROM pg_catalog.pg_constraint AS k JOIN pg_catalog.pg_class AS t ON t.oid = k.conrelid
+			WHERE k.contype = 'f' AND NOT (t.relnamespace = to_regnamespace('loopx_control_plane')
+				AND (starts_with(t.relname, 'authority_') OR starts_with(t.relname, 'loopx_migrate_')))
+	) AS f ON f.relation = c.oid
+	WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(c.relname, 'authority_') ORDER BY 1`
+
+func (s *session) queueForeignObjects(visit func(name string, interceptsDelete bool)) {
+	s.queueEach(func(values [][]byte) error {
+		visit(string(values[0]), values[1][0] == 1)
+		return nil
+	}, foreignObjectsQuery)
+}
+
+// ForeignObjects names the triggers, rules and foreign keys on LoopX's tables that are neither LoopX's nor this
+// program's. onDelete has those of them that can refuse or redirect a DELETE, and so the move of a Goal to quarantine.
+func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err error) {
+	err = s.link.reading(ctx, snapshot, func(in *session) error {
+		all, onDelete = nil, nil
+		in.queueForeignObjects(func(name string, interceptsDelete bool) {
+			if all = append(all, name); interceptsDelete {
+				onDelete = append(onDelete, name)
+			}
+		})
+		return in.flush(ctx)
+	})
+	return all, onDelete, s.answer("audit", err, unreadable)
+}
