@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -136,6 +137,13 @@ func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Res
 	case cutover.CommandProject:
 		return flow.Project(ctx, r)
 	}
+	if r.Command == Rollback {
+		if lost, err := isRollbackFromLostServer(ctx, flow); err != nil {
+			return Result{}, err
+		} else if lost {
+			return beside.Adopt(ctx, flow, r)
+		}
+	}
 	if err := beside.AwaitQuiet(ctx, flow, r, optional(g.OnWait)); err != nil {
 		return Result{}, err
 	}
@@ -143,6 +151,12 @@ func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Res
 		return follow.Import(ctx, flow, r, optional(g.OnFollow))
 	}
 	return flow.Run(ctx, r)
+}
+
+func isRollbackFromLostServer(ctx context.Context, flow *cutover.Flow) (bool, error) {
+	snap, _ := flow.Folder.Load() // the rollback reports an unreadable manifest
+	lost, err := reconcile.FindLostServer(ctx, flow.Goal(), snap.Manifest)
+	return lost != nil, err
 }
 
 func optional[T any](callback func(T)) func(T) {

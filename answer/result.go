@@ -88,6 +88,14 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		}
 		a.authorityChanged, done = true, migrationSummary(rest, result.Downtime())
 	}
+	if rest["commits_known_lost"] != "" {
+		a.Sentence = "Gave up PostgreSQL; " + cmp.Or(l.Goal, "the Goal") + " continues in " + result.Authority().Called() + "."
+		a.authorityChanged = true
+		delete(rest, "authority")
+	}
+	if rest["closed_tenant"] != "" {
+		a.Sentence = "Closed the second copy of " + cmp.Or(l.Goal, "the Goal") + "; its rows are in that database's quarantine."
+	}
 	if through := result.Facts["copied_through"]; r.Follow && through != "" {
 		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. Run the same command to continue.", through, rest["behind"])
 	}

@@ -25,10 +25,14 @@ import (
 // manifest and the Goal's stores disagree: after a restore, a failover, damage or a change of
 // owner. Each difference is a hold that the operator must accept. Adopt also joins this host to a
 // Goal in PostgreSQL, and takes the host off a Goal that its owner has moved out of the server.
+// It gives up a server that is lost, also for a request whose command is rollback, and closes one
+// that comes back.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	return f.Once(ctx, r, cutover.Deed{
+	var lost *reconcile.LostServer
+	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
 			a, err := planAdoption(ctx, f, r)
+			lost = a.lost
 			return a.plan, err
 		},
 		Do: func(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
@@ -52,12 +56,17 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if a.takesOver {
 				result.Facts[manifest.FactPreviousOwner] = a.serverState.Lead
 			}
+			if a.mustClaim && a.action != actionCloseServer {
+				result.Facts[reconcile.FactOwnsGoal] = "this runtime root"
+			}
 			if a.reserved > 0 {
 				result.Facts["reserved_operations"] = strconv.Itoa(a.reserved)
 			}
+			a.addLostServerFacts(result.Facts)
 			return result, err
 		},
 	})
+	return result, explainLostServerHold(lost, err)
 }
 
 // adoption is one run of adopt: what planning found, and what execute has to do about it.
@@ -100,6 +109,9 @@ type adoption struct {
 	chosen         reconcile.Copy
 	repair         reconcile.Repair // the zero value unless a copy is damaged
 	closesManifest bool             // the manifest will no longer describe the Goal
+
+	lost           *reconcile.LostServer // the server that is given up, if any
+	savedStateFile string                // where the state file that showed its commits was saved
 }
 
 // planAdoption examines the Goal and returns an adoption with its plan. It changes nothing.
@@ -126,10 +138,14 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if r.To.Tenant != "" {
 		findHolds = a.planJoin
 	}
-	if err := findHolds(ctx); err != nil {
+	planned, err := a.planForLostServer(ctx)
+	if !planned {
+		err = findHolds(ctx)
+	}
+	if err != nil {
 		return a, err
 	}
-	if len(a.plan.Holds) == 0 && a.action != actionJoin {
+	if len(a.plan.Holds) == 0 && a.action != actionJoin && a.action != actionCloseServer {
 		return a, a.nothingToAdoptError(ctx)
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
@@ -383,6 +399,9 @@ func (a *adoption) addHold(code, record, detail, effect string) {
 
 // execute carries out the plan and records the accepted holds in the manifest.
 func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
+	if a.action == actionCloseServer {
+		return runInOrder(ctx, a.closeReturnedServer, a.takeOwnershipAndAddChecksums, a.forgetClosedServer)
+	}
 	if err := a.ensureRootID(); err != nil {
 		return err
 	}
@@ -397,7 +416,7 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	case actionLeave:
 		steps = []func(context.Context) error{a.saveHostSettings, a.disconnectHostFromServer}
 	case actionReconcile:
-		steps = []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.markStarted, a.saveHostSettings, a.blockLostOperationIDs, a.rebuildStore,
+		steps = []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.giveUpServer, a.markStarted, a.saveHostSettings, a.blockLostOperationIDs, a.rebuildStore,
 			func(ctx context.Context) error { return a.switchAuthority(ctx, op) },
 			a.skipLostLeaseEpochs, a.updateManifest, a.takeOwnershipAndAddChecksums, a.updateSelectorIdentity}
 		if !a.takesOver && a.serverState.Lead != "" {
@@ -407,7 +426,11 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	if a.mustClaim && a.serverState.Lead == "" { // save the id first: if a crash lost it, an operator's role could not claim again
 		steps = append([]func(context.Context) error{a.saveHostSettings}, steps...)
 	}
-	for _, do := range append(steps, markFinished) {
+	return runInOrder(ctx, append(steps, markFinished)...)
+}
+
+func runInOrder(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, do := range steps {
 		if err := do(ctx); err != nil {
 			return err
 		}
@@ -472,7 +495,7 @@ func (a *adoption) skipLostLeaseEpochs(ctx context.Context) error {
 // when the command ends.
 func (a *adoption) updateManifest(context.Context) error {
 	if a.resetSeen {
-		if err := a.flow.Folder.Forget(manifest.Seen{}); err != nil {
+		if err := a.flow.Folder.Forget(a.seenAfterReset()); err != nil {
 			return err
 		}
 	}

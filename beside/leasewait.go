@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
 // leasePollInterval is the shortest time between two checks of the leases. Each check reads the
@@ -18,13 +19,15 @@ const leasePollInterval = time.Second
 
 // AwaitQuiet waits, for at most r.Wait, while running leases are all that blocks the command. It
 // does not block agents, and a timeout is not an error: the command itself then reports its holds.
-// Whenever the set of leases changes, report receives a message that names their holders.
+// Whenever the set of leases changes, report receives a message that names their holders and
+// the commands that release them, with a warning if a lease outlasts the wait.
 func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, report func(string)) error {
 	preview, shown := r, []hold.Hold(nil)
 	preview.Execute, preview.PlanDigest, preview.Through = false, "", 0
 	for until := flow.Clock().Add(r.Wait); flow.Clock().Before(until); {
 		began := flow.Clock()
-		_, err := flow.Run(ctx, preview)
+		preview.Wait = until.Sub(began)
+		result, err := flow.Run(ctx, preview)
 		holds := hold.AsRefusal(err).Holds
 		holders := describeBlockingLeases(holds)
 		if holders == "" {
@@ -32,7 +35,7 @@ func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, repo
 		}
 		now := flow.Clock()
 		if !slices.EqualFunc(holds, shown, func(a, b hold.Hold) bool { return a.Record == b.Record }) {
-			report(fmt.Sprintf("waiting for leases to end, until %s:\n%s", until.UTC().Format(time.RFC3339), holders))
+			report(fmt.Sprintf("waiting for leases to end, until %s:\n%s", until.UTC().Format(time.RFC3339), holders) + describeLeaseAdvice(result.Plan))
 			shown = holds
 		}
 		select {
@@ -57,4 +60,17 @@ func describeBlockingLeases(holds []hold.Hold) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// describeLeaseAdvice returns the plan's notes on running leases, each on a line of its own.
+func describeLeaseAdvice(plan *cutover.Plan) (text string) {
+	for _, note := range plan.Notes {
+		switch {
+		case note.Label == screen.ReleaseLabel:
+			text += "\nif its agent has ended, release it:\n  " + note.Text
+		case note.Label == "Warning":
+			text += "\nwarning: " + note.Text
+		}
+	}
+	return text
 }

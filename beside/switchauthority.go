@@ -19,10 +19,11 @@ import (
 type adoptAction int
 
 const (
-	actionKeep      adoptAction = iota // agents keep their store
-	actionReconcile                    // the chosen copy becomes the authority, and the others take no more writes
-	actionJoin                         // the selector names the Goal in the server for the first time
-	actionLeave                        // the owner moved the Goal out of the server, so the selector is removed
+	actionKeep        adoptAction = iota // agents keep their store
+	actionReconcile                      // the chosen copy becomes the authority, and the others take no more writes
+	actionJoin                           // the selector names the Goal in the server for the first time
+	actionLeave                          // the owner moved the Goal out of the server, so the selector is removed
+	actionCloseServer                    // agents keep their store, and a server that was given up is closed
 )
 
 func (a *adoption) addPlanEffect(text string) { a.plan.Effects = append(a.plan.Effects, text) }

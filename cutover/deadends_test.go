@@ -302,7 +302,7 @@ func TestTargetLostAfterItsPublication(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandCompare})
 	good, home := r.flow.Stores, r.flow.Place.Database()
 	r.flow.Stores = blind{good, home}
-	r.refused(cutover.Request{Command: cutover.CommandPromote}, hold.KindUnproved, "authority_not_published")
+	r.refused(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
 	r.flow.Stores = good
 	must(t, os.Rename(home, home+".lost"))
 	r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "already_published")

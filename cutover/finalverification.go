@@ -44,6 +44,9 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err := d.verifyPublishedTarget(ctx); err != nil {
 		return d.freezeAfterMismatch(ctx, err)
 	}
+	if err := d.skipEpochsLostBeforeMarkdown(ctx); err != nil {
+		return err
+	}
 	list, err := d.verifyRetiredSource(ctx)
 	if err != nil { // the authority is verified; only the retired source is in doubt
 		return d.finishPromotionWithoutSource(err)
@@ -105,13 +108,6 @@ func (d direction) verifyRetiredSource(ctx context.Context) ([]byte, error) {
 		}{cursor.String(), revision, schema})
 	})
 	return b.Bytes(), err
-}
-
-// isTransient reports whether err is an interruption or an unreachable store, which says nothing
-// about the store's content.
-func isTransient(err error) bool {
-	kind := hold.AsRefusal(err).Kind
-	return kind == hold.KindUnreachable || kind == hold.KindInterrupted
 }
 
 // freezeAfterMismatch stops all writes after the published new store has failed verification: it
@@ -195,7 +191,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 		return err
 	}
 	if v := now.Authority(); v.Blocked || v.Kind != d.run.m.Source.Kind {
-		return hold.Refuse(hold.KindUnproved, "authority_not_restored", "the rollback did not make the source the authority: the state is %q", v.Row)
+		return unlessUnread(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the rollback did not make the source the authority: the state is %q", v.Row))
 	}
 	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {

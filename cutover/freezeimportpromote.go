@@ -16,7 +16,10 @@ func (r *run) performFreeze(ctx context.Context) error {
 		return r.finishUndo(ctx)
 	}
 	if r.m.Phase == manifest.PhasePlanned {
-		err := r.direction().testFolderMoves()
+		err := r.setAbandonedCopyAside(ctx)
+		if err == nil {
+			err = r.direction().testFolderMoves()
+		}
 		if err == nil {
 			err = r.runStepsThrough(ctx, StepBound)
 		}
@@ -37,7 +40,12 @@ func (r *run) performFreeze(ctx context.Context) error {
 }
 
 // performImport copies to the candidate all commits that it lacks, even if it was compared already.
-func (r *run) performImport(ctx context.Context) error { return r.direction().copyRemainder(ctx) }
+func (r *run) performImport(ctx context.Context) error {
+	if err := r.setAbandonedCopyAside(ctx); err != nil {
+		return err
+	}
+	return r.direction().copyRemainder(ctx)
+}
 
 // performPromote runs the remaining steps, which make the candidate the authority and verify both
 // stores again.

@@ -48,6 +48,9 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 		}
 		if (remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing) && h.err == nil {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
+			if remark.Code == side.WorkOutside && x.Position.Row().ID == "not_migrated" { // a migration would only be held by the same finding
+				x.suggestNextStep("copy the state file, if you want to repeat that work", Request{Command: CommandProject})
+			}
 		}
 	}
 }

@@ -81,7 +81,7 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
 	inspection.record, inspection.sight = record, sight
-	inspection.updateStateAndNextSteps(append(planner{f: f, seen: seen}.strayFileHolds(), inspection.Holds...))
+	inspection.updateStateAndNextSteps(append(planner{f: f, seen: seen}.strayFileHolds(Plan{}), inspection.Holds...))
 	return inspection, err
 }
 

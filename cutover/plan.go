@@ -47,6 +47,8 @@ type Plan struct {
 	verifiedStore *side.Proof        // the result of verifying the live store while planning
 	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
 	stallLimit    time.Duration      // the longest downtime that a cutover may cause
+	clearsTarget  bool               // an earlier attempt left a copy at the target's location, which the command sets aside
+	leasesEnd     time.Time          // when the last of the leases ends that block the plan
 	report        *Report            // the comparison's result, in a plan of compare
 }
 

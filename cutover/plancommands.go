@@ -35,7 +35,7 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 	} else {
 		p, err = pl.newPlan(), errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m))
 	}
-	p.Effects = pl.describeEffects(p.Source.Kind, p.Target.Kind)
+	p.Effects = append(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects...)
 	if pl.r.Follow {
 		p.Effects = append(p.Effects, "keep copying and comparing new commits until the command is stopped")
 	}
@@ -55,6 +55,9 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	}
 	p.Holds = pl.addFolderAndLockHolds(p.Holds, m)
 	source, target := g.Store(m, side.Source), g.Store(m, side.Target)
+	if at := g.Stands(ctx, m, side.Target); at.Err == nil && (len(at.At) == 0 || at.At[0] == side.Quarantine) {
+		return p, hold.Refuse(hold.KindUnproved, "candidate_missing", "the copy that was compared is gone, or an abort has quarantined it")
+	}
 	taken, err := target.Taken(ctx)
 	if err != nil {
 		return p, err
@@ -170,20 +173,22 @@ func describeSelectorRestore(s manifest.Selector) string {
 func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	p, m, g := pl.newPlan(), pl.seen.Snapshot.Manifest, pl.f.Goal()
 	if !selectorNamesTarget(pl.seen.Observation.Selector, m) {
-		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s", pl.seen.Verdict.Row)
+		return p, pl.targetNotAuthorityError()
 	}
 	installed, err := pl.f.findLoopX(ctx)
 	if err != nil {
 		return p, err
 	}
 	if target := g.Stands(ctx, m, side.Target); target.Err == nil && target.End.Cursor < m.Target.Cursor || errors.Is(target.Err, authority.ErrMissing) {
+		if err := pl.checkRewoundServer(ctx, target); err != nil {
+			return p, err
+		}
 		p = pl.planRollbackWithLostCommits(p, target.End.Cursor)
 		err = pl.addRollbackLoopXHolds(ctx, installed, &p, m.Source, nil)
 		return p, err
 	}
 	if pl.seen.Verdict.Identity != m.Target.Identity {
-		return p, hold.Refuse(hold.KindUnproved, "target_not_authority", "the target of this migration is not the authority: %s",
-			cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row))
+		return p, pl.targetNotAuthorityError()
 	}
 	onto, err := sourceAfterRollback(m, pl.r, installed.Release)
 	if err != nil {
@@ -198,6 +203,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if p.Holds, err = pl.rollbackHolds(ctx, m, found, onto); err != nil {
 		return p, err
 	}
+	pl.describeRunningLeases(&p, p.Holds, leaseRecordsIn(found.Head))
 	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}
@@ -213,17 +219,9 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	return p, nil
 }
 
-// planRollbackWithLostCommits plans a rollback from a target that is missing or ends before the
-// commit at which it was promoted. The source returns as it was retired, and commits that only the
-// target had are lost.
-func (pl planner) planRollbackWithLostCommits(p Plan, ends authority.Cursor) Plan {
-	m := pl.seen.Snapshot.Manifest
-	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
-		Detail: "the target ends at this cursor, but was promoted at cursor " + m.Target.Cursor.String() + ": it was restored, or its rows are gone"}}
-	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
-		"set aside what is left of the target (it is kept)", describeSelectorRestore(m.Selector),
-		"commits that only the target had are lost; new leases get higher epochs than any seen in the target"}
-	return p
+func (pl planner) targetNotAuthorityError() error {
+	return unlessUnread(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
+		"the target of this migration is not the authority: %s", cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row)))
 }
 
 // rollbackHolds collects the holds against a rollback, such as open work, writes to the retired
@@ -246,8 +244,15 @@ func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found
 	if err != nil {
 		return nil, err
 	}
+	inServer, err := pl.serverHolds(ctx, m.Target, m.Source)
+	if err != nil {
+		return nil, err
+	}
+	if len(trips) == 0 && found.End.Cursor > m.Source.Cursor {
+		holds = append(holds, pl.retiredDatabaseHolds(ctx, m)...)
+	}
 	around, err := hold.Around(pl.f.Place, pl.f.Registration)
-	holds = hold.OncePerRecord(slices.Concat(pl.addFolderAndLockHolds(holds, m), long, around, found.Oversized))
+	holds = hold.OncePerRecord(slices.Concat(pl.addFolderAndLockHolds(holds, m), long, inServer, around, found.Oversized))
 	hold.Sort(holds)
 	return holds, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -30,10 +31,16 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if err := pl.resolveTargetIdentity(ctx, pl.r.To, &p); err != nil {
 		return p, err
 	}
+	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // no cursor: the whole history must fit the target, even if part is copied already
+	if old := pl.f.findAbandonedCopy(ctx, pl.seen.Snapshot.Manifest, target); old != nil && !p.Target.Elsewhere {
+		if p.clearsTarget = true; old.MigrationID != p.MigrationID {
+			p.Effects = append(p.Effects, "quarantine the copy that migration "+old.MigrationID+" left in "+target.Kind.Called()+"; it was never published")
+			p.Notes = append(p.Notes, Note{"Old copy", "an earlier attempt left one in " + target.Kind.Called() + "; it goes to quarantine"})
+		}
+	}
 	if traits.Files {
 		return pl.planFromMarkdownFiles(ctx, p)
 	}
-	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // no cursor: the whole history must fit the target, even if part is copied already
 	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, g.Live(source, side.AccessUntouched), target, pl.r.Through)
 	if err != nil {
 		return p, err
@@ -54,7 +61,7 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 func checkSupportedMove(seen Seen, p Plan) error {
 	switch {
 	case seen.Verdict.Blocked:
-		return hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "no store is the authority now: %s", seen.Verdict.Detail)
+		return unlessUnread(seen.Observation, hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "no store is the authority now: %s", seen.Verdict.Detail))
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
@@ -113,7 +120,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	if err != nil {
 		return nil, err
 	}
-	if taken != "" && !p.Target.Elsewhere {
+	if taken != "" && !p.Target.Elsewhere && !p.clearsTarget {
 		holds = append(holds, hold.Hold{Code: "target_in_the_way", Record: taken,
 			Detail: "there is already a store at the target's location; nothing is ever overwritten"})
 	}
@@ -134,7 +141,11 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	if err != nil {
 		return nil, err
 	}
-	holds = append(append(holds, room...), around...)
+	inServer, err := pl.serverHolds(ctx, source, target)
+	if err != nil {
+		return nil, err
+	}
+	holds = slices.Concat(holds, room, around, inServer)
 	if p.Command == CommandCutover {
 		inPlace.Access = side.AccessLive
 		rehearsal, err := pl.rehearsalHolds(ctx, p, inPlace)
@@ -189,13 +200,14 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 		live.Mode = hold.SuggestMode(live)
 	}
 	goal := legacy.Inspect(live, pl.f.Now())
-	p.Mode, p.Notes = hold.ChangeOfMode(goal), previewNotesOnMarkdown(pl.f.Goal(), goal)
+	p.Mode, p.Notes = hold.ChangeOfMode(goal), append(p.Notes, previewNotesOnMarkdown(pl.f.Goal(), goal)...)
 	holds, err := pl.markdownHolds(goal)
 	if err != nil {
 		return p, err
 	}
 	p.Accepted = pl.renewAcceptances(goal, holds)
-	holds = append(holds, pl.strayFileHolds()...)
+	holds = append(holds, pl.strayFileHolds(p)...)
+	pl.describeRunningLeases(&p, holds, leaseRecordsOf(goal))
 	// Markdown files have no store identity, so their paths tell this Goal from another with the
 	// same id.
 	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind, Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place()}
@@ -265,6 +277,9 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
+	if damage.Unread(err) {
+		return nil, err
+	}
 	if err != nil || seal.SHA256 != archive.SHA256 {
 		return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "retained_history_damaged", Err: err,
 			Sentence: "the archive " + archive.Where + " from the last rollback is missing or damaged; a migration would lose its receipts"}
@@ -288,6 +303,8 @@ func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
 
 // strayFileHolds returns holds for stores that LoopX left although the Markdown files are the
 // authority, and for a state file outside the Goal's project.
-func (pl planner) strayFileHolds() []hold.Hold {
-	return append(hold.Beside(pl.seen.Verdict.Findings, pl.f.Place), hold.Outside(pl.f.Registration, pl.f.Place.GoalID())...)
+func (pl planner) strayFileHolds(p Plan) []hold.Hold {
+	cleared := map[authority.Kind]string{authority.KindFile: "journal_not_authority", authority.KindSQLite: "database_not_authority"}[p.Target.Kind]
+	found := slices.DeleteFunc(slices.Clone(pl.seen.Verdict.Findings), func(code string) bool { return p.clearsTarget && code == cleared })
+	return append(hold.Beside(found, pl.f.Place), hold.Outside(pl.f.Registration, pl.f.Place.GoalID())...)
 }

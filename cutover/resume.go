@@ -16,11 +16,27 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
 		return f.refuseUnlessAlreadyRun(ctx, r, err)
 	}
+	before, _ := f.Folder.Load() // the plan reports an unreadable manifest
 	result, err := f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
 		Do:   func(ctx context.Context, _ Operation) (Result, error) { return f.executeResume(ctx, r) },
 	})
+	keepOptionsOfUndoneCommand(result.Next, before.Manifest)
 	return f.addLoopXCompatibility(ctx, r, result, err)
+}
+
+// keepOptionsOfUndoneCommand gives a next step that repeats m's interrupted command the options
+// with which that command was begun. m may be nil.
+func keepOptionsOfUndoneCommand(next []Way, m *manifest.Manifest) {
+	for i := range next {
+		if do := &next[i].Do; m != nil && m.Intent != nil && do.Command == m.Intent.Command {
+			do.MaxStall = max(do.MaxStall, time.Duration(m.Intent.MaxStallMillis)*time.Millisecond)
+			do.Parity = parityOptionsFromManifest(m.Intent.Parity)
+			if m.Mode != nil && do.Command != CommandRollback {
+				do.HandoffMode = m.Mode.To
+			}
+		}
+	}
 }
 
 // planResume plans to finish the interrupted command. If there is none, it plans to repair a

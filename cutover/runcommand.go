@@ -102,6 +102,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 		result, err = f.previewCommand(ctx, c, r)
 	}
 	result, err = f.addNextSteps(ctx, r, result, err)
+	f.extendWaitPastLeases(result)
 	result, err = f.addLoopXCompatibility(ctx, r, result, err)
 	if left := endLoopX(); left != nil {
 		result.Notes = append(result.Notes, Note{Label: "Warning", Text: "could not clean up after LoopX: " + hold.FirstLine(left)})
@@ -343,8 +344,8 @@ func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
 	}
 	if seen.Verdict.Row != before.Verdict.Row || seen.Verdict.Identity != before.Verdict.Identity ||
 		!bytes.Equal(seen.Observation.Selector.Text, before.Observation.Selector.Text) {
-		return hold.Refuse(hold.KindConflict, "authority_changed",
-			"the authority was %q and is now %q", before.Verdict.Row, seen.Verdict.Row)
+		changed := hold.Refuse(hold.KindConflict, "authority_changed", "the authority was %q and is now %q", before.Verdict.Row, seen.Verdict.Row)
+		return unlessUnread(seen.Observation, unlessUnread(before.Observation, changed))
 	}
 	return nil
 }

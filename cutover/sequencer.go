@@ -185,7 +185,7 @@ func (r *run) saveHostPaths() error {
 		host.Postgres = pgurl.Effective(r.f.Server) // the hook and the service lack this process's PG variables
 	}
 	if r.m.Served() {
-		if err := r.f.Folder.Bind(&host, r.f.Now()); err != nil {
+		if err := errors.Join(r.f.Folder.Bind(&host, r.f.Now()), r.forgetLostServerAt(host.Postgres)); err != nil {
 			return err
 		}
 	}
@@ -275,6 +275,9 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 	}
 	watched := ctx
 	if r.completedStage(ctx) == position.ReachedLive && !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
+		if err := r.setAbandonedCopyAside(ctx); err != nil {
+			return r.undoAndExplain(ctx, err)
+		}
 		if err := r.preCopy(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}

@@ -8,8 +8,10 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -34,11 +36,15 @@ type Status struct {
 }
 
 // Status examines the Goal and changes nothing. With an error, the answer of Health is "unknown".
-func (f *Flow) Status(ctx context.Context) (Status, error) { return f.buildStatus(ctx, nil) }
+func (f *Flow) Status(ctx context.Context) (s Status, err error) {
+	defer f.askGivenUpServers(ctx)(&s)
+	return f.buildStatus(ctx, nil)
+}
 
 // Check runs [Flow.CheckLoopX], including LoopX's dry run of a write, and then returns the status.
 // A failed check is reported in Health, not as an error.
-func (f *Flow) Check(ctx context.Context) (Status, error) {
+func (f *Flow) Check(ctx context.Context) (s Status, err error) {
+	defer f.askGivenUpServers(ctx)(&s)
 	asking := *f
 	asking.LoopX = f.LoopX.With(loopx.DryRunEachGoal)
 	checked, err := asking.CheckLoopX(ctx)
@@ -68,7 +74,7 @@ func (f *Flow) buildStatus(ctx context.Context, checked *loopx.Report) (Status, 
 		return s, nil
 	}
 	if err == nil {
-		s.Tripped, err = f.Goal().Tripped(ctx, record.Manifest, false)
+		s.Tripped, err = f.findWritesToRetiredStore(ctx, &s)
 	}
 	if err == nil {
 		f.examineHealth(ctx, &s, Seen{Snapshot: manifest.Snapshot{Manifest: record.Manifest}, Observation: seen.Observation, Verdict: seen.Observation.Authority()}, checked)
@@ -81,6 +87,17 @@ func (f *Flow) buildStatus(ctx context.Context, checked *loopx.Report) (Status, 
 		s.Next, s.Idle = []Way{p.Remedy("", Request{Command: "status"})}, false
 	}
 	return s, err
+}
+
+// findWritesToRetiredStore checks the fenced or retired source. Agents do not use that store, so
+// it is only a warning if it cannot be read.
+func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status) ([]side.Trip, error) {
+	trips, err := f.Goal().Tripped(ctx, s.Manifest, false)
+	if ctx.Err() != nil || !damage.Unread(err) && !isOtherDatabase(err) {
+		return trips, err
+	}
+	s.Health.warn("retired_store_lost", "the store that the Goal was migrated from cannot be read, so a rollback is not possible now: "+hold.AsRefusal(err).Sentence)
+	return nil, nil
 }
 
 func goalNotFoundError() error {
@@ -163,7 +180,9 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source) // read second, so that a copy in progress never looks longer than its source
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
 		seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
-		if seen.Server.Fence == "" {
+		if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) { // it has come back under another address
+			seen.Server = position.Glance{}
+		} else if seen.Server.Fence == "" {
 			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
 		}
 	}
@@ -189,6 +208,8 @@ func toPositionObservation(s side.Stand, b manifest.Binding) position.Glance {
 	switch {
 	case b.Elsewhere:
 		g.Where = position.WhereOther
+	case s.Err != nil && !s.Asked:
+		g.Where = position.WhereUnasked
 	case len(s.At) > 1:
 		g.Where = position.WhereTwo
 	case len(s.At) == 1:

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -358,13 +359,12 @@ func (d direction) retireOldStore(ctx context.Context) error {
 		return d.run.g.Holds(ctx, inPlace, verified)
 	}
 	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
-	if err := d.run.g.EndsAsBound(ctx, inPlace, verified); asServerTimeout(err) != nil {
+	err = d.run.g.EndsAsBound(ctx, inPlace, verified)
+	if err == nil || damage.Unread(err) || inPlace.Tenant != "" && isOtherDatabase(err) {
 		return err
-	} else if err != nil {
-		return hold.Refuse(hold.KindUnproved, "read_back_differs",
-			"the %s store at its default location is not the one that was verified", inPlace.Kind)
 	}
-	return nil
+	return hold.Refuse(hold.KindUnproved, "read_back_differs",
+		"the %s store at its default location is not the one that was verified", inPlace.Kind)
 }
 
 // publishSelector is step 9. It publishes the selector that leads LoopX to the new store, after
@@ -408,7 +408,8 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 		return d.finishSupersededPromotion(v.Row)
 	}
 	if v.Blocked || v.Kind != d.run.m.Target.Kind || v.Identity != d.run.m.Target.Identity {
-		return hold.Refuse(hold.KindUnproved, "authority_not_published", "publishing the selector did not make the target the authority: the state is %q", v.Row)
+		return unlessUnread(now, hold.Refuse(hold.KindUnproved, "authority_not_published",
+			"publishing the selector did not make the target the authority: the state is %q", v.Row))
 	}
 	if d.run.m.Promotion == nil { // otherwise an interrupted run has already done this
 		if err := d.to.Open(ctx, ""); err != nil {

@@ -109,14 +109,14 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 }
 
 // setNewStoreAside takes the new store out of use during an undo. Two kinds of store are left where
-// they are, with an incident in the manifest: one that now belongs to another migration, and an
-// unreachable candidate that was never published.
+// they are, with an incident in the manifest: one that now belongs to another migration, and a
+// candidate that was never published and is unreachable. The next attempt sets that one aside.
 func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	err := d.to.Leave(ctx, to)
 	refusal := hold.AsRefusal(err)
 	foreign := refusal.Kind == hold.KindConflict && (d.rollback || d.run.m.Promotion == nil)
 	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present // without a selector, LoopX uses any journal that it finds
-	unusable := refusal.Kind == hold.KindUnreachable || refusal.Reason == "loopx_migrate_not_installed"
+	unusable := refusal.Kind == hold.KindUnreachable || refusal.Reason == "loopx_migrate_not_installed" || d.to.Traits().Fixed && isOtherDatabase(err)
 	if err == nil || !foreign && (!unusable || loopXWouldUse || d.run.m.Promotion != nil) {
 		return err
 	}
@@ -281,7 +281,7 @@ func (r *run) performAbort(ctx context.Context) error {
 		old = r.m.Target.Kind
 	}
 	if v := now.Authority(); d.recordedFenceID() != "" && (v.Blocked || v.Kind != old) {
-		return hold.Refuse(hold.KindUnproved, "authority_not_restored", "the abort did not make the old store the authority: the state is %q", v.Row)
+		return unlessUnread(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the abort did not make the old store the authority: the state is %q", v.Row))
 	}
 	r.facts["authority"] = string(old)
 	if d.rollback {
@@ -328,6 +328,8 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	store := f.Goal().Stands(ctx, m, end)
 	gone := !slices.Contains(store.At, side.OwnPlace) || errors.Is(store.Err, authority.ErrMissing)
 	switch {
+	case !store.Asked && store.Err != nil: // it could not be located, which does not show that it is gone
+		return "", store.Err
 	case lost && (gone || store.Err == nil && store.End.Cursor < bound):
 		return store.End.Cursor.String(), nil
 	case gone: // the interrupted command had already set it aside
@@ -344,26 +346,4 @@ func intentAcceptsHold(m *manifest.Manifest, code string) bool {
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
 		return a.OperationID == m.Intent.OperationID && a.Hold == code
 	})
-}
-
-// rollBackWithoutCopying rolls back from a target that has lost commits. It undoes the promotion
-// and copies nothing, so the source returns exactly as it was retired.
-func (r *run) rollBackWithoutCopying(ctx context.Context) error {
-	if err := r.takeLoopXLocks(ctx); err != nil {
-		return err
-	}
-	back := &manifest.Rollback{OperationID: r.m.Intent.OperationID, FenceID: r.direction().fenceID, FrozenAt: r.f.Now(), RolledBackFrom: r.m.Source}
-	r.m.Promotion.FullReread = false // so that r.direction() is the migration's, whose steps are undone below
-	if err := r.direction().freezeSelector(ctx); err != nil {
-		return err
-	}
-	if err := r.undoSteps(ctx, side.Quarantine); err != nil {
-		return err
-	}
-	back.RestoredAt = r.f.Now()
-	back.StallMillis = stallMillis(back.FrozenAt, back.RestoredAt)
-	r.m.Promotion.FullReread, r.m.Rollback, r.m.Phase, r.m.Tripwires = true, back, manifest.PhaseRolledBack, nil
-	r.facts["authority"], r.facts["cursor"] = string(r.m.Source.Kind), r.m.Source.Cursor.String()
-	r.facts["exported_transactions"] = "0"
-	return nil
 }

@@ -161,11 +161,17 @@ func classifyStoreError(err error) *Refusal {
 		r.Kind = KindUnreachable
 	case authority.ClassFailed:
 		r.Kind = KindRefused
-		if e.Reason == authority.ReasonLockTimeout || e.Reason == authority.ReasonReadUnavailable {
+		if e.Reason == authority.ReasonLockTimeout || e.Reason == authority.ReasonReadUnavailable || e.Reason == authority.ReasonConnectionUnavailable || isOutage(err) {
 			r.Kind = KindUnreachable
 		}
 	}
 	return r
+}
+
+// isOutage reports whether a write failed because the server, or the connection to it, went down.
+func isOutage(err error) bool {
+	condition := diagnosis.Of(err).Condition
+	return condition == diagnosis.NoAnswer || condition == diagnosis.Closed
 }
 
 func classifyDiskError(err error) *Refusal {

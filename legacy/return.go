@@ -96,7 +96,7 @@ type edit struct {
 }
 
 func newEditor(kept Files, head authority.Canonical, known []Validation) (*editor, error) {
-	kept.State = unmarked(kept.State)
+	kept.State = Unmarked(kept.State)
 	e := &editor{kept: kept, doc: Parse(kept.State), head: canonical.MapOf(head), rows: map[string]*Row{}, fresh: map[Role][]string{}}
 	var err error
 	if e.listing, err = e.doc.Read(Later); err != nil {

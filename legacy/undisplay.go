@@ -28,9 +28,9 @@ func Undisplayed(before, shown []byte) []byte {
 	return append(out, now.src[at:]...)
 }
 
-// unmarked takes the marks of displayed sections away. LoopX 0.5 writes new Todos behind an end
+// Unmarked returns a state file without the marks of its displayed sections. LoopX 0.5 writes new Todos behind an end
 // marker, and later releases read nothing there.
-func unmarked(state []byte) []byte {
+func Unmarked(state []byte) []byte {
 	d := Parse(state)
 	regions, err := d.regions()
 	if err != nil {

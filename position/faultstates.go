@@ -24,14 +24,18 @@ func statesOfManifestProblems() []Row {
 			}},
 		{ID: "authority_unreachable", Name: "the authority is away",
 			Means:   "{unreachable}",
-			Ways:    "make it reachable, then `status` or `resume`",
+			Ways:    "make it reachable, then `status` or `resume`; `rollback` gives up a lost server",
 			applies: func(p Position) bool { return p.unreachable },
 			nextSteps: func(p Position) []Way {
 				next := newNextStep(commandStatus, p.selectedStore().Kind)
 				if p.interrupted != "" {
 					next = p.adviseResume()
 				}
-				return []Way{next.withPrerequisite(Spot{Kind: p.selectedStore().Kind, How: HowAway, cause: p.cause}.recoveryAdvice())}
+				steps := []Way{next.withPrerequisite(Spot{Kind: p.selectedStore().Kind, How: HowAway, cause: p.cause}.recoveryAdvice())}
+				if p.Selector == SelectsB && p.Reached == ReachedSettled && p.Leg == LegForward && !p.B.inServer && p.cause.What != "" && p.cause.Remedy == "" {
+					steps = append(steps, newNextStep(CommandRollback, p.A.Kind).withPrerequisite("if "+p.B.location+" stays unreadable, move it away"))
+				}
+				return steps
 			}},
 		{ID: "third_store_selected", Name: "the selector names a third store, a step is open",
 			Means:     "a third store was made the authority during the migration",
@@ -112,10 +116,16 @@ func statesOfLostAuthority() []Row {
 			},
 			nextSteps: nextStepsIfTruncated},
 		{ID: "store_replaced", Name: "the selected store's identity changed",
-			Means:     "the selected store was restored, replaced by a copy, or given a new identity",
-			Ways:      "`adopt`; or restore the right store, then `status`",
-			applies:   func(p Position) bool { return p.authorityInManifest().How == HowAnother },
-			nextSteps: func(p Position) []Way { return p.authorityInManifest().nextStepsIfReplaced() }},
+			Means:   "the selected store was restored, replaced by a copy, or given a new identity",
+			Ways:    "`adopt`; or restore the right store, then `status`; `rollback` from an empty one",
+			applies: func(p Position) bool { return p.authorityInManifest().How == HowAnother },
+			nextSteps: func(p Position) []Way {
+				s := p.authorityInManifest()
+				if p.Leg == LegForward && !s.inServer && s.otherIdentity && s.lastCursor == 0 {
+					return nextStepsIfTruncated(p)
+				}
+				return s.nextStepsIfReplaced()
+			}},
 		{ID: "selector_lost", Name: "live by record, selector gone or unreadable",
 			Means: "the migration has ended, but the selector is missing or unreadable",
 			Ways:  "`resume` verifies the store and rewrites the selector",

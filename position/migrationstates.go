@@ -171,7 +171,11 @@ func statesOfUnfinishedPromotion() []Row {
 			// abort is not offered, because it cannot yet undo a migration while the selector names
 			// the target.
 			nextSteps: func(p Position) []Way {
-				return p.B.addAdoptIfCommitsLost(newNextStep(CommandResume, p.B.Kind).withPrerequisite(p.B.recoveryAdvice()))
+				resume := newNextStep(CommandResume, p.B.Kind).withPrerequisite(p.B.recoveryAdvice())
+				if p.B.isMissing() {
+					return []Way{resume, newNextStep(CommandAdopt, "")}
+				}
+				return p.B.addAdoptIfCommitsLost(resume)
 			}},
 		{ID: "verification_interrupted", Name: "B selected, died before settled",
 			Means:     "{target} is published, but the final verification was interrupted",
@@ -257,7 +261,12 @@ func statesBeforeRollbackPublishes() []Row {
 		{ID: "rollback_source_changed", Name: "way back: retired A was written to",
 			Means:     "the retired source has changed, so the rollback cannot append to it",
 			Ways:      "`abort`; the next `rollback` names the hold to accept",
-			applies:   func(p Position) bool { return p.A.isUnusable() || p.A.How == HowLonger && p.Reached < ReachedProved },
+			applies:   func(p Position) bool { return p.cannotExtendSource() && p.describesRetiredSource() },
+			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
+		{ID: "rollback_copy_unusable", Name: "way back: the copy of A cannot be used",
+			Means:     "the rollback's copy in {source} is unreachable, incomplete or discarded; {target} has every commit",
+			Ways:      "`abort`, then `rollback` again",
+			applies:   Position.cannotExtendSource,
 			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
 		{ID: "rollback_freeze_lost", Name: "way back: frozen selector gone",
 			Means: "the Goal should be frozen for the rollback, but the frozen selector is missing",
@@ -277,6 +286,18 @@ func statesBeforeRollbackPublishes() []Row {
 			applies:   func(Position) bool { return true },
 			nextSteps: func(p Position) []Way { return p.adviseResumeOrAbort() }},
 	}
+}
+
+// cannotExtendSource reports whether the source is not in the state that the rollback needs next.
+func (p Position) cannotExtendSource() bool {
+	return p.A.isUnusable() || p.A.How == HowLonger && p.Reached < ReachedProved
+}
+
+// describesRetiredSource reports whether A shows the retired source as others left it. Once the
+// rollback has begun to write, A shows the rollback's own work.
+func (p Position) describesRetiredSource() bool {
+	extended := p.A.inServer && p.A.How == HowLonger && p.Reached >= ReachedClosed && !p.A.writable
+	return p.Reached < ReachedProved && p.A.How != HowAway && !extended
 }
 
 // isMissing reports whether the store was found at none of its possible locations.

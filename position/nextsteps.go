@@ -111,7 +111,10 @@ func (p Position) Row() Row {
 // Ways returns up to three next steps, best first. It is a pure function, and returns at least one
 // step whenever no store takes writes.
 func (p Position) Ways() []Way {
-	var steps []Way
+	steps := p.nextStepsIfServerLost()
+	if steps != nil {
+		return steps
+	}
 	if p.lastResult != nil {
 		steps = p.nextStepsAfterCommand(*p.lastResult)
 	}

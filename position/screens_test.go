@@ -191,6 +191,7 @@ var screens = []struct {
 	{leaving.with(func(s *scene) { s.died = "abort" }), nil},
 	{leaving.with(func(s *scene) { s.a = two(a5) }), nil},
 	{leaving.with(func(s *scene) { s.a = aside(home(idA, 6)) }), nil},
+	{leaving.with(func(s *scene) { s.a = noAnswer }), nil},
 	{leaving.with(func(s *scene) { s.selector = "absent" }), nil},
 	{onB.with(func(s *scene) { s.died = "rollback" }), nil},
 	{leaving, nil},

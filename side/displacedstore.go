@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -88,8 +89,8 @@ func (s baseStore) restoreDisplaced() error {
 // An empty history is a prefix of any.
 func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
 	beginning, err := g.Prove(ctx, first, nil, authority.Bookmark{})
-	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassUnavailable {
-		return false, nil // a damaged or unreadable store does not count as a prefix
+	if class, _ := authority.ReasonOf(err); !damage.Unread(err) && (class == authority.ClassFailed || class == authority.ClassUnavailable) {
+		return false, nil // a damaged store does not count as a prefix
 	}
 	if err != nil {
 		return false, err

@@ -3,6 +3,7 @@ package side
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -78,7 +79,16 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 	case 1:
 		result.Name = g.Where(found[0])
 	}
+	if end == Target && m.Promotion != nil && found[0].Kind == authority.KindSQLite && isEmptyFile(found[0].Path) {
+		result.Asked, result.Err = true, authority.ErrMissing // SQLite would take it for a database of an unknown format
+		return result
+	}
 	return queryStoreStatus(ctx, g, found[0], result, m)
+}
+
+func isEmptyFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() == 0
 }
 
 // possibleStoreLocations lists the locations in which the source or the target may be in the
@@ -111,6 +121,9 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	result.Lead, result.LeadName, result.Went = glance.Lead, glance.LeadName, glance.Went
 	if result.Fence == "" && glance.Candidate != "" {
 		result.Fence = glance.Candidate // a candidate counts as fenced: only the importer can write
+	}
+	if ref.Kind == m.Source.Kind && isLeftByRollback(m, glance) {
+		result.End = authority.Applied{Cursor: m.Source.Cursor, Revision: m.Source.Revision}
 	}
 	root, _, err := g.Folder.Root()
 	own := err == nil && root.ID != "" && root.ID == glance.Lead

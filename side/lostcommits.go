@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -80,7 +81,8 @@ func journalHasRevision(path string, revision []byte) (found bool, err error) {
 
 // InServer returns the Goal's location in PostgreSQL according to the selector or else the
 // manifest, which may be nil. Failing both, it uses the configured tenant or that of an earlier
-// migration, and leaves Identity empty. Tenant is empty if none is known.
+// migration, and leaves Identity empty. Tenant is empty if none is known, or if that server was given
+// up.
 func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.TenantID != "" {
 		return manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
@@ -91,7 +93,8 @@ func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	case m.Served():
 		return m.Source
 	}
-	if url, err := g.serverURL(); err != nil || url == "" {
+	url, err := g.serverURL()
+	if err != nil || url == "" {
 		return manifest.Binding{}
 	}
 	there := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: g.Tenant}
@@ -100,6 +103,9 @@ func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 		if closed, err := g.Folder.LoadClosed(id); err == nil && closed.Manifest.Served() {
 			there.Tenant = cmp.Or(there.Tenant, closed.Manifest.Target.Tenant, closed.Manifest.Source.Tenant)
 		}
+	}
+	if lostserver.IsListed(g.Folder, url, there.Tenant) {
+		return manifest.Binding{}
 	}
 	return there
 }

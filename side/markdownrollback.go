@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -37,6 +38,9 @@ type rollbackFiles struct {
 // result has no files.
 func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollbackFiles, err error) {
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
+	if damage.Unread(err) {
+		return r, err
+	}
 	if err != nil {
 		return r, &hold.Refusal{Kind: hold.KindUnproved, Reason: "kept_files_damaged",
 			Sentence: "the saved copy of the Markdown files has changed since the freeze", Err: err}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -55,7 +56,11 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	if err != nil || snap.Manifest.Knows(c.Principal, c.OperationID) {
 		return nil, nil //nolint:nilerr // the command reports an unreadable manifest when it reads it
 	}
-	e := g.findInServerLog(ctx, cmp.Or(g.tenantOf(snap.Manifest), g.Tenant), c)
+	tenant := g.tenantOf(snap.Manifest)
+	if url, _ := g.serverURL(); tenant == "" && !lostserver.IsListed(g.Folder, url, g.Tenant) {
+		tenant = g.Tenant
+	}
+	e := g.findInServerLog(ctx, tenant, c)
 	if e == nil || e.Exit == nil && e.Fingerprint == content {
 		return nil, nil
 	}

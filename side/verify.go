@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -115,8 +116,18 @@ func explainDamagedCandidate(candidate authority.Kind, err error) error {
 	if !is || refused.Kind != candidate || refused.Class != authority.ClassFailed || hold.AsRefusal(err).Kind != hold.KindRefused {
 		return err
 	}
+	if candidate == authority.KindPostgreSQL && isAnotherDatabase(err) {
+		return err
+	}
 	return &hold.Refusal{Kind: hold.KindConflict, Reason: "candidate_diverged", Err: err,
 		Sentence: "the copy was damaged or changed since it was made; abort and begin again"}
+}
+
+// isAnotherDatabase reports whether a server answered from a database that is not the one which the
+// manifest records, or that lacks this program's objects.
+func isAnotherDatabase(err error) bool {
+	_, reason := authority.ReasonOf(err)
+	return reason == "store_identity_mismatch" || reason == "loopx_migrate_not_installed"
 }
 
 // joinHistorySummaries combines the lineage of a verified prefix with that of the rest of the
@@ -187,7 +198,7 @@ func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) erro
 	if err == nil && through == pinned.LogicalDigest && lineage.Identity == pinned.Identity {
 		return nil
 	}
-	if err != nil && ctx.Err() != nil { // an interrupted read is no evidence against the store
+	if damage.Unread(err) || err != nil && ctx.Err() != nil {
 		return err
 	}
 	refusal := hold.Refuse(hold.KindUnproved, "store_not_as_bound",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -153,7 +154,7 @@ func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.
 	case class == authority.ClassMissing:
 		found.Problem = "it is gone; it was removed by hand"
 		return found, nil
-	case class == authority.ClassFailed:
+	case class == authority.ClassFailed && !damage.Unread(err):
 		found.Problem = err.Error()
 		return found, nil
 	case err != nil:
@@ -191,7 +192,7 @@ func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned man
 		}
 		return nil
 	})
-	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassMissing {
+	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed && !damage.Unread(err) || class == authority.ClassMissing {
 		found.Problem = err.Error()
 		return found, nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -71,6 +72,9 @@ func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
 		return nil, nil
 	}
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
+	if damage.Unread(err) {
+		return nil, err
+	}
 	if err != nil {
 		return []Trip{{Where: s.m.Kept.Where, Detail: "the saved copy of the Markdown files is missing or has changed"}}, nil //nolint:nilerr // reported as a change, not as an error
 	}
@@ -100,6 +104,11 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole 
 	if !whole && g.endsAtPinnedCommit(ctx, ref, m.Source) {
 		return nil, nil
 	}
+	if ref.Tenant != "" {
+		if now, err := g.Stores.Glance(ctx, ref); err == nil && isLeftByRollback(m, now) {
+			return nil, g.Holds(ctx, ref, m.Source)
+		}
+	}
 	from := &m.Source.End
 	if whole {
 		if known, ok := g.cachedHistorySummary(ctx, ref, m.Source.Cursor); ok && known.Logical == m.Source.LogicalDigest {
@@ -122,6 +131,8 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole 
 		return nil, ctx.Err()
 	case errors.Is(err, authority.ErrMissing) || err == nil && lineage.End.Cursor == 0:
 		return []Trip{{Where: where, Detail: "the store that is fenced or retired is gone"}}, nil
+	case damage.Unread(err), isAnotherDatabase(err) && ref.Tenant != "":
+		return nil, err
 	case class == authority.ClassFailed || class == authority.ClassUnavailable:
 		return []Trip{{Where: where, Detail: fmt.Sprintf("the retired store no longer verifies (%s)", reason)}}, nil
 	case err != nil:

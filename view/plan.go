@@ -32,6 +32,15 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	} else if len(holds) > 0 {
 		tables = append(tables, Holds(holds, false))
 	}
+	releases := screen.Table{Title: "If its agent has ended, release a lease with", Commands: true}
+	for _, note := range p.Notes {
+		if note.Label == screen.ReleaseLabel {
+			releases.Add(note.Text)
+		}
+	}
+	if len(releases.Rows) > 0 {
+		tables = append(tables, releases)
+	}
 	numbered := screen.Table{Title: "Steps"}
 	for i, effect := range p.Effects {
 		numbered.Add(fmt.Sprintf("%d.", i+1), effect)
@@ -60,7 +69,9 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
 	}
 	for _, note := range p.Notes {
-		t.Add(note.Label, note.Text)
+		if note.Label != screen.ReleaseLabel {
+			t.Add(note.Label, note.Text)
+		}
 	}
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {

@@ -18,7 +18,7 @@ const (
 const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis"
 
 var layers = []layer{
-	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename", "the API: it wires the engine and knows no screen"},
+	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename internal/reconcile", "the API: it wires the engine and knows no screen"},
 	{"internal/system", "", "what operating systems do differently, for whoever needs it"},
 	{"internal/faultio", "internal/system", "every change passes it, so it can stand on nothing else"},
 	{"internal/atomicfile", "internal/system internal/faultio", "files, without a notion of what is in them"},
@@ -41,7 +41,8 @@ var layers = []layer{
 	{"internal/gateway", nouns + base + "internal/validation internal/transfer/record internal/storename internal/decisions internal/parts internal/systemd internal/writable legacy manifest fence hold side", "serves the stores that it is handed; LoopX decides about Todos"},
 	{"internal/sharing", nouns + "manifest legacy internal/transfer/record internal/system internal/screen internal/registry internal/reconcile internal/lockfile internal/atomicfile internal/parts fence hold side cutover beside goals internal/gateway internal/loopx", "invite, revoke and join, by the flow's protocol"},
 	{"internal/sharedgoal", nouns + base + "internal/validation internal/decisions internal/parts manifest fence side internal/gateway internal/screen internal/plain", "what a host lacks to work on a shared Goal"},
-	{"internal/reconcile", nouns + base + "internal/damage manifest fence bootstrap export hold side", "decides which copy may take writes, for whichever command asks"},
+	{"internal/lostserver", "authority manifest internal/versioned", "a list in the migration folder, without a notion of what is done about it"},
+	{"internal/reconcile", nouns + base + "internal/damage manifest fence bootstrap export hold side legacy internal/diagnosis internal/lostserver internal/screen internal/storename", "decides which copy may take writes, for whichever command asks"},
 	{"internal/demogoal", nouns + base + sources + "side", "copies a built-in Goal, and works on it as an agent would"},
 	{"internal/registry", base, "adds a Goal to a registry of LoopX and removes it, under LoopX's locks"},
 	{"internal/parts", "authority internal/registry", "the table of a Goal's parts, which reads and writes nothing"},
@@ -81,10 +82,10 @@ var layers = []layer{
 	{"soak", nouns + base + "internal/systemd manifest coordination workload bootstrap export hold side canary canary/arms evidence/page", "endurance of a store: it is handed what opens stores, and knows nothing of migrations"},
 	{"programs", "internal/loopx store/sqlitestore", "asks what is installed here, and of the stores only which SQLite LoopX admits"},
 	{"hold", nouns + base + sources + "internal/diagnosis internal/trial manifest fence bootstrap", "says why a step may not run: it opens no store and changes nothing"},
-	{"position", "internal/storename internal/diagnosis authority manifest fence hold parity", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
-	{"side", nouns + base + sources + "internal/damage manifest fence bootstrap parity export hold internal/diagnosis", "what a kind of store does on the line, without knowing who walks it"},
-	{"cutover", nouns + base + sources + "internal/plain internal/validation internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side", "the flow puts the stages in order"},
-	{"beside", nouns + base + sources + "internal/parts internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover internal/diagnosis", "commands that move no authority go by the flow's protocol"},
+	{"position", "internal/storename internal/diagnosis authority manifest fence hold parity internal/damage", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
+	{"side", nouns + base + sources + "internal/damage manifest fence bootstrap parity export hold internal/diagnosis internal/lostserver", "what a kind of store does on the line, without knowing who walks it"},
+	{"cutover", nouns + base + sources + "internal/plain internal/validation internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side internal/lostserver internal/diagnosis", "the flow puts the stages in order"},
+	{"beside", nouns + base + sources + "internal/parts internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover internal/diagnosis internal/lostserver internal/screen", "commands that move no authority go by the flow's protocol"},
 	{"follow", nouns + base + "manifest bootstrap hold side cutover", "keeps a copy close behind a live source: it goes by the record that the flow keeps, and moves no authority"},
 	{"rehearsal", nouns + base + sources + "internal/gateway internal/loopx/... manifest fence bootstrap parity export hold side cutover evidence witness internal/jsondiff", "runs the flow and changes nothing about it"},
 

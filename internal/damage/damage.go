@@ -2,14 +2,17 @@
 package damage
 
 import (
+	"context"
 	"errors"
+	"io/fs"
 	"slices"
+	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
 // notRows are the fields of refusals that say nothing against the stored history.
-var notRows = []string{"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "pg_trigger", "store-identity"}
+var notRows = []string{"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "store-identity"}
 
 // Is reports whether a store's error means that its content does not verify.
 func Is(err error) bool {
@@ -28,12 +31,32 @@ func Is(err error) bool {
 }
 
 // Frozen is Is for a local store behind a frozen selector. It was read before, and no LoopX can have changed it
-// since, so an unknown format or a strange trigger is damage too.
+// since, so an unknown format or a malformed fence is damage too.
 func Frozen(err error) bool {
 	said, is := errors.AsType[*authority.Error](err)
 	return Is(err) || is && said.Kind != authority.KindPostgreSQL && said.Class == authority.ClassFailed && said.Field != "store-identity" &&
 		(said.Reason == authority.ReasonProtocolViolation || said.Reason == authority.ReasonDefect)
 }
+
+// Unread reports whether an error kept a store or a file from being read, and so says nothing about its content.
+// It is false for one that is missing or damaged.
+func Unread(err error) bool {
+	said, ofStore := errors.AsType[*authority.Error](err)
+	ofServer := ofStore && said.Kind == authority.KindPostgreSQL // a stopped server's socket is a missing file too
+	if err == nil || Is(err) || errors.Is(err, fs.ErrNotExist) && !ofServer {
+		return false
+	}
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return true
+	}
+	if ofStore {
+		return said.Class == authority.ClassUnavailable || said.Class == authority.ClassAmbiguous || slices.Contains(unreadReasons, said.Reason)
+	}
+	_, ofSystem := errors.AsType[syscall.Errno](err)
+	return ofSystem
+}
+
+var unreadReasons = []authority.Reason{authority.ReasonReadUnavailable, authority.ReasonConnectionUnavailable, authority.ReasonLockTimeout}
 
 type sqliteError interface {
 	error

@@ -147,7 +147,10 @@ func ofPostgres(store *authority.Error) Cause {
 		return bySQLState[said.SQLState()]
 	}
 	unreadable := store.Reason == authority.ReasonReadUnavailable || store.Reason == authority.ReasonIdentityUnavailable
-	if (store.Class != authority.ClassUnavailable || !unreadable) && store.Reason != authority.ReasonConnectionUnavailable {
+	failure, ofNetwork := errors.AsType[networkError](store)
+	unanswered := ofNetwork && failure.Unanswered()
+	broken := unanswered && store.Reason == authority.ReasonTransactionFailed
+	if (store.Class != authority.ClassUnavailable || !unreadable) && store.Reason != authority.ReasonConnectionUnavailable && !broken {
 		return Cause{}
 	}
 	const silent, raise = "PostgreSQL did not answer in time", "make PostgreSQL reachable; if it wakes slowly, raise connect_timeout in the URL"
@@ -161,7 +164,7 @@ func ofPostgres(store *authority.Error) Cause {
 		return Cause{What: silent, Condition: Slow}
 	}
 	cause := Cause{What: "PostgreSQL is unreachable: " + firstError(store.Err).Error()} // the store has redacted it
-	if failure, is := errors.AsType[networkError](store); is && failure.Unanswered() {
+	if unanswered {
 		cause.Condition = NoAnswer
 	}
 	return cause

@@ -70,7 +70,7 @@ func init() {
 			"Correct it. A rollback keeps unknown and invalid parts."),
 		hold("lease_active",
 			"An agent holds a lease.",
-			"Release it, or wait for it: `--confirm` offers that, and `--wait 10m` does it once no other hold is left.").endsWithLease().recheck().summary("an agent holds a lease"),
+			"Release it with the command in the preview, or wait for it: `--confirm` offers that, and `--wait` does it once no other hold is left.").endsWithLease().recheck().summary("an agent holds a lease"),
 		hold("lease_expiry_unreadable",
 			"An active lease has no readable expiry.",
 			"Correct `expires_at` in its file, or move the file away. LoopX cannot release it."),

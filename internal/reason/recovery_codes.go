@@ -1,5 +1,8 @@
 package reason
 
+// ServerLost is the hold by which a Goal's owner gives up its PostgreSQL server.
+const ServerLost = "server_lost"
+
 func init() {
 	register("Recovery",
 		failure("incident", 6,
@@ -77,6 +80,9 @@ func init() {
 		acceptable("target_rewound",
 			"The target lacks commits that it once had.",
 			"Restore a newer copy. Accepting loses commits.").byRecord(),
+		acceptable(ServerLost,
+			"The Goal's PostgreSQL server is unreachable or empty. From `status`: a server that was given up is open again.",
+			"Accept only if it is gone for good. If a backup has more commits, `restore` that instead.").or(6).byRecord(),
 		acceptable("commits_lost",
 			"The store being abandoned has commits that no other has.",
 			"Look for a backup first. Accepting loses commits.").byRecord(),
@@ -102,8 +108,8 @@ func init() {
 			"This host has its own store for the Goal.",
 			"Join from a runtime root that has not used it."),
 		note("candidate_left_behind source_left_behind",
-			"An unreachable server still holds a closed copy.",
-			"See `pg doctor` when it is reachable."),
+			"An undo could not reach its copy, which takes no writes.",
+			"None; the next attempt sets it aside or continues it."),
 		note("retired_store_lost set_aside_unreadable",
 			"A store that is no longer the authority is unreadable.",
 			"Back up the authority."),

@@ -17,7 +17,12 @@ type Table struct {
 	Title string
 	Head  []string
 	Rows  []Row
+	// Commands says that the rows are to be pasted into a shell, and so are never wrapped.
+	Commands bool
 }
+
+// ReleaseLabel is the label of a note whose text is LoopX's command that releases a lease.
+const ReleaseLabel = "Release"
 
 // Row is one line of a table. Failing rows are printed first, in their order.
 type Row struct {
@@ -56,7 +61,7 @@ func (b Table) Render(out *bytes.Buffer, fancy bool) error {
 	const indent, gap, rule = 2, 2, 3
 	head, rows, ruled, fits := b.Head, b.ordered(), false, true
 	switch {
-	case !fancy:
+	case !fancy, b.Commands:
 	case b.Head == nil:
 		head, rows, _ = fit(nil, rows, indent, gap)
 	default: // rules give way before words do

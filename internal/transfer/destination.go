@@ -49,6 +49,8 @@ type destination struct {
 	recorded manifest.Binding
 	seen     authority.Cursor
 	epochs   map[string]int64
+
+	lost *reconcile.LostServer // the Goal's server, if it is gone and the restore gives it up
 }
 
 func (d *destination) saw(cursor authority.Cursor, epochs map[string]int64) {
@@ -155,8 +157,8 @@ func (x *restore) readEntries() (err error) {
 	return nil
 }
 
-// notServed refuses a Goal whose authority is a server or a service. Whether that answers makes no
-// difference, except to the hand-over of a service that this host had joined.
+// notServed refuses a Goal whose authority is a server or a service. The exceptions are a lost server, which
+// the Goal's owner may give up, and the hand-over of a service that this host had joined.
 func (x *restore) notServed(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if away := d.handedOver; away != nil {
@@ -166,6 +168,10 @@ func (x *restore) notServed(ctx context.Context) error {
 		return x.askService(ctx)
 	}
 	m := d.status.Manifest
+	var err error
+	if d.lost, err = reconcile.FindLostServer(ctx, g, m); err != nil || d.lost != nil {
+		return err
+	}
 	selected, _ := position.Record{}.Stores(d.status.Observation)
 	served := selected.Tenant != "" || registry.IsRemote(d.anyEntry()) || mayBeInServer(m)
 	if there := side.InServer(g, m); !served && there.Tenant != "" {
@@ -229,7 +235,7 @@ func (x *restore) notShared() error {
 func (x *restore) notFrozen() error {
 	d := &x.here
 	switch frozen := d.status.Observation.Selector.Frozen; {
-	case frozen == nil, d.handedOver != nil:
+	case frozen == nil, d.handedOver != nil, d.lost != nil:
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
 		d.status.Position.Record == position.RecordGood && !d.damaged && len(d.copies) > 0:
 		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
@@ -392,6 +398,10 @@ func (x *restore) reconcile() error {
 func (x *restore) holdMissingCommits() {
 	d, file, end := &x.here, x.history.digests, x.history.End.Cursor
 	switch {
+	case d.lost != nil:
+		d.saw(0, gateway.LossAfter(x.f.Place, end).Epochs(x.history.head))
+		x.plan.Holds = append(x.plan.Holds, d.lost.Hold(end))
+		x.note("Server", d.lost.Cause)
 	case d.seen > end:
 		served := gateway.LossAfter(x.f.Place, end)
 		d.saw(0, served.Epochs(x.history.head))

@@ -366,6 +366,11 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 		} else if now != x.plan.Limits["replaces"] {
 			return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's store or state file changed while the backup was read; stop its agents")
 		}
+		if lost := x.here.lost; lost != nil {
+			if err := lost.GiveUp(x.f.Goal(), x.plan.Accepted); err != nil {
+				return err
+			}
+		}
 		open := x.intent(op, store)
 		if away := x.here.handedOver; away != nil {
 			open.Ends = away.ID

@@ -1,0 +1,171 @@
+package beside
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A rollback needs its target, so the rollback from a lost server is an adoption: the Goal continues with the
+// best copy in the runtime root, at whatever step a migration had stopped. The server is then never used again.
+
+// planForLostServer plans to give up a lost server, or to close one that was given up and has come back. It
+// reports false if there is neither.
+func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err error) {
+	if a.req.To.Tenant != "" || a.req.Detach || a.req.TakeLead {
+		return false, nil
+	}
+	if a.lost, err = reconcile.FindLostServer(ctx, a.flow.Goal(), a.snap.Manifest); err != nil {
+		return true, err
+	} else if a.lost != nil {
+		return true, a.planWithoutLostServer(ctx)
+	}
+	if a.req.Command == cutover.CommandRollback {
+		return true, hold.Refuse(hold.KindConflict, "plan_changed", "PostgreSQL answers again, so it is not given up")
+	}
+	givenUp, err := reconcile.AskGivenUpServers(ctx, a.flow.Goal(), a.snap.Manifest)
+	if i := slices.IndexFunc(givenUp, func(s reconcile.GivenUpServer) bool { return s.Owned }); err == nil && i >= 0 {
+		a.planClosingReturnedServer(givenUp[i])
+		return true, nil
+	}
+	return err != nil, err
+}
+
+// planWithoutLostServer chooses among the local copies. The hold for the server replaces those that only count
+// the commits which are missing without it.
+func (a *adoption) planWithoutLostServer(ctx context.Context) error {
+	if err := a.loadLastSeenCommit(); err != nil {
+		return err
+	}
+	a.serverRef = side.Ref{}
+	a.noteLostOperationsAndEpochs(nil, a.lastSeen.Epochs)
+	if err := a.planWhichCopyContinues(ctx); err != nil {
+		if refusal := hold.AsRefusal(err); refusal.Reason == "store_missing" {
+			refusal.Sentence = a.lost.Cause + ", and this runtime root has no other copy of the Goal"
+		}
+		return err
+	}
+	kind, end := a.chosen.Ref.Kind, a.chosenCursor()
+	a.plan.Target = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: a.lost.Identity, Tenant: a.lost.Tenant}
+	a.plan.Source = cutover.PlanSide{Kind: kind, Identity: a.chosen.Ref.Identity, Cursor: end, Place: a.plan.Source.Place}
+	a.plan.Holds = append(slices.DeleteFunc(a.plan.Holds, func(h hold.Hold) bool { return h.Code == hold.CommitsMissing || h.Code == hold.Outdated }), a.lost.Hold(end))
+	a.closesManifest = true
+	a.plan.Effects = slices.DeleteFunc([]string{
+		"continue in " + kind.Called() + " from cursor " + end.String() + "; new leases get higher epochs than any that this host saw",
+		reconcile.DescribeStateFileKept(a.flow.Goal(), kind, end),
+		"close the migration, and never use that server again; status reports it if it comes back",
+	}, func(effect string) bool { return effect == "" })
+	a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: a.lost.Cause})
+	if a.storeTraits(kind).Files {
+		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "LoopX", Text: "LoopX 2 cannot write to Markdown files: run cutover afterwards"})
+	}
+	return nil
+}
+
+// chosenCursor returns the last commit of the copy that continues. Writable Markdown files have none of their own.
+func (a *adoption) chosenCursor() authority.Cursor {
+	if a.chosen.Unfenced {
+		return a.lastRecordedHead().Cursor
+	}
+	return a.chosen.End()
+}
+
+// giveUpServer records the loss and saves the state file, before the selector changes.
+func (a *adoption) giveUpServer(context.Context) (err error) {
+	if a.lost == nil {
+		return nil
+	}
+	if err := a.lost.GiveUp(a.flow.Goal(), a.plan.Accepted); err != nil {
+		return err
+	}
+	a.savedStateFile, err = reconcile.KeepStateFile(a.flow.Goal(), a.adoptionID(), a.chosen.Ref.Kind, a.chosenCursor())
+	return err
+}
+
+// addLostServerFacts adds to a result what was given up or closed.
+func (a *adoption) addLostServerFacts(facts map[string]string) {
+	switch {
+	case a.lost != nil:
+		delete(facts, "leads")
+		facts["cursor"], facts["commits_known_lost"] = a.chosenCursor().String(), (a.lost.Cursor - min(a.lost.Cursor, a.chosenCursor())).String()
+		if a.savedStateFile != "" {
+			facts["saved_state_file"] = a.savedStateFile
+		}
+	case a.action == actionCloseServer:
+		delete(facts, "leads")
+		facts["closed_tenant"] = a.serverRef.Tenant
+	}
+}
+
+// explainLostServerHold makes the open hold of a server that does not answer end the command as any other outage
+// does, so that scripts go on waiting for the server.
+func explainLostServerHold(lost *reconcile.LostServer, err error) error {
+	refusal, is := errors.AsType[*hold.Refusal](err)
+	if !is || lost == nil || !slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return h.Code == reason.ServerLost }) {
+		return err
+	}
+	explained := *refusal
+	explained.Sentence = lost.Cause
+	if lost.Err != nil {
+		explained.Kind, explained.Reason = hold.KindUnreachable, cmp.Or(hold.AsRefusal(lost.Err).Reason, refusal.Reason)
+	}
+	return &explained
+}
+
+// planClosingReturnedServer plans to fence and quarantine the Goal in a server that was given up. The cursor is in
+// a note and not in the plan, because other hosts may be writing there.
+func (a *adoption) planClosingReturnedServer(server reconcile.GivenUpServer) {
+	a.action, a.serverRef, a.serverState, a.mustClaim = actionCloseServer, server.Ref, server.Now, true
+	a.plan.Source = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: server.Identity, Tenant: server.Tenant, Place: a.plan.Source.Place}
+	a.plan.Effects = []string{"fence the Goal in the PostgreSQL server that was given up; hosts that still use it there are refused",
+		"move its rows to that database's quarantine; nothing is deleted or merged"}
+	if end := server.Now.End.Cursor; end > 0 {
+		text := "it has " + screen.Count(end, "commit") + "; this host knew of " + server.Cursor.String() + " when it was given up"
+		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: text})
+	}
+}
+
+// closeReturnedServer fences the Goal at whatever commit it has reached, and quarantines it.
+func (a *adoption) closeReturnedServer(ctx context.Context) error {
+	return a.withServer(ctx, func(ctx context.Context, server side.Standing) error {
+		direct, able := server.(interface {
+			EngageFenceAtHead(ctx context.Context, fenceID string) error
+		})
+		if able && a.serverState.Open {
+			a.serverState.Open, a.serverState.Fence = false, "loopx-migrate:"+a.adoptionID()
+			if err := direct.EngageFenceAtHead(ctx, a.serverState.Fence); err != nil {
+				return err
+			}
+		}
+		if err := a.quarantineServerCopy(ctx, server); !errors.Is(err, authority.ErrMissing) {
+			return err
+		}
+		return nil
+	})
+}
+
+func (a *adoption) forgetClosedServer(context.Context) error {
+	return lostserver.Remove(a.flow.Folder, func(s lostserver.Server) bool {
+		return s.Identity == a.serverRef.Identity && s.Tenant == a.serverRef.Tenant
+	})
+}
+
+// seenAfterReset returns what seen.json keeps when its commit no longer applies. Markdown files cannot skip lost
+// lease epochs, so these are left for the next migration.
+func (a *adoption) seenAfterReset() manifest.Seen {
+	if a.action == actionReconcile && a.storeTraits(a.chosen.Ref.Kind).Files {
+		return manifest.Seen{Epochs: a.lostEpochs}
+	}
+	return manifest.Seen{}
+}

@@ -1,0 +1,62 @@
+package cutover
+
+import (
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// leaseRecordsIn returns the leases of a head by Todo.
+func leaseRecordsIn(projection authority.Canonical) map[string][]byte {
+	records := map[string][]byte{}
+	for _, lease := range head.Of(projection).Leases {
+		records[lease.TodoID] = lease.Text
+	}
+	return records
+}
+
+// leaseRecordsOf returns the leases of Markdown files by Todo.
+func leaseRecordsOf(goal *legacy.Goal) map[string][]byte {
+	records := map[string][]byte{}
+	for _, lease := range goal.Leases {
+		records[lease.TodoID] = lease.Record
+	}
+	return records
+}
+
+// describeRunningLeases adds LoopX's command that releases each lease among the holds, and a warning if --wait
+// ends first. They are notes, because the command has the holder's key, which a stored hold must not.
+func (pl planner) describeRunningLeases(p *Plan, holds []hold.Hold, leases map[string][]byte) {
+	for _, h := range holds {
+		if h.Code != hold.LeaseActive || leases[h.Record] == nil {
+			continue
+		}
+		lease := canonical.MapOf(leases[h.Record])
+		if ends, err := time.Parse(time.RFC3339, lease.Text("expires_at")); err == nil && ends.After(p.leasesEnd) {
+			p.leasesEnd = ends
+		}
+		p.Notes = append(p.Notes, Note{screen.ReleaseLabel, screen.Shell([]string{"loopx", "task-lease", "release", "--goal-id=" + p.GoalID, "--todo-id=" + h.Record,
+			"--owner=" + lease.Text("owner"), "--idempotency-key=" + lease.Text("idempotency_key"), "--expected-version=" + string(lease["version"])})})
+	}
+	if pl.r.Wait > 0 && p.leasesEnd.After(pl.f.Now().Add(pl.r.Wait)) {
+		p.Notes = append(p.Notes, Note{"Warning", "a lease runs until " + p.leasesEnd.UTC().Format(time.RFC3339) + ", longer than --wait; the wait succeeds only if it is released first"})
+	}
+}
+
+// extendWaitPastLeases raises --wait in the next steps so that it outlasts the leases that block the plan.
+func (f *Flow) extendWaitPastLeases(result Result) {
+	if result.Plan == nil || result.Plan.leasesEnd.IsZero() {
+		return
+	}
+	const longestLease = 24 * time.Hour // LoopX's limit
+	needed := min(result.Plan.leasesEnd.Sub(f.Now()), longestLease).Truncate(time.Minute) + time.Minute
+	if i := slices.IndexFunc(result.Next, func(w Way) bool { return w.Do.Wait > 0 }); i >= 0 {
+		result.Next[i].Do.Wait = max(result.Next[i].Do.Wait, needed)
+	}
+}

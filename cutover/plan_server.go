@@ -1,0 +1,89 @@
+package cutover
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+const foreignObject = "foreign_object"
+
+// serverHolds checks the server that a move leaves or enters, if there is one. It refuses a server in which
+// the Goal could not be fenced, and returns holds for foreign objects that may disturb the move.
+func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (holds []hold.Hold, err error) {
+	server := to
+	if to.Tenant == "" {
+		server = from
+	}
+	if server.Tenant == "" || to.Tenant == "" && pl.r.Command == CommandImport { // an import only reads its source
+		return nil, nil
+	}
+	if err := pl.checkServerCanFence(ctx, server); err != nil {
+		return nil, err
+	}
+	server.Identity = "" // the plan compares identities
+	g := pl.f.Goal()
+	err = g.With(ctx, g.Live(server, side.AccessUntouched), func(store side.History) error {
+		lister, able := store.(interface {
+			ForeignObjects(context.Context) (all, onDelete []string, err error)
+		})
+		if !able {
+			return nil
+		}
+		all, onDelete, err := lister.ForeignObjects(ctx)
+		switch {
+		case to.Tenant != "":
+			holds = foreignObjectHolds(all, "it can refuse or change commits; the copy is still compared before it is published")
+		case pl.r.Command == CommandRollback:
+			holds = foreignObjectHolds(onDelete, "it can keep the Goal's rows from moving to quarantine, and the rollback is then undone")
+		}
+		return err
+	})
+	return holds, err
+}
+
+func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold) {
+	for _, name := range objects {
+		holds = append(holds, hold.Hold{Code: foreignObject, Record: name, Acceptable: true, Detail: "this is neither LoopX's nor this program's: " + consequence})
+	}
+	return holds
+}
+
+// checkServerCanFence refuses a server that is read-only, or in which the triggers of the fence are missing
+// or disabled. Ownership is checked elsewhere, and a lock that a writer holds now may be free later.
+func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
+	g := pl.f.Goal()
+	server.Identity = ""
+	err := side.AwaitServer(ctx, g.Store(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source))
+	if refusal := hold.AsRefusal(err); refusal.Kind == hold.KindRefused && refusal.Reason == "loopx_migrate_not_installed" ||
+		damage.Unread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly {
+		return err
+	}
+	return nil
+}
+
+// retiredDatabaseHolds returns a hold if a foreign trigger or constraint in the retired SQLite database would
+// refuse the commits that a rollback appends.
+func (pl planner) retiredDatabaseHolds(ctx context.Context, m *manifest.Manifest) (holds []hold.Hold) {
+	g := pl.f.Goal()
+	source := g.Store(m, side.Source)
+	retired, err := source.Now(side.AccessUntouched)
+	if t := source.Traits(); err != nil || !t.Ahead || t.Bare {
+		return nil
+	}
+	_ = g.With(ctx, retired, func(store side.History) error { // Tripped reports a store that cannot be read
+		if tester, able := store.(interface {
+			Obstacle(context.Context) (string, error)
+		}); able {
+			if obstacle, _ := tester.Obstacle(ctx); obstacle != "" {
+				holds = []hold.Hold{{Code: foreignObject, Record: g.Where(retired), Detail: "a trigger or constraint in the retired database refuses commits", Local: obstacle}}
+			}
+		}
+		return nil
+	})
+	return holds
+}

@@ -1,0 +1,93 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// planRollbackWithLostCommits plans a rollback from a target that is missing or ends before the
+// commit at which it was promoted. The source returns as it was retired, and commits that only the
+// target had are lost.
+func (pl planner) planRollbackWithLostCommits(p Plan, ends authority.Cursor) Plan {
+	m := pl.seen.Snapshot.Manifest
+	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
+		Detail: m.Target.Kind.Called() + " has " + screen.Count(ends, "commit") + " of the Goal, and was promoted at cursor " + m.Target.Cursor.String() + ": " +
+			reconcile.DescribeLoss(reconcile.LastKnownCursor(pl.f.Goal(), m, m.Target), m.Source.Cursor)}}
+	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
+		"set aside what is left of the target (it is kept)", describeSelectorRestore(m.Selector),
+		"commits that only the target had are lost; new leases get higher epochs than any seen in the target"}
+	if kept := reconcile.DescribeStateFileKept(pl.f.Goal(), m.Source.Kind, m.Source.Cursor); kept != "" {
+		p.Effects = append(p.Effects, kept)
+	}
+	return p
+}
+
+// checkRewoundServer refuses to take a server for the target that has lost commits if it is another database,
+// or one in which the rollback could not close the Goal, such as a standby.
+func (pl planner) checkRewoundServer(ctx context.Context, found side.Stand) error {
+	target := pl.seen.Snapshot.Manifest.Target
+	if target.Tenant == "" {
+		return nil
+	}
+	if err := pl.checkServerCanFence(ctx, target); err != nil || found.Identity == target.Identity {
+		return err
+	}
+	return pl.targetNotAuthorityError()
+}
+
+// rollBackWithoutCopying rolls back from a target that has lost commits. It undoes the promotion
+// and copies nothing, so the source returns exactly as it was retired.
+func (r *run) rollBackWithoutCopying(ctx context.Context) error {
+	if err := r.takeLoopXLocks(ctx); err != nil {
+		return err
+	}
+	back := &manifest.Rollback{OperationID: r.m.Intent.OperationID, FenceID: r.direction().fenceID, FrozenAt: r.f.Now(), RolledBackFrom: r.m.Source}
+	r.m.Promotion.FullReread = false // so that r.direction() is the migration's, whose steps are undone below
+	if err := r.direction().freezeSelector(ctx); err != nil {
+		return err
+	}
+	if err := r.quarantineReplacementOfTarget(ctx); err != nil {
+		return err
+	}
+	saved, err := reconcile.KeepStateFile(r.g, r.m.MigrationID, r.m.Source.Kind, r.m.Source.Cursor)
+	if err != nil {
+		return err
+	}
+	if saved != "" {
+		r.facts["saved_state_file"] = saved
+	}
+	if err := r.undoSteps(ctx, side.Quarantine); err != nil {
+		return err
+	}
+	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().Files && len(seen.Epochs) > 0 { // for skipEpochsLostBeforeMarkdown
+		if err := r.f.Folder.Forget(manifest.Seen{Epochs: seen.Epochs}); err != nil {
+			return err
+		}
+	}
+	back.RestoredAt = r.f.Now()
+	back.StallMillis = stallMillis(back.FrozenAt, back.RestoredAt)
+	r.m.Promotion.FullReread, r.m.Rollback, r.m.Phase, r.m.Tripwires = true, back, manifest.PhaseRolledBack, nil
+	r.facts["authority"], r.facts["cursor"] = string(r.m.Source.Kind), r.m.Source.Cursor.String()
+	r.facts["exported_transactions"] = "0"
+	return nil
+}
+
+// quarantineReplacementOfTarget moves an empty file or database away that has taken the place of a SQLite target.
+// The undo would leave it there, since it is not the target, and it would then be in the way of the source.
+func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
+	found := r.g.Stands(ctx, r.m, side.Target)
+	replaced := found.Err == nil && found.Identity != r.m.Target.Identity || errors.Is(found.Err, authority.ErrMissing)
+	if t := r.g.Store(r.m, side.Target).Traits(); t.Fixed || t.Bare || !found.Asked || !replaced || found.End.Cursor != 0 {
+		return nil
+	}
+	inPlace := r.g.Ref(r.m.Target.Kind, side.AccessWrite)
+	return reconcile.Move(ctx, r.g, inPlace, filepath.Join(r.f.Folder.Quarantine(r.m.MigrationID), "found-"+filepath.Base(inPlace.Path)))
+}

@@ -1,0 +1,172 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// FactOwnsGoal is set in the outcome of an adoption that made this runtime root the Goal's owner.
+const FactOwnsGoal = "owner"
+
+// LostServer is a PostgreSQL server without which the Goal cannot go on, and which does not answer or no
+// longer has the Goal.
+type LostServer struct {
+	lostserver.Server
+	Cause string // what was found in its place
+	Err   error  // why it could not be asked; nil if an empty database answered
+}
+
+// FindLostServer returns the server that this runtime root may give up, or nil. It is nil if the Goal does not
+// depend on a server, if another root owns the Goal, and if the server may still have it: a refused password, a
+// standby or a server that is starting is not lost. m may be nil.
+func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest) (*LostServer, error) {
+	store := side.InServer(g, m)
+	if store.Identity == "" || store.Tenant == storename.ServiceTenant || !dependsOnServer(g, m, store) || !ownsGoalIn(g, m, store) {
+		return nil, nil
+	}
+	host, err := g.Folder.LoadHost()
+	if err != nil {
+		return nil, err
+	}
+	ref := g.Live(store, side.AccessUntouched)
+	lost := &LostServer{Server: lostserver.Server{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{ref.Server}}}
+	if lost.Cause, lost.Err = askWhetherGone(ctx, g, ref); lost.Cause == "" {
+		return nil, ctx.Err()
+	}
+	// A mistyped --postgres must not make a live server look lost.
+	if host.Postgres != "" && !pgurl.SameDatabase(host.Postgres, ref.Server) {
+		ref.Server, lost.URLs = host.Postgres, append(lost.URLs, host.Postgres)
+		if cause, _ := askWhetherGone(ctx, g, ref); cause == "" {
+			return nil, hold.Refuse(hold.KindUnreachable, "selected_store_unreadable", "%s; the server at which this host last used the Goal, %s, "+
+				"still answers: correct --postgres", lost.Cause, host.Postgres)
+		}
+	}
+	lost.Cursor = LastKnownCursor(g, m, store)
+	return lost, nil
+}
+
+// dependsOnServer reports whether the Goal's newest commits are in the server: it is selected, or was when a
+// migration froze the Goal, or when an interrupted command began to give it up.
+func dependsOnServer(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool {
+	selector := fence.ReadSelector(g.Place)
+	if s := selector.Selection; s != nil && s.TenantID != "" {
+		return true
+	}
+	if known, err := g.Folder.Known(); err == nil && known.Adopting && lostserver.HasIdentity(g.Folder, store.Identity, store.Tenant) {
+		return true
+	}
+	switch {
+	case selector.Frozen == nil || m == nil || selector.Frozen.MigrationID != m.MigrationID:
+		return false
+	case m.Target.Tenant != "":
+		return m.Promotion != nil
+	}
+	return m.Promotion == nil || m.Rollback != nil && !m.Rollback.RestoredAt.IsZero()
+}
+
+// ownsGoalIn reports whether this runtime root's own records show it as the owner of the Goal in a server: it
+// moved the Goal there, or adopted it.
+func ownsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool {
+	root, copied, err := g.Folder.Root()
+	if err != nil || copied || root.ID == "" {
+		return false
+	}
+	if m.Served() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) {
+		return true
+	}
+	outcomes, _ := g.Folder.Outcomes() // those that cannot be read prove nothing
+	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
+		return o.Tenant == store.Tenant && o.Facts["leads"] == root.Name && o.Facts[FactOwnsGoal]+o.Facts[manifest.FactPreviousOwner] != ""
+	})
+}
+
+// askWhetherGone returns what is at ref in place of the Goal's database, or "" if that may still be there.
+func askWhetherGone(ctx context.Context, g *side.Goal, ref side.Ref) (cause string, err error) {
+	now, err := g.Stores.Glance(ctx, ref)
+	switch found := diagnosis.Of(err); {
+	case ref.Server == "" || ctx.Err() != nil:
+	case found.Condition.Gone():
+		return found.What, err
+	case err == nil && !now.Standby && now.Identity != ref.Identity && now.End.Cursor == 0:
+		return "PostgreSQL answers from another database, which does not have the Goal", nil
+	}
+	return "", err
+}
+
+// Hold returns the hold by which the owner gives the server up, for a copy that ends at cursor end.
+func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
+	return hold.Hold{Code: reason.ServerLost, Record: s.Tenant, Acceptable: true, Detail: fmt.Sprintf(
+		"the Goal continues from cursor %s without its server: %s. Other hosts may still be writing there, and nothing stops them",
+		end, DescribeLoss(s.Cursor, end))}
+}
+
+// DescribeLoss says what is lost if a Goal that is known to have reached cursor known continues from end.
+func DescribeLoss(known, end authority.Cursor) string {
+	if known <= end {
+		return "no commit is known to be lost, but any that this host has not seen are"
+	}
+	return "at least " + screen.Count(known-end, "commit") + " lost, for which agents may hold receipts"
+}
+
+// GiveUp puts the server on the list of lost servers, with the owner and reason of its accepted hold.
+func (s *LostServer) GiveUp(g *side.Goal, accepted []manifest.Accepted) error {
+	entry := s.Server
+	entry.At = g.Clock().UTC()
+	if i := slices.IndexFunc(accepted, func(a manifest.Accepted) bool { return a.Hold == reason.ServerLost }); i >= 0 {
+		entry.Owner, entry.Reason = accepted[i].Owner, accepted[i].Reason
+	}
+	return lostserver.Add(g.Folder, entry)
+}
+
+// GivenUpServer is a server on the list of lost servers, and what it says now.
+type GivenUpServer struct {
+	lostserver.Server
+	// Ref and Now are zero unless the same database has answered.
+	Ref side.Ref
+	Now authority.Glance
+	// Owned is set if it has answered, and this runtime root still owns the Goal there.
+	Owned bool
+}
+
+// AskGivenUpServers asks each server that was given up whether it has come back, until ctx ends. It leaves out
+// one that the Goal is using, because the command that gave it up was undone. m may be nil.
+func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) (found []GivenUpServer, err error) {
+	listed, err := lostserver.List(g.Folder)
+	if len(listed) == 0 {
+		return nil, err
+	}
+	root, copied, err := g.Folder.Root()
+	inUse := side.InServer(g, m)
+	for _, server := range listed {
+		if server.Identity == inUse.Identity && server.Tenant == inUse.Tenant {
+			continue
+		}
+		one := GivenUpServer{Server: server}
+		urls := server.URLs
+		if g.Server != "" && !server.IsAt(g.Server, server.Tenant) { // it may have come back under another address
+			urls = append([]string{g.Server}, urls...)
+		}
+		for _, url := range urls {
+			ref := side.Ref{Kind: authority.KindPostgreSQL, Goal: g.Place.GoalID(), Server: url, Tenant: server.Tenant, Identity: server.Identity}
+			if now, err := g.Stores.Glance(ctx, ref); err == nil && now.Identity == server.Identity && !now.Standby {
+				one.Ref, one.Now, one.Owned = ref, now, !copied && now.Lead == root.ID
+				break
+			}
+		}
+		found = append(found, one)
+	}
+	return found, err
+}

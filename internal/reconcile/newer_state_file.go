@@ -1,0 +1,78 @@
+package reconcile
+
+import (
+	"bytes"
+	"path/filepath"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// When a store is lost, the state file that LoopX rendered from it may be all that is left of its newest Todos.
+
+// LastKnownCursor returns the newest commit that a store is known to have had, from the manifest, which may be
+// nil, from what this host saw there, and from the state file.
+func LastKnownCursor(g *side.Goal, m *manifest.Manifest, store manifest.Binding) authority.Cursor {
+	_, last := readStateFile(g)
+	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == store.Identity {
+		last = max(last, seen.Cursor)
+	}
+	if m != nil {
+		last = max(last, m.Source.Cursor, m.Target.Cursor)
+	}
+	if m != nil && m.Rollback != nil {
+		last = max(last, m.Rollback.RolledBackFrom.Cursor)
+	}
+	return last
+}
+
+// readStateFile returns the state file and the commit from which it was last rendered, or zero.
+func readStateFile(g *side.Goal) (state []byte, rendered authority.Cursor) {
+	state, _ = legacy.ReadState(g.Registration.StateFile) // status reports a file that is missing or unreadable
+	marks, _ := legacy.Watermarks(state)
+	for _, mark := range marks {
+		for _, part := range strings.Split(string(mark.Revision), ":")[1:] { // file:CURSOR:DIGEST, or KIND:IDENTITY:CURSOR
+			if cursor, err := authority.ParseCursor(part); err == nil && len(part) < 20 {
+				rendered = max(rendered, cursor)
+			}
+		}
+	}
+	return state, rendered
+}
+
+// DescribeStateFileKept says what [KeepStateFile] will do, or returns "" if the state file shows nothing newer
+// than cursor end.
+func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority.Cursor) string {
+	switch _, rendered := readStateFile(g); {
+	case rendered <= end:
+		return ""
+	case Traits(g, continues).Files:
+		return "keep the Todos that the state file shows, also the newer ones"
+	}
+	return "save the state file in the quarantine, since it shows Todos of later commits"
+}
+
+// KeepStateFile saves a state file that shows commits after cursor end in the quarantine folder id, and returns
+// the copy's path relative to the runtime root. If the Goal continues in Markdown files, the rendered Todos
+// become the file's own.
+func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end authority.Cursor) (saved string, err error) {
+	state, rendered := readStateFile(g)
+	if rendered > end {
+		path := filepath.Join(g.Folder.Quarantine(id), filepath.Base(g.Registration.StateFile))
+		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return "", err
+		}
+		if err := side.PutFile(path, state); err != nil {
+			return "", err
+		}
+		saved = g.Place.Rel(path)
+	}
+	if own := legacy.Unmarked(state); Traits(g, continues).Files && !bytes.Equal(own, state) {
+		return saved, side.PutFile(g.Registration.StateFile, own)
+	}
+	return saved, nil
+}
