@@ -72,6 +72,8 @@ type brokenDisk struct {
 	world world
 	mode  faultMode
 	from  int // zero: no fault
+	// event, if set, happens just before that effect, in place of a fault.
+	event func()
 
 	mu sync.Mutex
 	// trace has every effect that was asked for, and performed those that the fault let pass.
@@ -82,7 +84,9 @@ type brokenDisk struct {
 func (d *brokenDisk) decide(e faultio.Effect) error {
 	d.mu.Lock()
 	line := fmt.Sprintf("%d %s %s", len(d.trace)+1, e.Kind, strings.ReplaceAll(e.Label, d.world.root+"/", ""))
-	if d.trace = append(d.trace, line); len(d.trace) == d.from {
+	d.trace = append(d.trace, line)
+	due := len(d.trace) == d.from
+	if due && d.event == nil {
 		d.fault = d.mode.of(effectOf(e))
 	}
 	fault := d.fault
@@ -91,6 +95,9 @@ func (d *brokenDisk) decide(e faultio.Effect) error {
 		d.performed = append(d.performed, line)
 	}
 	d.mu.Unlock()
+	if due && d.event != nil {
+		d.event()
+	}
 	if fails {
 		d.t.Log("fails:", line)
 		return &fs.PathError{Op: e.Kind, Path: e.Label, Err: fault.errno}

@@ -93,6 +93,33 @@ func TestAnAbortThatFailedUnrecordedIsAdvisedAgain(t *testing.T) {
 	m.try()
 }
 
+func TestThePreviewOfPromoteRefusesAQuarantinedCopy(t *testing.T) {
+	c := crossingNamed("abort-sqlite-file")
+	from := smallSituation(t, c)
+	m := newFaultedMove(t, c, from)
+	m.disk.mode, m.disk.from = faultModes[0], effectNumber(t, traceOf(t, c, from), `^\d+ sync .*manifest.json.tmp`)
+	m.disk.execute(m.line("abort"))
+	m.disk.fault = lastingFault{}
+	if preview := m.disk.run(m.line("promote")); preview.ReasonCode != "candidate_missing" || commandIn(preview.Next.Argv) != "abort" {
+		t.Errorf("promote: %s, then %v", preview.ReasonCode, preview.Next)
+	}
+}
+
+func TestResumeAdvisesTheLimitOfTheCutoverThatItUndid(t *testing.T) {
+	c := crossingNamed("files-cutover")
+	from := smallSituation(t, c)
+	m := newFaultedMove(t, c, from)
+	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ rename .*\.sqlite -> authority/`)
+	m.disk.mode.of = func(effect) lastingFault {
+		return lastingFault{folder: filepath.Join(m.world.root, "authority-transition", "loopx-migrate"), errno: syscall.EPERM}
+	}
+	m.disk.execute(m.line(c.run...))
+	m.disk.fault = lastingFault{}
+	if answer := m.disk.execute(m.line("resume")); answer.ReasonCode != "cutover_undone" || !strings.Contains(strings.Join(answer.Next.Argv, " "), "--max-stall 1m") {
+		t.Errorf("resume: %s, then %v", answer.ReasonCode, answer.Next)
+	}
+}
+
 func TestAStepIsNotResumedAfterAnUnrecordedAbort(t *testing.T) {
 	c := crossingNamed("promote-sqlite-file")
 	from := smallSituation(t, c)
@@ -248,14 +275,56 @@ func (m *faultedMove) try() {
 	m.finish()
 }
 
-// finish follows the printed commands after the fault has ended.
+// finish follows the printed commands after the fault has ended, and then repeats the move.
 func (m *faultedMove) finish() {
-	o := operator{t: m.t, world: m.world, acknowledged: m.acknowledged}
+	m.disk.from, m.disk.fault = 0, lastingFault{}
+	o := operator{t: m.t, world: m.world, acknowledged: m.acknowledged, end: func(kind string) {
+		m.world.check(m.acknowledged)
+		m.commit(kind)
+	}}
 	if m.world.database != nil {
-		o.server, o.end = serverURL(m.world.database), func(string) { m.world.check(m.acknowledged) }
+		o.server = serverURL(m.world.database)
 	}
 	if deadEnd := o.leadsOut("status"); deadEnd != "" {
-		m.t.Errorf("after the fault has ended: %s", deadEnd)
+		m.t.Fatalf("after the fault has ended: %s", deadEnd)
+	}
+	m.repeatMove()
+}
+
+// wholeMove returns the one command that does what the user of a crossing came for, and the store that it ends in.
+func (c crossing) wholeMove() (command []string, ends string) {
+	if c.run[0] == "cutover" || c.run[0] == "rollback" {
+		return c.run, c.ends
+	}
+	for _, step := range slices.Backward(append(slices.Clone(c.setup), c.run)) {
+		if to := slices.Index(step, "--to"); to >= 0 {
+			if ends = strings.TrimSuffix(step[to+1], ":"); ends == "postgres" {
+				command, ends = toServer("cutover", "--max-stall", "1m"), "postgresql"
+			} else {
+				command = []string{"cutover", "--to", step[to+1], "--max-stall", "1m"}
+			}
+			if slices.Contains(step, "--writers-stopped") {
+				command = append(command, "--writers-stopped")
+			}
+			break
+		}
+	}
+	return command, ends
+}
+
+// repeatMove requires that the move succeeds as it was first typed: nothing that a failed attempt left may be in its way.
+func (m *faultedMove) repeatMove() {
+	m.t.Helper()
+	command, ends := m.wholeMove()
+	if m.world.writable() == ends {
+		return
+	}
+	answer := m.disk.run(m.line(command...))
+	if answer.Exit == 0 {
+		answer = m.disk.run(answer.Next.Argv)
+	}
+	if answer.Exit != 0 || m.world.check(m.acknowledged) != ends {
+		m.t.Errorf("the repeated %s ended with %s: %s %v", command[0], answer.ReasonCode, answer.Sentence, answer.Facts.Holds)
 	}
 }
 

@@ -208,3 +208,10 @@ func (o operator) write(kind string) {
 func (w world) path(kind string) string {
 	return map[string]string{"file": w.journal(), "sqlite": w.sqlite()}[kind]
 }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -115,6 +115,9 @@ func (w world) rows() []string {
 // takesCommits reports whether the database is the one that was selected and no
 // trigger stands in the way of a commit.
 func (w world) takesCommits(identity string) bool {
+	if info, err := os.Stat(w.sqlite()); err == nil && info.Size() == 0 {
+		return false
+	}
 	db, err := sql.Open("sqlite", "file:"+w.sqlite()+"?mode=ro")
 	if err != nil {
 		w.t.Fatal(err)

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"database/sql"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+const (
+	commitsTable = "loopx_control_plane.authority_commits"
+	auditTrigger = `CREATE FUNCTION public.audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_notify('audit', TG_OP); RETURN NULL; END $$;
+		CREATE TRIGGER audit AFTER INSERT OR DELETE ON ` + commitsTable + ` FOR EACH ROW EXECUTE FUNCTION public.audit()`
+)
+
+// backsUp requires a backup with all four commits of the Goal.
+func backsUp(t *testing.T, g []string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "goal.jsonl")
+	execute(t, 0, with(g, "export", "--to", "archive:"+file)...)
+	if got := run(t, "--output=json", "verify", "archive:"+file); got.exit != 0 || !strings.Contains(got.stdout, `"cursor": "4"`) {
+		t.Errorf("the export: %s", got.stdout)
+	}
+}
+
+func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
+	for name, c := range map[string]struct{ change, reason, names string }{
+		"audit trigger": {change: auditTrigger},
+		"rule":          {change: "CREATE RULE tell AS ON INSERT TO " + commitsTable + " DO ALSO NOTIFY audit"},
+		"view":          {change: "CREATE VIEW public.report AS SELECT cursor FROM " + commitsTable},
+		"foreign key": {"CREATE TABLE public.notes (t text, g text, CONSTRAINT of_goal FOREIGN KEY (t, g) REFERENCES loopx_control_plane.authority_heads)",
+			"foreign_object", "of_goal"},
+		"disabled fence": {"ALTER TABLE " + commitsTable + " DISABLE TRIGGER loopx_migrate_gate", "loopx_migrate_not_installed", "pg install"},
+		"read-only":      {"ALTER ROLE @ SET default_transaction_read_only = on", "provider_read_unavailable", "default_transaction_read_only"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, _, g, _ := movedBehindProxy(t)
+			server.Exec(t, strings.ReplaceAll(c.change, "@", server.operator))
+			backsUp(t, g)
+			if c.reason == "" {
+				execute(t, 0, with(g, "rollback")...)
+			} else if got := run(t, with(g, "rollback")...); got.exit == 0 || !strings.Contains(got.stderr, c.reason) || !strings.Contains(got.stdout+got.stderr, c.names) {
+				t.Errorf("the preview of the rollback: %d\n%s%s", got.exit, got.stdout, got.stderr)
+			}
+		})
+	}
+}
+
+func TestAForeignTriggerOnTheTargetIsAHold(t *testing.T) {
+	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	c.Exec(t, auditTrigger)
+	move := with(c.flags(dir, "t1"), c.wholeMove()...)
+	if h := ask(t, 3, move...).Facts.Holds; len(h) != 1 || h[0].Code != "foreign_object" || h[0].Record != "trigger audit on authority_commits" {
+		t.Fatalf("%+v", h)
+	}
+	execute(t, 0, append(move, "--accept", "foreign_object")...)
+}
+
+func TestNothingForeignInSQLiteKeepsCommitsIn(t *testing.T) {
+	dir := fixture.Case(t, "62-restored-database-incarnation")
+	writeFence(t, dir, "pg-res")
+	g := flags(dir, "pg-res")
+	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "1m")...)
+	databases, err := filepath.Glob(filepath.Join(dir, "*", "authority", "sqlite-v0", "*.sqlite"))
+	if err != nil || len(databases) != 1 {
+		t.Fatal(databases, err)
+	}
+	db, err := sql.Open("sqlite", databases[0])
+	must(t, err)
+	_, err = db.Exec(`CREATE TABLE log (id); CREATE VIEW report AS SELECT cursor FROM commits; PRAGMA journal_mode = DELETE;
+		CREATE TRIGGER audit AFTER INSERT ON commits BEGIN INSERT INTO log VALUES (new.operation_id); END`)
+	must(t, err)
+	must(t, db.Close())
+	execute(t, 0, with(g, "export", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
+	execute(t, 0, with(g, "rollback")...)
+}
