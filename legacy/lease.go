@@ -60,11 +60,14 @@ var (
 )
 
 // parseLeases reads a lease folder. Only a plain file with LoopX's kind of name is a
-// lease; each other thing is named, and none is followed.
+// lease; each other thing but LoopX's own is named, and none is followed.
 func parseLeases(goal string, entries []LeaseEntry) ([]Lease, []Finding) {
 	var leases []Lease
 	var findings []Finding
 	for _, e := range entries {
+		if isLoopXsOwn(e) {
+			continue
+		}
 		code, weight, detail := judgeEntry(e)
 		if code != "" {
 			findings = append(findings, Finding{Code: code, Weight: weight, File: e.Name, Detail: detail})
@@ -81,10 +84,15 @@ func parseLeases(goal string, entries []LeaseEntry) ([]Lease, []Finding) {
 	return leases, findings
 }
 
+// isLoopXsOwn reports whether an entry is one of LoopX's locks or lifecycle folders.
+func isLoopXsOwn(e LeaseEntry) bool {
+	return slices.Contains(companyNames, e.Name) && e.Folder || lockName().MatchString(e.Name)
+}
+
 // judgeEntry says what an entry of the lease folder is; "" is a lease.
 func judgeEntry(e LeaseEntry) (code string, weight Weight, detail string) {
 	switch {
-	case slices.Contains(companyNames, e.Name) && e.Folder, lockName().MatchString(e.Name):
+	case isLoopXsOwn(e):
 		return CodeLeaseStranger, Note, "LoopX's own lock or lifecycle folder; it is not a lease"
 	case residueName().MatchString(e.Name):
 		return CodeLeaseResidue, Note, "left by a writer that died; LoopX ignores it"

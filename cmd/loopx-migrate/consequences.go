@@ -16,7 +16,7 @@ import (
 
 // showConsequences adds to the preview or result of a move what it changes for the user.
 func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cutover.Result) {
-	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Shorten: e.shortened}
+	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Details: e.details, Shorten: e.shortened}
 	at := len(a.Tables) - 1
 	switch p := result.Plan; {
 	case len(a.Tables) == 0:

@@ -18,6 +18,8 @@ type Move struct {
 	Rollback     bool
 	// Several names only folders that all Goals of the runtime root share.
 	Several bool
+	// Details adds the long path of one Goal's original.
+	Details bool
 	// Shorten writes a path for the screen.
 	Shorten func(path string) string
 }
@@ -46,7 +48,7 @@ func (m Move) Consequences() (notes []cutover.Note) {
 	if m.Several {
 		original = filepath.Dir(folder.Dir())
 	}
-	if !m.Rollback && m.From != authority.KindPostgreSQL {
+	if !m.Rollback && m.From != authority.KindPostgreSQL && (m.Several || m.Details) {
 		add("Original", m.Shorten(original))
 	}
 	return notes
