@@ -11,8 +11,8 @@ import (
 
 // confirmableCommands take --confirm, and may be advised as the next step after a different
 // command.
-var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandPromote,
-	cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
+var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare,
+	cutover.CommandPromote, cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
 
 // adaptCommandForPeople rewrites a next command for text output. JSON output gives every flag that
 // the command needs, and the calling program must satisfy Way.Need. A person gets --confirm

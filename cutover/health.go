@@ -307,6 +307,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 	for _, text := range h.Shared.Warnings() {
 		h.warn("", text)
 	}
+	x.warnOfWeakerHookConnection()
 	x.checkRollbackJournalSize(ctx)
 	return head
 }

@@ -79,3 +79,14 @@ func (x examination) checkHookUsesThisServer() bool {
 		"If that is wrong, run `loopx-migrate hook --postgres URL --confirm`", Path: address.Conceal()})
 	return false
 }
+
+func (x examination) warnOfWeakerHookConnection() {
+	if x.seen.Authority().Tenant == "" || x.Health.Joined {
+		return
+	}
+	if host, err := x.f.Folder.LoadHost(); err == nil {
+		if text := plain.WeakerConnection(host.Postgres, x.f.Server); text != "" {
+			x.Health.warn("", text)
+		}
+	}
+}

@@ -128,7 +128,7 @@ var conditions = []condition{
 	{store: "sqlite", name: "another registry tracked", answer: "yes", cause: otherProject("git init -q; git add -f .loopx/registry.json")},
 	{store: "sqlite", name: "damaged registry of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "registry.global.json", cause: inRuntime("echo '{' > registry.global.json")},
 	{store: "sqlite", name: "no registry of the machine", answer: "yes", cause: inRuntime("rm registry.global.json")},
-	{store: "sqlite", name: "torn event log", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn", cause: inRuntime(`echo '{"a' >> goals/*/rollout-event-log.jsonl`)},
+	{store: "sqlite", name: "torn event log", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn", cause: inRuntime(`cd goals/*; echo '{"a' >> rollout-event-log.jsonl`)},
 	{store: "sqlite", name: "torn run history", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "delete line 1", cause: inRuntime(tearsRuns)},
 	{store: "sqlite", name: "damaged configuration of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn",
 		cause: inRuntime("mkdir -p machine; echo '{' > machine/configuration.json")},
@@ -137,7 +137,7 @@ var conditions = []condition{
 		s.addTodo().done(s.t)
 		inSQLite(`UPDATE commits SET receipts = '[{"changed":true}]' WHERE cursor = (SELECT max(cursor) - 1 FROM commits)`)(s)
 	}},
-	{store: "sqlite", name: "conflict copy", answer: "yes", exit: 6, code: "commits_missing", says: "the store has lost commits", cause: (*scene).syncOlderDatabase},
+	{store: "sqlite", name: "conflict copy", answer: "yes", exit: 6, code: "commits_missing", says: "store has lost commits", cause: (*scene).syncOlderDatabase},
 	{store: "sqlite", name: "invalid NODE_OPTIONS", unlisted: true, answer: "no", code: "node_cannot_open_sqlite", says: "correct or unset NODE_OPTIONS", cause: func(s *scene) {
 		s.ownRuntime()
 		s.env = append(s.env, "NODE_OPTIONS=--no-such-option")
@@ -161,7 +161,7 @@ var conditions = []condition{
 	}},
 	{store: "legacy", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git tracks its registry", cause: (*scene).trackRegistry},
 	{store: "legacy", name: "another project deleted", answer: "yes", cause: otherProject(`rm -r "$PWD"`)},
-	{store: "legacy", name: "torn run history", answer: "yes", cause: inRuntime(tearsRuns)},
+	{store: "legacy", name: "torn run history", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: inRuntime(tearsRuns)},
 	{store: "legacy", name: "held lock", answer: "no", exit: 6, code: "lock_stuck", says: "keeps the state file locked", cause: func(s *scene) { whileLocked(s.t, s.stateFile()+".lock") }},
 	{store: "legacy", name: "read-only lock", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(s.stateFile() + ".lock") }},
 	{store: "legacy", name: "read-only project", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.stateFile())) }},

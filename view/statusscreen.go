@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,8 @@ func Tonight(goal string, s cutover.Status) Night {
 	}
 	if n.idle = s.Idle; n.idle {
 		n.nextSteps = nil
+	} else if h.Answer == "yes" && s.Position.Row().Idle { // a warning is no reason to migrate
+		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() && w.Need == "" })
 	}
 	if len(n.nextSteps) == 2 && n.nextSteps[0].Do.Command == cutover.CommandCutover && n.nextSteps[1].Do.Command == cutover.CommandFreeze {
 		n.nextSteps = n.nextSteps[:1] // freeze would only start the same migration step by step

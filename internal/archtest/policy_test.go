@@ -57,7 +57,7 @@ var layers = []layer{
 	{"internal/request", "authority hold position internal/screen", "the fields of a request, for the API and the command line alike"},
 	{"internal/build", "evidence", "names this build as evidence does"},
 	{"internal/ending", "manifest position", "reads from the manifest what an operation did"},
-	{"internal/writable", nouns + base + "manifest side internal/screen internal/damage", "tests whether a store would take a write, and makes none"},
+	{"internal/writable", nouns + base + "manifest side internal/screen internal/damage internal/diagnosis", "tests whether a store would take a write, and makes none"},
 	{"internal/fixture/released", "internal/fixture", "builds earlier releases from their own source"},
 	{"internal/platformtest/...", "internal/pgserver", "provides a server to tests that run under Wine"},
 	{"internal/...", "internal/system internal/faultio internal/atomicfile", "internal packages serve all layers and so belong to none"},

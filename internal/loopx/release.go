@@ -37,7 +37,7 @@ var (
 	namesLockHost  = span{since: "1.2.0"}
 	// What makes quota should-run refuse a turn.
 	needsStateFile = span{since: "2.0.0"}
-	needsWholeRuns = span{since: "1.2.4"}
+	needsWholeRuns = span{since: "0.5.4"}
 	limitsRequests = span{since: "2.0.0", until: "2.2.0"}
 
 	journals = map[authority.Format]span{

@@ -17,6 +17,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -271,7 +272,13 @@ func (c checker) server(ctx context.Context, live manifest.Binding) error {
 		}
 		roles, obstacles, err := s.Writers(ctx, patience)
 		if err == nil && len(roles) == 0 {
-			c.stop(code, "PostgreSQL refuses writes: "+strings.Join(obstacles, "; "), "correct that in PostgreSQL; pg install restores any missing privilege")
+			cause, remedy := strings.Join(obstacles, "; "), "correct that in PostgreSQL; pg install restores any missing privilege"
+			if strings.HasPrefix(cause, "the server is a standby") {
+				remedy = diagnosis.Standby.Remedy
+			} else if strings.HasPrefix(cause, "default_transaction_read_only") {
+				remedy = diagnosis.OfAnswer("25006", "").Remedy
+			}
+			c.stop(code, "PostgreSQL refuses writes: "+cause, remedy)
 			return nil
 		}
 		c.report.Evidence = "PostgreSQL lets these roles commit: " + strings.Join(roles, ", ")
@@ -285,6 +292,9 @@ func (c checker) server(ctx context.Context, live manifest.Binding) error {
 // ServerDown reports whether an error shows that PostgreSQL serves nobody on this host. A refusal
 // of this user's session says nothing about the agents.
 func ServerDown(err error) bool {
+	if c := diagnosis.Of(err).Condition; c != "" {
+		return c == diagnosis.NoAnswer || c == diagnosis.Closed || c == diagnosis.Suspended
+	}
 	type serverError interface {
 		error
 		SQLState() string
