@@ -12,6 +12,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
 // entry is one line of a consumer's list: a Todo id and the fields the consumer reads.
@@ -98,7 +99,7 @@ func where(name string, i int, a, b []entry) (field, todo string) {
 	case i >= len(b) || a[i].id != b[i].id:
 		return fmt.Sprintf("%s[%d]", name, i), a[i].id
 	}
-	return joined(name+"["+segment(a[i].id)+"]", firstDifference(a[i].fields, b[i].fields).path), a[i].id
+	return joined(name+"["+jsondiff.Segment(a[i].id)+"]", jsondiff.First(a[i].fields, b[i].fields).Path), a[i].id
 }
 
 func printList(list []entry) []byte {
@@ -139,7 +140,7 @@ func (l lists) todo(todo canonical.Map) {
 	if todo.Text("archive_state") == "archive" {
 		l.add("archive", todo, archiveFields)
 	} else {
-		l.add("todos:"+segment(todo.Text("role"))+":"+segment(todo.Text("status")), todo, todoFields)
+		l.add("todos:"+jsondiff.Segment(todo.Text("role"))+":"+jsondiff.Segment(todo.Text("status")), todo, todoFields)
 	}
 	if todo["claimed_by"] != nil {
 		l.add("claims", todo, claimFields)

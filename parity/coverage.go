@@ -5,6 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
 // eventKindLimit bounds the kinds a report lists.
@@ -38,7 +39,7 @@ func (c *comparison) count(kind string) {
 		return
 	}
 	if _, met := c.coverage.EventKinds[kind]; !met || kind[0] == '#' { // a kind that is counted by its name is plain
-		kind = segment(kind)
+		kind = jsondiff.Segment(kind)
 	}
 	if _, known := c.coverage.EventKinds[kind]; known || len(c.coverage.EventKinds) < eventKindLimit {
 		c.coverage.EventKinds[kind]++
@@ -49,7 +50,7 @@ func (c *comparison) count(kind string) {
 func (c *comparison) gate() CoverageFacts {
 	facts := c.coverage
 	for _, kind := range c.options.RequireEventKinds {
-		if facts.EventKinds[segment(kind)] == 0 && !slices.Contains(facts.MissingEventKinds, kind) {
+		if facts.EventKinds[jsondiff.Segment(kind)] == 0 && !slices.Contains(facts.MissingEventKinds, kind) {
 			facts.MissingEventKinds = append(facts.MissingEventKinds, kind)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
 // compareHeads compares the newest states. Where they differ it lists Todo by
@@ -31,7 +32,7 @@ func (c *comparison) compareHeads(context.Context) {
 	}
 	h := headPair{comparison: c, left: c.sides[left], right: c.sides[right], odd: oddOf(c.sides, values)}
 	h.compare(values[left], values[right])
-	c.show(h.left.Name, h.right.Name, firstDifference(values[left], values[right]))
+	c.show(h.left.Name, h.right.Name, jsondiff.First(values[left], values[right]))
 }
 
 type headPair struct {
@@ -59,11 +60,11 @@ func (h headPair) compare(left, right []byte) {
 // first reports the first difference below a key.
 func (h headPair) first(key string, left, right []byte) {
 	if left == nil || right == nil {
-		h.add("field_differs", "", segment(key), left, right)
+		h.add("field_differs", "", jsondiff.Segment(key), left, right)
 		return
 	}
-	where := firstDifference(left, right)
-	h.add("field_differs", where.todo, joined(segment(key), where.path), where.left, where.right)
+	where := jsondiff.First(left, right)
+	h.add("field_differs", where.Todo, joined(jsondiff.Segment(key), where.Path), where.Left, where.Right)
 }
 
 // records compares two lists of Todos or leases by Todo id.
@@ -75,7 +76,7 @@ func (h headPair) records(key string, left, right []byte) {
 		return
 	}
 	for _, id := range lOrder {
-		name := key + "[" + segment(id) + "]"
+		name := key + "[" + jsondiff.Segment(id) + "]"
 		switch other, there := r[id]; {
 		case !there:
 			h.add("record_missing", id, name, l[id], nil)
@@ -85,7 +86,7 @@ func (h headPair) records(key string, left, right []byte) {
 	}
 	for _, id := range rOrder {
 		if _, there := l[id]; !there {
-			h.add("record_missing", id, key+"["+segment(id)+"]", nil, r[id])
+			h.add("record_missing", id, key+"["+jsondiff.Segment(id)+"]", nil, r[id])
 		}
 	}
 	if len(lOrder) == len(rOrder) && !slices.Equal(lOrder, rOrder) {
@@ -97,7 +98,7 @@ func (h headPair) records(key string, left, right []byte) {
 func (h headPair) fields(name, id string, left, right []byte) {
 	l, r := canonical.MapOf(left), canonical.MapOf(right)
 	for _, key := range differing(l, r) {
-		h.add("record_differs", id, name+"."+segment(key), l[key], r[key])
+		h.add("record_differs", id, name+"."+jsondiff.Segment(key), l[key], r[key])
 	}
 }
 
@@ -118,7 +119,7 @@ func byTodo(list []byte) (records map[string][]byte, order []string) {
 	}
 	records = map[string][]byte{}
 	for record := range canonical.Elements(list) {
-		id := todoID(record)
+		id := jsondiff.TodoID(record)
 		if _, twice := records[id]; id == "" || twice {
 			return nil, nil
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
 // sameReceipts asks every arm for what an operation got and compares it with the
@@ -82,7 +83,7 @@ func (c *comparison) ownReceipt(s *side, row *authority.Transaction, receipt aut
 	case receipt.Revision != row.Revision:
 		d.Field = "provider_revision"
 	case string(receipt.Receipts) != string(row.Receipts):
-		d.Field = joined("receipts", firstDifference(row.Receipts, receipt.Receipts).path)
+		d.Field = joined("receipts", jsondiff.First(row.Receipts, receipt.Receipts).Path)
 	default:
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
 // met is one cursor of the walk: the row of every journal there, nil where it has none.
@@ -202,9 +203,9 @@ func (c *comparison) sameValues(m met, name string, check CheckName, code string
 	}
 	d := Difference{Code: code, Arm: oddOf(m.sides, values), Cursor: m.cursor, OperationID: m.operation()}
 	if c.wanted(check) {
-		where := firstDifference(values[left], values[right])
-		d.Field, d.TodoID, d.Values = joined(name, where.path), where.todo, map[string]string{}
-		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = valueOf(where.left), valueOf(where.right)
+		where := jsondiff.First(values[left], values[right])
+		d.Field, d.TodoID, d.Values = joined(name, where.Path), where.Todo, map[string]string{}
+		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = valueOf(where.Left), valueOf(where.Right)
 		c.show(m.sides[left].Name, m.sides[right].Name, where)
 	}
 	c.differs(check, d)
@@ -212,9 +213,9 @@ func (c *comparison) sameValues(m met, name string, check CheckName, code string
 }
 
 // show keeps the first readable diff.
-func (c *comparison) show(left, right string, where place) {
+func (c *comparison) show(left, right string, where jsondiff.Place) {
 	if c.readable == "" {
-		c.readable = readable(left, right, where.recordLeft, where.recordRight)
+		c.readable = readable(left, right, where.RecordLeft, where.RecordRight)
 	}
 }
 

@@ -1,0 +1,108 @@
+// Package jsondiff finds the first difference between two JSON values in canonical form.
+package jsondiff
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+)
+
+// Place is where two values first differ.
+type Place struct {
+	Path        string // JSON path from the values compared
+	Left, Right []byte // what stands there; nil when nothing does
+	// RecordLeft and RecordRight are the innermost records around it that have a
+	// Todo id, or the whole values; Todo is that id.
+	RecordLeft, RecordRight []byte
+	Todo                    string
+}
+
+// First walks two different canonical values in printed order.
+func First(left, right []byte) Place {
+	p := Place{Left: left, Right: right, RecordLeft: left, RecordRight: right}
+	for p.descend() {
+	}
+	return p
+}
+
+// descend goes one level down to the first difference there, and says whether it could.
+func (p *Place) descend() bool {
+	kind := canonical.Kind(p.Left)
+	if kind != canonical.Kind(p.Right) {
+		return false
+	}
+	switch kind {
+	case canonical.Object:
+		p.intoObject()
+	case canonical.Array:
+		p.intoArray()
+	default:
+		return false
+	}
+	return p.Left != nil && p.Right != nil
+}
+
+func (p *Place) intoObject() {
+	right := canonical.MapOf(p.Right)
+	for key, left := range canonical.Members(p.Left) {
+		if other, there := right[key]; !there || !bytes.Equal(left, other) {
+			p.step("."+Segment(key), left, other)
+			return
+		}
+		delete(right, key)
+	}
+	for key, other := range canonical.Members(p.Right) {
+		if _, rest := right[key]; rest {
+			p.step("."+Segment(key), nil, other)
+			return
+		}
+	}
+}
+
+func (p *Place) intoArray() {
+	left, right := slices.Collect(canonical.Elements(p.Left)), slices.Collect(canonical.Elements(p.Right))
+	for i := range max(len(left), len(right)) {
+		l, r := at(left, i), at(right, i)
+		if bytes.Equal(l, r) {
+			continue
+		}
+		name := fmt.Sprintf("[%d]", i)
+		if id := TodoID(l); id != "" && id == TodoID(r) {
+			name = "[" + Segment(id) + "]"
+			p.Todo, p.RecordLeft, p.RecordRight = id, l, r
+		}
+		p.step(name, l, r)
+		return
+	}
+}
+
+func (p *Place) step(name string, left, right []byte) {
+	p.Path = strings.TrimPrefix(p.Path+name, ".")
+	p.Left, p.Right = left, right
+}
+
+var plainName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9_.:-]{1,64}$`) })
+
+// Segment names a key, or its digest when it could be text of a person.
+func Segment(key string) string {
+	if plainName().MatchString(key) {
+		return key
+	}
+	return "#" + authority.DigestOf([]byte(key)).String()[:8]
+}
+
+// TodoID is the Todo id of a record, or empty.
+func TodoID(record []byte) string { return canonical.Text(canonical.Member(record, "todo_id")) }
+
+func at(list [][]byte, i int) []byte {
+	if i < len(list) {
+		return list[i]
+	}
+	return nil
+}
