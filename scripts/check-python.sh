@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Type-checks and lints the hook's loader. The tools are installed from PyPI into .tools/python on first use.
+# Type-checks and lints the hook's loader and the fork server. The tools are installed from PyPI into .tools/python on first use.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,5 +11,5 @@ if [ "$(cat "$tools/installed" 2>/dev/null)" != "${packages[*]}" ]; then
     echo "${packages[*]}" >"$tools/installed"
 fi
 
-"$tools/bin/python" -m mypy --strict --python-version 3.11 --cache-dir "$tools/mypy-cache" internal/plain/loader.py
-"$tools/bin/ruff" check --no-cache --select E4,E7,E9,F internal/plain/loader.py
+"$tools/bin/python" -m mypy --strict --python-version 3.11 --cache-dir "$tools/mypy-cache" internal/plain/loader.py internal/loopx/fork_server.py
+"$tools/bin/ruff" check --no-cache --select E4,E7,E9,F internal/plain/loader.py internal/loopx/fork_server.py

@@ -2,6 +2,7 @@ package loopx
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -22,6 +23,7 @@ var sitecustomize []byte
 type python struct {
 	Command []string          `json:"command"` // without LoopX's own arguments
 	Env     map[string]string `json:"env"`     // what it needs to find its packages and Node.js
+	Package string            `json:"package"` // the folder of LoopX's package
 }
 
 // resolve finds what `loopx` is in the project. Its Path is empty only if there is no such program.
@@ -169,6 +171,7 @@ func (i *Installation) Isolated(ctx context.Context) (_ *Session, err error) {
 		_, seen, _ = s.identify(ctx) // a LoopX that does not start fails its first command, with the cause
 	}
 	s.isolate(i.pathOf(p), seen, node)
+	s.Package, s.node = packageOf(p, seen), cmp.Or(node.behindShim, node.Path)
 	if err := s.chooseCommand(ctx, p); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}

@@ -28,6 +28,8 @@ const (
 	// idleMillis ends LoopX's background process if this one is killed before Close.
 	// A much shorter time lets it end in the middle of a command on a busy host.
 	idleMillis = "60000"
+	// outputGrace is how long output is read after a command has ended: a background process may keep it open.
+	outputGrace = time.Second
 )
 
 // Session runs commands of one LoopX. LoopX keeps one background process per
@@ -38,8 +40,12 @@ type Session struct {
 	Dir string
 	// Env is the environment of the commands.
 	Env []string
+	// Package is the folder of LoopX's Python package. It is "" unless the session is isolated and the program shows it.
+	Package string
 
-	home    string // below Dir: the commands' own temporary folder, and their home if they are isolated
+	node    string      // the Node.js of an isolated session
+	forks   *forkServer // nil if each command starts its own Python
+	home    string      // below Dir: the commands' own temporary folder, and their home if they are isolated
 	command []string
 	workDir string
 	timeout time.Duration
@@ -55,6 +61,8 @@ type RunError struct {
 	Err error
 	// Unreadable says that the command ended, with something else than an answer.
 	Unreadable bool
+	// TimedOut says that the command was ended at its time limit.
+	TimedOut bool
 }
 
 // Error returns Why without the cause.
@@ -176,6 +184,9 @@ func (s *Session) settings() []string {
 
 // Close ends LoopX's background process and removes the session's folder.
 func (s *Session) Close() error {
+	if s.forks != nil {
+		s.forks.stop()
+	}
 	return errors.Join(s.stopRuntimes(), system.RemoveAll(s.Dir))
 }
 
@@ -197,28 +208,45 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	limited, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	out := &output{stdout: bounded{left: answerLimit}, stderr: bounded{left: stderrLimit}}
-	cmd := exec.CommandContext(limited, s.command[0], slices.Concat(s.command[1:], args)...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.workDir, s.Env, &out.stdout, &out.stderr
-	cmd.WaitDelay = time.Second       // a background process may keep the output open
-	cmd.Stdin = strings.NewReader("") // under Wine, Python does not start on the null device
-	system.Group(cmd)
-	if s.as != nil {
-		system.As(cmd, *s.as)
+	var err error
+	if s.forks == nil || !s.forks.run(limited, args, out) {
+		err = s.execute(limited, args, out)
 	}
-	err := cmd.Run()
-	if err != nil {
+	if err != nil || out.exit != 0 || limited.Err() != nil {
 		s.orderly.Store(true)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case limited.Err() != nil:
-		return nil, &RunError{Why: "it did not answer within " + s.timeout.String()}
-	case cmd.ProcessState == nil:
+		return nil, &RunError{Why: "it did not answer within " + s.timeout.String(), TimedOut: true}
+	case err != nil:
 		return nil, &RunError{Why: "it cannot be started", Err: err}
 	}
-	out.exit = cmd.ProcessState.ExitCode()
 	return out, nil
+}
+
+// execute runs a command in a new process. An error means that it did not start.
+func (s *Session) execute(ctx context.Context, args []string, out *output) error {
+	cmd := s.newCommand(ctx, slices.Concat(s.command, args))
+	cmd.Stdout, cmd.Stderr = &out.stdout, &out.stderr
+	cmd.Stdin = strings.NewReader("") // under Wine, Python does not start on the null device
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		return err
+	}
+	out.exit = cmd.ProcessState.ExitCode()
+	return nil
+}
+
+// newCommand prepares a process with the session's folder, environment and account. The end of ctx kills its group.
+func (s *Session) newCommand(ctx context.Context, argv []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = s.workDir, s.Env, outputGrace
+	system.Group(cmd)
+	if s.as != nil {
+		system.As(cmd, *s.as)
+	}
+	return cmd
 }
 
 // Goal is where LoopX finds a Goal.

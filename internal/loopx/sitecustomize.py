@@ -18,8 +18,9 @@ def report():
     env["PYTHONPATH"] = os.pathsep.join(os.path.abspath(p) for p in paths if p and p != HERE)
     env["PYTHONUSERBASE"] = site.getuserbase()
     args = [os.path.abspath(a) if os.path.isfile(a) else a for a in sys.orig_argv[1:-1]]
+    package = os.path.abspath(sys.modules["loopx"].__path__[0]) if hasattr(sys.modules["loopx"], "__path__") else ""
     with open(os.path.join(HERE, "python.json"), "w", encoding="utf-8") as out:
-        json.dump({"command": [sys.executable, *args], "env": env}, out)
+        json.dump({"command": [sys.executable, *args], "env": env, "package": package}, out)
 
 
 atexit.register(report)

@@ -1,0 +1,98 @@
+"""Runs LoopX's console script in forks of one Python, which has imported what earlier commands needed.
+
+This process runs no command itself, so commands share imported code and no state. Each request on
+descriptor 3 is a JSON object with three descriptors: output, error output and a pipe for the report.
+"""
+import atexit
+import contextlib
+import gc
+import importlib
+import json
+import os
+import runpy
+import signal
+import socket
+import sys
+import threading
+import traceback
+
+SCRIPT = sys.argv[1]
+LONGEST_REQUEST = 1 << 20
+
+
+class ImportRecorder:
+    """Notes imports in the order in which they begin; in another order, circular ones can fail."""
+
+    def __init__(self) -> None:
+        self.names: list[str] = []
+
+    def find_spec(self, name: str, *_: object, **__: object) -> None:
+        self.names.append(name)
+
+
+def run_script(args: list[str]) -> int:
+    sys.argv = [SCRIPT, *args]
+    try:
+        runpy.run_path(SCRIPT, run_name="__main__")
+    except SystemExit as end:
+        if end.code is None or isinstance(end.code, int):
+            return end.code or 0
+        print(end.code, file=sys.stderr)
+        return 1
+    except BaseException:
+        traceback.print_exc()
+        return 1
+    return 0
+
+
+def run_command(args: list[str], stdout: int, stderr: int, pipe: int) -> None:
+    os.setpgid(0, 0)
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+    for source, target in ((stdout, 1), (stderr, 2)):
+        os.dup2(source, target)
+        os.close(source)
+    os.set_inheritable(pipe, False)
+    with open(pipe, "w", encoding="utf-8") as report:
+        print(json.dumps({"pid": os.getpid()}), file=report, flush=True)
+        recorder = ImportRecorder()
+        sys.meta_path.insert(0, recorder)
+        status = run_script(args)
+        for thread in threading.enumerate():
+            if thread is not threading.current_thread() and not thread.daemon:
+                thread.join(1)  # the idle workers of a pool would wait for ever
+        atexit._run_exitfuncs()
+        sys.stdout.flush()
+        sys.stderr.flush()
+        imports = [name for name in recorder.names if name in sys.modules]
+        print(json.dumps({"exit": status, "imports": imports}), file=report)
+
+
+def serve(requests: socket.socket) -> None:
+    if not sys.flags.safe_path:
+        sys.path[0] = os.path.dirname(os.path.realpath(SCRIPT))
+    if run_script(["--version"]) != 0:  # the script may say where the package is
+        return
+    sys.stdout.flush()
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    while True:
+        text, descriptors, _, _ = socket.recv_fds(requests, LONGEST_REQUEST, 3)
+        if not text:
+            return
+        request = json.loads(text)
+        for name in request["imports"] or []:
+            with contextlib.suppress(Exception):  # the command that needs it reports the error
+                importlib.import_module(name)
+        if threading.active_count() > 1:  # a fork would lose that thread, and keep its locks
+            return
+        gc.freeze()
+        if os.fork() == 0:
+            try:
+                requests.close()
+                run_command(request["args"], *descriptors)
+            finally:
+                os._exit(0)
+        for descriptor in descriptors:
+            os.close(descriptor)
+
+
+serve(socket.socket(fileno=3))

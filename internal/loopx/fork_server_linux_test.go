@@ -1,0 +1,130 @@
+package loopx
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The command reports who imported a module, and counts its runs in that module.
+const fakeEntryPoint = `import json, os, subprocess, sys
+def main():
+    if sys.argv[1] == "--version":
+        print("loopx 2.1.1")
+        return 0
+    from loopx import state
+    state.runs += 1
+    if sys.argv[1] == "hang":
+        child = subprocess.Popen(["sleep", "1000"])
+        open(sys.argv[2], "w").write(str(child.pid))
+        child.wait()
+    if sys.argv[1] == "crash":
+        raise KeyError("broken")
+    print(json.dumps({"runs": state.runs, "shared": state.importer != os.getpid(), "child": subprocess.call(["false"])}))
+    return int(sys.argv[1])
+`
+
+func forkingSession(t *testing.T, wrapped bool) *Session {
+	t.Helper()
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip(err)
+	}
+	dir := t.TempDir()
+	program := filepath.Join(dir, "script")
+	for name, text := range map[string]string{
+		"script":              "#!" + python + "\nimport sys\nfrom loopx.entrypoint import main\nsys.exit(main())\n",
+		"wrapper":             "#!/bin/sh\nexec " + program + ` "$@"` + "\n",
+		"loopx/__init__.py":   "",
+		"loopx/entrypoint.py": fakeEntryPoint,
+		"loopx/state.py":      "import os\nruns, importer = 0, os.getpid()\n",
+	} {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if wrapped {
+		program = filepath.Join(dir, "wrapper")
+	}
+	s, err := (&Installation{Program: program}).In(dir).Isolated(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	if want := filepath.Join(dir, "loopx"); s.Package != want {
+		t.Errorf("the package is %q, want %q", s.Package, want)
+	}
+	s.ShareImports()
+	return s
+}
+
+// sharesImports runs a command, which must behave as a new process does.
+func sharesImports(t *testing.T, s *Session) bool {
+	t.Helper()
+	out, err := s.run(t.Context(), "3")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var said struct {
+		Runs, Child int
+		Shared      bool
+	}
+	if err := json.Unmarshal(out.stdout.text.Bytes(), &said); err != nil || out.exit != 3 || said.Runs != 1 || said.Child != 1 {
+		t.Fatalf("exit status %d, %v: %s%s", out.exit, err, &out.stdout.text, &out.stderr.text)
+	}
+	return said.Shared
+}
+
+func TestForkedCommandsShareImportsAndNoState(t *testing.T) {
+	s := forkingSession(t, false)
+	if sharesImports(t, s) || !sharesImports(t, s) || !sharesImports(t, s) {
+		t.Error("only the first command should import")
+	}
+	if out, err := s.run(t.Context(), "crash"); err != nil || out.exit != 1 || out.complaint() != "KeyError: 'broken'" {
+		t.Errorf("a crash gave %+v, %v", out, err)
+	}
+	if sharesImports(t, s.AsTyped()) {
+		t.Error("a typed command was forked")
+	}
+	s.forks.stop()
+	if sharesImports(t, s) {
+		t.Error("a server that has ended forked")
+	}
+}
+
+func TestWrapperIsNotForked(t *testing.T) {
+	if s := forkingSession(t, true); sharesImports(t, s) || sharesImports(t, s) {
+		t.Error("the wrapper was bypassed")
+	}
+}
+
+func TestForkedCommandEndsWithItsChildren(t *testing.T) {
+	s, file := forkingSession(t, false), filepath.Join(t.TempDir(), "pid")
+	var pid []byte
+	for s.timeout = 200 * time.Millisecond; len(pid) == 0; s.timeout *= 2 { // until it had the time to start its child
+		s.forks.stop()
+		s.ShareImports()
+		_, err := s.run(t.Context(), "hang", file)
+		if run, is := errors.AsType[*RunError](err); !is || !run.TimedOut {
+			t.Fatal(err)
+		}
+		pid, _ = os.ReadFile(file)
+	}
+	for range 1000 {
+		if stat, err := os.ReadFile("/proc/" + string(pid) + "/stat"); err != nil || strings.Contains(string(stat), ") Z ") {
+			return
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	t.Error("the child lives on")
+}

@@ -1,0 +1,74 @@
+package loopx
+
+import (
+	"bytes"
+	"context"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// consoleScript is the interpreter, its options and LoopX's script, if the session's command does
+// nothing but run that script. It is nil for a wrapper.
+func (s *Session) consoleScript() []string {
+	script := s.command[len(s.command)-1]
+	text := beginning(script)
+	switch {
+	case !isEntryPoint(text):
+		return nil
+	case len(s.command) > 1:
+		return s.command
+	case interpreterOf(text) == "":
+		return nil
+	}
+	python := []string{interpreterOf(text)}
+	shebang, _, _ := bytes.Cut(text, []byte("\n"))
+	if _, options, direct := strings.Cut(string(shebang), python[0]); direct {
+		python = append(python, strings.Fields(options)...)
+	}
+	return append(python, script)
+}
+
+// ShareImports has the commands of an isolated session run as forks of one Python. They keep starting on
+// their own where LoopX is behind a wrapper, or the system cannot fork. Env must not change afterwards.
+func (s *Session) ShareImports() {
+	if python := s.consoleScript(); python != nil {
+		s.forks, _ = s.startForkServer(python) // without it the commands are only slower
+	}
+}
+
+// AsTyped is the same session, with each command started as an agent would start it.
+func (s *Session) AsTyped() *Session {
+	typed := *s
+	typed.forks = nil
+	return &typed
+}
+
+// packageOf is the folder of LoopX's Python package, or "" if the program hides it.
+func packageOf(p Program, seen *python) string {
+	if seen != nil && seen.Package != "" {
+		return seen.Package
+	}
+	path, err := filepath.EvalSymlinks(p.Path)
+	if err != nil || !isEntryPoint(beginning(path)) {
+		return ""
+	}
+	prefix := filepath.Dir(filepath.Dir(path))
+	if found := slices.Concat(glob(prefix, "lib/python*/*-packages/loopx"), glob(prefix, "Lib/site-packages/loopx")); len(found) == 1 {
+		return found[0]
+	}
+	return ""
+}
+
+// NodeCommand prepares LoopX's Node.js, as an isolated session's commands would start it. It is nil if there is none.
+func (s *Session) NodeCommand(ctx context.Context, args ...string) *exec.Cmd {
+	if s.node == "" {
+		return nil
+	}
+	return s.newCommand(ctx, append([]string{s.node}, args...))
+}
+
+// Timeout is how long the session waits for one answer.
+func (s *Session) Timeout() time.Duration { return s.timeout }
