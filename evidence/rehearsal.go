@@ -138,6 +138,9 @@ type Phase struct {
 	Failed         bool  `json:"failed,omitempty"`
 	// Differs says of a failed phase that it ended with a difference that it found itself.
 	Differs bool `json:"differs,omitempty"`
+	// Error is the whole error of a failed phase. It may name paths and servers, so it is for the terminal
+	// only; NotChecked has what may be shared of it.
+	Error string `json:"-"`
 }
 
 // Stall is a time in which nobody could write: from the frozen selector to the published one.
@@ -162,7 +165,8 @@ type WayBack struct {
 
 // CheckVerdict is the verdict of one check over some arms.
 type CheckVerdict struct {
-	// By is who checked: "parity", "witness" (naive readers of its own), "rehearsal" or "loopx".
+	// By is who checked: "parity", "witness" (naive readers of its own), "rehearsal", "loopx", or
+	// "gateway" in place of LoopX's PostgreSQL adapter.
 	By       string         `json:"by"`
 	Check    string         `json:"check"`
 	Arms     []string       `json:"arms"`

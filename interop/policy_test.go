@@ -81,7 +81,8 @@ func TestLongGoalWithAcceptanceChecks(t *testing.T) {
 	}
 }
 
-// Each wrapper changes what one reader answers on the SQLite arm. The stores are equal, so no other check sees it.
+// Each wrapper changes what one reader answers on the SQLite arm. The stores are equal, so no other check sees it,
+// and with two arms neither is blamed.
 func TestLongPlantedDifferenceOfEachReader(t *testing.T) {
 	for check, c := range map[string]struct{ command, edit, field string }{
 		"loopx_todo_list": {`sqlite/*" todo list --agent-id="`, `s/"status":"open"/"status":"blocked"/`, "todos[0].status"},
@@ -99,7 +100,7 @@ func TestLongPlantedDifferenceOfEachReader(t *testing.T) {
 			d.move(cutoverTo("file:")...)
 			d.wrap(`case "$*" in *readers-` + c.command + `*) "$real" "$@" | sed '` + c.edit + `'; exit; esac; exec "$real" "$@"`)
 			a, report := rehearse(t, d.root, goalID, d.path, "--arms", "sqlite")
-			if a.exit != 4 || report == nil || report.OddArm != "sqlite" || !strings.HasSuffix(report.First.Field, c.field) {
+			if a.exit != 4 || report == nil || report.OddArm != "" || !strings.HasSuffix(report.First.Field, c.field) {
 				t.Fatalf("%d %s", a.exit, a.text)
 			}
 			var failing []string

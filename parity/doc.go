@@ -13,6 +13,6 @@
 // What is held in memory is a page an arm, whatever the length.
 //
 // A Report carries ids, counts, cursors, digests and JSON paths, and no value of
-// any record, so that it may be shared. Report.Readable is the exception, for
-// the terminal, and does not enter its JSON.
+// any record, so that it may be shared. The fields named Readable are the exception,
+// for the terminal, and do not enter its JSON.
 package parity

@@ -43,7 +43,8 @@ type headPair struct {
 
 func (h headPair) add(code, todo, field string, left, right []byte) {
 	h.differs(CheckHead, Difference{Code: code, Arm: h.odd, Cursor: h.left.head.Cursor, TodoID: todo, Field: field,
-		Values: map[string]string{h.left.Name: valueOf(left), h.right.Name: valueOf(right)}})
+		Values:   map[string]string{h.left.Name: valueOf(left), h.right.Name: valueOf(right)},
+		Readable: map[string]string{h.left.Name: jsondiff.Readable(left), h.right.Name: jsondiff.Readable(right)}})
 }
 
 func (h headPair) compare(left, right []byte) {

@@ -61,6 +61,9 @@ type Difference struct {
 	// Values holds for each arm the SHA-256 of what it has there, "absent", or a
 	// short answer such as a count, a cursor or a class and reason.
 	Values map[string]string `json:"values,omitempty"`
+	// Readable holds, under keys of Values, the beginning of the value itself. It may be the text of
+	// a Todo, and is for the terminal only.
+	Readable map[string]string `json:"-"`
 }
 
 // Check is the verdict of one check.

@@ -206,6 +206,7 @@ func (c *comparison) sameValues(m met, name string, check CheckName, code string
 		where := jsondiff.First(values[left], values[right])
 		d.Field, d.TodoID, d.Values = joined(name, where.Path), where.Todo, map[string]string{}
 		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = valueOf(where.Left), valueOf(where.Right)
+		d.Readable = map[string]string{m.sides[left].Name: jsondiff.Readable(where.Left), m.sides[right].Name: jsondiff.Readable(where.Right)}
 		c.show(m.sides[left].Name, m.sides[right].Name, where)
 	}
 	c.differs(check, d)

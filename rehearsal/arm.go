@@ -47,6 +47,10 @@ type arm struct {
 	curve  curve
 	// earlier are the legacy files before the last operation that changed them.
 	earlier *witness.Files
+	// unworked is LoopX's copy from before the workload, nil if LoopX cannot read the arm.
+	unworked *trial
+	// retry is how LoopX's store code answered a repeated commit, "" if that is not known.
+	retry string
 }
 
 // lay copies the source's copy for each arm. Leases are released before, where asked for.
@@ -98,6 +102,7 @@ func (r *run) lay(ctx context.Context) error {
 }
 
 func (r *run) layOne(ctx context.Context, a *arm) (err error) {
+	r.announce("copy_arms", a)
 	if a.at, err = r.clone(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
 		return err
 	}
@@ -198,6 +203,7 @@ func (r *run) forward(ctx context.Context) error {
 }
 
 func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) error {
+	r.announce("cut_over", a)
 	result, err := r.execute(ctx, a, request)
 	if err != nil {
 		return err

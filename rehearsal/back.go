@@ -3,14 +3,14 @@ package rehearsal
 import (
 	"bytes"
 	"context"
-	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -19,10 +19,12 @@ import (
 // back goes the way back in every migrated arm, and proves it: what came back is what the
 // control has, which was never migrated and did the same work.
 func (r *run) back(ctx context.Context) error {
+	var returned []*arm
 	for _, a := range r.migrated() {
 		if a.failed {
 			continue
 		}
+		r.announce("roll_back", a)
 		way := evidence.WayBack{Arm: a.name}
 		start := r.since()
 		err := r.phase(ctx, a, "rollback", func() error {
@@ -40,16 +42,19 @@ func (r *run) back(ctx context.Context) error {
 			}
 		}
 		if way.Proved {
-			if err := r.readsAgain(ctx, a); err != nil {
-				return err
-			}
+			returned = append(returned, a)
 		}
 		r.report.WayBack = append(r.report.WayBack, way)
 		if err := r.record(a); err != nil {
 			return err
 		}
 	}
-	return nil
+	if r.LoopX == nil {
+		return nil
+	}
+	return r.sideBySide("loopx_after_rollback", returned, func(r *run, a *arm) error {
+		return r.phase(ctx, a, "loopx_after_rollback", func() error { return r.readsAgain(ctx, a) })
+	})
 }
 
 // record takes probes, curve and stall from the record of an arm's migration.
@@ -121,49 +126,20 @@ func (r *run) filesCameBack(control, a *arm, names []string) (bool, error) {
 	v.Compared = uint64(len(head.Of(heads[0]).Todos))
 	if !bytes.Equal(heads[0], heads[1]) {
 		v.Outcome, v.Total = parity.Differs, 1
-		v.Differences = []parity.Difference{firstDifference(heads[0], heads[1])}
+		v.Differences = []parity.Difference{firstDifference(names, heads[0], heads[1])}
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v)
 	return v.Outcome == parity.Equal, nil
 }
 
-// firstDifference names the first record and field in which two heads differ.
-func firstDifference(left, right []byte) parity.Difference {
-	l, r := head.Of(left), head.Of(right)
-	for _, side := range []struct {
-		key  string
-		l, r head.Records
-	}{{"todos", l.Todos, r.Todos}, {"leases", l.Leases, r.Leases}} {
-		for _, record := range slices.Concat(side.l, side.r) {
-			id := record.TodoID
-			a, b := side.l.Text(id), side.r.Text(id)
-			if bytes.Equal(a, b) {
-				continue
-			}
-			d := parity.Difference{Code: "record_differs", TodoID: id, Field: side.key + "[" + id + "]"}
-			if key, found := firstField(a, b); found {
-				d.Field += "." + key
-			}
-			return d
-		}
+// firstDifference names the first record and field in which the heads of two arms differ.
+func firstDifference(arms []string, left, right []byte) parity.Difference {
+	at := jsondiff.First(left, right)
+	d := parity.Difference{Code: "field_differs", TodoID: at.Todo, Field: at.Path,
+		Values:   map[string]string{arms[0]: jsondiff.Shareable(at.Path, at.Left), arms[1]: jsondiff.Shareable(at.Path, at.Right)},
+		Readable: map[string]string{arms[0]: jsondiff.Readable(at.Left), arms[1]: jsondiff.Readable(at.Right)}}
+	if strings.HasPrefix(at.Path, "todos") || strings.HasPrefix(at.Path, "leases") {
+		d.Code = "record_differs"
 	}
-	return parity.Difference{Code: "field_differs", Field: "handoff_mode"}
-}
-
-func firstField(a, b []byte) (string, bool) {
-	if a == nil || b == nil {
-		return "", false
-	}
-	was, is := canonical.MapOf(a), canonical.MapOf(b)
-	for key := range canonical.Members(a) {
-		if !bytes.Equal(was[key], is[key]) {
-			return key, true
-		}
-	}
-	for key := range canonical.Members(b) {
-		if was[key] == nil {
-			return key, true
-		}
-	}
-	return "", false
+	return d
 }

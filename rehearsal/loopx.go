@@ -1,7 +1,10 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -11,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -30,7 +34,7 @@ const (
 )
 
 // greet has LoopX read the source's copy, before anything is made of it. A program that cannot
-// is refused.
+// is refused, unless the cause is a wrong answer of its store code.
 func (r *run) greet(ctx context.Context, known *loopx.Installation) (err error) {
 	if r.LoopX == nil {
 		return nil
@@ -54,15 +58,20 @@ func (r *run) greet(ctx context.Context, known *loopx.Installation) (err error) 
 	if err != nil {
 		return err
 	}
-	defer side.Closing(t, &err)
+	if r.Watch != nil {
+		r.Watch(side.Progress{Act: "loopx", Arm: r.report.Environment.LoopX})
+	}
 	list, err := t.List(ctx)
+	if err == nil && t.Refusal(list) == "" {
+		return t.compare(ctx, checkReads, list)
+	}
+	if run, is := errors.AsType[*loopx.RunError](err); (err == nil || is && run.Unreadable) && t.storeMisreads(ctx) {
+		return nil // the check of the source's arm reports that
+	}
 	if err != nil {
 		return unanswered(err)
 	}
-	if refusal := t.Refusal(list); refusal != "" {
-		return notUsable("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+refusal, nil)
-	}
-	return t.compare(ctx, checkReads, list)
+	return notUsable("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+t.Refusal(list), nil)
 }
 
 // hook fails a rehearsal of PostgreSQL with a LoopX that exec would refuse.
@@ -103,29 +112,51 @@ func (r *run) readable(ctx context.Context, at copied, kind authority.Kind, arm 
 	return why == "", nil
 }
 
-// tryLoopX has LoopX read a copy of each arm and work there, as it will after the migration.
+// tryLoopX has LoopX's store code and its commands read and write copies of each arm, as they will after the migration.
 func (r *run) tryLoopX(ctx context.Context) error {
-	var onControl *check.Work
-	for _, a := range r.standing() {
-		if r.LoopX == nil || a.role == aside {
-			continue
-		}
-		err := r.phase(ctx, a, "loopx", func() error {
-			work, err := r.tryArm(ctx, a, onControl)
-			if a.role == control {
-				onControl = work
-			}
+	if r.LoopX == nil {
+		return nil
+	}
+	arms := slices.DeleteFunc(r.standing(), func(a *arm) bool { return a.role == aside })
+	done := make([]*attempt, len(arms))
+	err := r.sideBySide("loopx_arms", arms, func(r *run, a *arm) error {
+		return r.phase(ctx, a, "loopx", func() (err error) {
+			done[slices.Index(arms, a)], err = r.tryArm(ctx, a)
 			return unanswered(err)
 		})
-		if err != nil {
-			return err
-		}
+	})
+	if err != nil {
+		return err
 	}
-	return nil
+	r.compareRetries()
+	var onControl *check.Work
+	for i, tried := range done {
+		if tried == nil {
+			continue
+		}
+		reference := onControl
+		switch {
+		case arms[i].role == control:
+			onControl, reference = &tried.work, &tried.work // what the source refuses is the Goal's own policy
+		case reference == nil && r.kind != authority.KindLegacy && tried.work.Refused() != nil: // this release cannot open the source
+			goal := &side.Goal{Place: arms[i].at.place, Registration: r.Registration, Stores: r.Stores}
+			goal.Registration.Path, goal.Registration.StateFile = r.LoopX.Registry, arms[i].at.registration.StateFile
+			reference = check.Checker{Program: r.program, Goal: goal}.Control(ctx, tried.Session, loopx.Layout{Kind: tried.kind}, tried.before)
+		}
+		r.judge(tried, reference)
+	}
+	return ctx.Err()
 }
 
-// tryArm returns nil where LoopX cannot work on the arm.
-func (r *run) tryArm(ctx context.Context, a *arm, onControl *check.Work) (_ *check.Work, err error) {
+// attempt is the work of LoopX's commands on a copy, with the heads before and after it.
+type attempt struct {
+	*trial
+	work          check.Work
+	before, after authority.Canonical
+}
+
+// tryArm returns nil where LoopX's commands cannot work on the arm.
+func (r *run) tryArm(ctx context.Context, a *arm) (*attempt, error) {
 	if reads, err := r.readable(ctx, a.at, a.kind, a.name); !reads {
 		return nil, err
 	}
@@ -133,8 +164,12 @@ func (r *run) tryArm(ctx context.Context, a *arm, onControl *check.Work) (_ *che
 	if err != nil {
 		return nil, err
 	}
-	defer side.Closing(t, &err)
-	if err := t.reads(ctx, checkReads); err != nil {
+	if err := r.checkStore(ctx, a, t); err != nil {
+		return nil, err
+	}
+	typed := *t // one command on each arm starts exactly as an agent's does
+	typed.Session = t.Session.AsTyped()
+	if err := typed.reads(ctx, checkReads); err != nil {
 		return nil, err
 	}
 	if a.kind == authority.KindLegacy {
@@ -149,22 +184,15 @@ func (r *run) tryArm(ctx context.Context, a *arm, onControl *check.Work) (_ *che
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case a.role == control:
-		onControl = &work // what the source refuses is the Goal's own policy
-	case onControl == nil && r.kind != authority.KindLegacy && work.Refused() != nil: // this release cannot open the source
-		goal := &side.Goal{Place: a.at.place, Registration: r.Registration, Stores: r.Stores}
-		goal.Registration.Path, goal.Registration.StateFile = r.LoopX.Registry, a.at.registration.StateFile
-		onControl = check.Checker{Program: r.program, Goal: goal}.Control(ctx, t.Session, loopx.Layout{Kind: a.kind}, before.Projection)
+	after, err := t.head(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return &work, t.judge(ctx, work, onControl)
+	return &attempt{t, work, before.Projection, after.Projection}, nil
 }
 
 // readsAgain has LoopX read what came back.
-func (r *run) readsAgain(ctx context.Context, a *arm) (err error) {
-	if r.LoopX == nil {
-		return nil
-	}
+func (r *run) readsAgain(ctx context.Context, a *arm) error {
 	if reads, err := r.readable(ctx, a.at, r.kind, a.name); !reads {
 		return err
 	}
@@ -172,7 +200,6 @@ func (r *run) readsAgain(ctx context.Context, a *arm) (err error) {
 	if err != nil {
 		return err
 	}
-	defer side.Closing(t, &err)
 	if a.kind == authority.KindPostgreSQL { // it reads the store that came back, not the server
 		return t.reads(ctx, checkReads+"_after_rollback")
 	}
@@ -207,7 +234,7 @@ func (t *trial) compare(ctx context.Context, name string, list loopx.Reply) erro
 	said := list.Listed()
 	for _, todo := range h.Todos {
 		if record := canonical.MapOf(todo.Text); record.Text("archive_state") != "archive" {
-			v.alike(todo.TodoID, record, said[todo.TodoID], loopx.ListedFields...)
+			v.alike(todo.TodoID, "", record, said[todo.TodoID], loopx.ListedFields...)
 		}
 	}
 	return nil
@@ -240,25 +267,28 @@ func (t *trial) model(ctx context.Context) (err error) {
 }
 
 // judge compares LoopX's answers with those on the control, and what it wrote with what the model wrote.
-func (t *trial) judge(ctx context.Context, work check.Work, onControl *check.Work) error {
-	v := newVerdict(checkWorks, t.arm)
+func (r *run) judge(tried *attempt, onControl *check.Work) {
+	v, work := newVerdict(checkWorks, tried.arm), tried.work
 	v.Compared = uint64(len(work.Steps))
 	if m := work.Compare(onControl); m != nil {
-		v.differs(parity.Difference{Code: "loopx_differs", Field: m.Got.Command, Values: map[string]string{"expected": m.Want.Refusal, byLoopX: m.Got.Refusal}})
+		d := parity.Difference{Code: "loopx_differs", Arm: tried.arm, Field: m.Got.Command, Values: map[string]string{"expected": m.Want.Refusal, byLoopX: m.Got.Refusal}}
+		if m.Got.Code == "" { // only the control refused
+			d.Arm, d.Values = r.arms[0].name, map[string]string{"expected": "", byLoopX: m.Want.Refusal}
+		}
+		d.Readable = map[string]string{"expected": cmp.Or(d.Values["expected"], "success")}
+		v.add(d)
 	} else if untried := work.Untried(); untried != "" {
-		t.run.leaveOnce("ordinary work by LoopX", untried)
+		r.leaveOnce("ordinary work by LoopX", untried)
 	}
-	now, err := t.head(ctx)
-	if h := head.Of(now.Projection); err == nil && work.Todo != "" {
-		v.alike(work.Todo, h.Todos.Of(modelTodo), h.Todos.Of(work.Todo), "role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
+	if h := head.Of(tried.after); work.Todo != "" {
+		v.alike(work.Todo, "", h.Todos.Of(modelTodo), h.Todos.Of(work.Todo), "role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
 		v.same("task_class", work.Class, h.Todos.Of(work.Todo).Text("task_class"))
-		v.alike(work.Todo, h.Leases.Of(modelTodo), h.Leases.Of(work.Todo), "status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
+		v.alike(work.Todo, "lease.", h.Leases.Of(modelTodo), h.Leases.Of(work.Todo), "status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
 	}
-	t.run.report.Verdicts = append(t.run.report.Verdicts, v.CheckVerdict)
-	return err
+	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }
 
-// verdict collects the differences that a check by LoopX finds. The last of its arms is the one that is judged.
+// verdict collects the differences that a check by LoopX finds.
 type verdict struct{ evidence.CheckVerdict }
 
 // listed is how many differences a verdict lists.
@@ -276,18 +306,26 @@ func (v *verdict) same(field, want, got string) {
 	}
 }
 
-// alike compares fields of two records and names those that differ.
-func (v *verdict) alike(todo string, want, got canonical.Map, fields ...string) {
+// alike compares fields of two records and names those that differ, each after the prefix.
+func (v *verdict) alike(todo, prefix string, want, got canonical.Map, fields ...string) {
 	v.Compared++
 	for _, field := range fields {
 		if !loopx.SameField(want, got, field) {
-			v.differs(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: field})
+			v.differs(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: prefix + field,
+				Values:   map[string]string{"expected": jsondiff.Shareable(field, want[field]), byLoopX: jsondiff.Shareable(field, got[field])},
+				Readable: map[string]string{"expected": jsondiff.Readable(want[field]), byLoopX: jsondiff.Readable(got[field])}})
 		}
 	}
 }
 
+// differs adds a difference that is the fault of the verdict's only arm.
 func (v *verdict) differs(d parity.Difference) {
-	d.Arm, v.Outcome = v.Arms[len(v.Arms)-1], parity.Differs
+	d.Arm = v.Arms[0]
+	v.add(d)
+}
+
+func (v *verdict) add(d parity.Difference) {
+	v.Outcome = parity.Differs
 	if v.Total++; v.Total <= listed {
 		v.Differences = append(v.Differences, d)
 	}

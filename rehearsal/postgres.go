@@ -8,7 +8,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -109,20 +108,4 @@ func openCandidate(ctx context.Context, g *side.Goal, ref side.Ref, owner author
 		}
 		return errors.ErrUnsupported
 	})
-}
-
-// serve runs a gateway for a copy until the rehearsal ends, and returns the variables that LoopX needs.
-func (r *run) serve(at copied, users []int) ([]string, error) {
-	env, stop, err := gateway.Start(gateway.Config{Stores: r.Stores, Server: r.Server.URL, Root: at.place.Root(), Users: users}, nil)
-	if err == nil {
-		r.gateways = append(r.gateways, stop)
-	}
-	return env, err
-}
-
-func (r *run) stopGateways() (err error) {
-	for _, stop := range r.gateways {
-		err = errors.Join(err, stop())
-	}
-	return err
 }

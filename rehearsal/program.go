@@ -53,7 +53,7 @@ type trial struct {
 	arm  string
 }
 
-// trial copies a copy and sets LoopX up for it. prepare may change the new copy first. The caller closes the trial.
+// trial copies a copy and sets LoopX up for it. prepare may change the new copy first.
 func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, folder string, prepare func(*trial) error) (_ *trial, err error) {
 	t := &trial{run: r, kind: kind, arm: arm}
 	if t.at, err = r.clone(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
@@ -71,13 +71,8 @@ func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, 
 			return nil, err
 		}
 	}
-	if t.Session, err = r.installed.Isolated(ctx); err != nil {
-		return nil, unanswered(err)
-	}
-	if err := t.connect(); err != nil {
-		return nil, errors.Join(err, t.Close())
-	}
-	return t, nil
+	t.Session, err = r.session(ctx, t.at, kind)
+	return t, err
 }
 
 // register makes a copy known to LoopX by the Goal's entry in the source's registry.
@@ -88,26 +83,6 @@ func (c copied) register(source []byte) (loopx.Goal, error) {
 	}
 	return loopx.Copy{Project: filepath.Join(c.dir, "project"), Place: c.place, EventLogs: c.registration.EventLogs, Agents: []string{check.Agent}}.Register(source)
 }
-
-// connect gives the session access to the copy's files and, in PostgreSQL, to its rows.
-func (t *trial) connect() error {
-	var users []int
-	if as := t.Session.Account(); as != nil {
-		users = []int{as.UID}
-		if err := t.Session.Give(t.at.dir); err != nil {
-			return err
-		}
-	}
-	if t.kind != authority.KindPostgreSQL {
-		return nil
-	}
-	variables, err := t.run.serve(t.at, users)
-	t.Session.Env = append(t.Session.Env, variables...)
-	return err
-}
-
-// Close ends LoopX's background process.
-func (t *trial) Close() error { return t.Session.Close() }
 
 func (t *trial) head(ctx context.Context) (authority.Head, error) {
 	return side.Ask(ctx, t.run.Stores, t.run.ownPlace(t.at, t.kind, side.AccessUntouched), side.History.Load)

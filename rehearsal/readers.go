@@ -2,7 +2,6 @@ package rehearsal
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -22,17 +21,13 @@ type panel struct {
 
 // askReaders compares what LoopX's readers answer on the source and on each arm. It runs before the
 // workload, while all of them hold the source's revision.
-func (r *run) askReaders(ctx context.Context) (err error) {
+func (r *run) askReaders(ctx context.Context) error {
 	if r.LoopX == nil {
 		return nil
 	}
 	var p panel
-	defer func() {
-		for _, t := range p.copies {
-			err = errors.Join(err, t.Close())
-		}
-	}()
 	start := r.since()
+	r.announce("loopx_readers", r.standing()...)
 	if err := r.assemble(ctx, &p); err != nil || len(p.pairs) == 0 {
 		return err
 	}
@@ -90,6 +85,7 @@ func (r *run) assemble(ctx context.Context, p *panel) error {
 			files = whole
 			continue
 		}
+		a.unworked = p.copies[whole]
 		bare, err := add(a, true)
 		if err != nil {
 			return err
@@ -125,14 +121,14 @@ func (r *run) hear(ctx context.Context, p panel, questions []check.Question) err
 	}
 	for n, q := range questions {
 		if r.Watch != nil {
-			r.Watch(side.Progress{Act: "loopx", Arm: r.report.Environment.LoopX, Done: uint64(n), Total: uint64(len(questions))})
+			r.Watch(side.Progress{Act: "loopx_readers", Done: uint64(n), Total: uint64(len(questions))})
 		}
 		found, err := check.Ask(ctx, q, drivers, p.pairs)
 		if err != nil {
 			return err
 		}
 		for i, c := range found {
-			r.enter(verdicts[q.Reader][i], strings.Join(q.Command, " "), c)
+			r.enter(verdicts[q.Reader][i], strings.Join(q.Command, " "), c, func(d check.Difference) string { return p.blame(found, i, d) })
 		}
 	}
 	for _, reader := range check.Readers {
@@ -145,15 +141,36 @@ func (r *run) hear(ctx context.Context, p panel, questions []check.Question) err
 	return nil
 }
 
-func (r *run) enter(v *verdict, command string, c check.Comparison) {
+// blame names the arm at fault for a difference in one pair of copies. That takes a third arm, which
+// agrees with one of the two; without one it is "".
+func (p panel) blame(found []check.Comparison, pair int, d check.Difference) string {
+	want, got := p.pairs[pair].Want, p.pairs[pair].Got
+	if p.copies[want].arm == p.copies[got].arm {
+		return p.copies[got].arm
+	}
+	for i, other := range p.pairs {
+		if i == pair || other.Want != want || other.Across != p.pairs[pair].Across {
+			continue
+		}
+		if slices.Contains(found[i].Differences, d) {
+			return p.copies[want].arm
+		}
+		if !slices.ContainsFunc(found[i].Differences, func(o check.Difference) bool { return o.Field == d.Field }) {
+			return p.copies[got].arm
+		}
+	}
+	return ""
+}
+
+func (r *run) enter(v *verdict, command string, c check.Comparison, blame func(check.Difference) string) {
 	if c.Refusal != "" {
 		r.leaveOnce("loopx "+command, "LoopX answers "+c.Refusal+", on the source and on the arms alike")
 		return
 	}
 	v.Compared++
 	for _, d := range c.Differences {
-		v.differs(parity.Difference{Code: "loopx_differs", TodoID: d.TodoID, Field: command + ": " + d.Field,
-			Values: map[string]string{"expected": d.Want, byLoopX: d.Got}})
+		v.add(parity.Difference{Code: "loopx_differs", Arm: blame(d), TodoID: d.TodoID, Field: command + ": " + d.Field,
+			Values: map[string]string{"expected": d.Want, byLoopX: d.Got}, Readable: map[string]string{"expected": d.WantText, byLoopX: d.GotText}})
 	}
 	for _, reason := range c.Excepted {
 		if note := "except " + reason; !slices.Contains(v.Notes, note) {

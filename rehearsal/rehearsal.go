@@ -3,11 +3,13 @@ package rehearsal
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -16,10 +18,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
 )
@@ -41,6 +43,9 @@ type Config struct {
 	Arms []authority.Kind
 	// Server is where a PostgreSQL arm works, nil without one.
 	Server *Server
+	// Database opens a pool of pgx connections to that server, on which LoopX's own adapter runs its
+	// statements. If it is nil, the gateway is checked in the adapter's place.
+	Database func(url string) (*sql.DB, error)
 	// NoKV is where an arm of NoKV works, nil without one.
 	NoKV  *Workbench
 	Guard *Guard
@@ -105,7 +110,8 @@ type run struct {
 	files    copied        // the source's files, unchanged
 	base     copied        // what the arms are copied from
 	remote   *remoteSource // nil unless the source is in PostgreSQL
-	gateways []func() error
+	sessions *sessions
+	private  evidence.Private // the source's texts
 	arms     []*arm
 	load     Workload
 	holds    map[string]bool // accepted on copies, as CODE:RECORD
@@ -124,7 +130,7 @@ type run struct {
 // Run rehearses. Differences and failed steps are in the report; an error means that
 // there is none: the rehearsal was refused before it began, or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
-	r := &run{Config: c, holds: map[string]bool{}}
+	r := &run{Config: c, holds: map[string]bool{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, RehearsalID: c.ID, GoalID: c.Place.GoalID(), StartedAt: r.now(),
 		Environment: c.Environment}
 	if err := r.guarded(); err != nil {
@@ -142,7 +148,7 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 		return nil, kept, err
 	}
 	defer r.unsee()
-	defer func() { err = errors.Join(err, r.stopGateways()) }()
+	defer func() { err = errors.Join(err, r.sessions.close()) }()
 	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.askReaders, r.work, r.compare, r.testify, r.tryLoopX, r.back} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
@@ -182,20 +188,32 @@ func (r *run) phase(ctx context.Context, a *arm, name string, do func() error) e
 	p.DurationMillis, p.Failed = r.since()-p.StartMillis, err != nil
 	refusal := hold.AsRefusal(err)
 	p.Differs = err != nil && refusal.Kind == hold.KindDiffers
-	r.report.Phases = append(r.report.Phases, p)
-	if err == nil {
-		return nil
-	}
-	if ctx.Err() != nil {
+	if err == nil || ctx.Err() != nil {
+		r.report.Phases = append(r.report.Phases, p)
 		return err
 	}
 	a.failed = true
-	why := refusal.Reason + ": " + refusal.Sentence
+	why, cause := refusal.Reason+": "+refusal.Sentence, ""
+	if refusal.Err != nil && !strings.Contains(why, refusal.Err.Error()) {
+		cause = ": " + refusal.Err.Error()
+	}
+	p.Error = why + cause
+	why = r.shareable(p.Error, r.shareable(why, refusal.Reason))
 	for _, h := range refusal.Holds {
 		why += "; " + h.Code + " " + h.Record
+		p.Error += "; " + strings.TrimSuffix(strings.TrimSpace(h.Code+" "+h.Record)+": "+h.Detail, ": ")
 	}
-	r.leave("arm "+a.name+" from "+name+" on", why)
+	r.report.Phases = append(r.report.Phases, p)
+	r.leave(failures.After(a.name, name), why)
 	return nil
+}
+
+// shareable returns a message for the result, or the substitute if it holds a path, an address or a text of the Goal.
+func (r *run) shareable(message, substitute string) string {
+	if message = strings.ReplaceAll(message, r.dir, "COPIES"); r.private.Scan("", []byte(message)) != nil {
+		return substitute
+	}
+	return message
 }
 
 // passed puts a phase that concerns no single arm on the timeline.
@@ -267,6 +285,7 @@ func (r *run) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.private.Texts = evidence.TextsOf(now.Projection)
 	if canonical.Member(now.Projection, "store_binding") != nil {
 		r.leave("binding of the head", "the arms worked as if it were bound to their stores; after the migration itself run rebind")
 	}
@@ -341,41 +360,16 @@ func (r *run) finish(ctx context.Context) error {
 			r.report.Plan.Targets = append(r.report.Plan.Targets, a.kind)
 		}
 	}
-	if r.LoopX == nil && r.Server != nil {
-		r.leave("LoopX on arm postgresql", "none was found, or its checks were switched off")
+	if r.LoopX == nil {
+		r.leave("LoopX's commands and store code", "no LoopX or no registry was found, or the checks were switched off")
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.holds)) {
 		r.leave("hold "+h, "it was accepted on the copies; you must accept it by name in the migration itself")
 	}
-	r.report.OddArm, r.report.First = odd(r.report.Verdicts)
+	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
+		r.report.OddArm = r.report.First.Arm
+	}
 	r.report.FinishedAt = r.now()
 	r.report.Result, r.report.Reasons = r.report.Judge()
 	return nil
-}
-
-// telling says how much a difference tells: which arm, and where in which field.
-func telling(d parity.Difference) (points int) {
-	for _, told := range []bool{d.Arm != "", d.Cursor != 0, d.Field != ""} {
-		if told {
-			points++
-		}
-	}
-	return points
-}
-
-// odd is the first difference, and the arm at fault where two others agree.
-func odd(verdicts []evidence.CheckVerdict) (string, *parity.Difference) {
-	var first *parity.Difference
-	for _, v := range verdicts {
-		for i := range v.Differences {
-			d := &v.Differences[i]
-			if first == nil || telling(*d) > telling(*first) {
-				first = d
-			}
-		}
-	}
-	if first == nil {
-		return "", nil
-	}
-	return first.Arm, first
 }

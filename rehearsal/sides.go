@@ -97,6 +97,7 @@ func (r *run) unsee() {
 // legacy files through what Markdown carries, and what each operation came to.
 func (r *run) compare(ctx context.Context) error {
 	start := r.since()
+	r.announce("compare_arms", r.standing()...)
 	r.compareAnswers()
 	var stores []*arm
 	var files *arm
@@ -187,7 +188,8 @@ func (r *run) unreadable(ctx context.Context, a *arm, err error) error {
 	a.failed = true
 	refusal := hold.AsRefusal(err)
 	r.report.Verdicts = append(r.report.Verdicts, evidence.CheckVerdict{By: byRehearsal, Check: "arm_readable", Arms: []string{a.name}, Outcome: parity.Failed,
-		Total: 1, Differences: []parity.Difference{{Code: "arm_unreadable", Arm: a.name, Values: map[string]string{a.name: refusal.Reason}}}})
+		Total: 1, Differences: []parity.Difference{{Code: "arm_unreadable", Arm: a.name, Values: map[string]string{a.name: refusal.Reason},
+			Readable: map[string]string{a.name: refusal.Error()}}}})
 	return nil
 }
 
@@ -273,6 +275,7 @@ func (r *run) testify(ctx context.Context) error {
 		return nil
 	}
 	start := r.since()
+	r.announce("witness", r.standing()...)
 	var arms []Standing
 	for _, a := range r.standing() {
 		if a.role == aside {

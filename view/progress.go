@@ -36,10 +36,29 @@ type Progress struct {
 // stepCounts is the number of progress steps of each command that has more than one.
 var stepCounts = map[string]int{cutover.CommandCutover: 5, cutover.CommandRollback: 5, cutover.CommandFreeze: 2, cutover.CommandPromote: 2}
 
+// rehearsalSteps are the words for the steps of a rehearsal. The names of the arms follow them.
+var rehearsalSteps = map[string]string{
+	"copy_arms":            "making the copy for",
+	"cut_over":             "migrating to",
+	"loopx_readers":        "making LoopX's copies of",
+	"compare_arms":         "comparing",
+	"witness":              "reading with the witness:",
+	"loopx_arms":           "running LoopX's store code and commands on",
+	"roll_back":            "rolling back",
+	"loopx_after_rollback": "reading with LoopX after the rollback of",
+}
+
 // Sign converts one progress event into the progress line to display.
 func (p *Progress) Sign(s side.Progress) screen.Sign {
 	if s.Act == "loopx" {
 		return screen.Sign{Act: "checking with LoopX " + s.Arm}
+	}
+	if act, is := rehearsalSteps[s.Act]; is {
+		sign := screen.Sign{Act: act, Onto: s.Arm}
+		if s.Total > 0 {
+			sign = screen.Sign{Act: "asking LoopX", Rows: "questions", Done: s.Done, Total: s.Total, Onto: "on every arm"}
+		}
+		return sign
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

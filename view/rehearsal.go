@@ -6,12 +6,13 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
 // Rehearsal shows the report of a rehearsal: the result, the stores, the durations and downtimes,
-// and every check, the failed ones first.
+// and every check, the failed ones first. The differences are in the summary above it.
 func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	top := screen.Pairs("REHEARSAL", "result", string(r.Result), "rehearsal", r.RehearsalID, "source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
 		"source untouched", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "arm at fault", r.OddArm)
@@ -20,9 +21,6 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	}
 	for _, reason := range r.Reasons {
 		top.Mark(true, "REASON", reason)
-	}
-	if r.First != nil {
-		top.Mark(true, "first difference", Difference(*r.First))
 	}
 	arms := screen.Table{Title: "arms", Head: []string{"arm", "driven by", "transactions", "head", "logical digest"}}
 	for _, a := range r.Arms {
@@ -71,21 +69,17 @@ func rehearsalDurationsTable(r *evidence.Rehearsal) screen.Table {
 
 func rehearsalVerdictTables(r *evidence.Rehearsal) []screen.Table {
 	checks := screen.Table{Title: "checks", Head: []string{"by", "check", "arms", "outcome", "compared", "differences"}}
-	differences := screen.Table{Title: "differences", Head: []string{"check", "what", "arm", "where"}}
 	for _, v := range r.Verdicts {
 		failing := v.Outcome == parity.Differs || v.Outcome == parity.Failed
-		checks.Mark(failing, v.By, v.Check, strings.Join(v.Arms, ", "), string(v.Outcome),
+		checks.Mark(failing, strings.TrimPrefix(failures.Code(r, v), "the "), v.Check, strings.Join(v.Arms, ", "), string(v.Outcome),
 			strconv.FormatUint(v.Compared, 10), strconv.FormatUint(v.Total, 10))
-		for _, d := range v.Differences {
-			differences.Mark(true, v.Check, d.Code, d.Arm, Difference(d))
-		}
 	}
 	planted := screen.Table{Title: "planted differences", Head: []string{"arm", "planted", "found", "by"}}
 	for _, p := range r.Planted {
 		planted.Mark(!p.Found, p.Arm, p.Name, yesOrNo(p.Found), p.FoundBy)
 	}
 	var tables []screen.Table
-	for _, table := range []screen.Table{checks, differences, planted} {
+	for _, table := range []screen.Table{checks, planted} {
 		if len(table.Rows) > 0 {
 			tables = append(tables, table)
 		}

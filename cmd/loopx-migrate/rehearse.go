@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"os"
 	"path/filepath"
@@ -19,12 +20,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -64,16 +67,16 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	} else if err != nil {
 		return nil, err
 	}
-	return e.rehearsed(report, c.String("out"), kept)
+	return e.rehearsed(report, c.String("out"), kept, g.postgres)
 }
 
-// rehearsed writes the result and words it.
-func (e *env) rehearsed(report *evidence.Rehearsal, out, kept string) (*answer.Answer, error) {
+// rehearsed writes the result and words it. server is the PostgreSQL server of the real migration, if one was named.
+func (e *env) rehearsed(report *evidence.Rehearsal, out, kept, server string) (*answer.Answer, error) {
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
 	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
 		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal did not finish."}[report.Result]
-	if a.Tables = []screen.Table{rehearsalSummary(report)}; e.details {
+	if a.Tables = []screen.Table{rehearsalSummary(report, e.details)}; e.details {
 		a.Show(view.Rehearsal(report)...)
 	}
 	if out != "" {
@@ -83,14 +86,36 @@ func (e *env) rehearsed(report *evidence.Rehearsal, out, kept string) (*answer.A
 	}
 	paths := screen.Pairs("", "Result", out, "Copies", kept) // on the terminal only: facts carry no path
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
-	switch report.Result {
-	case evidence.Passed:
+	if report.Result == evidence.Passed {
+		a.Follow(rehearsedCutover(report, out, server))
 		return a, nil
-	case evidence.Incomplete:
+	}
+	again := answer.Way{Argv: e.words, Need: "correct the cause above"}
+	if out != "" {
+		again.Need += " and move the result file away"
+	}
+	a.Follow(again)
+	if report.Result == evidence.Incomplete {
 		return a, hold.Refuse(hold.KindRefused, "rehearsal_incomplete",
 			"nothing differs, but it did not finish: %s", strings.Join(report.Reasons, "; "))
 	}
-	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", strings.Join(report.Reasons, "; "))
+	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report))
+}
+
+// rehearsedCutover is the migration that a rehearsal stands for. Of several targets it takes the last: PostgreSQL, else SQLite.
+func rehearsedCutover(report *evidence.Rehearsal, out, server string) answer.Way {
+	target := report.Plan.Targets[len(report.Plan.Targets)-1]
+	way := answer.Way{Argv: []string{cutover.CommandCutover, "--to", string(target) + ":"}, Ends: string(target)}
+	if target == authority.KindPostgreSQL {
+		way.Argv[2] = cmp.Or(server, "postgres://HOST/DATABASE")
+		if server == "" {
+			way.Need = "put your server's URL in place of the example"
+		}
+	}
+	if out != "" {
+		way.Argv = append(way.Argv, "--rehearsal", out)
+	}
+	return way
 }
 
 // rehearsalConfig reads the flags. stop takes back what was started for it.
@@ -102,7 +127,8 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	}
 	g.Choice = e.globals.Choice
 	config = rehearsal.Config{Place: h.Place, Registration: h.Registration, Stores: e.stores, Clock: e.now, Guard: &rehearsal.Guard{},
-		MaxStall: c.Duration("max-stall"), Keep: c.Bool("keep"), Output: c.String("out"), Witness: e.readers(), Environment: environment()}
+		MaxStall: c.Duration("max-stall"), Keep: c.Bool("keep"), Output: c.String("out"), Witness: e.readers(), Environment: environment(),
+		Database: func(url string) (*sql.DB, error) { return pgstore.Server{DSN: url}.Database() }}
 	if config.Arms, config.NoKV, err = armsOf(c.String("arms"), g.nokvConfig); err != nil {
 		return config, stop, err
 	}
@@ -115,6 +141,9 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	installed := g.installation.In(h.Registration.Project)
 	if config.LoopX, err = rehearsalLoopX(ctx, installed, h.Registration.Path); err != nil {
 		return config, stop, err
+	}
+	if config.LoopX != nil && !c.IsSet("arms") {
+		config.Arms = withoutUnusableJournal(config.Arms, installed.Found(), h.Place)
 	}
 	if config.Workload, err = workloadOf(c, e.now); err != nil {
 		return config, stop, err
@@ -150,15 +179,23 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	return config, stop, err
 }
 
+// withoutUnusableJournal drops the journal from the default arms if that release could not open a new one,
+// unless no other arm would be migrated.
+func withoutUnusableJournal(arms []authority.Kind, release loopx.Release, place authority.Place) []authority.Kind {
+	journal := loopx.Layout{Kind: authority.KindFile, Format: authority.FormatFileV1, Selected: true}
+	if s := fence.ReadSelector(place).Selection; release == "" || release.Problem(journal) == nil || s != nil && s.Provider == authority.KindSQLite {
+		return arms
+	}
+	return slices.DeleteFunc(arms, func(kind authority.Kind) bool { return kind == authority.KindFile })
+}
+
 // rehearsalLoopX is the LoopX that works on the copies, nil for none. One that was named has to work.
 func rehearsalLoopX(ctx context.Context, i *loopx.Installation, registry string) (*rehearsal.Program, error) {
 	if i.SkipCheck || i.Program == loopx.None || registry == "" {
 		return nil, nil
 	}
-	if i.Program == "" {
-		if found, err := i.Find(ctx); found.Release == "" {
-			return nil, err
-		}
+	if found, err := i.Find(ctx); found.Release == "" && i.Program == "" {
+		return nil, err
 	}
 	return &rehearsal.Program{Path: cmp.Or(i.Program, "loopx"), Registry: registry, Patience: i.Timeout}, nil
 }

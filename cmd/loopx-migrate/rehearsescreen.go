@@ -8,42 +8,39 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// rehearsalSummary is a rehearsal on one screen, however many arms, checks and holds it has.
-func rehearsalSummary(r *evidence.Rehearsal) screen.Table {
+// rehearsalSummary is a rehearsal on one screen, however many arms, checks and holds it has. With details
+// it has every cause of a failure.
+func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	var t screen.Table
 	add := func(label, text string) { t.Rows = append(t.Rows, screen.Pairs("", label, text).Rows...) }
-	if r.First != nil {
-		add("Difference", strings.TrimPrefix(r.OddArm+": "+r.First.Code+" "+view.Difference(*r.First), ": "))
-	}
-	var passed, byLoopX int
-	var failed []string
-	for _, v := range r.Verdicts {
-		switch {
-		case v.Outcome == parity.Differs || v.Outcome == parity.Failed:
-			failed = append(failed, v.Check)
-		case v.Outcome == parity.NotCompared:
-		case v.By == "loopx":
-			byLoopX++
-			fallthrough
-		default:
-			passed++
+	const mostCauses = 2
+	causes := failures.Causes(r)
+	for i, c := range causes {
+		if i == mostCauses && !details {
+			add("Differences", fmt.Sprintf("%d more, of other causes (--details)", len(causes)-i))
+			break
+		}
+		add("Difference", c.Title)
+		for _, line := range c.Lines {
+			add("  "+line[0], line[1])
 		}
 	}
-	add("Failed", few(failed))
+	for _, p := range r.Phases {
+		if p.Failed {
+			add("Failed", p.Name+" of arm "+p.Arm)
+			add("  error", failures.OfPhase(r, p))
+		}
+	}
 	for _, arm := range r.Arms {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}
-	checks := fmt.Sprintf("%d passed, none of them by LoopX", passed)
-	if byLoopX > 0 {
-		checks = fmt.Sprintf("%d passed, %d of them by LoopX", passed, byLoopX)
-	}
-	add("Checks", checks)
+	add("Checks", passedChecks(r))
 	var holds, unchecked []string
 	for _, n := range r.NotChecked {
 		if hold, is := strings.CutPrefix(n.What, "hold "); is {
@@ -58,6 +55,25 @@ func rehearsalSummary(r *evidence.Rehearsal) screen.Table {
 	}
 	add("Not checked", few(unchecked))
 	return t
+}
+
+// passedChecks counts the checks that passed, by whose code they ran.
+func passedChecks(r *evidence.Rehearsal) string {
+	var passed, commands, storeCode int
+	for _, v := range r.Verdicts {
+		if v.Outcome != parity.Equal {
+			continue
+		}
+		if passed++; v.By == "loopx" && strings.HasPrefix(v.Check, failures.StoreChecks) {
+			storeCode++
+		} else if v.By == "loopx" {
+			commands++
+		}
+	}
+	if commands+storeCode == 0 {
+		return fmt.Sprintf("%d passed, none of them by LoopX", passed)
+	}
+	return fmt.Sprintf("%d passed, %d of them by LoopX's commands and %d by its store code", passed, commands, storeCode)
 }
 
 func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {

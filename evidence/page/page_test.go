@@ -48,8 +48,8 @@ func says(t *testing.T, name, page string, texts ...string) {
 func TestProblemsComeFirst(t *testing.T) {
 	page := rendered(t, "failed", spoilt())
 	checks := strings.Index(page, `id="checks"`)
-	for _, wrong := range []string{"check receipts by parity: differs", "receipt differs", "PostgreSQL, operation op-2917, cursor 2917", "receipts[0].targets",
-		"check lineage by parity: failed", "planted repeated operation id was not found", "rollback failed", "A write went through while the Goal was frozen",
+	for _, wrong := range []string{"arm postgresql is wrong in check receipts", "receipt differs", "commit: 2917, operation op-2917", "receipts[0].targets",
+		"in check lineage, run by loopx-migrate", "planted repeated operation id was not found", "Failed: rollback of arm", "A write went through while the Goal was frozen",
 		"the real Goal changed", "7.1 s instead of 5 s", "the way back was not proved"} {
 		if at := strings.Index(page, wrong); at < 0 || at > checks {
 			t.Errorf("%q stands at %d, the checks at %d", wrong, at, checks)
@@ -87,7 +87,7 @@ func TestAFailedPhaseSaysWhy(t *testing.T) {
 	r := &evidence.Rehearsal{Phases: []evidence.Phase{{Arm: "sqlite", Name: "cutover", Failed: true}},
 		NotChecked: []evidence.NotChecked{{What: "arm file from cutover on", Why: "another"}, {What: "arm sqlite from cutover on", Why: "lease_active: a hold stands"}}}
 	p, err := rehearsal(r)
-	if err != nil || len(p.Problems) == 0 || p.Problems[0] != (problem{"cutover failed", "SQLite", "lease_active: a hold stands", bad}) {
+	if err != nil || len(p.Problems) == 0 || p.Problems[0] != (problem{"Failed: cutover of arm sqlite", "", "lease_active: a hold stands", bad}) {
 		t.Errorf("%v %+v", err, p.Problems)
 	}
 	if len(p.Unchecked) != 1 || p.Unchecked[0].Why != "another" {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -60,7 +61,7 @@ func rehearsal(r *evidence.Rehearsal) (part, error) {
 	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: planted(r)}
 	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(rank(a), rank(b)) })
 	p.Rehearsal = d
-	p.Problems = failures(r, d.Checks)
+	p.Problems = problemsOf(r)
 	for _, a := range r.Accepted {
 		p.accept(accepted{What: a.ID, By: a.Owner}, counted(a.Used, "difference"))
 	}
@@ -70,7 +71,7 @@ func rehearsal(r *evidence.Rehearsal) (part, error) {
 			p.accept(accepted{What: code, By: "the rehearsal", Why: n.Why}, about)
 			continue
 		}
-		if !slices.ContainsFunc(r.Phases, func(p evidence.Phase) bool { return p.Failed && n.What == beyond(p) }) {
+		if !slices.ContainsFunc(r.Phases, func(p evidence.Phase) bool { return p.Failed && n.What == failures.After(p.Arm, p.Name) }) {
 			p.leave(n.What, n.Why)
 		}
 	}
@@ -129,17 +130,14 @@ func longest(r *evidence.Rehearsal) fact {
 	return f
 }
 
-// failures are what keeps a rehearsal from having passed.
-func failures(r *evidence.Rehearsal, checks []evidence.CheckVerdict) (all []problem) {
-	for _, c := range checks {
-		if rank(c) > 1 {
-			continue
+// problemsOf are what keeps a rehearsal from having passed.
+func problemsOf(r *evidence.Rehearsal) (all []problem) {
+	for _, c := range failures.Causes(r) {
+		var lines []string
+		for _, line := range c.Lines {
+			lines = append(lines, line[0]+": "+line[1])
 		}
-		all = append(all, problem{fmt.Sprintf("check %s by %s: %s", c.Check, c.By, words(string(c.Outcome))), stores(c.Arms),
-			fmt.Sprintf("%s, %d accepted", counted(c.Total, "difference"), c.Accepted), bad})
-		for _, d := range c.Differences {
-			all = append(all, problem{words(d.Code), placeOf(d), d.Field, bad})
-		}
+		all = append(all, problem{"Difference: " + c.Title, "", strings.Join(lines, "\n"), bad})
 	}
 	for _, p := range r.Planted {
 		if !p.Found {
@@ -148,7 +146,7 @@ func failures(r *evidence.Rehearsal, checks []evidence.CheckVerdict) (all []prob
 	}
 	for _, p := range r.Phases {
 		if p.Failed {
-			all = append(all, problem{p.Name + " failed", storeName(p.Arm), why(r, p), bad})
+			all = append(all, problem{"Failed: " + p.Name + " of arm " + p.Arm, "", failures.OfPhase(r, p), bad})
 		}
 	}
 	for _, s := range r.Stalls {
@@ -169,30 +167,6 @@ func failures(r *evidence.Rehearsal, checks []evidence.CheckVerdict) (all []prob
 		all = append(all, problem{lacks, "", "", open})
 	}
 	return all
-}
-
-// beyond is how a rehearsal names what it left out after a phase that failed.
-func beyond(p evidence.Phase) string { return "arm " + p.Arm + " from " + p.Name + " on" }
-
-// why is the reason that is on record for a phase that failed.
-func why(r *evidence.Rehearsal, p evidence.Phase) string {
-	for _, n := range r.NotChecked {
-		if n.What == beyond(p) {
-			return n.Why
-		}
-	}
-	return ""
-}
-
-func placeOf(d parity.Difference) string {
-	var operation, todo string
-	if d.OperationID != "" {
-		operation = "operation " + d.OperationID
-	}
-	if d.TodoID != "" {
-		todo = "Todo " + d.TodoID
-	}
-	return joined(", ", storeName(d.Arm), operation, todo, at(d.Cursor))
 }
 
 func stores(arms []string) string {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
 // answer is what LoopX printed, decoded.
@@ -66,11 +67,13 @@ type Comparison struct {
 	Refusal string
 }
 
-// Difference is one member of an answer. It holds no text of a Todo.
+// Difference is one member of an answer.
 type Difference struct {
 	Field, TodoID string
-	// Want and Got are a number, a boolean, "null", "absent", LoopX's refusal, or else a digest.
+	// Want and Got hold no text of a Todo: they are LoopX's refusal, or as jsondiff.Shareable words them.
 	Want, Got string
+	// WantText and GotText are the values themselves, for the terminal only. They are "" for a refusal.
+	WantText, GotText string
 }
 
 // keep drops the differences that a second comparison does not repeat.
@@ -139,7 +142,9 @@ func (c *comparer) walk(at member, want, got any) {
 			return
 		}
 	}
-	c.Differences = append(c.Differences, Difference{Field: at.field, TodoID: at.todo, Want: shown(want), Got: shown(got)})
+	left, right := encode(want), encode(got)
+	c.Differences = append(c.Differences, Difference{Field: at.field, TodoID: at.todo, Want: jsondiff.Shareable(at.field, left), Got: jsondiff.Shareable(at.field, right),
+		WantText: jsondiff.Readable(left), GotText: jsondiff.Readable(right)})
 }
 
 var plainName = regexp.MustCompile(`^[a-z_$][a-z0-9_]{0,63}$`)
@@ -199,14 +204,11 @@ func todoID(item any) string {
 	return id
 }
 
-func shown(value any) string {
+// encode returns the JSON of a decoded value, or nil for one that is absent.
+func encode(value any) []byte {
 	if value == (absent{}) {
-		return "absent"
+		return nil
 	}
-	text, _ := json.Marshal(value)
-	switch value.(type) {
-	case nil, bool, json.Number:
-		return string(text)
-	}
-	return authority.DigestOf(text).String()
+	text, _ := json.Marshal(value) // it was decoded from JSON
+	return text
 }

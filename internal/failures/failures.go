@@ -1,0 +1,217 @@
+// Package failures words what went wrong in a rehearsal, for the terminal and the HTML page alike.
+package failures
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+// StoreChecks begins the names of the checks of LoopX's store code.
+const StoreChecks = "loopx_store_"
+
+// Cause is a difference, together with the others that it explains.
+type Cause struct {
+	// Title names the arm at fault, or the arms that disagree, and the check.
+	Title string
+	// Lines are labels and texts: where the difference is, the values, and what else it explains.
+	Lines [][2]string
+}
+
+// found is a difference and the check that found it.
+type found struct {
+	parity.Difference
+	check *evidence.CheckVerdict
+}
+
+func (f found) inStoreCode() bool { return strings.HasPrefix(f.check.Check, StoreChecks) }
+
+// rank is higher for a difference that tells more. A check of store code knows the right answer, and so the arm at fault.
+func (f found) rank() (points int) {
+	for _, tells := range []bool{f.Arm != "", f.Cursor != 0, f.Field != ""} {
+		if tells {
+			points++
+		}
+	}
+	if f.inStoreCode() {
+		points += 3
+	}
+	return points
+}
+
+// ranked are the differences that nobody accepted, the most telling first.
+func ranked(verdicts []evidence.CheckVerdict) (all []found) {
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.Outcome != parity.Failed && (v.Outcome != parity.Differs || v.Total > 0 && v.Accepted >= v.Total) {
+			continue
+		}
+		if len(v.Differences) == 0 {
+			all = append(all, found{check: v})
+		}
+		for _, d := range v.Differences {
+			all = append(all, found{d, v})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b found) int { return cmp.Compare(b.rank(), a.rank()) })
+	return all
+}
+
+// First is the most telling difference, or nil.
+func First(verdicts []evidence.CheckVerdict) *parity.Difference {
+	if all := ranked(verdicts); len(all) > 0 && all[0].Code != "" {
+		return &all[0].Difference
+	}
+	return nil
+}
+
+// Causes groups the differences of a rehearsal. Values are in clear text only before the result is stored.
+func Causes(r *evidence.Rehearsal) (causes []Cause) {
+	var groups [][]found
+	for _, f := range ranked(r.Verdicts) {
+		i := slices.IndexFunc(groups, func(g []found) bool { return slices.ContainsFunc(g, f.followsFrom) })
+		if i < 0 {
+			i, groups = len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], f)
+	}
+	for _, g := range groups {
+		causes = append(causes, describe(r, g))
+	}
+	return causes
+}
+
+// Summary says in one sentence why a rehearsal failed, with one difference in place of every check that it upset.
+func Summary(r *evidence.Rehearsal) string {
+	rest := *r
+	rest.Verdicts = []evidence.CheckVerdict{{Outcome: parity.Equal}}
+	_, reasons := rest.Judge()
+	if causes := Causes(r); len(causes) > 0 {
+		reasons = slices.Insert(reasons, 0, causes[0].Title)
+	}
+	return strings.Join(reasons, "; ")
+}
+
+// followsFrom reports whether a difference probably has the cause of an earlier one.
+func (f found) followsFrom(earlier found) bool {
+	sameArms := f.Arm == earlier.Arm || f.Arm == "" && slices.Contains(f.check.Arms, earlier.Arm)
+	switch {
+	case f.inStoreCode() && f.Arm != "":
+		return sameArms
+	case earlier.inStoreCode(): // every command of LoopX goes through its stores
+		return f.check.By == "loopx"
+	case len(f.Values) > 1 && maps.Equal(f.Values, earlier.Values):
+		return true
+	case f.Cursor != 0 && f.Cursor == earlier.Cursor && f.Field != "" && f.Field == earlier.Field:
+		return true
+	}
+	return sameArms && (lastName(f.Field) == lastName(earlier.Field) || f.Code == "lineage_differs" && earlier.Cursor != 0)
+}
+
+func lastName(field string) string { return field[strings.LastIndexAny(field, ". ")+1:] }
+
+func describe(r *evidence.Rehearsal, group []found) Cause {
+	f := group[0]
+	arm := "arms " + strings.Join(f.check.Arms, " and ") + " disagree"
+	if name := cmp.Or(f.Arm, strings.Join(f.check.Arms, "")); f.Arm != "" || len(f.check.Arms) == 1 {
+		arm = "arm " + strings.Replace(name, "source", string(r.Plan.SourceKind), 1) + " is wrong"
+	}
+	c := Cause{Title: fmt.Sprintf("%s in check %s, run by %s", arm, f.check.Check, Code(r, *f.check))}
+	add := func(label, text string) {
+		if text != "" {
+			c.Lines = append(c.Lines, [2]string{label, text})
+		}
+	}
+	if f.Code != "loopx_differs" {
+		add("kind", strings.ReplaceAll(cmp.Or(f.Code, string(f.check.Outcome)), "_", " "))
+	}
+	commit := f.OperationID
+	if f.Cursor != 0 {
+		commit = strings.TrimSuffix(f.Cursor.String()+", operation "+f.OperationID, ", operation ")
+	}
+	add("commit", commit)
+	add("Todo", f.TodoID)
+	add("field", f.Field)
+	for _, key := range slices.SortedFunc(maps.Keys(f.Values), expectedFirst) {
+		add(f.label(key), cmp.Or(f.Readable[key], shortDigest(f.Values[key]), "none"))
+	}
+	add("also", others(group))
+	return c
+}
+
+func expectedFirst(a, b string) int {
+	rank := func(key string) int { return -slices.Index([]string{"wanted", "expected"}, key) }
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b))
+}
+
+// label names whose value a key holds. Between two arms, neither is the expected one.
+func (f found) label(key string) string {
+	if side := slices.Index([]string{"expected", "loopx"}, key); side >= 0 && len(f.check.Arms) == 2 {
+		return f.check.Arms[side]
+	}
+	if key == "loopx" && f.check.By == "loopx" {
+		return "LoopX"
+	} else if key == "loopx" {
+		return f.check.By
+	}
+	return key
+}
+
+var digest = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+func shortDigest(value string) string {
+	if digest.MatchString(value) {
+		return "SHA-256 " + value[:12]
+	}
+	return value
+}
+
+// others counts the rest of a group, and names its checks.
+func others(group []found) string {
+	if len(group) < 2 {
+		return ""
+	}
+	var checks []string
+	for _, f := range group[1:] {
+		if name := strings.TrimSuffix(f.check.Check, "_without_state_file"); !slices.Contains(checks, name) {
+			checks = append(checks, name)
+		}
+	}
+	count := "1 more difference"
+	if len(group) > 2 {
+		count = fmt.Sprintf("%d more differences", len(group)-1)
+	}
+	return count + ", probably of this cause, in " + strings.Join(checks, ", ")
+}
+
+// Code says whose code a check ran.
+func Code(r *evidence.Rehearsal, v evidence.CheckVerdict) string {
+	loopx := strings.TrimSpace("LoopX " + r.Environment.LoopX)
+	switch {
+	case v.By == "loopx" && strings.HasPrefix(v.Check, StoreChecks):
+		return "the store code of " + loopx
+	case v.By == "loopx":
+		return "the commands of " + loopx
+	case v.By == "gateway" || v.By == "witness":
+		return "the " + v.By + " of loopx-migrate"
+	}
+	return "loopx-migrate"
+}
+
+// After is how a rehearsal names, among what was not checked, the rest of an arm whose phase failed.
+func After(arm, phase string) string { return "arm " + arm + " from " + phase + " on" }
+
+// OfPhase is the error that ended a phase.
+func OfPhase(r *evidence.Rehearsal, p evidence.Phase) string {
+	i := slices.IndexFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == After(p.Arm, p.Name) })
+	if p.Error != "" || i < 0 {
+		return p.Error
+	}
+	return r.NotChecked[i].Why
+}

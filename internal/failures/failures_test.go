@@ -1,0 +1,48 @@
+package failures
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+func differs(by, check, arms string, differences ...parity.Difference) evidence.CheckVerdict {
+	return evidence.CheckVerdict{By: by, Check: check, Arms: strings.Fields(arms), Outcome: parity.Differs, Total: uint64(len(differences)), Differences: differences}
+}
+
+func TestCauses(t *testing.T) {
+	owner := func(arm, field string) parity.Difference {
+		return parity.Difference{Code: "loopx_differs", Arm: arm, TodoID: "todo_1", Field: field, Values: map[string]string{"expected": "ana", "loopx": "ben"}}
+	}
+	readers := []evidence.CheckVerdict{
+		differs("loopx", "loopx_leases", "sqlite file", owner("", "task-lease inspect: lease.owner")),
+		differs("loopx", "loopx_status", "sqlite file", owner("", "status: todos[0].claimed_by"), owner("", "status: leases[0].owner")),
+	}
+	inStore := owner("sqlite", "loadAuthority: head.leases[todo_1].owner")
+	inStore.Cursor, inStore.Readable = 7, map[string]string{"loopx": `"ben"`}
+	rows := parity.Difference{Code: "row_differs", Arm: "file", Cursor: 9, OperationID: "op", Field: "events[0].text", Values: map[string]string{"file": strings.Repeat("a", 64), "sqlite": "absent"}}
+	accepted := differs("parity", "head", "sqlite file", rows)
+	accepted.Accepted = 1
+
+	for name, c := range map[string]struct {
+		verdicts []evidence.CheckVerdict
+		want     string
+	}{
+		"two arms are both named": {readers, "[{arms sqlite and file disagree in check loopx_leases, run by the commands of LoopX 2.1.1 [[Todo todo_1] " +
+			"[field task-lease inspect: lease.owner] [sqlite ana] [file ben] [also 2 more differences, probably of this cause, in loopx_status]]}]"},
+		"store code explains the commands": {append(readers[:2:2], differs("loopx", "loopx_store_reads", "sqlite", inStore)),
+			"[{arm sqlite is wrong in check loopx_store_reads, run by the store code of LoopX 2.1.1 [[commit 7] [Todo todo_1] " +
+				`[field loadAuthority: head.leases[todo_1].owner] [expected ana] [LoopX "ben"] [also 3 more differences, probably of this cause, in loopx_leases, loopx_status]]}]`},
+		"another cause stays": {[]evidence.CheckVerdict{readers[0], differs("parity", "scans", "sqlite file postgresql", rows)},
+			"[{arm file is wrong in check scans, run by loopx-migrate [[kind row differs] [commit 9, operation op] [field events[0].text] [file SHA-256 aaaaaaaaaaaa] [sqlite absent]]} " +
+				"{arms sqlite and file disagree in check loopx_leases, run by the commands of LoopX 2.1.1 [[Todo todo_1] [field task-lease inspect: lease.owner] [sqlite ana] [file ben]]}]"},
+		"an accepted difference is none": {[]evidence.CheckVerdict{accepted}, "[]"},
+	} {
+		if got := fmt.Sprint(Causes(&evidence.Rehearsal{Verdicts: c.verdicts, Environment: evidence.Environment{LoopX: "2.1.1"}})); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+}

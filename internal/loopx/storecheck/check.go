@@ -1,0 +1,273 @@
+// Package storecheck runs the store code of an installed LoopX on a disposable copy of a store, and compares
+// its answers with the store contract and with what this program reads there.
+//
+// The modules and methods are LoopX's private names, so code that cannot be loaded is not a failure.
+package storecheck
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+// Store is a disposable store. The checks of writes change it.
+type Store struct {
+	Kind   authority.Kind
+	Goal   string
+	Path   string // of a journal or a SQLite database
+	Tenant string
+	// Database is how LoopX's PostgreSQL adapter reaches the server.
+	Database *sql.DB
+	// GatewayRoot, if set, is the runtime root for which the session's gateway serves the store, in place of the adapter.
+	GatewayRoot string
+	// Identity is the one that the selector names; only the gateway needs it.
+	Identity authority.Identity
+	// Sibling is the path that another Goal's store has beside this one.
+	Sibling func(goal string) string
+	// Read lends this program's verified view of a Goal's store at the same place.
+	Read func(ctx context.Context, goal string, use func(authority.View) error) error
+}
+
+// Result is the outcome of a check. It ends at its first difference, since later ones follow from that.
+type Result struct {
+	// Code names the code that ran.
+	Code       string
+	Compared   uint64
+	Difference *parity.Difference
+	Skipped    []Skipped
+	// Retry is the status of a commit that is repeated with the same content. Sound releases differ in it.
+	Retry string
+}
+
+// Skipped is what a check left out, and why.
+type Skipped struct{ What, Why string }
+
+// UnavailableError says why store code cannot be checked. That is not a fault of the code.
+type UnavailableError struct{ Why string }
+
+func (e *UnavailableError) Error() string { return e.Why }
+
+// modules are the file and class of each kind of store, below control_plane/coordination.
+var modules = map[authority.Kind][2]string{
+	authority.KindFile:       {"file_authority_store.ts", "FileAuthorityStore"},
+	authority.KindSQLite:     {"sqlite_authority_store.ts", "SqliteAuthorityStore"},
+	authority.KindPostgreSQL: {"postgresql_authority_store.ts", "PostgreSqlAuthorityStore"},
+}
+
+// Read has LoopX's code read a store: its identity, its head, its receipts and its history.
+func Read(ctx context.Context, s *loopx.Session, store Store) (Result, error) {
+	return run(ctx, s, store, func(c *checker) {
+		c.fail(store.Read(ctx, store.Goal, func(ours authority.View) error {
+			c.readHistory(ctx, ours, 0).readEdgeCases(ctx)
+			return nil
+		}))
+	})
+}
+
+// checker makes calls and compares their answers. After the first difference or error it does nothing.
+type checker struct {
+	Result
+	err     error
+	process *process
+	store   Store
+	at      location
+	batches bool // the store has readReceipts
+}
+
+func run(ctx context.Context, s *loopx.Session, store Store, check func(*checker)) (_ Result, err error) {
+	c := &checker{store: store, at: location{Goal: store.Goal, Tenant: store.Tenant}}
+	if err := c.locate(s.Package); err != nil {
+		return c.Result, err
+	}
+	if c.process, err = startProcess(ctx, s); err != nil {
+		return c.Result, err
+	}
+	defer c.process.stop()
+	if store.Kind == authority.KindPostgreSQL && store.GatewayRoot == "" {
+		c.process.relay = &relay{db: store.Database, taken: map[int]*sql.Conn{}}
+	}
+	described := canonical.MapOf(c.call("describe"))
+	problem := described.Text("reason")
+	if lacks := canonical.Texts(described["lacks"]); len(lacks) > 0 {
+		problem = "it has no method " + lacks[0]
+	}
+	if _, ended := errors.AsType[*loopx.RunError](c.err); ended {
+		problem = loopx.Explain(c.err)
+	}
+	if problem != "" {
+		problem, _, _ = strings.Cut(problem, "\n")
+		return c.Result, &UnavailableError{c.Code + " cannot be loaded: " + strings.ReplaceAll(problem, cmp.Or(s.Package, "loopx"), "loopx")}
+	}
+	c.batches = string(described["batches"]) == "true"
+	check(c)
+	return c.Result, cmp.Or(ctx.Err(), c.err)
+}
+
+// locate chooses the code that opens the store.
+func (c *checker) locate(pythonPackage string) error {
+	if root := c.store.GatewayRoot; root != "" {
+		c.Code, c.at.Directory, c.at.Identity = "the gateway", root, string(c.store.Identity)
+		return nil
+	}
+	file, class := modules[c.store.Kind][0], modules[c.store.Kind][1]
+	c.Code, c.at.Class, c.at.Module = class, class, filepath.Join(pythonPackage, "control_plane", "coordination", file)
+	if c.store.Path != "" {
+		c.at.Directory, c.at.Tenant = filepath.Dir(c.store.Path), ""
+	}
+	if pythonPackage == "" {
+		return &UnavailableError{"the program does not show where LoopX's package is; name LoopX's own script with --loopx"}
+	}
+	if _, err := os.Stat(c.at.Module); err != nil {
+		return &UnavailableError{"this LoopX has no control_plane/coordination/" + file}
+	}
+	return nil
+}
+
+func (c *checker) ended() bool { return c.err != nil || c.Difference != nil }
+
+func (c *checker) fail(err error) {
+	if !c.ended() {
+		c.err = err
+	}
+}
+
+func (c *checker) skip(what, why string) { c.Skipped = append(c.Skipped, Skipped{what, why}) }
+
+// call returns the answer of a method in canonical form, or nil once the check has ended.
+func (c *checker) call(method string, args ...any) []byte {
+	return c.callTogether(call{Method: method, Args: args})[0]
+}
+
+func (c *checker) callTogether(calls ...call) [][]byte {
+	none := make([][]byte, len(calls))
+	if c.ended() {
+		return none
+	}
+	for i := range calls {
+		calls[i].Store, calls[i].Args = c.at, append([]any{}, calls[i].Args...)
+	}
+	answers, err := c.process.run(calls...)
+	if relay := c.process.relay; relay != nil {
+		leaked, failure := relay.finish()
+		if err = cmp.Or(err, failure); err == nil && leaked {
+			c.differ(subject{about: calls[0].Method}, "connection", "released", "kept, or released inside a transaction")
+		}
+	}
+	for i := 0; i < len(answers) && err == nil; i++ {
+		answers[i], err = canonical.Append(nil, answers[i])
+	}
+	if c.fail(err); c.ended() {
+		return none
+	}
+	return answers
+}
+
+// subject is what an answer is about.
+type subject struct {
+	about     string // the method, and what is special about the call
+	cursor    authority.Cursor
+	operation string
+	by        string // who gave the answer, if not the code under test
+}
+
+func aboutCommit(about string, t authority.Transaction) subject {
+	return subject{about: about, cursor: t.Cursor, operation: t.OperationID}
+}
+
+// member is an expected member of an answer, in canonical form.
+type member struct {
+	name  string
+	value []byte
+}
+
+func text[T ~string](name string, value T) member {
+	return member{name, canonical.AppendString(nil, string(value))}
+}
+
+func status(value string) member { return text("status", value) }
+
+// position is a cursor and a revision, which are null before the first commit.
+func position(prefix string, cursor authority.Cursor, revision authority.Revision) []member {
+	if cursor == 0 {
+		return []member{{prefix + "cursor", null}, {prefix + "provider_revision", null}}
+	}
+	return []member{text(prefix+"cursor", cursor.String()), text(prefix+"provider_revision", revision)}
+}
+
+var null = []byte("null")
+
+// expect compares members of an answer, in their order. Others are ignored: a later release may add some.
+func (c *checker) expect(s subject, answer []byte, want ...member) {
+	if c.ended() {
+		return
+	}
+	c.Compared++
+	got := canonical.MapOf(answer)
+	for _, m := range want {
+		if bytes.Equal(m.value, got[m.name]) {
+			continue
+		}
+		at := jsondiff.First(m.value, got[m.name])
+		field := m.name + strings.TrimSuffix("."+at.Path, ".")
+		field = strings.Replace(field, ".[", "[", 1)
+		c.differ(s, field, jsondiff.Shareable(field, at.Left), jsondiff.Shareable(field, at.Right))
+		by := cmp.Or(s.by, "loopx")
+		c.Difference.TodoID, c.Difference.Readable = at.Todo, map[string]string{"expected": jsondiff.Readable(at.Left), by: jsondiff.Readable(at.Right)}
+		if m.name == "status" {
+			c.Difference.Readable = map[string]string{by: describe(got)}
+			c.Difference.Values[by] = strings.TrimSpace(c.Difference.Values[by] + " " + refusalCode(got))
+		}
+		return
+	}
+}
+
+// expectRefusal requires that a store neither answers nor says "missing".
+func (c *checker) expectRefusal(s subject, answer []byte) {
+	got := canonical.MapOf(answer)
+	if got.Text("status") == "unavailable" {
+		c.expect(s, answer)
+		return
+	}
+	if c.ended() {
+		return
+	}
+	if c.expect(s, answer, status("failed")); c.ended() {
+		c.Difference.Values["expected"] = "failed or unavailable"
+	}
+}
+
+func refusalCode(answer canonical.Map) string {
+	if code := cmp.Or(answer.Text("conflict_kind"), answer.Text("reason_code")); code != "" {
+		return "(" + jsondiff.Segment(code) + ")"
+	}
+	return ""
+}
+
+// describe words the status of an answer with LoopX's own reason, which may hold a path.
+func describe(answer canonical.Map) string {
+	said := strings.TrimSpace(cmp.Or(answer.Text("status"), jsondiff.Absent) + " " + refusalCode(answer))
+	if reason := answer.Text("reason"); reason != "" {
+		said += ": " + jsondiff.Readable([]byte(reason))
+	}
+	return said
+}
+
+// differ records a difference between two values that hold no text of a Todo.
+func (c *checker) differ(s subject, field string, want, got any) {
+	if !c.ended() {
+		c.Difference = &parity.Difference{Code: "loopx_differs", Cursor: s.cursor, OperationID: s.operation, Field: s.about + ": " + field,
+			Values: map[string]string{"expected": fmt.Sprint(want), cmp.Or(s.by, "loopx"): fmt.Sprint(got)}}
+	}
+}

@@ -1,0 +1,72 @@
+package storecheck
+
+import (
+	"bytes"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// tryOutages breaks the PostgreSQL adapter's connection before, during and after a commit.
+func (w *writing) tryOutages() {
+	relay := w.process.relay
+	if relay == nil || w.ended() {
+		return
+	}
+	commitDuring := func(o outage, about, want string) (t authority.Transaction, hit bool) {
+		t = w.nextMadeUp()
+		relay.outage, relay.imitated = o, false
+		answer := w.call("commitAuthority", requestFor(t, w.last().Revision))
+		if relay.outage = noOutage; !relay.imitated { // the adapter has no such statement
+			w.expectApplied(about, t, answer)
+			w.skip(about, "the adapter has no statement at which the connection could be broken")
+			return t, false
+		}
+		w.expect(subject{about: about, cursor: w.last().Cursor + 1, operation: t.OperationID}, answer, status(want))
+		return t, true
+	}
+	relay.outage = unreachable
+	w.expectReadsRefused("without a connection")
+	commitDuring(unreachable, "commitAuthority without a connection", "failed")
+	if t, hit := commitDuring(updateFails, "commitAuthority that fails before COMMIT", "failed"); hit {
+		w.expectReceipt("readReceipt of a commit that failed", t)
+	}
+	if t, hit := commitDuring(commitIsLost, "commitAuthority whose COMMIT is not answered", "ambiguous"); hit {
+		answer := w.call("readReceipt", idJSON(t.OperationID))
+		t.Cursor, t.Revision = w.last().Cursor+1, authority.Revision(canonical.MapOf(answer).Text("provider_revision"))
+		w.expect(aboutCommit("readReceipt of an ambiguous commit", t), answer, receiptOf(t)...)
+		w.commits = append(w.commits, t)
+	}
+}
+
+// expectReadsRefused requires that a store which cannot be read is not taken for an empty one.
+func (w *writing) expectReadsRefused(when string) {
+	id := idJSON(w.last().OperationID)
+	w.expectRefusal(subject{about: "loadAuthority " + when}, w.call("loadAuthority"))
+	w.expectRefusal(subject{about: "readReceipt " + when}, w.call("readReceipt", id))
+	w.expectRefusal(subject{about: "scanCommitted " + when}, w.call("scanCommitted", nil, 1))
+	if w.batches {
+		w.expectRefusal(subject{about: "readReceipts " + when}, w.call("readReceipts", []any{id}))
+	}
+}
+
+// tryDamage changes the receipts in the trial Goal's file, and then destroys the file.
+func (w *writing) tryDamage() {
+	if w.store.Path == "" || w.ended() {
+		return
+	}
+	content, err := system.ReadFile(w.store.Path)
+	w.fail(err)
+	replace := func(content []byte) { w.fail(atomicfile.Replace(w.store.Path, 0o600, content)) }
+	if changed := bytes.ReplaceAll(content, []byte("trial_receipt"), []byte("other_receipt")); !bytes.Equal(changed, content) {
+		replace(changed)
+		t := w.commits[1]
+		w.expectRefusal(aboutCommit("readReceipt of a damaged commit", t), w.call("readReceipt", idJSON(t.OperationID)))
+		w.expectRefusal(aboutCommit("scanCommitted of a damaged commit", t), w.call("scanCommitted", cursorJSON(t.Cursor-1), 1))
+	}
+	replace(bytes.Repeat([]byte("damaged "), 1<<10))
+	w.expectReadsRefused("of a damaged store")
+	w.expect(subject{about: "commitAuthority to a damaged store"}, w.call("commitAuthority", requestFor(w.nextMadeUp(), "")), status("failed"))
+}

@@ -1,0 +1,91 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+// smallGoal is made by LoopX, in SQLite, with two agents and one Todo.
+func smallGoal(b *testing.B) goal {
+	g := goal{b, b.TempDir(), fixture.SHA256([]byte(goalID))}
+	project := filepath.Join(g.root, "project")
+	must(b, os.Mkdir(project, 0o700))
+	for _, words := range [][]string{
+		{"bootstrap", "--project", project, "--objective", "Ship it"},
+		{"register-agent", "--agent-id", "ana", "--execute"},
+		{"register-agent", "--agent-id", "ben", "--execute"},
+		{"todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] Paint the crane"},
+	} {
+		command(b, nil, g.lineBy(installed.loopx, words...)...).done(b)
+	}
+	return g
+}
+
+func (g goal) timeRehearsal(program, arms string) perf.Cost {
+	cmd := exec.Command(program, "--registry", g.registry(), "--goal-id", goalID, "rehearse", "--arms", arms)
+	cmd.Env = append(os.Environ(), "NODE_COMPILE_CACHE=") // users have none
+	cost, err := perf.Run(cmd)
+	must(g.t, err)
+	return cost
+}
+
+// BenchmarkInteropRehearsal compares the default rehearsal with that of release 0.5.0. "x" is the share of its time.
+func BenchmarkInteropRehearsal(b *testing.B) {
+	for _, arms := range []string{"file,sqlite", "file,sqlite,postgresql"} {
+		b.Run(arms, func(b *testing.B) {
+			g, now, then := smallGoal(b), program(b, built), released.Program(b, "dedd2185", "loopx-migrate")
+			for b.Loop() {
+				ours, earlier := g.timeRehearsal(now, arms), g.timeRehearsal(then, arms)
+				b.ReportMetric(ours.Wall.Seconds(), "s")
+				b.ReportMetric(earlier.Wall.Seconds(), "s-0.5.0")
+				b.ReportMetric(ours.Wall.Seconds()/earlier.Wall.Seconds(), "x")
+			}
+		})
+	}
+}
+
+// BenchmarkInteropRehearsalGrowth compares a history of 5,000 commits with one of 500. The memory is that of loopx-migrate alone.
+func BenchmarkInteropRehearsalGrowth(b *testing.B) {
+	short, long := smallGoal(b), smallGoal(b)
+	short.repeatLastCommit(500)
+	long.repeatLastCommit(5000)
+	for b.Loop() {
+		costs := []perf.Cost{short.timeRehearsal(program(b, built), "file,sqlite"), long.timeRehearsal(program(b, built), "file,sqlite")}
+		for i, name := range []string{"short", "long"} {
+			b.ReportMetric(costs[i].Wall.Seconds(), "s-"+name)
+			b.ReportMetric(float64(costs[i].Peak)/1e6, "MB-"+name)
+		}
+		b.ReportMetric(costs[1].Wall.Seconds()/costs[0].Wall.Seconds(), "x-time")
+		b.ReportMetric(float64(costs[1].Peak)/float64(costs[0].Peak), "x-memory")
+	}
+}
+
+// repeatLastCommit lengthens the history of a Goal in SQLite.
+func (g goal) repeatLastCommit(length authority.Cursor) {
+	ctx := g.t.Context()
+	s, err := store.Opener{}.Open(ctx, side.Ref{Kind: authority.KindSQLite, Goal: goalID, Path: g.database(), Access: side.AccessWrite})
+	must(g.t, err)
+	head, err := s.Load(ctx)
+	must(g.t, err)
+	page, err := s.Scan(ctx, head.Cursor-1, 1)
+	must(g.t, err)
+	last := page.Transactions[0]
+	for at := (authority.Applied{Cursor: head.Cursor, Revision: head.Revision}); at.Cursor < length; {
+		at, err = s.Commit(ctx, authority.CommitRequest{Expected: at.Revision, OperationID: fmt.Sprint("again-", at.Cursor),
+			Events: last.Events, Projection: last.Projection, Receipts: last.Receipts})
+		must(g.t, err)
+	}
+	must(g.t, s.Close())
+}

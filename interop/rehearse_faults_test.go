@@ -1,0 +1,90 @@
+//go:build interop && linux
+
+package interop
+
+// storeFault is a change to one of the stores of LoopX 2.1.1.
+type storeFault struct {
+	name, arm string
+	// shows is in the field of the first difference.
+	shows string
+	// edits are pairs of a text that occurs once in the store's source and its replacement.
+	edits []string
+	// file is that source, if it is not the arm's own.
+	file string
+}
+
+func fault(arm, name, shows string, edits ...string) storeFault {
+	return storeFault{name: name, arm: arm, shows: shows, edits: edits}
+}
+
+// sampledFaults run in CI, one for each store.
+var sampledFaults = []storeFault{
+	fault("sqlite", "events are not stored", "read back by loopx-migrate: events[0]",
+		`      const identity = current?.identity ?? this.identity(db);`, `      normalized.events = []; const identity = current?.identity ?? this.identity(db);`),
+	fault("file", "the last page says that there is more", "has_more",
+		`return scan.page(document.scan(start, limit + 1), document);`, `return {...scan.page(document.scan(start, limit + 1), document), has_more: true};`),
+	fault("postgresql", "a lost answer to COMMIT is called a failure", "COMMIT is not answered: status",
+		"status: \"ambiguous\",\n          reason_code: \"commit_outcome_unknown\"", "status: \"failed\",\n          reason_code: \"commit_outcome_unknown\""),
+}
+
+var otherFaults = []storeFault{
+	fault("sqlite", "the expected revision is not checked", "commitAuthority on the revision before the newest",
+		`if (!conflict && revision !== normalized.expected_provider_revision)`, `if (false)`),
+	fault("sqlite", "no checkpoint after the first", "commitAuthority",
+		`if (isAuthorityStateCheckpoint(next)) {`, `if (next === 1n) {`),
+	fault("sqlite", "old receipts are missing", "readReceipts: status",
+		"        if (!row) return null;\n        const cursor = this.decodeCommitRow(row).cursor;",
+		"        if (!row) return null;\n        const cursor = this.decodeCommitRow(row).cursor;\n        if (head.state.cursor - cursor > 3n) return null;"),
+	fault("sqlite", "scanned commits have no receipts", "receipts[0]",
+		`projection: replay.snapshot(), events: row.events, receipts: row.receipts});`, `projection: replay.snapshot(), events: row.events, receipts: []});`),
+
+	fault("sqlite", "the head has another agent's lease", "loadAuthority: head.leases",
+		`provider_revision: current.provider_revision, head: current.state.projection};`,
+		`provider_revision: current.provider_revision, head: JSON.parse(JSON.stringify(current.state.projection).replaceAll('"owner":"agent-south"', '"owner":"agent-north"'))};`),
+	fault("sqlite", "a used id with other content is taken for a retry", "used id",
+		`if (digest === row.commit_digest) replayResult`, `replayResult`),
+	fault("sqlite", "a batch drops repeated ids", "number of results",
+		`const missing = (): AuthorityStoreReceiptBatchResult`, `operationIds = [...new Set(operationIds)]; const missing = (): AuthorityStoreReceiptBatchResult`),
+	fault("sqlite", "a receipt names the head's revision", "readReceipts: provider_revision",
+		"provider_revision: `${identity}:${row.cursor}`, receipts: row.receipts});", "provider_revision: head.provider_revision, receipts: row.receipts});"),
+	fault("sqlite", "one receipt is cut to its first item", "readReceipt: receipts[1]",
+		`return batch.status === "receipts" ? batch.results[0]! : batch;`,
+		`const one: any = batch.status === "receipts" ? batch.results[0]! : batch; return one.receipts ? {...one, receipts: one.receipts.slice(0, 1)} : one;`),
+	fault("sqlite", "the identity is not the database's", "storeIdentity",
+		`async storeIdentity(): Promise<AuthorityStoreIdentityResult> {`,
+		`async storeIdentity(): Promise<AuthorityStoreIdentityResult> { return {status: "available", store_identity: "sqlite:" + "0".repeat(32)};`),
+	fault("sqlite", "a damaged database is called empty", "loadAuthority of a damaged store",
+		"head: current.state.projection};\n    } catch (error) { return readFailure(error); }", "head: current.state.projection};\n    } catch (error) { return {status: \"missing\"}; }"),
+
+	fault("file", "the head names the cursor before", "loadAuthority: cursor",
+		"          cursor: verified.cursor,", "          cursor: String(Math.max(1, Number(verified.cursor) - 1)),"),
+	fault("file", "the head is the cache's own", "",
+		`head: structuredClone(verified.head),`, `head: verified.head,`),
+	fault("file", "a retry ignores the state", "another state",
+		`projection: historical.projection};`, `projection: normalized.next_projection};`),
+	fault("file", "a commit without a revision always passes", "on no revision",
+		`if ((current?.provider_revision ?? null) !== normalized.expected_provider_revision) {`,
+		`if (normalized.expected_provider_revision !== null && (current?.provider_revision ?? null) !== normalized.expected_provider_revision) {`),
+	fault("file", "commits take no lock", "two writers",
+		"      return await withFileMutationLock(this.path, async () => {\n        let identity: string;", "      return await ((_: string, f: any) => f())(this.path, async () => {\n        let identity: string;"),
+	fault("file", "ids are trimmed", "invalid id",
+		`normalized = requireAuthorityStoreId(operationId, "operation id");`+"\n    } catch (error) {\n      return {\n        status: \"failed\",\n        reason_code: \"invalid_operation_id\"",
+		`normalized = requireAuthorityStoreId(operationId.trim(), "operation id");`+"\n    } catch (error) {\n      return {\n        status: \"failed\",\n        reason_code: \"invalid_operation_id\""),
+	fault("file", "a batch is sorted", "readReceipts",
+		`results: normalized.map((id)`, `results: normalized.sort().map((id)`),
+	fault("file", "the identity changes with each call", "storeIdentity",
+		`return { status: "available", store_identity: await this.readStoreIdentity() };`, `return { status: "available", store_identity: "file:" + randomUUID().replaceAll("-", "") };`),
+
+	fault("postgresql", "only the first receipt is stored", "receipts[1]",
+		`of normalized.receipts.entries()`, `of normalized.receipts.slice(0, 1).entries()`),
+	fault("postgresql", "another server's revision is accepted", "another store's revision",
+		`(expectedRevision !== null && expectedRevision.store_identity !== storeIdentity)`, `false`),
+	fault("postgresql", "a receipt is looked up in every Goal", "readReceipt",
+		`AND commit.goal_id = $2 AND commit.operation_id = $3`, `AND $2::text IS NOT NULL AND commit.operation_id = $3`),
+	fault("postgresql", "a scan begins one commit early", "scanCommitted",
+		`AND commit.cursor > $3::bigint`, `AND commit.cursor >= $3::bigint`),
+	fault("postgresql", "the head lacks its leases", "loadAuthority: head.leases",
+		`head: structuredClone(head.head),`, `head: {...head.head, leases: undefined},`),
+	fault("postgresql", "the identity is spelled in capitals", "storeIdentity",
+		`store_identity: await requireStoreIdentity(connection) };`, `store_identity: (await requireStoreIdentity(connection)).toUpperCase() };`),
+}

@@ -1,0 +1,170 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+// checkout is a private copy of LoopX 2.1.1 whose sources a test may change.
+type checkout struct{ program, coordination string }
+
+func newCheckout(t *testing.T) checkout {
+	t.Helper()
+	found, err := filepath.Glob(filepath.Join(environmentOf(newest), "lib", "*", "site-packages", "loopx"))
+	must(t, err)
+	dir := t.TempDir()
+	must(t, exec.Command("cp", "-a", found[0], dir).Run()) // with their times, so that the bytecode stays valid
+	c := checkout{filepath.Join(dir, "bin", "loopx"), filepath.Join(dir, "loopx", "control_plane", "coordination")}
+	python := filepath.Join(environmentOf(newest), "bin", "python")
+	layFile(t, c.program, []byte("#!"+python+"\nimport sys\nsys.path.insert(0, '"+dir+"')\nfrom loopx.entrypoint import main\nsys.exit(main())\n"))
+	must(t, os.Chmod(c.program, 0o700))
+	return c
+}
+
+// plant changes a store's source until the test ends.
+func (c checkout) plant(t *testing.T, f storeFault) {
+	t.Helper()
+	path := filepath.Join(c.coordination, cmp.Or(f.file, f.arm+"_authority_store.ts"))
+	sound, err := os.ReadFile(path)
+	must(t, err)
+	text := string(sound)
+	for edit := range slices.Chunk(f.edits, 2) {
+		if n := strings.Count(text, edit[0]); n != 1 {
+			t.Fatalf("%q occurs %d times", edit[0], n)
+		}
+		text = strings.Replace(text, edit[0], edit[1], 1)
+	}
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	t.Cleanup(func() { must(t, os.WriteFile(path, sound, 0o600)) })
+}
+
+// rehearsesWith rehearses with the shortest workload, and returns the result as it is in the file.
+func (d *desk) rehearsesWith(t *testing.T, loopx, arms string) (answer, *evidence.Rehearsal) {
+	t.Helper()
+	out := filepath.Join(t.TempDir(), "rehearsal.json")
+	argv := []string{program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--output", "json", "--loopx", loopx, "rehearse", "--operations", "1", "--out", out}
+	if arms != "" {
+		argv = append(argv, "--arms", arms)
+	}
+	a := command(t, nil, argv...)
+	text, err := os.ReadFile(out)
+	if err != nil {
+		t.Fatalf("no result: %d %s", a.exit, a.text)
+	}
+	if bytes.Contains(text, []byte("Task 0")) || bytes.Contains(text, []byte("Rehearse todo_")) {
+		t.Errorf("the result holds the text of a Todo: %s", text)
+	}
+	must(t, evidence.Private{}.Scan("rehearsal.json", text))
+	report, err := evidence.DecodeRehearsal(text)
+	must(t, err)
+	return a, report
+}
+
+func findsFaults(t *testing.T, faults []storeFault) {
+	d, c := newDesk(t, newest), newCheckout(t)
+	for _, f := range faults {
+		t.Run(f.arm+"/"+f.name, func(t *testing.T) {
+			c.plant(t, f)
+			a, report := d.rehearsesWith(t, c.program, strings.Replace(f.arm, "sqlite", "file", 1)) // the source is in SQLite
+			first, err := json.Marshal(report.First)
+			must(t, err)
+			t.Logf("%s", first)
+			if a.exit != 4 || report.OddArm != f.arm || !strings.Contains(report.First.Field, f.shows) || len(report.First.Values) != 2 {
+				t.Errorf("exit status %d: %s", a.exit, a.is("sentence"))
+			}
+		})
+	}
+}
+
+func TestRehearsalFindsFaultsInLoopXStores(t *testing.T) {
+	t.Parallel()
+	findsFaults(t, sampledFaults)
+}
+
+func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
+	t.Parallel()
+	findsFaults(t, otherFaults)
+}
+
+// storeChecks lists who read and who wrote each arm without a difference.
+func storeChecks(report *evidence.Rehearsal) string {
+	var passed []string
+	for _, v := range report.Verdicts {
+		if name, is := strings.CutPrefix(v.Check, "loopx_store_"); is && name != "retries" && v.Outcome == parity.Equal && v.Compared > 0 {
+			passed = append(passed, v.By+" "+name+" "+v.Arms[0])
+		}
+	}
+	slices.Sort(passed)
+	return strings.Join(passed, ", ")
+}
+
+func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
+	t.Parallel()
+	const local = "loopx reads file, loopx reads sqlite, loopx writes file, loopx writes sqlite"
+	const all = "loopx reads file, loopx reads postgresql, loopx reads sqlite, loopx writes file, loopx writes postgresql, loopx writes sqlite"
+	for release := range strings.FieldsSeq("1.1.0 1.2.0 1.2.4 1.3.0 1.4.2 2.0.0 2.1.1") {
+		for _, source := range []string{"markdown", "store"} {
+			if !available(release, "") {
+				continue
+			}
+			t.Run(release+"/"+source, func(t *testing.T) {
+				var d *desk
+				arms, want := "", local
+				switch {
+				case source == "markdown" && release <= "1.2.0": // they cannot open a new journal
+					d, want = markdownDesk(t, release), "loopx reads sqlite, loopx writes sqlite"
+				case source == "markdown":
+					d = markdownDesk(t, release)
+				case release <= "1.2.0":
+					d = fixtureDesk(t, map[string]string{"1.1.0": "goal-file-v0", "1.2.0": promotedV0}[release], release)
+				case release < "1.4":
+					d = markdownDesk(t, release)
+					d.move(cutoverTo("file:", "--writers-stopped")...)
+					d.addTodo().done(t)
+				default:
+					d = newDesk(t, release)
+				}
+				if release >= "2" {
+					arms, want = "file,sqlite,postgresql", all
+				}
+				a, report := d.rehearsesWith(t, d.path, arms)
+				t.Logf("not checked: %v", report.NotChecked)
+				if got := storeChecks(report); a.exit != 0 || got != want {
+					t.Errorf("exit status %d, passed %s; first %+v: %s", a.exit, got, report.First, a.is("sentence"))
+				}
+			})
+		}
+	}
+}
+
+// The journal's module has another name, SQLite's exports another class, and the PostgreSQL adapter is gone.
+func TestLongRehearsalWithMovedStoreModules(t *testing.T) {
+	t.Parallel()
+	later := imitate(t, "2.4.1", "file_authority_store.ts", "journal_store.ts", "SqliteAuthorityStore", "SqliteStore", "postgresql_authority_store.ts", "private_store.ts")
+	modules := filepath.Join(filepath.Dir(filepath.Dir(later)), "lib", "python3", "site-packages", "loopx", "control_plane", "coordination")
+	must(t, os.Rename(filepath.Join(modules, "file_authority_store.ts"), filepath.Join(modules, "journal_store.ts")))
+	must(t, os.Rename(filepath.Join(modules, "postgresql_authority_store.ts"), filepath.Join(modules, "private_store.ts")))
+	a, report := newDesk(t, newest).rehearsesWith(t, later, "file,postgresql")
+	if got := storeChecks(report); a.exit != 0 || got != "gateway reads postgresql, gateway writes postgresql" {
+		t.Errorf("exit status %d, passed %s; first %+v: %s", a.exit, got, report.First, a.is("sentence"))
+	}
+	for arm, why := range map[string]string{"file": "has no control_plane/coordination/file_authority_store.ts", "sqlite": "does not export SqliteAuthorityStore", "postgresql": "the gateway was checked"} {
+		if !slices.ContainsFunc(report.NotChecked, func(n evidence.NotChecked) bool {
+			return n.What == "LoopX's store code on arm "+arm && strings.Contains(n.Why, why)
+		}) {
+			t.Errorf("%s is not listed: %v", arm, report.NotChecked)
+		}
+	}
+}

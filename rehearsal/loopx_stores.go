@@ -1,0 +1,168 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/storecheck"
+	"github.com/loopx-project/loopx-migrate/parity"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Names of the checks of LoopX's store code.
+const (
+	checkStoreReads   = failures.StoreChecks + "reads"
+	checkStoreWrites  = failures.StoreChecks + "writes"
+	checkStoreRetries = failures.StoreChecks + "retries" // the journal against SQLite
+)
+
+// byGateway says that the gateway stood in for LoopX's PostgreSQL adapter.
+const byGateway = "gateway"
+
+// checkStore has LoopX's store code read the copy of an arm that has the workload, and write the workload
+// to the copy that lacks it.
+func (r *run) checkStore(ctx context.Context, a *arm, worked *trial) error {
+	if a.kind == authority.KindLegacy {
+		return nil
+	}
+	if _, err := r.runStoreCheck(checkStoreReads, worked, func(store storecheck.Store) (storecheck.Result, error) {
+		return storecheck.Read(ctx, worked.Session, store)
+	}); err != nil || a.unworked == nil {
+		return err
+	}
+	written, err := r.runStoreCheck(checkStoreWrites, a.unworked, func(store storecheck.Store) (storecheck.Result, error) {
+		return storecheck.Write(ctx, a.unworked.Session, store, func(ctx context.Context, use func(authority.View) error) error {
+			return r.view(ctx, r.ownPlace(a.at, a.kind, side.AccessUntouched), use)
+		})
+	})
+	if written.Difference == nil {
+		a.retry = written.Retry
+	}
+	return err
+}
+
+// runStoreCheck runs a check on a copy and reports it. Where LoopX's PostgreSQL adapter cannot run, the gateway does.
+func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) (storecheck.Result, error)) (result storecheck.Result, err error) {
+	what, by := "LoopX's store code on arm "+t.arm, byLoopX
+	store := t.store()
+	if why := t.storeCodeProblem(); why != "" {
+		err = &storecheck.UnavailableError{Why: why}
+	} else if result, err = t.withDatabase(store, check); err == nil {
+		result.Code += " of LoopX " + r.report.Environment.LoopX
+	}
+	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is && t.kind == authority.KindPostgreSQL {
+		r.leaveOnce(what, r.shareable(unavailable.Why, "it cannot be loaded")+"; the gateway was checked in its place")
+		what, by = "the gateway on arm "+t.arm, byGateway
+		store.GatewayRoot = t.at.place.Root()
+		if selected := fence.ReadSelector(t.at.place).Selection; selected != nil {
+			store.Identity = selected.StoreIdentity
+		}
+		result, err = check(store)
+	}
+	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is {
+		r.leaveOnce(what, r.shareable(unavailable.Why, "it cannot be loaded"))
+		return storecheck.Result{}, nil
+	}
+	if err != nil {
+		return result, err
+	}
+	v := newVerdict(name, t.arm)
+	v.By, v.Compared, v.Notes = by, result.Compared, []string{"ran " + result.Code}
+	if result.Difference != nil {
+		v.differs(*result.Difference)
+	}
+	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
+	for _, s := range result.Skipped {
+		r.leaveOnce(what+": "+s.What, s.Why)
+	}
+	return result, nil
+}
+
+// storeCodeProblem says why LoopX's store code must not run on a copy, or "" if it may.
+func (t *trial) storeCodeProblem() string {
+	if problem := t.run.program.Release.Problem(loopx.Layout{Kind: t.kind}); problem != nil {
+		return problem.Detail
+	}
+	size := sizeOf(t.run.ownPlace(t.at, t.kind, side.AccessUntouched))
+	switch {
+	case t.kind == authority.KindFile:
+		if bytes, err := size(); err == nil && bytes > t.run.Stores.JournalLimit() {
+			return "the journal is longer than LoopX can read"
+		}
+	case t.kind == authority.KindPostgreSQL && t.run.Database == nil:
+		return "the caller gave no connection for its statements"
+	case t.kind == authority.KindPostgreSQL && t.Session.Account() != nil:
+		return "LoopX runs as another user, whose statements must not run with this user's rights in the server"
+	}
+	return ""
+}
+
+func (t *trial) withDatabase(store storecheck.Store, check func(storecheck.Store) (storecheck.Result, error)) (_ storecheck.Result, err error) {
+	if t.kind == authority.KindPostgreSQL {
+		if store.Database, err = t.run.Database(t.run.Server.URL); err != nil {
+			return storecheck.Result{}, err
+		}
+		defer side.Closing(store.Database, &err)
+	}
+	return check(store)
+}
+
+// store describes the copy's store for a check.
+func (t *trial) store() storecheck.Store {
+	refOf := func(goal string) side.Ref {
+		at := t.at
+		at.place, _ = authority.NewPlace(at.place.Root(), goal) // the root is valid, and so are the check's Goal ids
+		return t.run.ownPlace(at, t.kind, side.AccessUntouched)
+	}
+	own := refOf(t.at.place.GoalID())
+	return storecheck.Store{Kind: t.kind, Goal: own.Goal, Path: own.Path, Tenant: own.Tenant,
+		Sibling: func(goal string) string { return refOf(goal).Path },
+		Read: func(ctx context.Context, goal string, use func(authority.View) error) error {
+			return t.run.view(ctx, refOf(goal), use)
+		}}
+}
+
+// view lends a verified view of a store.
+func (r *run) view(ctx context.Context, ref side.Ref, use func(authority.View) error) error {
+	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) (err error) {
+		view, err := store.View(ctx)
+		if err != nil {
+			return err
+		}
+		defer side.Closing(view, &err)
+		return use(view)
+	})
+}
+
+// storeMisreads reports whether LoopX's store code gives a wrong answer for a copy.
+func (t *trial) storeMisreads(ctx context.Context) bool {
+	if t.kind == authority.KindLegacy || t.kind == authority.KindPostgreSQL || t.storeCodeProblem() != "" {
+		return false
+	}
+	result, err := storecheck.Read(ctx, t.Session, t.store())
+	return err == nil && result.Difference != nil
+}
+
+// compareRetries requires the journal and SQLite of one release to answer a repeated commit alike. The
+// PostgreSQL adapter of sound releases answers with a conflict where those two return the original result.
+func (r *run) compareRetries() {
+	var arms []string
+	answers := map[string]string{}
+	for _, a := range r.arms {
+		if a.retry != "" && a.kind != authority.KindPostgreSQL {
+			arms, answers[a.name] = append(arms, a.name), a.retry
+		}
+	}
+	if len(arms) < 2 {
+		return
+	}
+	v := newVerdict(checkStoreRetries, arms...)
+	if v.Compared++; answers[arms[0]] != answers[arms[1]] {
+		v.add(parity.Difference{Code: "loopx_differs", Field: "commitAuthority, a retry of the newest commit: status", Values: answers})
+	}
+	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
+}

@@ -1,0 +1,69 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+)
+
+// sessions are those in which LoopX works on the copies. As on a real host, one background process serves
+// all local stores. PostgreSQL needs a second one, which has the hook.
+type sessions struct {
+	mu      sync.Mutex
+	local   *loopx.Session
+	hooked  map[string]*loopx.Session // by the runtime root that the gateway serves, "" for any
+	cleanUp []func() error
+}
+
+// session returns the session for a copy, and gives it access to the copy's files.
+func (r *run) session(ctx context.Context, at copied, kind authority.Kind) (_ *loopx.Session, err error) {
+	all := r.sessions
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.local == nil {
+		if all.local, err = r.startSession(ctx, nil); err != nil {
+			return nil, err
+		}
+	}
+	if err := all.local.Give(at.dir); err != nil || kind != authority.KindPostgreSQL {
+		return all.local, err
+	}
+	config := gateway.Config{Stores: r.Stores, Server: r.Server.URL}
+	if as := all.local.Account(); as != nil { // another user must not choose the root that this one reads
+		config.Root, config.Users = at.place.Root(), []int{as.UID}
+	}
+	if all.hooked[config.Root] == nil {
+		variables, stop, err := gateway.Start(config, nil)
+		if err != nil {
+			return nil, err
+		}
+		all.cleanUp = append(all.cleanUp, stop)
+		if all.hooked[config.Root], err = r.startSession(ctx, variables); err != nil {
+			return nil, err
+		}
+	}
+	return all.hooked[config.Root], nil
+}
+
+func (r *run) startSession(ctx context.Context, variables []string) (*loopx.Session, error) {
+	s, err := r.installed.Isolated(ctx)
+	if err != nil {
+		return nil, unanswered(err)
+	}
+	s.Env = append(s.Env, variables...)
+	s.ShareImports()
+	r.sessions.cleanUp = append(r.sessions.cleanUp, s.Close)
+	return s, nil
+}
+
+// close ends LoopX's processes, and then the gateways that they use.
+func (s *sessions) close() (err error) {
+	for i := len(s.cleanUp) - 1; i >= 0; i-- {
+		err = errors.Join(err, s.cleanUp[i]())
+	}
+	return err
+}
