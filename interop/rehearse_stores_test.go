@@ -75,12 +75,12 @@ func (d *desk) rehearsesWith(t *testing.T, loopx, arms string) (answer, *evidenc
 func findsFaults(t *testing.T, faults []storeFault) {
 	d, c := newDesk(t, newest), newCheckout(t)
 	for _, f := range faults {
-		t.Run(f.arm+"/"+f.name, func(t *testing.T) {
+		t.Run(f.name, func(t *testing.T) {
 			c.plant(t, f)
 			a, report := d.rehearsesWith(t, c.program, strings.Replace(f.arm, "sqlite", "file", 1)) // the source is in SQLite
 			first, err := json.Marshal(report.First)
 			must(t, err)
-			t.Logf("%s", first)
+			t.Logf("%s: %s", f.name, first)
 			if a.exit != 4 || report.OddArm != f.arm || !strings.Contains(report.First.Field, f.shows) || len(report.First.Values) != 2 {
 				t.Errorf("exit status %d: %s", a.exit, a.is("sentence"))
 			}
@@ -94,8 +94,12 @@ func TestRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 }
 
 func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
-	t.Parallel()
-	findsFaults(t, otherFaults)
+	for _, arm := range []string{"sqlite", "file", "postgresql"} {
+		t.Run(arm, func(t *testing.T) {
+			t.Parallel()
+			findsFaults(t, slices.DeleteFunc(slices.Clone(otherFaults), func(f storeFault) bool { return f.arm != arm }))
+		})
+	}
 }
 
 // storeChecks lists who read and who wrote each arm without a difference.

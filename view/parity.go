@@ -62,8 +62,5 @@ func Difference(d parity.Difference) string {
 			parts = append(parts, p[0]+" "+p[1])
 		}
 	}
-	if value := d.Values["loopx"]; value != "" && len(strings.Trim(value, "0123456789abcdef")) > 0 { // a digest would not help the reader
-		parts = append(parts, "LoopX: "+value)
-	}
 	return strings.Join(parts, ", ")
 }

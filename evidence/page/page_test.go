@@ -48,8 +48,8 @@ func says(t *testing.T, name, page string, texts ...string) {
 func TestProblemsComeFirst(t *testing.T) {
 	page := rendered(t, "failed", spoilt())
 	checks := strings.Index(page, `id="checks"`)
-	for _, wrong := range []string{"arm postgresql is wrong in check receipts", "receipt differs", "commit: 2917, operation op-2917", "receipts[0].targets",
-		"in check lineage, run by loopx-migrate", "planted repeated operation id was not found", "Failed: rollback of arm", "A write went through while the Goal was frozen",
+	for _, wrong := range []string{"arm postgresql failed check receipts", "receipt differs", "commit: 2917, operation op-2917", "receipts[0].targets",
+		"check lineage, run with loopx-migrate", "planted repeated operation id was not found", "Failed: rollback of arm", "A write went through while the Goal was frozen",
 		"the real Goal changed", "7.1 s instead of 5 s", "the way back was not proved"} {
 		if at := strings.Index(page, wrong); at < 0 || at > checks {
 			t.Errorf("%q stands at %d, the checks at %d", wrong, at, checks)

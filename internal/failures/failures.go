@@ -118,11 +118,11 @@ func lastName(field string) string { return field[strings.LastIndexAny(field, ".
 
 func describe(r *evidence.Rehearsal, group []found) Cause {
 	f := group[0]
-	arm := "arms " + strings.Join(f.check.Arms, " and ") + " disagree"
+	verdict := "arms " + strings.Join(f.check.Arms, " and ") + " disagree in"
 	if name := cmp.Or(f.Arm, strings.Join(f.check.Arms, "")); f.Arm != "" || len(f.check.Arms) == 1 {
-		arm = "arm " + strings.Replace(name, "source", string(r.Plan.SourceKind), 1) + " is wrong"
+		verdict = "arm " + strings.Replace(name, "source", string(r.Plan.SourceKind), 1) + " failed"
 	}
-	c := Cause{Title: fmt.Sprintf("%s in check %s, run by %s", arm, f.check.Check, Code(r, *f.check))}
+	c := Cause{Title: fmt.Sprintf("%s check %s, run with %s", verdict, f.check.Check, Code(r, *f.check))}
 	add := func(label, text string) {
 		if text != "" {
 			c.Lines = append(c.Lines, [2]string{label, text})
@@ -155,12 +155,13 @@ func (f found) label(key string) string {
 	if side := slices.Index([]string{"expected", "loopx"}, key); side >= 0 && len(f.check.Arms) == 2 {
 		return f.check.Arms[side]
 	}
-	if key == "loopx" && f.check.By == "loopx" {
-		return "LoopX"
-	} else if key == "loopx" {
-		return f.check.By
+	switch {
+	case key != "loopx":
+		return key
+	case f.check.By == "gateway":
+		return "gateway"
 	}
-	return key
+	return "LoopX"
 }
 
 var digest = regexp.MustCompile(`^[0-9a-f]{64}$`)
