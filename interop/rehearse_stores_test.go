@@ -63,7 +63,7 @@ func (d *desk) rehearsesWith(t *testing.T, loopx, arms string) (answer, *evidenc
 	if err != nil {
 		t.Fatalf("no result: %d %s", a.exit, a.text)
 	}
-	if bytes.Contains(text, []byte("Task 0")) || bytes.Contains(text, []byte("Rehearse todo_")) {
+	if bytes.Contains(text, []byte("[P")) {
 		t.Errorf("the result holds the text of a Todo: %s", text)
 	}
 	must(t, evidence.Private{}.Scan("rehearsal.json", text))
@@ -94,10 +94,11 @@ func TestRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 }
 
 func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
-	for _, arm := range []string{"sqlite", "file", "postgresql"} {
-		t.Run(arm, func(t *testing.T) {
+	t.Parallel()
+	for faults := range slices.Chunk(otherFaults, 9) { // each group changes a copy of its own
+		t.Run("", func(t *testing.T) {
 			t.Parallel()
-			findsFaults(t, slices.DeleteFunc(slices.Clone(otherFaults), func(f storeFault) bool { return f.arm != arm }))
+			findsFaults(t, faults)
 		})
 	}
 }

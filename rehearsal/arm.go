@@ -47,8 +47,8 @@ type arm struct {
 	curve  curve
 	// earlier are the legacy files before the last operation that changed them.
 	earlier *witness.Files
-	// unworked is LoopX's copy from before the workload, nil if LoopX cannot read the arm.
-	unworked *trial
+	// unworked and worked are LoopX's copies from before and after the workload, nil if it cannot read the arm.
+	unworked, worked *trial
 	// retry is how LoopX's store code answered a repeated commit, "" if that is not known.
 	retry string
 }

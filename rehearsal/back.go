@@ -49,7 +49,7 @@ func (r *run) back(ctx context.Context) error {
 			return err
 		}
 	}
-	if r.LoopX == nil {
+	if !r.commands {
 		return nil
 	}
 	return r.sideBySide("loopx_after_rollback", returned, func(r *run, a *arm) error {

@@ -112,14 +112,14 @@ func (r *run) readable(ctx context.Context, at copied, kind authority.Kind, arm 
 	return why == "", nil
 }
 
-// tryLoopX has LoopX's store code and its commands read and write copies of each arm, as they will after the migration.
-func (r *run) tryLoopX(ctx context.Context) error {
-	if r.LoopX == nil {
+// tryCommands has LoopX's commands read a copy of each arm and work there, as they will after the migration.
+func (r *run) tryCommands(ctx context.Context) error {
+	if !r.commands {
 		return nil
 	}
-	arms := slices.DeleteFunc(r.standing(), func(a *arm) bool { return a.role == aside })
+	arms := slices.DeleteFunc(r.standing(), func(a *arm) bool { return a.worked == nil })
 	done := make([]*attempt, len(arms))
-	err := r.sideBySide("loopx_arms", arms, func(r *run, a *arm) error {
+	err := r.sideBySide("loopx_commands", arms, func(r *run, a *arm) error {
 		return r.phase(ctx, a, "loopx", func() (err error) {
 			done[slices.Index(arms, a)], err = r.tryArm(ctx, a)
 			return unanswered(err)
@@ -128,7 +128,6 @@ func (r *run) tryLoopX(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.compareRetries()
 	var onControl *check.Work
 	for i, tried := range done {
 		if tried == nil {
@@ -157,17 +156,9 @@ type attempt struct {
 
 // tryArm returns nil where LoopX's commands cannot work on the arm.
 func (r *run) tryArm(ctx context.Context, a *arm) (*attempt, error) {
-	if reads, err := r.readable(ctx, a.at, a.kind, a.name); !reads {
-		return nil, err
-	}
-	t, err := r.trial(ctx, a.at, a.kind, a.name, a.name, func(t *trial) error { return t.model(ctx) })
-	if err != nil {
-		return nil, err
-	}
-	if err := r.checkStore(ctx, a, t); err != nil {
-		return nil, err
-	}
-	typed := *t // one command on each arm starts exactly as an agent's does
+	t := *a.worked
+	t.run = r
+	typed := t // one command on each arm starts exactly as an agent's does
 	typed.Session = t.Session.AsTyped()
 	if err := typed.reads(ctx, checkReads); err != nil {
 		return nil, err
@@ -188,7 +179,7 @@ func (r *run) tryArm(ctx context.Context, a *arm) (*attempt, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &attempt{t, work, before.Projection, after.Projection}, nil
+	return &attempt{&t, work, before.Projection, after.Projection}, nil
 }
 
 // readsAgain has LoopX read what came back.

@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -23,16 +24,42 @@ const (
 // byGateway says that the gateway stood in for LoopX's PostgreSQL adapter.
 const byGateway = "gateway"
 
-// checkStore has LoopX's store code read the copy of an arm that has the workload, and write the workload
-// to the copy that lacks it.
-func (r *run) checkStore(ctx context.Context, a *arm, worked *trial) error {
-	if a.kind == authority.KindLegacy {
+// checkStores runs LoopX's store code on every arm. All its commands go through that code, so after a
+// wrong answer they could only repeat it.
+func (r *run) checkStores(ctx context.Context) error {
+	if r.LoopX == nil {
 		return nil
 	}
-	if _, err := r.runStoreCheck(checkStoreReads, worked, func(store storecheck.Store) (storecheck.Result, error) {
-		return storecheck.Read(ctx, worked.Session, store)
-	}); err != nil || a.unworked == nil {
+	before := len(r.report.Verdicts)
+	arms := slices.DeleteFunc(r.standing(), func(a *arm) bool { return a.role == aside })
+	err := r.sideBySide("loopx_store", arms, func(r *run, a *arm) error {
+		return r.phase(ctx, a, "loopx_store", func() error { return unanswered(r.checkStore(ctx, a)) })
+	})
+	r.compareRetries()
+	if r.commands = failures.First(r.report.Verdicts[before:]) == nil; !r.commands {
+		r.leave("LoopX's commands", "they go through the store code that gave a wrong answer")
+	}
+	return err
+}
+
+// checkStore has LoopX's store code read a copy of an arm that has the workload, and write the workload
+// to the copy that lacks it.
+func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
+	if reads, err := r.readable(ctx, a.at, a.kind, a.name); !reads {
 		return err
+	}
+	if a.worked, err = r.trial(ctx, a.at, a.kind, a.name, a.name, func(t *trial) error { return t.model(ctx) }); err != nil || a.kind == authority.KindLegacy {
+		return err
+	}
+	read, err := r.runStoreCheck(checkStoreReads, a.worked, func(store storecheck.Store) (storecheck.Result, error) {
+		return storecheck.Read(ctx, a.worked.Session, store)
+	})
+	if err != nil || a.unworked == nil {
+		return err
+	}
+	if read.Difference != nil {
+		r.leave("LoopX's store code on arm "+a.name+": commits", "it cannot read them back")
+		return nil
 	}
 	written, err := r.runStoreCheck(checkStoreWrites, a.unworked, func(store storecheck.Store) (storecheck.Result, error) {
 		return storecheck.Write(ctx, a.unworked.Session, store, func(ctx context.Context, use func(authority.View) error) error {

@@ -19,17 +19,20 @@ type panel struct {
 	pairs  []check.Pair
 }
 
-// askReaders compares what LoopX's readers answer on the source and on each arm. It runs before the
-// workload, while all of them hold the source's revision.
-func (r *run) askReaders(ctx context.Context) error {
+// copyForLoopX makes the copies that have to hold the source's revision, before the workload changes the arms.
+func (r *run) copyForLoopX(ctx context.Context) error {
 	if r.LoopX == nil {
 		return nil
 	}
-	var p panel
-	start := r.since()
 	r.announce("loopx_readers", r.standing()...)
-	if err := r.assemble(ctx, &p); err != nil || len(p.pairs) == 0 {
-		return err
+	return r.assemble(ctx, &r.panel)
+}
+
+// askReaders compares what LoopX's readers answer on the source and on each arm.
+func (r *run) askReaders(ctx context.Context) error {
+	p, start := r.panel, r.since()
+	if !r.commands || len(p.pairs) == 0 {
+		return nil
 	}
 	now, err := p.copies[0].head(ctx)
 	if err != nil {
@@ -85,7 +88,9 @@ func (r *run) assemble(ctx context.Context, p *panel) error {
 			files = whole
 			continue
 		}
-		a.unworked = p.copies[whole]
+		if a.unworked, err = r.trial(ctx, a.at, a.kind, a.name, "writes-"+a.name, nil); err != nil {
+			return err
+		}
 		bare, err := add(a, true)
 		if err != nil {
 			return err

@@ -125,6 +125,9 @@ type run struct {
 	installed     *loopx.Installation
 	program       loopx.Program
 	unhooked      string // why exec would refuse that program
+	panel         panel
+	// commands is set if LoopX's commands are to be tried: there is a LoopX, and its store code gave no wrong answer.
+	commands bool
 }
 
 // Run rehearses. Differences and failed steps are in the report; an error means that
@@ -149,7 +152,8 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	}
 	defer r.unsee()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
-	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.askReaders, r.work, r.compare, r.testify, r.tryLoopX, r.back} {
+	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.copyForLoopX, r.work, r.compare, r.testify,
+		r.checkStores, r.askReaders, r.tryCommands, r.back} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
 		}

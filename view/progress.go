@@ -43,7 +43,8 @@ var rehearsalSteps = map[string]string{
 	"loopx_readers":        "making LoopX's copies of",
 	"compare_arms":         "comparing",
 	"witness":              "reading with the witness:",
-	"loopx_arms":           "running LoopX's store code and commands on",
+	"loopx_store":          "running LoopX's store code on",
+	"loopx_commands":       "running LoopX's commands on",
 	"roll_back":            "rolling back",
 	"loopx_after_rollback": "reading with LoopX after the rollback of",
 }
