@@ -110,6 +110,7 @@ func (w *writing) extendCopy(ctx context.Context, workload Workload) {
 	for w.madeUp < 2 && !w.ended() || !w.passedCheckpoint() && w.affordable() {
 		w.commit("commitAuthority", w.nextMadeUp())
 	}
+	w.compareStored(ctx, nil) // first, because a commit that was stored wrongly also upsets its retry
 	w.tryRetriesAndConflicts()
 	w.readBack(ctx)
 }
@@ -149,6 +150,7 @@ func (w *writing) beginStore(ctx context.Context, onCopy *writing) {
 	for !w.ended() && (w.madeUp < len(listLengths) || !onCopy.passedCheckpoint() && !w.passedCheckpoint()) {
 		w.commit("commitAuthority", w.nextMadeUp())
 	}
+	w.compareStored(ctx, nil)
 	w.tryRetriesAndConflicts()
 	w.tryOutages()
 	w.readBack(ctx)
@@ -177,6 +179,15 @@ func (w *writing) expectApplied(about string, t authority.Transaction, answer []
 
 // readBack compares the commits with what this program reads in the store, and that with what LoopX reads.
 func (w *writing) readBack(ctx context.Context) {
+	w.compareStored(ctx, func(ours authority.View) {
+		if read := w.readHistory(ctx, ours, w.commits[0].Cursor-1); w.at.Goal == trialGoal {
+			read.readEdgeCases(ctx)
+		}
+	})
+}
+
+// compareStored compares the commits with this program's view of the store, which it then lends to next, unless that is nil.
+func (w *writing) compareStored(ctx context.Context, next func(authority.View)) {
 	if w.ended() {
 		return
 	}
@@ -201,8 +212,8 @@ func (w *writing) readBack(ctx context.Context) {
 		if end := ours.Lineage().End.Cursor; end != w.last().Cursor {
 			w.differ(subject{about: about, cursor: w.last().Cursor, by: "stored"}, "number of commits", w.last().Cursor, end)
 		}
-		if read := w.readHistory(ctx, ours, w.commits[0].Cursor-1); w.at.Goal == trialGoal {
-			read.readEdgeCases(ctx)
+		if next != nil {
+			next(ours)
 		}
 		return nil
 	})
