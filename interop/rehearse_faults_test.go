@@ -9,8 +9,6 @@ type storeFault struct {
 	shows string
 	// edits are pairs of a text that occurs once in the store's source and its replacement.
 	edits []string
-	// file is that source, if it is not the arm's own.
-	file string
 }
 
 func fault(arm, name, shows string, edits ...string) storeFault {
@@ -87,4 +85,28 @@ var otherFaults = []storeFault{
 		`head: structuredClone(head.head),`, `head: {...head.head, leases: undefined},`),
 	fault("postgresql", "the identity is spelled in capitals", "storeIdentity",
 		`store_identity: await requireStoreIdentity(connection) };`, `store_identity: (await requireStoreIdentity(connection)).toUpperCase() };`),
+}
+
+// blindFaults were chosen by a model that had read only LoopX's source, and not the checks.
+var blindFaults = []storeFault{
+	fault("file", "loaded head shares its nested objects with the cache", "",
+		`head: structuredClone(verified.head),`, `head: {...verified.head},`),
+	fault("file", "retry with a different projection is accepted as a replay", "",
+		`projection: historical.projection};`, `projection: normalized.next_projection};`),
+	fault("file", "receipt batch drops repeated ids", "",
+		`results: normalized.map((id): AuthorityStoreReceiptResult => {`, `results: [...new Set(normalized)].map((id): AuthorityStoreReceiptResult => {`),
+	fault("sqlite", "store identity is derived from the goal id instead of being random", "",
+		"`sqlite:${randomUUID().replaceAll(\"-\", \"\")}`", "`sqlite:${createHash(\"sha256\").update(this.goalId).digest(\"hex\").slice(0, 32)}`"),
+	fault("sqlite", "replay of an older commit answers with the head's revision and cursor", "",
+		"provider_revision: `${identity}:${row.cursor}`, cursor: row.cursor.toString()};", `provider_revision: revision!, cursor: cursor!.toString()};`),
+	fault("sqlite", "receipt batch assumes ids come in commit order", "",
+		`to: range && range.to > cursor ? range.to : cursor});`, `to: cursor});`),
+	fault("sqlite", "scanned commits all carry the latest projection", "",
+		`projection: replay.snapshot(), events: row.events`, `projection: head!.state.projection, events: row.events`),
+	fault("postgresql", "receipt lookup is not limited to the goal", "",
+		"WHERE commit.tenant_id = $1 AND commit.goal_id = $2 AND commit.operation_id = $3`,\n          [this.tenantId, this.goalId, normalized],", "WHERE commit.tenant_id = $1 AND commit.operation_id = $2`,\n          [this.tenantId, normalized],"),
+	fault("postgresql", "events of a commit are ordered by their index as text", "",
+		`ORDER BY event.event_index)`, `ORDER BY event.event_index::text)`),
+	fault("postgresql", "an empty committed projection loads as missing", "",
+		`if (head.head === null) return { status: "missing" } as const;`, `if (head.head === null || Object.keys(head.head).length === 0) return { status: "missing" } as const;`),
 }

@@ -4,7 +4,6 @@ package interop
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -36,7 +35,7 @@ func newCheckout(t *testing.T) checkout {
 // plant changes a store's source until the test ends.
 func (c checkout) plant(t *testing.T, f storeFault) {
 	t.Helper()
-	path := filepath.Join(c.coordination, cmp.Or(f.file, f.arm+"_authority_store.ts"))
+	path := filepath.Join(c.coordination, f.arm+"_authority_store.ts")
 	sound, err := os.ReadFile(path)
 	must(t, err)
 	text := string(sound)
@@ -95,11 +94,13 @@ func TestRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 
 func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 	t.Parallel()
-	for faults := range slices.Chunk(otherFaults, 9) { // each group changes a copy of its own
-		t.Run("", func(t *testing.T) {
-			t.Parallel()
-			findsFaults(t, faults)
-		})
+	for name, all := range map[string][]storeFault{"own": otherFaults, "blind": blindFaults} {
+		for faults := range slices.Chunk(all, 5) { // each group changes a copy of its own
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				findsFaults(t, faults)
+			})
+		}
 	}
 }
 
