@@ -59,7 +59,7 @@ var conditions = []condition{
 	{store: "sqlite", name: "typed Todo", answer: "yes", exit: 6, code: "work_outside_authority", cause: func(s *scene) {
 		s.rewrite(s.stateFile(), "- [ ] ", "- [ ] [P1] Typed\n  <!-- loopx:todo todo_id=todo_aaaaaaaaaaaa role=agent status=open -->\n- [ ] ")
 	}},
-	{store: "sqlite", name: "merge conflict", short: true, answer: "yes", code: "state_file_conflict", cause: (*scene).conflict},
+	{store: "sqlite", name: "merge conflict", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "a merge conflict begins", cause: (*scene).conflict},
 	{store: "sqlite", name: "emptied state file", answer: "yes", code: "section_missing", cause: func(s *scene) { s.write(s.stateFile(), "") }},
 	{store: "sqlite", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *scene) { s.removeAll(s.stateFile()) }},
 	{store: "sqlite", name: "mounted state file", answer: "yes", code: "state_file_mounted", cause: func(s *scene) { s.mount(s.stateFile(), 0) }},
@@ -274,15 +274,16 @@ func TestStatusDisturbsNoAgent(t *testing.T) {
 	}
 }
 
-// LoopX writes to files with a repeated id, and neither lists them nor lets them be migrated.
+// LoopX writes to files with a repeated id, but neither lists them nor plans with them, and they cannot be migrated.
 func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
 	t.Parallel()
 	s := &scene{desk: newDesk(t, "1.2.0"), search: os.Getenv("PATH")}
 	s.pasteRow()
-	for _, words := range [][]string{{"status"}, {"status", "--check-loopx"}} {
-		if a := s.tool(words...).done(t); a.is("facts", "health", "agents_can_work") != "unknown" || !strings.HasSuffix(a.is("next", "shell"), " inspect") {
-			t.Error(a.text)
-		}
+	if a := s.tool("status"); a.exit != 6 || !strings.Contains(a.is("sentence"), "gives no turn") {
+		t.Error(a.text)
+	}
+	if a := s.tool("status", "--check-loopx").done(t); a.is("facts", "health", "agents_can_work") != "unknown" || !strings.HasSuffix(a.is("next", "shell"), " inspect") {
+		t.Error(a.text)
 	}
 	if a := s.tool("--no-loopx-check", "status").done(t); a.at("facts", "loopx", "checked_at") != nil {
 		t.Error("it was recorded:", a.text)
