@@ -1,9 +1,13 @@
 package pgstore
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // foreignObjectsQuery lists what others have attached to LoopX's tables, and whether it is made to intercept a DELETE.
-// In tgtype, 2 is BEFORE and 8 is DELETE.
+// In tgtype, 2 is BEFORE and 8 is DELETE. It must not sort: an audit disables sorting, and the inflated cost of
+// the plan would have the server compile it with JIT.
 const foreignObjectsQuery = `SELECT f.name || ' on ' || c.relname, f.deletes FROM pg_catalog.pg_class AS c JOIN (
 		SELECT tgrelid AS relation, 'trigger ' || tgname AS name, tgtype & 10 = 10 AS deletes FROM pg_catalog.pg_trigger
 			WHERE NOT tgisinternal AND NOT starts_with(tgname, 'loopx_migrate_')
@@ -13,7 +17,7 @@ const foreignObjectsQuery = `SELECT f.name || ' on ' || c.relname, f.deletes FRO
 			WHERE k.contype = 'f' AND NOT (t.relnamespace = to_regnamespace('loopx_control_plane')
 				AND (starts_with(t.relname, 'authority_') OR starts_with(t.relname, 'loopx_migrate_')))
 	) AS f ON f.relation = c.oid
-	WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(c.relname, 'authority_') ORDER BY 1`
+	WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(c.relname, 'authority_')`
 
 func (s *session) queueForeignObjects(visit func(name string, interceptsDelete bool)) {
 	s.queueEach(func(values [][]byte) error {
@@ -34,5 +38,7 @@ func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err
 		})
 		return in.flush(ctx)
 	})
+	slices.Sort(all)
+	slices.Sort(onDelete)
 	return all, onDelete, s.answer("audit", err, unreadable)
 }
