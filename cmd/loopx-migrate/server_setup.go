@@ -156,14 +156,10 @@ func (e *env) recordedServer(g globals) string {
 }
 
 // showHookLogin adds to an answer what keeps the hook from connecting for the Goal of the flags.
-func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) (works bool) {
-	url := e.recordedServer(g)
-	if url == "" {
-		return true
+func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) {
+	if url := e.recordedServer(g); url != "" {
+		showNotes(a, "", e.tryHookLogin(ctx, url).notes())
 	}
-	login := e.tryHookLogin(ctx, url)
-	showNotes(a, "", login.notes())
-	return login.works()
 }
 
 func showNotes(a *answer.Answer, title string, notes []cutover.Note) {
