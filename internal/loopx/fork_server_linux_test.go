@@ -103,8 +103,11 @@ func TestForkedCommandsShareImportsAndNoState(t *testing.T) {
 }
 
 func TestWrapperIsNotForked(t *testing.T) {
-	if s := forkingSession(t, true); sharesImports(t, s) || sharesImports(t, s) {
-		t.Error("the wrapper was bypassed")
+	s := forkingSession(t, true)
+	for attempt := 1; attempt <= 2; attempt++ {
+		if sharesImports(t, s) {
+			t.Errorf("attempt %d bypassed the wrapper", attempt)
+		}
 	}
 }
 
