@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -14,52 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/sharing"
 )
-
-func (e *env) inviteCommand() *cli.Command {
-	return &cli.Command{
-		Name: "invite", Usage: "let another host work on this Goal through gateway --listen", ArgsUsage: "NAME",
-		Description: "Registers the host's agents and prints a secret for join on that host. There is\n" +
-			"no preview. The secret works once. grants lists the host as NAME, and\n" +
-			"revoke NAME ends its access.",
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "address", Usage: "the `HOST:PORT` at which that host reaches this one"},
-			&cli.StringSliceFlag{Name: "agent", Usage: "register this `AGENT` for the Goal; can be repeated"},
-			&cli.DurationFlag{Name: "expires", Value: time.Hour, Usage: "the secret is void after this `TIME`"},
-		},
-		Action: e.action(e.invite),
-	}
-}
-
-func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	invite := sharing.Invite{Name: c.Args().First(), Address: c.String("address"), Agents: c.StringSlice("agent"), Lifetime: c.Duration("expires")}
-	if err := invite.Check(); err != nil {
-		return nil, err
-	}
-	flow, err := e.flow(g)
-	if err != nil {
-		return nil, err
-	}
-	word, expires, err := invite.Run(ctx, flow, g.ownLoopX())
-	if err != nil {
-		return nil, err
-	}
-	service := gateway.ServiceState(flow.Place.Root())
-	if g.output != outputJSON { // standard output holds the secret alone, for a pipe
-		if service == gateway.ServiceStopped {
-			_, _ = fmt.Fprintln(e.stderr, "Warning: the service is not running. Start it: loopx-migrate gateway --listen :"+invite.Address[strings.LastIndexByte(invite.Address, ':')+1:])
-		}
-		_, _ = fmt.Fprintf(e.stderr, "On %s, run loopx-migrate join in the project's folder and paste this secret.\nIt works once, until %s.\n",
-			invite.Name, expires.Local().Format(screen.TimeLayout))
-	}
-	a := &answer.Answer{Status: answer.Done, Raw: []byte(word + "\n")}
-	a.Fact("invitation", word, "host", invite.Name, "expires_at", expires, "service", service)
-	return a, nil
-}
 
 func (g globals) ownLoopX() sharing.LoopX {
 	return sharing.LoopX{Program: g.loopx, Timeout: g.installation.Timeout}
