@@ -43,7 +43,10 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		return nil, err
 	}
 	service := gateway.ServiceState(flow.Place.Root())
+	disclosure := invite.Name + " will be able to read the Goal's whole history, its settings, all prose of the state file and all validation commands, " +
+		"and keeps them after leave or revoke. Its own validation commands are sent to the other hosts."
 	if g.output != outputJSON { // standard output holds the secret alone, for a pipe
+		_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, disclosure))
 		if service == gateway.ServiceStopped {
 			_, _ = fmt.Fprintln(e.stderr, "Warning: the service is not running. Start it: loopx-migrate gateway --listen :"+invite.Address[strings.LastIndexByte(invite.Address, ':')+1:])
 		}
@@ -51,6 +54,6 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 			invite.Name, expires.Local().Format(screen.TimeLayout))
 	}
 	a := &answer.Answer{Status: answer.Done, Raw: []byte(word + "\n")}
-	a.Fact("invitation", word, "host", invite.Name, "expires_at", expires, "service", service)
+	a.Fact("invitation", word, "host", invite.Name, "expires_at", expires, "service", service, "disclosure", disclosure)
 	return a, nil
 }
