@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,7 +54,10 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 		}
 	}
 	program := g.loopx
-	if strings.TrimSuffix(filepath.Base(launch.Path), ".exe") == "loopx" && program != loopx.None {
+	if strings.TrimSuffix(filepath.Base(launch.Path), ".exe") != "loopx" {
+		// A shell or an agent runs LoopX without another exec, which would report what was undone.
+		launch.Config.OnUndo = func(line string) { _, _ = fmt.Fprintln(e.stderr, line) }
+	} else if program != loopx.None {
 		program = launch.Path
 	}
 	if err := e.checkHook(program); err != nil {
@@ -72,7 +76,7 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 
 func (e *env) followDecisions(ctx context.Context, root string, ids ...string) {
 	for _, err := range gateway.FollowDecisions(ctx, root, ids...) {
-		e.progress.Warn(view.Sentence(err.Error()))
+		e.progress.Warn(view.Sentence(strings.TrimSuffix(err.Error(), ".")))
 	}
 }
 

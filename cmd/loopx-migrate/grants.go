@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -104,6 +105,10 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	if err != nil {
 		return err
 	}
+	registered, err := gateway.AgentsByHost(flow.Place, flow.Registration.Agents)
+	if err != nil {
+		return err
+	}
 	counts := map[[2]string]int{}
 	for _, event := range events {
 		counts[[2]string{event.Host, event.Event}]++
@@ -115,9 +120,10 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 		if m.LockedOut {
 			state = "locked out"
 		}
-		table.Add(m.Name, state, strings.Join(m.Agents, ", "), strconv.Itoa(commits), strconv.Itoa(refusals), m.InvitedAt.Format(screen.TimeLayout))
+		table.Add(m.Name, state, summarizeAgents(m.Agents, registered[m.Name]), strconv.Itoa(commits), strconv.Itoa(refusals), m.InvitedAt.Format(screen.TimeLayout))
 		host := memberFacts(m, flow.Now())
-		maps.Copy(host, map[string]any{"agents": m.Agents, "commits": commits, "refusals": refusals, "invited_by": m.InvitedBy, "invited_at": m.InvitedAt})
+		maps.Copy(host, map[string]any{"agents": m.Agents, "registered_agents": append([]string{}, registered[m.Name]...),
+			"commits": commits, "refusals": refusals, "invited_by": m.InvitedBy, "invited_at": m.InvitedAt})
 		facts = append(facts, host)
 	}
 	events = append([]gateway.Event{}, events[max(0, len(events)-shownEvents):]...)
@@ -128,6 +134,17 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	a.Fact("hosts", facts, "trail", events)
 	a.Show(table, trail)
 	return nil
+}
+
+// summarizeAgents lists the agents of a host's invitation, and the newest of those that it has registered.
+func summarizeAgents(invited, registered []string) string {
+	const shown = 3
+	hidden := max(0, len(registered)-shown)
+	text := strings.Join(slices.Concat(invited, registered[hidden:]), ", ")
+	if hidden > 0 {
+		text += " and " + strconv.Itoa(hidden) + " more"
+	}
+	return text
 }
 
 // permitted asks for a grant on the Goal where the flags name one with its runtime root.

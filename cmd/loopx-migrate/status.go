@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -61,6 +62,11 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 		examine = goal.Check
 	}
 	s, err := examine(ctx)
+	if s.Health.Joined && g.set == nil { // it has installed the owner's decisions
+		for _, line := range gateway.TakeNotices(ctx, goal.Flow.Place) {
+			e.progress.Warn(line)
+		}
+	}
 	a := &answer.Answer{Status: s.State}
 	if a.Fact("health", s.Health); err != nil {
 		return a, err

@@ -125,7 +125,7 @@ func (r *round) writeCadence(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if len(file.Rules) > 0 {
+	if len(file.Rules) > 0 || r.Installed[partCadence] != "" { // removing all rules is a change too
 		text, err := json.Marshal(file.Cadence)
 		if err == nil {
 			err = r.keepIfChanged(partCadence, digestOf(file.Cadence), "this host's cadence", ".json", append(text, '\n'))

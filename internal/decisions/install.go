@@ -16,6 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
@@ -41,6 +43,8 @@ type Host struct {
 	Registry string // the project's
 	Dir      string // for this package's files
 	Stamp    string // a file whose modification time is InstalledAt
+	// OnUndo may be nil. It gets each line that TakeNotices will return, when the change is undone.
+	OnUndo func(line string)
 }
 
 // Update is the service's answer to a host that had the decisions with the digest Known.
@@ -50,6 +54,10 @@ type Update struct {
 	Set *Set
 	// InitialProse is for a host that joins: the result of InitialProse on the serving host.
 	InitialProse string
+	// ServingHost is its name, for people.
+	ServingHost string
+	// Refused has the service's reason for each of NewAgents that it does not add. The others stay registered here.
+	Refused map[string]string
 }
 
 type record struct {
@@ -105,28 +113,50 @@ type round struct {
 	Host
 	record
 	registration fence.Registration
+	update       Update
 	initialProse string
 	write        bool
+	// formerPolicy is the owner's as it was received before. It is nil until one has been installed.
+	formerPolicy registry.Object
 
 	stored  string   // the digest of the record on disk
 	differs []string // parts
 	ownStop bool
+	// unregistered are the agents of this host that the service has neither added nor refused.
+	unregistered []string
 	// failedBefore is why the last installation left parts out.
 	failedBefore map[string]string
 }
 
-func (h Host) newRound(u Update, write bool) (*round, error) {
+// ReadRegistration refuses a registry that git has removed, or put back to another host's. A write to that
+// one would make the next git pull fail, and its agents are not this host's.
+func (h Host) ReadRegistration() (fence.Registration, error) {
+	const remedy = "; run loopx-migrate join in the project"
 	registration, err := fence.ReadRegistry(h.Registry, h.Place.GoalID())
+	switch {
+	case err != nil && !pathname.Exists(h.Registry):
+		err = errors.New("the project's registry is missing" + remedy)
+	case err == nil && registration.RuntimeRoot != "" && !pathname.Same(registration.RuntimeRoot, h.Place.Root()):
+		err = errors.New("the project's registry names another runtime root, as after a git checkout" + remedy)
+	}
+	return registration, err
+}
+
+func (h Host) newRound(u Update, write bool) (*round, error) {
+	registration, err := h.ReadRegistration()
 	if err != nil {
 		return nil, err
 	}
-	r := &round{Host: h, registration: registration, write: write}
+	r := &round{Host: h, registration: registration, update: u, write: write}
 	if r.record, err = h.load(); err != nil {
 		return nil, err
 	}
 	r.stored, r.failedBefore, r.Failures = digestOf(r.record), r.Failures, map[string]string{}
 	if r.Digest == "" {
 		r.initialProse = u.InitialProse
+	}
+	if r.Installed[partPolicy] != "" {
+		r.formerPolicy, _ = registry.ParseObject([]byte(r.Set.Policy)) // nil if the policy was withheld
 	}
 	switch {
 	case r.Digest == u.Digest:
@@ -185,14 +215,8 @@ func (r *round) keepIfChanged(part, digest, what, extension string, content []by
 	if err := atomicfile.Replace(path, 0o600, content); err != nil {
 		return err
 	}
-	r.noteUndone(part, what, r.Place.Rel(path))
+	r.noteUndone(part, what, path)
 	return nil
-}
-
-func (r *round) noteUndone(part, what, copy string) {
-	if r.initialProse == "" { // a host that joins has only LoopX's defaults, or a clone's files
-		r.Undone[part] = undone{What: what, Copy: copy, At: time.Now().UTC().Truncate(time.Second)}
-	}
 }
 
 // Install makes this host's files agree with the owner's decisions, and so undoes local changes.

@@ -156,21 +156,34 @@ func (r *round) followPolicy(ctx context.Context) (differs bool, err error) {
 	var installed registry.Object
 	differs, err = r.editEntries(ctx, r.registration, r.write, func(local registry.Object) registry.Object {
 		installed = withPolicy(local, r.wantedPolicy(owners, local))
-		return installed
+		r.unregistered = slices.DeleteFunc(r.newAgents(local), func(agent string) bool { _, refused := r.update.Refused[agent]; return refused })
+		return withAgents(installed, r.unregistered)
 	}, func(local, changed registry.Object) error {
 		if stop != "" && stopOf(local) == "" && r.Installed[installedStop] == stop {
 			r.noteUndone(installedStop, "this host's resume of the Goal", "")
 		}
-		if settingsDigest(local) == settingsDigest(changed) {
+		r.noteRefusedAgents(local)
+		keys := r.replacedSettings(local, changed)
+		if len(keys) == 0 {
 			return nil
 		}
-		keys := slices.DeleteFunc(changedKeys(local, changed), func(key string) bool { return slices.Contains(activationKeys, key) })
 		return r.keepIfChanged(partPolicy, settingsDigest(local), "this host's settings ("+strings.Join(keys, ", ")+")", ".json", append(local.JSON(), '\n'))
 	})
 	if err == nil {
 		r.Installed[partPolicy], r.Installed[installedStop] = settingsDigest(installed), stop
 	}
 	return differs, errors.Join(err, unsaved)
+}
+
+// replacedSettings lists the keys that a change replaces, without those that only the owner has changed.
+func (r *round) replacedSettings(local, changed registry.Object) []string {
+	keys := without(changedKeys(local, changed), activationKeys)
+	if r.formerPolicy == nil {
+		return slices.DeleteFunc(keys, func(key string) bool { return local.Get(key) == nil })
+	}
+	policy, _ := parts.PolicyOf(local)
+	own := changedKeys(r.formerPolicy, withoutRegistrations(policy, r.formerPolicy))
+	return slices.DeleteFunc(keys, func(key string) bool { return !slices.Contains(own, key) })
 }
 
 // wantedPolicy is the owner's, but for this host's own stop and for keys that were too large to be sent.
@@ -186,36 +199,6 @@ func (r *round) wantedPolicy(owners, local registry.Object) registry.Object {
 		}
 	}
 	return withKeysOf(owners, local, kept...)
-}
-
-// RegisterAgents adds the agents that this host's registries lack. It is all that follows from a service of release 0.4.
-func (h Host) RegisterAgents(ctx context.Context, agents []string) error {
-	registration, err := fence.ReadRegistry(h.Registry, h.Place.GoalID())
-	if err != nil {
-		return err
-	}
-	missing := slices.DeleteFunc(slices.Clone(agents), func(agent string) bool { return slices.Contains(registration.Agents, agent) })
-	if len(missing) == 0 {
-		return nil
-	}
-	_, err = h.editEntries(ctx, registration, true, func(entry registry.Object) registry.Object {
-		coordination, _ := registry.ParseObject(entry.Get("coordination"))
-		var listed []json.RawMessage
-		_ = json.Unmarshal(coordination.Get("registered_agents"), &listed) // anything else is no list to LoopX either
-		for _, agent := range missing {
-			if !slices.ContainsFunc(listed, func(item json.RawMessage) bool { return string(item) == string(registry.Quote(agent)) }) {
-				listed = append(listed, registry.Quote(agent))
-			}
-		}
-		coordination.Set("registered_agents", registry.List(listed))
-		if coordination.Get("agent_model") == nil {
-			coordination.SetText("agent_model", "peer_v1") // as loopx configure-goal does with the first agent
-		}
-		entry = slices.Clone(entry)
-		entry.Set("coordination", coordination.JSON())
-		return entry
-	}, nil)
-	return err
 }
 
 // editEntries changes the Goal's entry in the project's registry, and copies its policy to the machine's

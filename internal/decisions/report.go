@@ -51,6 +51,11 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 			". The next command of LoopX installs the owner's version.")
 	}
 
+	if len(r.unregistered) > 0 {
+		warn("The serving host has not registered " + strings.Join(r.unregistered, ", ") + " yet, and refuses their leases and claims. " +
+			"The next command of LoopX asks it to.")
+	}
+
 	if report.OwnStop = r.ownStop; r.ownStop {
 		warn("This host has stopped the Goal for itself, and the owner does not resume it. To work again, run `" +
 			screen.Shell([]string{"loopx", "goal-lifecycle", "--goal-id", h.Place.GoalID(), "--operation", "resume", "--actor-kind", "owner", "--execute"}) + "`.")

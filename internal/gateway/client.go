@@ -34,6 +34,8 @@ type Description struct {
 	InitialProse       string         `json:"initial_prose,omitempty"`
 	CarriesValidations bool           `json:"carries_validations,omitempty"`
 	WantedValidations  []string       `json:"wanted_validations,omitempty"` // digests of commands that the service lacks
+	// Release 0.5 lacks this too.
+	AddsAgents bool `json:"adds_agents,omitempty"`
 }
 
 func (d Description) answer() (object, error) {
@@ -89,8 +91,17 @@ func (c *client) ask(ctx context.Context, request object, expected string) (cano
 	if answer.Text("status") == expected {
 		return answer, nil
 	}
-	failure.Class, failure.Reason, failure.Detail = authority.Class(answer.Text("status")), authority.Reason(answer.Text("reason_code")), answer.Text("reason")
+	failure.Class, failure.Reason, failure.Detail = authority.Class(shorten(answer.Text("status"))),
+		authority.Reason(shorten(answer.Text("reason_code"))), shorten(answer.Text("reason"))
 	return nil, failure
+}
+
+// shorten cuts a text from the service, which may be printed before each command.
+func shorten(text string) string {
+	if cut := fmt.Sprintf("%.1000s", text); len(cut) < len(text) {
+		return cut + "..."
+	}
+	return text
 }
 
 func (c *client) describe(ctx context.Context, marked authority.Cursor) (Description, error) {

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,8 +37,18 @@ func openJoined(place authority.Place) (joinedGoal, error) {
 	if selected == nil || selected.TenantID != ServiceTenant {
 		return joinedGoal{}, errChanged
 	}
-	return joinedGoal{joinedClient(place, *selected),
-		decisions.Host{Place: place, Registry: link.Registry, Dir: filepath.Dir(LinkPath(place)), Stamp: LinkPath(place)}}, nil
+	host := hostAt(place)
+	host.Registry = link.Registry
+	return joinedGoal{joinedClient(place, *selected), host}, nil
+}
+
+func hostAt(place authority.Place) decisions.Host {
+	return decisions.Host{Place: place, Dir: filepath.Dir(LinkPath(place)), Stamp: LinkPath(place)}
+}
+
+// TakeNotices returns a line for each local change to a joined Goal that was undone since a command last asked.
+func TakeNotices(ctx context.Context, place authority.Place) []string {
+	return hostAt(place).TakeNotices(ctx)
 }
 
 // fetchDecisions asks for the owner's decisions. They are sent only if this host has others.
@@ -48,31 +59,58 @@ func (j joinedGoal) fetchDecisions(ctx context.Context, joining bool) (Descripti
 		request = request.raw(argJoining, []byte("true"))
 	}
 	d, err := j.askDescribe(ctx, request)
-	return d, decisions.Update{Known: known, Digest: d.DecisionsDigest, Set: d.Decisions, InitialProse: d.InitialProse}, err
+	return d, decisions.Update{Known: known, Digest: d.DecisionsDigest, Set: d.Decisions, InitialProse: d.InitialProse, ServingHost: d.Glance.LeadName}, err
+}
+
+// fetched is the service's answer after this host has asked it to add its new agents.
+type fetched struct {
+	Description
+	update decisions.Update
+	// unregistered is why the service could not be asked. The decisions are installed all the same.
+	unregistered error
+}
+
+// fetchRegistering is fetchDecisions for a host that is about to install them.
+func (j joinedGoal) fetchRegistering(ctx context.Context, joining bool) (f fetched, err error) {
+	if f.Description, f.update, err = j.fetchDecisions(ctx, joining); err != nil || f.update.Digest == "" {
+		return f, err
+	}
+	agents := j.host.NewAgents(f.update)
+	if len(agents) == 0 {
+		return f, nil
+	}
+	refused, err := j.registerAgents(ctx, f.Description, agents)
+	if f.unregistered = err; err == nil && len(refused) < len(agents) {
+		if d, update, err := j.fetchDecisions(ctx, joining); err == nil && update.Digest != "" { // otherwise the next round brings the longer list
+			f.Description, f.update = d, update
+		}
+	}
+	f.update.Refused = refused
+	return f, nil
 }
 
 // installDecisions puts the owner's decisions in force. The description is valid if it has a revision, also with an error.
 func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Description, err error) {
+	var f fetched
 	for range 3 {
-		var update decisions.Update
-		if d, update, err = j.fetchDecisions(ctx, joining); err != nil {
+		if f, err = j.fetchRegistering(ctx, joining); err != nil {
 			return Description{}, err
 		}
-		if update.Digest == "" {
-			return d, j.host.RegisterAgents(ctx, d.Agents)
+		if f.update.Digest == "" {
+			return f.Description, j.followAgents(ctx, f.Description)
 		}
-		if err = j.host.Install(ctx, update); !errors.Is(err, decisions.ErrSuperseded) {
+		if err = j.host.Install(ctx, f.update); !errors.Is(err, decisions.ErrSuperseded) {
 			break
 		}
 	}
-	return d, err
+	return f.Description, cmp.Or(err, f.unregistered)
 }
 
 // FollowDecisions puts the owner's decisions in force for those of the named Goals that a runtime root has
 // joined; an empty name stands for all. LoopX reads them from local files before it opens a store, so whoever
-// starts LoopX calls this first. It returns an error for each Goal that may be out of date, and on which
-// confirmTurn may then refuse a turn.
-func FollowDecisions(ctx context.Context, root string, goals ...string) (failures []error) {
+// starts LoopX calls this first. It returns what the command has to warn of: the local changes that were undone,
+// agents that are not registered, and each Goal that may be out of date, on which confirmTurn may then refuse a turn.
+func FollowDecisions(ctx context.Context, root string, goals ...string) (warnings []error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
 	// join runs LoopX, whose hook calls this. The first installation is join's, which also brings the local sections.
@@ -93,16 +131,25 @@ func FollowDecisions(ctx context.Context, root string, goals ...string) (failure
 	}
 	running.Wait()
 	for i, err := range results {
-		if _, reason := authority.ReasonOf(err); err != nil && reason != errFrozen.Reason {
-			failures = append(failures, fmt.Errorf("the owner's decisions on %s may not be in force here: %s", places[i].GoalID(), Explain(err)))
+		for _, line := range TakeNotices(ctx, places[i]) {
+			warnings = append(warnings, errors.New(line))
+		}
+		if _, is := errors.AsType[*unregisteredError](err); is {
+			warnings = append(warnings, fmt.Errorf("for the Goal %s, %w", places[i].GoalID(), err))
+		} else if _, reason := authority.ReasonOf(err); err != nil && reason != errFrozen.Reason {
+			warnings = append(warnings, fmt.Errorf("the owner's decisions on %s may not be in force here: %s", places[i].GoalID(), Explain(err)))
 		}
 	}
-	return failures
+	return warnings
 }
 
 // CompareDecisions reports how this host differs from the owner's decisions, or fails with ErrServiceOutdated. It writes nothing.
 func CompareDecisions(ctx context.Context, place authority.Place) (report decisions.Report, err error) {
-	err = withDecisions(ctx, place, func(h decisions.Host, u decisions.Update) (err error) {
+	fetchOnly := func(j joinedGoal, ctx context.Context, joining bool) (f fetched, err error) {
+		f.Description, f.update, err = j.fetchDecisions(ctx, joining)
+		return f, err
+	}
+	err = withDecisions(ctx, place, fetchOnly, func(h decisions.Host, u decisions.Update) (err error) {
 		report, err = h.Compare(ctx, u)
 		return err
 	})

@@ -46,6 +46,7 @@ func (g *served) describe(ctx context.Context, c caller, arguments canonical.Map
 	} else if err := g.noteRelease(c.name, string(arguments[argFollows]) != "true"); err != nil && !g.quiet() {
 		g.Log.Warn("cannot record which hosts are outdated", "goal", g.place.GoalID(), "error", err)
 	}
+	g.noteListed(ctx, registration.Agents)
 	var head authority.Head
 	err = g.with(ctx, "load", func(ref side.Ref, store authority.Store) (err error) {
 		head, err = store.Load(ctx)
@@ -59,6 +60,7 @@ func (g *served) describe(ctx context.Context, c caller, arguments canonical.Map
 	if arguments[argKnown] == nil {
 		return d, nil
 	}
+	d.AddsAgents = true
 	set := decisions.Read(g.place, registration)
 	if d.DecisionsDigest = set.Digest(); d.DecisionsDigest != arguments.Text(argKnown) {
 		d.Decisions = &set

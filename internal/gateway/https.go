@@ -129,7 +129,13 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Connection", "close")
 		}
 	}
-	if err != nil {
+	switch {
+	case err == nil:
+	case r.Context().Err() != nil && asked.method != "" && asked.method != "commit": // the store's error would blame the store
+		if !g.trail.repeats(c.name, "hung up") {
+			s.Log.Info("host hung up before its answer", "host", c.name, "method", asked.method, "goal", goal)
+		}
+	default:
 		g.refused(out, c, asked, err)
 	}
 }
@@ -267,6 +273,8 @@ func (g *served) answer(r *http.Request, header http.Header, out timedWriter, c 
 		answer, err = described(g.describe(ctx, c, asked.arguments))
 	case "validations":
 		answer, err = g.exchangeValidations(ctx, c, asked.arguments)
+	case methodRegister:
+		answer, err = g.register(ctx, c, asked.arguments)
 	case "check":
 		answer, err = checked(g.check(ctx, c))
 	case "scan":

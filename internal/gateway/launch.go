@@ -29,7 +29,8 @@ type Launch struct {
 	Socket string
 	// Gateway is the command that calls ServeParent. The parent's process id is appended.
 	Gateway []string
-	// Config is that of the command's own gateway; Explicit says that its server was typed.
+	// Config is that of the command's own gateway; Explicit says that its server was typed. A gateway in a
+	// process of its own writes to standard error in place of Config.OnUndo, and is silent if that is nil.
 	Config   Config
 	Explicit bool
 }
@@ -143,7 +144,10 @@ func admitsUser(socket string) bool {
 }
 
 // ServeParent serves on the socket inherited from Launch.Exec until the parent process ends.
+// Until then it reports undone changes on the standard error that it has inherited too.
 func ServeParent(ctx context.Context, parent int, c Config) error {
+	parentStderr := os.NewFile(4, "standard error of the command")
+	c.OnUndo = func(line string) { _, _ = fmt.Fprintln(parentStderr, line) } // the next command prints it too
 	file := os.NewFile(3, "gateway socket")
 	inherited, err := net.FileListener(file)
 	if err != nil {
@@ -162,6 +166,7 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 	defer cancel()
 	go func() {
 		defer cancel()
+		defer func() { _ = parentStderr.Close() }() // whoever reads it must not wait for the calls in progress
 		var touched time.Time
 		for ; os.Getppid() == parent && ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 			evictUnhooked(filepath.Join(filepath.Dir(listener.Addr().String()), "tmp"))

@@ -103,7 +103,7 @@ func RemoveLink(place authority.Place) error {
 
 // ForgetFollowed removes the record of what this host has installed from its service, so that Follow starts afresh.
 func ForgetFollowed(place authority.Place) error {
-	return removeRecords(place, decisions.RecordName, agentsName)
+	return removeRecords(place, decisions.RecordName, decisions.NoticesName, agentsName)
 }
 
 func removeRecords(place authority.Place, names ...string) error {
@@ -270,7 +270,7 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 func (s *server) relayCommit(ctx context.Context, out io.Writer, place authority.Place, link Link, r request) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
 	defer cancel()
-	text, sent, err := link.commit(ctx, place, r.arguments)
+	text, sent, err := link.commitRegistering(ctx, place, r.arguments)
 	if err != nil && sent {
 		err = &authority.Error{Class: authority.ClassAmbiguous, Reason: authority.ReasonOutcomeUnknown,
 			Detail: "the service did not answer the commit; read the receipt before any retry"}

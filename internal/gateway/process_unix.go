@@ -35,8 +35,15 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+	notices := os.Stderr
+	if l.Config.OnUndo == nil {
+		if notices, err = os.OpenFile(os.DevNull, os.O_WRONLY, 0); err != nil {
+			return nil, errors.Join(err, file.Close())
+		}
+		defer notices.Close()
+	}
 	child := exec.Command(l.Gateway[0], append(l.Gateway[1:], strconv.Itoa(os.Getpid()))...)
-	child.Env, child.ExtraFiles = l.Env, []*os.File{file}
+	child.Env, child.ExtraFiles = l.Env, []*os.File{file, notices}
 	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of the terminal's Ctrl-C and Ctrl-Z
 	err = errors.Join(child.Start(), file.Close())
 	listener.SetUnlinkOnClose(err != nil)

@@ -28,7 +28,7 @@ func parseRequest(line []byte) (request, error) {
 		return request{}, refuse(invalid, "the request is not a JSON object")
 	}
 	m := canonical.MapOf(value)
-	if string(m["protocol"]) != "1" || !slices.Contains([]string{"identity", "load", "receipt", "scan", "commit", "describe", "check", "validations"}, m.Text("method")) {
+	if string(m["protocol"]) != "1" || !slices.Contains([]string{"identity", "load", "receipt", "scan", "commit", "describe", "check", "validations", methodRegister}, m.Text("method")) {
 		return request{}, refuse(invalid, "unknown protocol or method; use the same release of loopx-migrate for agents and gateway")
 	}
 	for _, name := range []string{"expected_provider_revision", "after_cursor"} {

@@ -20,6 +20,8 @@ func checkClock(skew time.Duration) error {
 	return nil
 }
 
+const reasonAgentNotListed = "agent_not_listed"
+
 // checkChange applies the rules that need none of LoopX's decisions. agents is called only if
 // the commit gives a lease or a claim to somebody.
 func checkChange(before, after authority.Canonical, agents func() ([]string, error)) error {
@@ -60,7 +62,7 @@ func checkChange(before, after authority.Canonical, agents func() ([]string, err
 	}
 	for _, owner := range owners {
 		if !slices.Contains(listed, owner) {
-			return refuse("agent_not_listed", "agent %.100s is not registered on the serving host", owner)
+			return refuse(reasonAgentNotListed, "agent %.100s is not registered on the serving host", owner)
 		}
 	}
 	return nil

@@ -42,6 +42,8 @@ type Config struct {
 	Timeout time.Duration
 	// Log receives refusals and failures, never a Goal's content. It may be nil.
 	Log *slog.Logger
+	// OnUndo gets a line for each local change to a joined Goal that the gateway undoes. If it is nil, Log does.
+	OnUndo func(line string)
 	// Now is the service's clock for the expiry of leases. Nil is time.Now.
 	Now func() time.Time
 
@@ -65,6 +67,9 @@ func newServer(c Config) *server {
 	c.Timeout, c.Log = cmp.Or(c.Timeout, callTimeout), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.OnUndo == nil {
+		c.OnUndo = func(line string) { c.Log.Warn(line) }
 	}
 	return &server{Config: c, calls: make(chan struct{}, maxCalls), committed: make(chan struct{}, 1), wanted: map[authority.Place]wantedAt{}}
 }
@@ -151,6 +156,9 @@ func (s *server) handle(ctx context.Context, conn net.Conn) error {
 	defer cancel()
 	if r.method == "validations" && r.tenant != ServiceTenant {
 		return s.fail(out, r, refuse("gateway_request_invalid", "only a service carries validation commands"))
+	}
+	if r.method == methodRegister {
+		return s.fail(out, r, refuse("gateway_request_invalid", "register agents with LoopX"))
 	}
 	err = s.call(ctx, out, r)
 	if r.method == "commit" && r.tenant == ServiceTenant {

@@ -26,7 +26,8 @@ func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority
 		return send(out, reply("described"))
 	}
 	ms, _ := strconv.ParseInt(string(r.arguments[argTurn]), 10, 64) // an invalid time is older than any installation
-	err := withDecisions(ctx, place, func(h decisions.Host, u decisions.Update) error {
+	err := withDecisions(ctx, place, joinedGoal.fetchRegistering, func(h decisions.Host, u decisions.Update) error {
+		h.OnUndo = s.OnUndo
 		return h.ConfirmInForce(ctx, u, time.UnixMilli(ms))
 	})
 	if err != nil && !errors.Is(err, ErrServiceOutdated) {
@@ -37,7 +38,8 @@ func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority
 
 // withDecisions fetches the owner's decisions for use, and again if another process installed newer ones
 // meanwhile. A failure on this host has the reason DecisionsPending.
-func withDecisions(ctx context.Context, place authority.Place, use func(decisions.Host, decisions.Update) error) error {
+func withDecisions(ctx context.Context, place authority.Place, fetch func(joinedGoal, context.Context, bool) (fetched, error),
+	use func(decisions.Host, decisions.Update) error) error {
 	if changingLink(place) {
 		return refuse(errBusy.Reason, "this host is joining or leaving the Goal")
 	}
@@ -48,14 +50,14 @@ func withDecisions(ctx context.Context, place authority.Place, use func(decision
 	limited, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
 	for range 3 {
-		var update decisions.Update
-		if _, update, err = j.fetchDecisions(limited, false); err != nil {
+		var f fetched
+		if f, err = fetch(j, limited, false); err != nil {
 			return err
 		}
-		if update.Digest == "" {
+		if f.update.Digest == "" {
 			return ErrServiceOutdated
 		}
-		if err = use(j.host, update); !errors.Is(err, decisions.ErrSuperseded) {
+		if err = use(j.host, f.update); !errors.Is(err, decisions.ErrSuperseded) {
 			break
 		}
 	}
@@ -68,7 +70,7 @@ func withDecisions(ctx context.Context, place authority.Place, use func(decision
 // EnforceDecisions installs the owner's decisions, as an agent's next command would. It fails with
 // DecisionsPending if that command would get no turn.
 func EnforceDecisions(ctx context.Context, place authority.Place) error {
-	return withDecisions(ctx, place, func(h decisions.Host, u decisions.Update) error { return h.Enforce(ctx, u) })
+	return withDecisions(ctx, place, joinedGoal.fetchRegistering, func(h decisions.Host, u decisions.Update) error { return h.Enforce(ctx, u) })
 }
 
 // IsDecisionsPending reports whether an error has that reason.

@@ -184,6 +184,18 @@ def follow_decisions(root: str, registry: str) -> None:
             follower.wait(30)
 
 
+def follow_at_exit(root: str, registry: str) -> None:
+    """Takes a new agent to the service at once, so that the command that registers it also prints a refusal."""
+    import atexit
+    from contextlib import suppress
+
+    def follow() -> None:
+        with suppress(Exception):  # the next command follows too
+            follow_decisions(root, registry)
+
+    atexit.register(follow)
+
+
 def runtime_roots(registry: str) -> list[str]:
     """The runtime root of a registry as LoopX finds it, or the places where its default can be."""
     folder = os.path.dirname(registry)
@@ -217,6 +229,8 @@ def follow_before_reading() -> None:
                 for root in runtime_roots(registry):
                     if os.path.isdir(os.path.join(root, "authority-transition", "loopx-migrate")) and is_due(root):
                         follow_decisions(root, registry)
+                        if "register-agent" in sys.argv:
+                            follow_at_exit(root, registry)
         except Exception:
             pass  # a file descriptor, or a registry that LoopX will report
 

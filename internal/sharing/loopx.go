@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -45,7 +45,7 @@ func (l LoopX) run(ctx context.Context, project, registry, root string, words ..
 // CheckAgents refuses ids that LoopX would refuse or respell.
 func CheckAgents(agents []string) error {
 	for _, agent := range agents {
-		if !regexp.MustCompile(`^[a-z][a-z0-9_.:@-]{0,79}$`).MatchString(agent) {
+		if !gateway.IsAgentID(agent) {
 			return hold.Refuse(hold.KindUsage, "flag_value", "%q is not an agent id: use lower-case letters, digits and _.:@-, beginning with a letter", agent)
 		}
 	}

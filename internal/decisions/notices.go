@@ -1,0 +1,92 @@
+package decisions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/versioned"
+)
+
+// A local change is often undone by a gateway in the background, whose output nobody reads. The line that
+// reports it therefore waits in a file until a command has printed it.
+
+const (
+	// NoticesName is that file, in Host.Dir. It is apart from the record, which release 0.5.0 has to read.
+	NoticesName = "notices.json"
+	maxNotices  = 20
+)
+
+var noticesFormat = versioned.Format{Schema: "loopx_migrate_service_notices_v1"}
+
+type notices struct {
+	Schema string   `json:"schema_version"`
+	GoalID string   `json:"goal_id"`
+	Lines  []string `json:"lines"`
+}
+
+func (h Host) noticesPath() string { return filepath.Join(h.Dir, NoticesName) }
+
+func (h Host) readNotices() []string {
+	var n notices
+	if noticesFormat.Read(h.noticesPath(), &n) != nil {
+		return nil // status names the changes too, from the record
+	}
+	return n.Lines
+}
+
+// TakeNotices returns the lines about undone changes that no command has printed yet.
+func (h Host) TakeNotices(ctx context.Context) []string {
+	if !pathname.Exists(h.noticesPath()) {
+		return nil
+	}
+	lock, err := lockfile.AcquireKernel(context.WithoutCancel(ctx), h.recordPath(), lockWait, "loopx-migrate follow")
+	lines := h.readNotices()
+	if err == nil {
+		_ = errors.Join(noticesFormat.Remove(h.noticesPath()), lock.Release()) // at worst they are printed again
+	}
+	return lines
+}
+
+// notify runs under the record's lock and before the change, so that no crash leaves a change unreported.
+func (r *round) notify(text string) {
+	line := screen.Clean("Goal " + r.Place.GoalID() + ": " + text)
+	lines := r.readNotices()
+	if !slices.Contains(lines, line) {
+		lines = append(lines[max(0, len(lines)+1-maxNotices):], line)
+		_ = noticesFormat.Write(r.noticesPath(), notices{noticesFormat.Schema, r.Place.GoalID(), lines}) // a full disk must not keep a stop out
+	}
+	if r.OnUndo != nil {
+		r.OnUndo(line)
+	}
+}
+
+func (r *round) recordUndone(part, what, copy string) {
+	r.Undone[part] = undone{What: what, Copy: copy, At: time.Now().UTC().Truncate(time.Second)}
+}
+
+// noteUndone reports a local change that is about to be replaced. copy is the path of what was kept of it, or "".
+func (r *round) noteUndone(part, what, copy string) {
+	if r.initialProse != "" { // a host that joins has only LoopX's defaults, or a clone's files
+		return
+	}
+	text := "the serving host's version replaced " + what + "."
+	if copy != "" {
+		text, copy = text+" A copy is in "+copy+".", r.Place.Rel(copy)
+	}
+	r.recordUndone(part, what, copy)
+	r.notify(text + " Make such changes on " + servingHostCalled(r.update.ServingHost) + ".")
+}
+
+func servingHostCalled(name string) string {
+	if name == "" {
+		return "the serving host"
+	}
+	return fmt.Sprintf("the serving host, %.100s", name)
+}

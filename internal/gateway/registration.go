@@ -1,0 +1,259 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+)
+
+// With the method "register" a joined host asks the service to add agents to the Goal. That gives the host
+// no new power, since a token can act as any agent.
+
+const (
+	methodRegister = "register"
+
+	agentLogName   = "registered-agents.json" // on the serving host
+	agentLogSchema = "loopx_migrate_service_registered_agents_v1"
+
+	// maxHostAgents counts the agents that a host has added and the Goal still lists. Each session of an agent may add one.
+	maxHostAgents    = 1000
+	maxAgentsPerCall = 100
+	// registerLimit leaves most of fetchLimit to the installation of a stop.
+	registerLimit = 3 * time.Second
+)
+
+// agentID is what LoopX accepts without respelling it.
+var agentID = regexp.MustCompile(`^[a-z][a-z0-9_.:@-]{0,79}$`)
+
+// IsAgentID reports whether LoopX would register an id as it is.
+func IsAgentID(id string) bool { return agentID.MatchString(id) }
+
+// agentLog is what the service remembers of a Goal's agents.
+type agentLog struct {
+	header
+	// Listed has every agent that the service has seen in the registry. One that is no longer there was removed by the owner.
+	Listed []string `json:"listed"`
+	// Requests are by agent.
+	Requests map[string]agentRequest `json:"requests"`
+}
+
+type agentRequest struct {
+	Host string    `json:"host"`
+	At   time.Time `json:"at"`
+}
+
+func loadAgentLog(place authority.Place) (l agentLog, err error) {
+	if err = readRecord(place, agentLogName, agentLogSchema, &l); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if l.header = (header{agentLogSchema, place.GoalID()}); l.Requests == nil {
+		l.Requests = map[string]agentRequest{}
+	}
+	return l, err
+}
+
+// addListed reports whether any of the agents was new to the log.
+func (l *agentLog) addListed(agents []string) bool {
+	known := make(map[string]bool, len(l.Listed))
+	for _, agent := range l.Listed {
+		known[agent] = true
+	}
+	before := len(l.Listed)
+	for _, agent := range agents {
+		if !known[agent] {
+			known[agent], l.Listed = true, append(l.Listed, agent)
+		}
+	}
+	return len(l.Listed) > before
+}
+
+// byHost groups those of some agents that hosts have asked for.
+func (l *agentLog) byHost(agents []string) map[string][]string {
+	grouped := map[string][]string{}
+	for _, agent := range agents {
+		if request, asked := l.Requests[agent]; asked {
+			grouped[request.Host] = append(grouped[request.Host], agent)
+		}
+	}
+	return grouped
+}
+
+// AgentsByHost returns those of a Goal's agents that joined hosts have registered, by the hosts' names.
+func AgentsByHost(place authority.Place, agents []string) (map[string][]string, error) {
+	l, err := loadAgentLog(place)
+	return l.byHost(agents), err
+}
+
+// withAgentLog holds the lock of the hosts, under which invite has LoopX replace the whole list of agents.
+func (g *served) withAgentLog(ctx context.Context, wait time.Duration, use func(*agentLog) error) (err error) {
+	lock, err := lockfile.AcquireKernel(ctx, recordPath(g.place, hostsName), wait, "loopx-migrate gateway")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	l, err := loadAgentLog(g.place)
+	if err != nil {
+		return err
+	}
+	return use(&l)
+}
+
+// noteListed records the agents that a host is about to learn of, so that an old copy of its registry cannot bring one back.
+func (g *served) noteListed(ctx context.Context, agents []string) {
+	if l, err := loadAgentLog(g.place); err != nil || !l.addListed(agents) {
+		return // status names a file that cannot be read
+	}
+	err := g.withAgentLog(ctx, 0, func(l *agentLog) error {
+		l.addListed(agents)
+		return writeRecord(g.place, agentLogName, l)
+	})
+	if err != nil { // the next call tries again
+		g.Log.Debug("cannot record the agents", "goal", g.place.GoalID(), "error", err)
+	}
+}
+
+// register adds a host's agents, and answers with the reason for each one that it refuses.
+func (g *served) register(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
+	var agents []string
+	if json.Unmarshal(arguments["agents"], &agents) != nil || len(agents) > maxAgentsPerCall ||
+		slices.ContainsFunc(agents, func(id string) bool { return !IsAgentID(id) }) {
+		return nil, refuse("gateway_request_invalid", "the request needs a list of up to %d agent ids", maxAgentsPerCall)
+	}
+	if _, err := Servable(g.place, g.Server); err != nil { // a hand-over may have copied the registry already
+		return nil, err
+	}
+	var refused map[string]string
+	err := g.withAgentLog(ctx, registerLimit/2, func(l *agentLog) (err error) {
+		refused, err = g.addAgents(ctx, c, l, agents)
+		return err
+	})
+	if _, busy := errors.AsType[*lockfile.BusyError](err); busy {
+		return nil, refuse(errBusy.Reason, "another command is changing the serving host's agents")
+	} else if err != nil {
+		return nil, refuse("service_file_unusable", "on the serving host, %s", Explain(err))
+	}
+	text, err := json.Marshal(refused)
+	return reply("registered").raw("refused", text), err
+}
+
+func (g *served) addAgents(ctx context.Context, c caller, l *agentLog, agents []string) (refused map[string]string, err error) {
+	registration, err := fence.ReadRegistry(c.hosts.Registry, g.place.GoalID())
+	if err != nil {
+		return nil, err
+	}
+	owner := decisions.Host{Place: g.place, Registry: c.hosts.Registry}
+	room, err := owner.RoomForAgents()
+	if err != nil {
+		return nil, err
+	}
+	const makeRoom = "; `loopx configure-goal --registered-agent` on the serving host removes those that no longer work"
+	var added []string
+	refused, allowance := map[string]string{}, maxHostAgents-len(l.byHost(registration.Agents)[c.name])
+	for _, agent := range agents {
+		switch {
+		case slices.Contains(registration.Agents, agent), slices.Contains(added, agent):
+		case slices.Contains(l.Listed, agent):
+			refused[agent] = "the owner has removed it from the Goal"
+		case len(added) >= allowance:
+			refused[agent] = fmt.Sprintf("this host has reached its limit of %d agents", maxHostAgents) + makeRoom
+		case len(added) >= room:
+			refused[agent] = "the Goal's settings have no room for more agents" + makeRoom
+		default:
+			added, l.Requests[agent] = append(added, agent), agentRequest{c.name, timestamp()}
+		}
+	}
+	if added == nil {
+		return refused, nil
+	}
+	// The request is on record before the agent exists, and the agent counts as listed only afterwards.
+	// A crash in between then neither hides the host nor passes for the owner's removal.
+	if err := writeRecord(g.place, agentLogName, l); err != nil {
+		return nil, err
+	}
+	if err := owner.RegisterAgents(ctx, added); err != nil {
+		return nil, err
+	}
+	g.Log.Info("agents registered", "goal", g.place.GoalID(), "host", c.name, "agents", strings.Join(added, ","))
+	l.addListed(added)
+	return refused, writeRecord(g.place, agentLogName, l)
+}
+
+// registerAgents asks the service to add agents. It returns the reasons of those that it refuses.
+func (j joinedGoal) registerAgents(ctx context.Context, d Description, agents []string) (refused map[string]string, err error) {
+	agents, refused = agents[:min(len(agents), maxAgentsPerCall)], map[string]string{} // the next round takes the rest
+	if !d.AddsAgents {
+		for _, agent := range agents {
+			refused[agent] = reasonOlderService
+		}
+		return refused, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, registerLimit)
+	defer cancel()
+	list, _ := json.Marshal(agents) // strings can always be encoded
+	answer, err := j.ask(ctx, j.request(methodRegister).raw("agents", list), "registered")
+	if err == nil {
+		err = json.Unmarshal(answer["refused"], &refused)
+	}
+	if err != nil {
+		return nil, &unregisteredError{fmt.Sprintf("the serving host has not registered %s yet: %s. The next command asks again",
+			strings.Join(agents, ", "), Explain(err))}
+	}
+	for agent, reason := range refused {
+		refused[agent] = shorten(reason)
+	}
+	return refused, nil
+}
+
+const reasonOlderService = "the service runs a release that adds no agents"
+
+// unregisteredError says that agents of this host can get no lease or claim, because the serving host does not list them.
+type unregisteredError struct{ text string }
+
+func (e *unregisteredError) Error() string { return e.text }
+
+// followAgents is all that follows from a service of release 0.4. This host's own agents stay, and are named in the error.
+func (j joinedGoal) followAgents(ctx context.Context, d Description) error {
+	registration, err := j.host.ReadRegistration()
+	if err == nil {
+		err = j.host.RegisterAgents(ctx, d.Agents)
+	}
+	if err != nil {
+		return err
+	}
+	unlisted := slices.DeleteFunc(registration.Agents, func(agent string) bool { return slices.Contains(d.Agents, agent) })
+	if len(unlisted) == 0 {
+		return nil
+	}
+	return &unregisteredError{fmt.Sprintf("the serving host does not list %s, and %s. %s", strings.Join(unlisted, ", "), reasonOlderService,
+		decisions.AskOwnerToRegister(j.GoalID(), d.Glance.LeadName, unlisted))}
+}
+
+// commitRegistering repeats a commit that the service refused because it had not heard of an agent yet. In
+// a shell under exec, an agent can register and claim between two rounds of following.
+func (l Link) commitRegistering(ctx context.Context, place authority.Place, request canonical.Map) (text []byte, sent bool, err error) {
+	text, sent, err = l.commit(ctx, place, request)
+	if err != nil || objectOf(text).Text("reason_code") != reasonAgentNotListed {
+		return text, sent, err
+	}
+	j, err := openJoined(place)
+	if err != nil {
+		return text, sent, nil
+	}
+	// Another process may have asked meanwhile, so the commit is repeated whether or not this one does.
+	if f, err := j.fetchRegistering(ctx, false); err != nil || !f.AddsAgents {
+		return text, sent, nil
+	}
+	return l.commit(ctx, place, request)
+}

@@ -1,0 +1,99 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+)
+
+// registers does as LoopX's instructions tell a new agent, and checks what they tell it to check.
+func (p *pair) registers(agent string) answer {
+	p.t.Helper()
+	a := p.asAgent("register-agent", "--agent-id", agent, "--require-new", "--execute").done(p.t)
+	if a.at("written") != true || a.at("registration_readback", "verified") != true {
+		p.t.Fatalf("register-agent: %.2000s", a.text)
+	}
+	return a
+}
+
+func (p *pair) asksForTurn(agent string) answer {
+	p.t.Helper()
+	return p.asAgent("quota", "should-run", "--agent-id", agent)
+}
+
+func TestInteropAnAgentRegistersOnAJoinedHost(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*pair){"hook": (*pair).useHook, "exec": (*pair).useExec} {
+		if name == "exec" && !fixture.Long() { // both ask the service in the same way
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newPair(t)
+			prepare(p)
+			told := p.registers("codex-1").text
+			turn := p.asksForTurn("codex-1")
+			if turn.is("decision") != "run" || strings.Contains(told+turn.text, "Goal "+goalID+": ") {
+				t.Fatalf("the new agent: %.1500s\n%s", turn.text, turn.text[max(0, len(turn.text)-500):])
+			}
+			if a := p.desk.tool("grants").done(t); !strings.Contains(fmt.Sprint(a.at("facts", "hosts")), "registered_agents:[codex-1]") {
+				t.Errorf("grants does not say which host asked: %s", a.text)
+			}
+			if fixture.Long() {
+				todo := p.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Oil the chain", "--task-class", "advancement_task").done(t).is("todo_id")
+				p.asAgent(acquireLease(todo, "codex-1")...).done(t)
+				if a := p.desk.run("sh", "-c", `cd && exec "$0" --format=json quota should-run --agent-id codex-1 --goal-id `+goalID, installed.loopx); a.is("decision") != "run" {
+					t.Errorf("outside the serving host's project: %.1500s", a.text)
+				}
+			}
+
+			p.desk.loopx("configure-goal", "--goal-id", goalID, "--registered-agent", "ana", "--registered-agent", "ben", "--execute").done(t)
+			told = p.registers("codex-1").text
+			turn = p.asksForTurn("codex-1")
+			if name == "exec" { // only the hook runs at the end of a command
+				told = turn.text
+			}
+			if turn.at("should_run") != false || !strings.Contains(told, "the owner has removed it") || !strings.Contains(told, "on the serving host") {
+				t.Errorf("an agent that the owner removed: %.1500s\n%s", turn.text, told[max(0, len(told)-500):])
+			}
+		})
+	}
+}
+
+// In a shell under exec, no command of this program runs between those of LoopX.
+func TestLongAnAgentRegistersInAShellUnderExec(t *testing.T) {
+	t.Parallel()
+	desk, laptop, _, _ := joinedTeam(t)
+	register := "loopx register-agent --agent-id codex-1 --require-new --execute" + onShop
+	laptop.run("loopx-migrate exec -- sh -c '" + register + " && loopx " + acquires(desk.firstTodo(), "codex-1", "3600") + "'")
+	laptop.expect("loopx-migrate exec -- sh -c 'sed -i \"s/^## Non-Goals/&\\n- Mine./\" "+stateFile+" && while grep -q Mine. "+stateFile+"; do sleep 0.1; done'",
+		0, "replaced this host's prose", filepath.Join("service", "replaced"))
+}
+
+func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
+	t.Parallel()
+	for _, commit := range []string{"cdcd3163", "dedd2185"} {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			old := released.Program(t, commit, "loopx-migrate")
+			desk, laptop := newTeam(t)
+			address, _ := desk.serve(old, "127.0.0.1:0")
+			desk.invite(old, "laptop", address, laptop)
+			laptop.run("git clone -q " + desk.project + " " + shop + " && cd " + shop + " && " + joins)
+			register, turn := "register-agent --goal-id shop --agent-id codex-1 --execute", underExec+"quota should-run --agent-id codex-1"+onShop
+			laptop.run(underExec + register)
+			laptop.expect(turn+" 2>&1 >/dev/null; true", 0, "Ask the owner to run `loopx "+register+"` on the serving host")
+			desk.run("loopx " + register)
+			if said := laptop.run(turn + " 2>&1 >/dev/null"); said != "" {
+				t.Errorf("after the owner has registered it: %s", said)
+			}
+			laptop.run(underExec + acquires(desk.firstTodo(), "codex-1", "3600"))
+		})
+	}
+}
