@@ -33,70 +33,72 @@ var errChanged = errors.New("the Goal changed meanwhile")
 
 // refresh renders the current head into the state file, as the project command does. It leaves
 // a file alone that has Todos of its own, because it keeps no copy.
-func refresh(ctx context.Context, place authority.Place, registry string, load func(context.Context) (authority.Head, error)) (err error) {
+func refresh(ctx context.Context, place authority.Place, registry string, load func(context.Context) (authority.Head, error)) (written bool, err error) {
 	registration, err := fence.ReadRegistry(registry, place.GoalID())
 	if err != nil || registration.StateFile == "" || registration.Outside() {
-		return err
+		return false, err
 	}
 	selector := fence.ReadSelector(place).Text
 	files, err := (&side.Goal{Place: place, Registration: registration}).LoadFiles()
 	if err != nil || files.StateMissing {
-		return err
+		return false, err
 	}
 	head, err := load(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if _, all, err := legacy.Shows(files.State, head.Projection); err != nil || all {
-		return err
+		return false, err
 	}
 	if len(legacy.Unknown(files.State, head.Projection)) > 0 {
-		return errors.New("it has Todos that the Goal lacks; see loopx-migrate project")
+		return false, errors.New("it has Todos that the Goal lacks; see loopx-migrate project")
 	}
 	shown, err := legacy.Display(files.State, head.Projection, head.Revision, files.Declarations())
 	if err != nil || !shown.Changed {
-		return err
+		return false, err
 	}
 	held, err := fence.Lock(ctx, place, fence.LockRequest{StateFile: registration.StateFile, Wait: lockWait, Operation: "loopx-migrate gateway"})
 	if err != nil {
-		return errChanged
+		return false, errChanged
 	}
 	defer func() { err = errors.Join(err, held.Release()) }()
 	// After a rollback to Markdown files this file is the authority.
 	if now, err := system.ReadFile(registration.StateFile); err != nil || !bytes.Equal(now, files.State) ||
 		!bytes.Equal(fence.ReadSelector(place).Text, selector) || fence.ReadWriterFence(place).State != fence.WriterFenceEngaged {
-		return errChanged
+		return false, errChanged
 	}
-	return side.PutFile(registration.StateFile, shown.State)
+	err = side.PutFile(registration.StateFile, shown.State)
+	return err == nil, err
 }
 
 // display keeps one state file up to date.
 type display struct {
 	pending bool
-	// failure is why the last rendering failed, at a time and with files that had this stamp.
+	// stamp is that of the local files as the last rendering found or left them.
+	stamp string
+	// failure is why that rendering failed, and failedAt when.
 	failure  error
 	failedAt time.Time
-	stamp    string
 }
 
-// update renders the head if it has changed, or if the last rendering failed and may succeed now.
-// Each try loads the whole head, over the network on a joined host.
+// update renders the head if it has changed, if the local files have, as in a git checkout, or if the last
+// rendering failed and may succeed now. Each try loads the head, over the network on a joined host.
 func (d *display) update(ctx context.Context, place authority.Place, registry string, changed bool, load func(context.Context) (authority.Head, error)) error {
-	if !changed && !d.pending {
-		return nil
-	}
 	stamp := stampOf(place, registry)
-	if !changed && d.failure != nil && stamp == d.stamp && time.Since(d.failedAt) < retryFailedAfter {
+	if !changed && stamp == d.stamp && (!d.pending || d.failure != nil && time.Since(d.failedAt) < retryFailedAfter) {
 		return d.failure
 	}
 	var unloaded error
-	err := refresh(ctx, place, registry, func(ctx context.Context) (head authority.Head, err error) {
+	written, err := refresh(ctx, place, registry, func(ctx context.Context) (head authority.Head, err error) {
 		head, unloaded = load(ctx)
 		return head, unloaded
 	})
-	*d = display{pending: err != nil}
+	if written {
+		stamp = stampOf(place, registry)
+	}
+	*d = display{pending: err != nil, stamp: stamp}
 	if unloaded == nil && !errors.Is(err, errChanged) && !errors.Is(err, legacy.ErrMoving) {
-		d.failure, d.failedAt, d.stamp = err, time.Now(), stamp
+		d.failure, d.failedAt = err, time.Now()
 	}
 	return err
 }
@@ -214,6 +216,7 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 		j, err := openJoined(place)
 		var d Description
 		if err == nil {
+			j.host.OnUndo = s.OnUndo
 			d, err = j.installDecisions(ctx, false)
 		}
 		if w.report(ctx, err); d.Glance.End.Revision == "" {

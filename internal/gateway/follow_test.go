@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -189,4 +190,46 @@ func TestAFailedRenderingWaitsForAChange(t *testing.T) {
 	if err := errors.Join(round(false, 4), round(false, 4)); err != nil || !f.has(f.state, "make%20check") {
 		t.Errorf("with the command: %v", err)
 	}
+	put(t, f.state, "## Agent Todo\n") // git checks out a state file from before the first Todo
+	if err := errors.Join(round(false, 5), round(false, 5)); err != nil || !f.has(f.state, "make%20check") {
+		t.Errorf("after a checkout: %v", err)
+	}
+}
+
+func TestARegistryThatGitHasPutBackIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	f := r.newFollower("bench")
+	f.follows()
+	const others = `{"common_runtime_root": "/home/other/.loopx", "goals": [{"id": "shop", "coordination": {"registered_agents": ["cy"]}}]}`
+	put(t, f.registry, others)
+	if got := f.warnings(); !strings.Contains(got, "run loopx-migrate join") || readText(t, f.registry) != others || agentsIn(t, r.registryPath()) != "ana" {
+		t.Errorf("the command says %q, and the registry is %s", got, readText(t, f.registry))
+	}
+}
+
+func TestAServicesErrorTextIsCut(t *testing.T) {
+	long := strings.Repeat("é", 100_000)
+	service := newClient(func(context.Context, []byte) ([]byte, error) {
+		return fmt.Appendf(nil, `{"status": "%s", "reason_code": "%[1]s", "reason": "%[1]s"}`, long), nil
+	}, "", fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop"})
+	_, err := service.Load(t.Context())
+	if got := Explain(err); got != long[:2000]+"..." || len(err.Error()) > 7000 {
+		t.Errorf("%d bytes are explained, of %d", len(got), len(err.Error()))
+	}
+}
+
+func TestAHostThatHangsUpIsNoFailureOfTheStore(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	eventually(t, "the service notices a host that hangs up", func() bool {
+		body, err := io.ReadAll(r.body("load"))
+		must(t, err)
+		conn := r.raw(r.token, len(body))
+		_, err = conn.Write(body[1:])
+		must(t, errors.Join(err, conn.Close()))
+		log := readText(t, r.log.Name())
+		return strings.Contains(log, "hung up") || strings.Contains(log, "call failed")
+	})
+	r.expectTrail("laptop joined")
 }

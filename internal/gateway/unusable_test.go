@@ -116,11 +116,11 @@ func TestRefreshWritesNoStateFileThatLoopXHasLocked(t *testing.T) {
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := refresh(ctx, f.place, f.registry, load); !errors.Is(err, errChanged) || f.has(f.state, "todo_work") {
+	if _, err := refresh(ctx, f.place, f.registry, load); !errors.Is(err, errChanged) || f.has(f.state, "todo_work") {
 		t.Errorf("got %v, or the state file was written", err)
 	}
 	must(t, held.Release())
-	if must(t, refresh(t.Context(), f.place, f.registry, load)); !f.has(f.state, "todo_work") {
+	if _, err := refresh(t.Context(), f.place, f.registry, load); err != nil || !f.has(f.state, "todo_work") {
 		t.Error("the state file is not written without the lock either")
 	}
 }
