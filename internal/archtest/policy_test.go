@@ -15,7 +15,7 @@ const (
 )
 
 // everyone may import these: they change nothing, and know no command.
-const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis"
+const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git"
 
 var layers = []layer{
 	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename internal/reconcile", "the API: it wires the engine and knows no screen"},

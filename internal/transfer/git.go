@@ -3,11 +3,12 @@ package transfer
 import (
 	"bytes"
 	"context"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/git"
 )
 
 // written is when the backup was made, or the zero time if it does not say.
@@ -16,22 +17,15 @@ func (x *restore) written() time.Time {
 	return at
 }
 
-func git(ctx context.Context, file string, args ...string) []byte {
-	cmd := exec.CommandContext(ctx, "git", append([]string{"--literal-pathspecs"}, args...)...)
-	cmd.Dir = filepath.Dir(file)
-	out, _ := cmd.Output() // without git or a repository there is no evidence
-	return out
-}
-
 // committedAge tells a checkout of an older commit from a part that somebody edited. The file's own
 // time cannot, since a clone gives every file the present one. partOf cuts the part out of the file.
 func (x *restore) committedAge(ctx context.Context, file string, here []byte, partOf func([]byte) []byte) age {
 	name := filepath.Base(file)
-	seconds, err := strconv.ParseInt(string(bytes.TrimSpace(git(ctx, file, "log", "-1", "--no-show-signature", "--format=%ct", "--", name))), 10, 64)
+	seconds, err := strconv.ParseInt(string(bytes.TrimSpace(git.Output(ctx, file, "log", "-1", "--no-show-signature", "--format=%ct", "--", name))), 10, 64)
 	if err != nil || seconds >= x.written().Unix() {
 		return age{}
 	}
-	if committed := partOf(git(ctx, file, "cat-file", "blob", "HEAD:./"+name)); !bytes.Equal(unixLineEnds(committed), unixLineEnds(here)) {
+	if committed := partOf(git.Output(ctx, file, "cat-file", "blob", "HEAD:./"+name)); !bytes.Equal(unixLineEnds(committed), unixLineEnds(here)) {
 		return age{}
 	}
 	return age{older: true, why: "git shows that it was last changed before the backup"}
@@ -41,5 +35,5 @@ func wholeFile(text []byte) []byte { return text }
 
 // hasCommittedMode reports whether git has the same execute bit for a file.
 func hasCommittedMode(ctx context.Context, file string, executable bool) bool {
-	return runtime.GOOS == "windows" || bytes.HasPrefix(git(ctx, file, "ls-tree", "HEAD", "--", filepath.Base(file)), []byte("100755")) == executable
+	return runtime.GOOS == "windows" || bytes.HasPrefix(git.Output(ctx, file, "ls-tree", "HEAD", "--", filepath.Base(file)), []byte("100755")) == executable
 }
