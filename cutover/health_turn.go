@@ -15,6 +15,8 @@ import (
 
 // These checks find what keeps agents from getting a turn although the store takes writes.
 
+const commandJoin = "join"
+
 // markNoTurn records that LoopX would give no turn. need and then are the next step.
 func (x examination) markNoTurn(reason, cause, need string, then Request) {
 	h := &x.Health

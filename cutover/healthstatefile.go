@@ -56,8 +56,8 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 }
 
 // reportMissingStore handles a Goal that only seems to be in Markdown files: its state file was
-// rendered from a store that is now missing. A migration would start a second history, so it is
-// offered last.
+// rendered from a store that is missing, or on another machine. A migration would start a second
+// history, so it is offered last.
 func (x examination) reportMissingStore() {
 	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
@@ -72,7 +72,9 @@ func (x examination) reportMissingStore() {
 	}
 	restore := x.Position.Remedy("mount the runtime root's disk, restore a backup, or name the right root with --runtime-root", Request{Command: "status"})
 	restore.Ends = ""
-	x.Next, x.Idle = append([]Way{restore}, migrations...), false
+	join := x.Position.Remedy("get an invitation from the machine that has the store, if this is a clone", Request{Command: commandJoin})
+	join.Ends = ""
+	x.Next, x.Idle = append([]Way{restore, join}, migrations...), false
 }
 
 // reportMissingProject handles a Goal that the registry still lists although its project folder is

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/git"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -201,6 +202,9 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	}
 	goal := legacy.Inspect(live, pl.f.Now())
 	p.Mode, p.Notes = hold.ChangeOfMode(goal), append(p.Notes, previewNotesOnMarkdown(pl.f.Goal(), goal)...)
+	if !pl.r.Execute && git.Tracks(ctx, pl.f.Registration.StateFile) {
+		p.Notes = append(p.Notes, clonesNote)
+	}
 	holds, err := pl.markdownHolds(goal)
 	if err != nil {
 		return p, err

@@ -16,6 +16,9 @@ var findingNotes = map[string]Note{
 	legacy.CodeLeaseExpired:  {"Leases", "some expired without release; stop their agents too"},
 }
 
+// clonesNote is for a state file that git tracks. Each clone that migrated it would get a Goal of its own.
+var clonesNote = Note{"git", "clones stop sharing the Goal: migrate one; invite and join the rest"}
+
 // previewNotesOnMarkdown returns a preview's notes about Markdown files: findings that do not block
 // the migration.
 func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {

@@ -90,7 +90,7 @@ func displayOnly(registered Registration) []Remark {
 	}
 	return []Remark{{Code: "state_file_shows_store", Record: string(marks[0].Revision), Acceptable: true,
 		Detail: "the state file was rendered from a store that this runtime root does not have: " +
-			"importing it starts a second authority without that history. Accept only if that store is gone"}}
+			"importing it starts a second authority without that history. If another machine has that store, run join instead; accept only if it is gone"}}
 }
 
 // shadowOutbox: captured writes that were not drained build a second lineage.

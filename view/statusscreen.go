@@ -261,6 +261,10 @@ func (n Night) describeNextStep(w position.Way) string {
 	switch {
 	case w.Do.Command == "hook":
 		return "repair the hook:"
+	case w.Do.Command == "join" && n.health.Joined:
+		return "repair the project:"
+	case w.Do.Command == "join":
+		return "join the Goal:"
 	case w.Do.Command == "leave":
 		return "leave the Goal:"
 	case n.health.Joined && w.Do.Command == position.CommandAdopt:

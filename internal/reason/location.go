@@ -6,7 +6,7 @@ func init() {
 		failure("registry_foreign_paths", 3, "The registry holds paths of another operating system.", "Correct the keys that the message names.").help(),
 		failure("state_folder_missing", 3, "The folder of the migrated state file is gone.", "Correct repo in the registry and give --registry. If the project was deleted, create its folder again, or run `loopx retire-global-goal`.").help(),
 		acceptable("goal_id_shared", "Another project uses this Goal id under the same runtime root, and would lose its Todos.", "Give this Goal another id. Accept only if the other project is a leftover copy.").byRecord(),
-		acceptable("state_file_shows_store", "The state file was rendered from a store that this runtime root does not have.", "Use the runtime root that has the store. Accept only if that store is gone.").or(6).byRecord(),
+		acceptable("state_file_shows_store", "The state file was rendered from a store that this runtime root does not have.", "Use the runtime root that has the store, or `join` its machine. Accept only if that store is gone.").or(6).byRecord(),
 		hold("different_file_systems", "A store and the migration's folder are on different file systems.", "Move authority-transition/loopx-migrate to the store's disk and link to it."),
 		failure("file_too_large", 3, "A file exceeds a limit listed in locations.md.", "Shorten the file that the message names, for example by moving prose or old Todos to another file.").help(),
 	)

@@ -54,11 +54,12 @@ type joining struct {
 	f         *cutover.Flow
 	described gateway.Description
 	link      gateway.Link
-	redeemed  bool           // the service accepts the link's token
-	old       gateway.Link   // of an earlier join, or zero
-	seen      manifest.Seen  // at the old link's service
-	stored    []gateway.Mark // the last commits of the local stores
-	kept      string         // where replaced files go
+	redeemed  bool          // the service accepts the link's token
+	old       gateway.Link  // of an earlier join, or zero
+	seen      manifest.Seen // at the old link's service
+	stored    []localHead
+	listed    []string // the Todos of the state file
+	kept      string   // where replaced files go
 }
 
 // folderTime names the folders in quarantine.
@@ -148,18 +149,21 @@ func (j *joining) examine(ctx context.Context) (work gateway.Work, err error) {
 		return work, goalIsHere("the project %s has a Goal %s in this user's runtime root; run join in that project, or give another --runtime-root",
 			other, p.Place.GoalID())
 	}
-	if j.stored, err = lastCommits(ctx, j.f); err != nil {
+	if j.stored, err = readLocalHeads(ctx, j.f); err != nil {
 		return work, err
 	}
-	work.Commits = slices.Clone(j.stored)
+	for _, head := range j.stored {
+		work.Commits, work.Todos = append(work.Commits, head.Mark), append(work.Todos, head.todos...)
+	}
 	if seen, err := j.f.Folder.Seen(); err == nil && j.changesService() && seen.Identity == j.old.Alias {
 		if j.seen = seen; seen.Mark != "" { // a service that has this commit has the same Goal
 			work.Commits = append(work.Commits, gateway.Mark{Cursor: seen.Cursor, Operation: seen.Mark})
 		}
 	}
 	if p.state != nil && !j.onlyRenews() {
-		work.Todos, err = todosOf(p.state, p.relative(p.Registration.StateFile))
+		j.listed, err = todosOf(p.state, p.relative(p.Registration.StateFile))
 	}
+	work.Todos = slices.Compact(slices.Sorted(slices.Values(append(work.Todos, j.listed...))))
 	return work, err
 }
 
@@ -283,7 +287,7 @@ func (j *joining) switchToService(ctx context.Context, state []byte) (err error)
 
 // checkUnchanged refuses work that arrived after the comparison with the service.
 func (j *joining) checkUnchanged(ctx context.Context, renews bool) error {
-	stored, err := lastCommits(ctx, j.f)
+	stored, err := readLocalHeads(ctx, j.f)
 	if err != nil {
 		return err
 	}
@@ -291,7 +295,8 @@ func (j *joining) checkUnchanged(ctx context.Context, renews bool) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !slices.Equal(stored, j.stored) || !renews && !bytes.Equal(state, j.project.state) {
+	sameCommit := func(a, b localHead) bool { return a.Mark == b.Mark }
+	if !slices.EqualFunc(stored, j.stored, sameCommit) || !renews && !bytes.Equal(state, j.project.state) {
 		return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal on this host changed during the join; stop its agents, and run join again with the same invitation")
 	}
 	return nil

@@ -144,7 +144,7 @@ func TestWorkThatArrivesDuringAJoinIsKept(t *testing.T) {
 	j.project.Registration.StateFile, j.project.state = filepath.Join(t.TempDir(), "goal.md"), []byte("before")
 	must(t, put(j.project.Registration.StateFile, "before"))
 	must(t, j.checkUnchanged(t.Context(), false))
-	j.stored = []gateway.Mark{{Cursor: 1}}
+	j.stored = []localHead{{Mark: gateway.Mark{Cursor: 1}}}
 	changedStore := j.checkUnchanged(t.Context(), false)
 	j.stored = nil
 	must(t, put(j.project.Registration.StateFile, "after"))

@@ -77,8 +77,19 @@ func localStores(f *cutover.Flow) (refs []side.Ref) {
 	return refs
 }
 
-// lastCommits returns the last commit of each local store that has a Todo or a lease.
-func lastCommits(ctx context.Context, f *cutover.Flow) (commits []gateway.Mark, err error) {
+// localHead is the end of a local store that has a Todo or a lease.
+type localHead struct {
+	gateway.Mark
+	// imported is set if the only commit is the import of Markdown files. The store then has no
+	// more than that state file had: todos, the ids of its Todos that are not archived.
+	imported bool
+	todos    []string
+}
+
+// importEvent marks an import of Markdown files, by this program or by LoopX.
+const importEvent = "loopx_cold_source_import_event_v0"
+
+func readLocalHeads(ctx context.Context, f *cutover.Flow) (heads []localHead, err error) {
 	for _, ref := range localStores(f) {
 		err := f.Goal().With(ctx, ref, func(store side.History) error {
 			head, err := store.Load(ctx)
@@ -87,7 +98,7 @@ func lastCommits(ctx context.Context, f *cutover.Flow) (commits []gateway.Mark, 
 			}
 			page, err := store.Scan(ctx, head.Cursor-1, 1)
 			for _, t := range page.Transactions {
-				commits = append(commits, gateway.Mark{Cursor: t.Cursor, Operation: gateway.OperationMark(t.OperationID)})
+				heads = append(heads, newLocalHead(t, head.Projection))
 			}
 			return err
 		})
@@ -95,7 +106,23 @@ func lastCommits(ctx context.Context, f *cutover.Flow) (commits []gateway.Mark, 
 			return nil, err
 		}
 	}
-	return commits, nil
+	return heads, nil
+}
+
+func newLocalHead(last authority.Transaction, state authority.Canonical) localHead {
+	h := localHead{Mark: gateway.Mark{Cursor: last.Cursor, Operation: gateway.OperationMark(last.OperationID)}}
+	for event := range canonical.Elements(last.Events) {
+		h.imported = h.imported || last.Cursor == 1 && canonical.MapOf(event).Text("schema_version") == importEvent
+	}
+	if !h.imported {
+		return h
+	}
+	for element := range canonical.Elements(canonical.Member(state, "todos")) {
+		if todo := canonical.MapOf(element); todo.Text("archive_state") != "archive" {
+			h.todos = append(h.todos, todo.Text("todo_id"))
+		}
+	}
+	return h
 }
 
 // todosOf lists the Todos of a state file that are not archived.
@@ -114,22 +141,59 @@ func todosOf(state []byte, name string) (ids []string, err error) {
 
 // refuseLacked refuses work of this host that the service lacks. No advice here may lead to a second authority of one Goal.
 func (j *joining) refuseLacked(ctx context.Context, lacked gateway.Work) error {
-	const shown = 3
-	goal := j.Invitation.GoalID
-	switch {
-	case slices.ContainsFunc(lacked.Commits, func(c gateway.Mark) bool { return slices.Contains(j.stored, c) }):
-		return goalIsHere("this host's store of %s has commits that the service lacks, and histories cannot be merged; %s", goal, joinElsewhere)
-	case j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayLive(ctx):
-		return goalIsHere("this project works on another Goal %s, at %s; run loopx-migrate leave first", goal, j.old.Address)
-	case lacked.Todos != nil:
-		names := strings.Join(lacked.Todos[:min(shown, len(lacked.Todos))], ", ")
-		if len(lacked.Todos) > shown {
-			names += ", ..."
+	const redo = "run join again, and add those that you still need"
+	goal, stateFile := j.Invitation.GoalID, j.project.relative(j.project.Registration.StateFile)
+	for _, head := range j.stored {
+		todos := intersect(head.todos, lacked.Todos)
+		switch {
+		case !slices.Contains(lacked.Commits, head.Mark), head.imported && todos == nil:
+		case head.imported:
+			return goalIsHere("this host's store of %s has %s; %s", goal, describeLacked(todos), j.adviseOnStore("move "+stateFile+" away, "+redo))
+		default:
+			return goalIsHere("this host's store of %s has commits that the service lacks, and histories cannot be merged; %s", goal,
+				j.adviseOnStore("and run join again, which then names the Todos that the service lacks"))
 		}
-		return goalIsHere("%s has %s that the service lacks (%s); move the file away, run join again, and add those that you still need",
-			j.project.relative(j.project.Registration.StateFile), screen.Count(len(lacked.Todos), "Todo"), names)
+	}
+	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayLive(ctx) {
+		return goalIsHere("this project works on another Goal %s, at %s; run loopx-migrate leave first", goal, j.old.Address)
+	}
+	if todos := intersect(j.listed, lacked.Todos); todos != nil {
+		return goalIsHere("%s has %s; move the file away, %s", stateFile, describeLacked(todos), redo)
 	}
 	return nil
+}
+
+// adviseOnStore says how to get past a local store with work of its own. Only one that this program
+// has made from Markdown files can be given up, by a rollback; then is what follows it.
+func (j *joining) adviseOnStore(then string) string {
+	snap, _ := j.f.Folder.Load() // checkReplaceable has read it
+	if m := snap.Manifest; m != nil && m.Phase == manifest.PhasePromoted && m.Source.Kind == authority.KindLegacy && !m.Final() {
+		return "to give this store up, run loopx-migrate rollback --confirm, " + then
+	}
+	return joinElsewhere
+}
+
+// intersect returns the ids that are in both lists, or nil.
+func intersect(ids, others []string) (both []string) {
+	known := make(map[string]bool, len(others))
+	for _, id := range others {
+		known[id] = true
+	}
+	for _, id := range ids {
+		if known[id] {
+			both = append(both, id)
+		}
+	}
+	return both
+}
+
+func describeLacked(todos []string) string {
+	const shown = 3
+	names := strings.Join(todos[:min(shown, len(todos))], ", ")
+	if len(todos) > shown {
+		names += ", ..."
+	}
+	return screen.Count(len(todos), "Todo") + " that the service lacks (" + names + ")"
 }
 
 // changesService reports whether this host has joined a service with another alias.
