@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/position"
 )
 
 // These checks find what keeps agents from getting a turn although the store takes writes.
@@ -56,30 +58,39 @@ func (x examination) checkDecisionsInForce(obstacle error) {
 	if obstacle == nil {
 		return
 	}
-	cause, need := gateway.Explain(obstacle), "remove that cause"
+	cause, need, then := gateway.Explain(obstacle), "remove that cause", "status"
 	if link, err := gateway.LoadLink(x.f.Place); err == nil && !pathname.Exists(link.Registry) {
-		cause, need = "the project's registry is missing", "run `loopx-migrate join` in the project again, with this host's invitation"
+		cause, need, then = "the project's registry is missing", "", commandJoin
 	}
-	x.markNoTurn(gateway.DecisionsPending, "the owner's decisions are not in force on this host: "+cause, need, Request{Command: "status"})
+	x.markNoTurn(gateway.DecisionsPending, "the owner's decisions are not in force on this host: "+cause, need, Request{Command: then})
 }
 
 // checkRegistryOfJoinedHost finds the project of a joined host whose registry git has put back to the serving
-// host's. That one names another runtime root, so all other findings are about the wrong place.
+// host's. That one names another runtime root or project, so all other findings are about the wrong place.
 func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
-	home, err := os.UserHomeDir()
-	if err != nil || x.f.InStore(x.seen) || x.f.Registration.Path == "" {
+	at := x.f.Registration
+	dir := filepath.Dir(at.Path)
+	namesOtherProject := filepath.Base(dir) == ".loopx" && filepath.Base(at.Path) == "registry.json" && !pathname.Within(at.Path, at.Project)
+	if at.Path == "" || x.f.InStore(x.seen) && !namesOtherProject {
 		return false
 	}
-	own, err := authority.NewPlace(filepath.Join(home, ".loopx"), x.f.Place.GoalID())
+	home, _ := os.UserHomeDir()                                  // there is no default root then
+	root, _ := fence.DefaultRoot(fence.Surroundings{Home: home}) // nor with two of them
+	root = pathname.Resolve(root, "")
+	own, err := authority.NewPlace(root, x.f.Place.GoalID())
 	if err != nil || !gateway.Joined(own) {
 		return false
 	}
-	if link, err := gateway.LoadLink(own); err != nil || !pathname.Same(link.Registry, x.f.Registration.Path) {
+	if link, err := gateway.LoadLink(own); err != nil || !pathname.Same(link.Registry, at.Path) {
 		return false
 	}
-	x.markNoTurn("two_runtime_roots", "this host has joined it, but the project's registry now names another runtime root, as after a git checkout",
-		"run `loopx-migrate join` in the project again, with a new invitation", Request{Command: "status"})
-	x.Health.Live = false
+	if pathname.Same(root, x.f.Place.Root()) && (!namesOtherProject || pathname.Exists(at.StateFile)) {
+		return false // a registry may be kept outside its project
+	}
+	const cause = "this host has joined it, but the project's registry now has another host's paths, as after a git checkout"
+	x.Health = Health{Joined: true, Agents: position.AgentsNothing, goal: x.Health.goal}
+	x.markNoTurn("two_runtime_roots", cause, "", Request{Command: commandJoin})
+	x.Next = x.Next[len(x.Next)-1:]
 	return true
 }
 

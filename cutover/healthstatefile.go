@@ -107,8 +107,11 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 		}
 	}
 	if errors.Is(unread, fs.ErrNotExist) && x.findRelease(ctx).NeedsStateFile() {
-		x.markNoTurn(legacy.CodeStateMissing, "its state file is missing, and LoopX gives no turn without one",
-			"restore the state file; or have LoopX create one without its prose, by any write such as `loopx todo add`", Request{Command: "status"})
+		need, then := "restore the state file; or have LoopX create one without its prose, by any write such as `loopx todo add`", "status"
+		if h.Joined {
+			need, then = "", commandJoin
+		}
+		x.markNoTurn(legacy.CodeStateMissing, "its state file is missing, and LoopX gives no turn without one", need, Request{Command: then})
 		return
 	}
 	if errors.Is(unread, fs.ErrNotExist) {

@@ -19,9 +19,10 @@ const (
 )
 
 // readInvitation reads standard input. An argument would show in ps and in the shell's history.
-func (e *env) readInvitation(ctx context.Context) (gateway.Invitation, error) {
+// If the invitation is optional, empty input gives the zero value.
+func (e *env) readInvitation(ctx context.Context, optional bool) (gateway.Invitation, error) {
 	if e.terminal == nil {
-		return readPasted(ctx, os.Stdin, nil)
+		return readPasted(ctx, os.Stdin, optional, nil)
 	}
 	restore, err := screen.Raw(e.terminal)
 	if err != nil {
@@ -29,30 +30,35 @@ func (e *env) readInvitation(ctx context.Context) (gateway.Invitation, error) {
 	}
 	defer restore()
 	say := func(text string) { _, _ = fmt.Fprint(e.stderr, text) }
-	say("Paste the invitation (it is not shown): ")
+	if optional {
+		say("This host has joined already. Press Enter to repair its project with the token\r\nthat it has, or paste a new invitation (it is not shown): ")
+	} else {
+		say("Paste the invitation (it is not shown): ")
+	}
 	defer say("\r\n")
 	// A read from a terminal cannot be cancelled, so a later question takes over the one that is pending.
 	typed := readChunks(ctx, e.terminal)
 	e.terminal = chunkReader{ctx, typed}
 	pasting, stop := context.WithCancel(ctx)
 	defer stop()
-	return readPasted(ctx, chunkReader{pasting, typed}, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
+	return readPasted(ctx, chunkReader{pasting, typed}, optional, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
 }
 
 // readPasted reads until the text holds a whole invitation. incomplete is nil unless in is a
 // terminal. There it reads to the end of the paste, since the shell would run whatever is left.
-func readPasted(ctx context.Context, in io.Reader, incomplete func()) (gateway.Invitation, error) {
+func readPasted(ctx context.Context, in io.Reader, optional bool, incomplete func()) (gateway.Invitation, error) {
 	const ctrlC, ctrlD = 3, 4
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	var text []byte
 	var pause <-chan time.Time
+	omitted := func() bool { return optional && len(bytes.Trim(text, " \t\r\n\x04")) == 0 }
 	for chunks := readChunks(reading, io.LimitReader(in, maxPasted)); ; {
 		select {
 		case <-ctx.Done():
 			return gateway.Invitation{}, ctx.Err()
 		case <-pause:
-			if invitation, err := gateway.ParseInvitation(string(text)); err == nil {
+			if invitation, err := gateway.ParseInvitation(string(text)); err == nil || omitted() {
 				return invitation, nil
 			}
 			incomplete()
@@ -63,6 +69,9 @@ func readPasted(ctx context.Context, in io.Reader, incomplete func()) (gateway.I
 			case terminal && bytes.IndexByte(chunk, ctrlC) >= 0:
 				return gateway.Invitation{}, context.Canceled
 			case !open, !terminal && err == nil, terminal && bytes.IndexByte(chunk, ctrlD) >= 0:
+				if omitted() {
+					return gateway.Invitation{}, nil
+				}
 				return invitation, err
 			case terminal:
 				pause = time.After(pastePause)

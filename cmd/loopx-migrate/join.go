@@ -27,29 +27,26 @@ func (e *env) joinCommand() *cli.Command {
 		Name: "join", Usage: "work on another host's Goal, with an invitation from standard input",
 		Description: "Run it in the project's folder, which may be a clone. It registers the Goal with\n" +
 			"LoopX, stores this host's token, and keeps a copy of what it replaces. There is\n" +
-			"no preview; work that the service lacks is refused. Then run agents with exec.",
+			"no preview; work that the service lacks is refused. On a host that has joined,\n" +
+			"it needs no invitation to repair a registry or state file that git removed.",
 		Action: e.action(e.join),
 	}
 }
 
 func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
-	invitation, err := e.readInvitation(ctx)
+	join, err := e.prepareJoin(ctx, g)
 	if err != nil {
 		return nil, err
 	}
-	if g.GoalID != "" && g.GoalID != invitation.GoalID {
-		return nil, usage("flag_value", "the invitation is for the Goal %q, and --goal-id names %q", invitation.GoalID, g.GoalID)
-	}
-	join := sharing.Join{Invitation: invitation, LoopX: g.ownLoopX(), Choice: g.Choice,
-		Open: func(home goals.Home) *cutover.Flow { return e.equip(g, migrate.At(home, g.options())).Flow }}
-	if join.Around, err = e.surroundings(); err != nil {
-		return nil, err
-	}
-	if join.OperationID, err = e.mintOperation(); err != nil {
-		return nil, err
+	invitation := join.Invitation
+	done, again := "Joined %s at %s as the host %s.", "run join again with the same invitation"
+	if invitation.Secret == "" {
+		done, again = "No invitation was given. Joined %s at %s again, with the token of the host %s.", "run join again"
 	}
 	goal, err := join.Run(ctx)
-	if err != nil {
+	if goal.Unfinished {
+		return &answer.Answer{Effect: "The join is unfinished. Remove the cause, and " + again + ".", Next: e.words}, err
+	} else if err != nil {
 		return nil, err
 	}
 	report := sharedgoal.Check(ctx, goal.Flow.Goal())
@@ -57,16 +54,41 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	a.Fact("goal_id", invitation.GoalID, "host", goal.Host, "service", invitation.Address, "agents", append([]string{}, goal.Agents...))
 	a.Fact(report.Facts()...)
 	lines := []string{
-		fmt.Sprintf("Joined %s at %s as the host %s.", invitation.GoalID, invitation.Address, goal.Host),
+		fmt.Sprintf(done, invitation.GoalID, invitation.Address, goal.Host),
 		"Agents of all hosts: " + cmp.Or(strings.Join(goal.Agents, ", "), "none yet") + ".",
 	}
 	if a.Fact("quarantine", goal.Kept); goal.Kept != "" {
 		lines = append(lines, "Copies of the files that were here are in "+goal.Kept)
 	}
+	if goal.Warnings != nil {
+		a.Fact("warnings", goal.Warnings)
+	}
 	hook, next := e.offerHook(ctx, g, goal.Flow, e.terminalPrompt())
 	a.Fact("hook", hook)
-	for _, line := range slices.Concat(lines, report.Warnings(), []string{cmp.Or(next, "Run LoopX and its agents with: loopx-migrate exec -- COMMAND")}) {
+	for _, line := range slices.Concat(lines, goal.Warnings, report.Warnings(), []string{cmp.Or(next, "Run LoopX and its agents with: loopx-migrate exec -- COMMAND")}) {
 		a.Raw = append(a.Raw, screen.Wrap(screen.Clean(line), screen.Width)+"\n"...)
 	}
 	return a, nil
+}
+
+// prepareJoin reads the invitation. Without one, a host that has joined uses its token.
+func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, err error) {
+	join = sharing.Join{LoopX: g.ownLoopX(), Choice: g.Choice,
+		Open: func(home goals.Home) *cutover.Flow { return e.equip(g, migrate.At(home, g.options())).Flow }}
+	if join.Around, err = e.surroundings(); err != nil {
+		return join, err
+	}
+	joined := sharing.FindMemberships(g.Choice, join.Around)
+	join.Invitation, err = e.readInvitation(ctx, len(joined) > 0)
+	switch {
+	case err != nil:
+	case join.Invitation.Secret == "":
+		err = join.UseToken(joined)
+	case g.GoalID != "" && g.GoalID != join.Invitation.GoalID:
+		err = usage("flag_value", "the invitation is for the Goal %q, and --goal-id names %q", join.Invitation.GoalID, g.GoalID)
+	}
+	if err == nil {
+		join.OperationID, err = e.mintOperation()
+	}
+	return join, err
 }

@@ -37,6 +37,8 @@ type Join struct {
 	OperationID string
 	// Open returns the flow of a Goal, which need not exist yet.
 	Open func(goals.Home) *cutover.Flow
+
+	member *Membership // in a repair
 }
 
 // Joined is the result of a join.
@@ -45,21 +47,26 @@ type Joined struct {
 	gateway.Description
 	// Kept is the folder with the files that the join replaced, or empty.
 	Kept string
+	// Warnings are for people.
+	Warnings []string
+	// Unfinished is set if a join failed after its first change.
+	Unfinished bool
 }
 
 // joining is a join in progress.
 type joining struct {
 	Join
-	project   project
-	f         *cutover.Flow
-	described gateway.Description
-	link      gateway.Link
-	redeemed  bool          // the service accepts the link's token
-	old       gateway.Link  // of an earlier join, or zero
-	seen      manifest.Seen // at the old link's service
-	stored    []localHead
-	listed    []string // the Todos of the state file
-	kept      string   // where replaced files go
+	project    project
+	f          *cutover.Flow
+	described  gateway.Description
+	link       gateway.Link
+	redeemed   bool // the service accepts the link's token
+	installing bool
+	old        gateway.Link  // of an earlier join, or zero
+	seen       manifest.Seen // at the old link's service
+	stored     []localHead
+	listed     []string // the Todos of the state file
+	kept       string   // where replaced files go
 }
 
 // folderTime names the folders in quarantine.
@@ -70,9 +77,9 @@ const folderTime = "20060102T150405.000Z"
 func (j Join) Run(ctx context.Context) (Joined, error) {
 	run := &joining{Join: j}
 	if err := run.run(ctx); err != nil {
-		return Joined{}, plain(err)
+		return Joined{Unfinished: run.installing}, plain(err)
 	}
-	joined := Joined{Flow: run.f, Description: run.described}
+	joined := Joined{Flow: run.f, Description: run.described, Warnings: run.project.warnOfTrackedFiles(ctx)}
 	if pathname.Exists(run.kept) {
 		joined.Kept = run.kept
 	}
@@ -85,6 +92,11 @@ func (j *joining) run(ctx context.Context) (err error) {
 	}
 	if j.project, err = findProject(j.Invitation.GoalID, j.Choice, j.Around); err != nil {
 		return err
+	}
+	if j.member != nil {
+		if err := j.project.recallEntry(j.member); err != nil {
+			return err
+		}
 	}
 	j.f = j.Open(j.project.Home)
 	j.kept = filepath.Join(j.f.Folder.Quarantine("before-join"), j.f.Now().Format(folderTime))
@@ -115,6 +127,12 @@ func (j *joining) run(ctx context.Context) (err error) {
 // contact has the service describe the Goal. An invitation that this host has used serves again
 // after an interruption, and in a project that was deleted and made again.
 func (j *joining) contact(ctx context.Context) (err error) {
+	if j.member != nil {
+		j.old, j.link, j.redeemed = j.member.link, j.member.link, true
+		j.link.Registry = j.project.Registration.Path
+		j.described, err = j.link.Describe(ctx)
+		return err
+	}
 	invitation := authority.DigestOf([]byte(j.Invitation.Secret))
 	if gateway.Joined(j.f.Place) {
 		j.old, _ = gateway.LoadLink(j.f.Place) // a new link replaces one that is lost
@@ -221,6 +239,7 @@ func (j *joining) install(ctx context.Context, t template) (err error) {
 	if err := j.redeem(ctx); err != nil {
 		return err
 	}
+	j.installing = true
 	if err := j.switchToService(ctx, t.state); err != nil {
 		return err
 	}
@@ -261,7 +280,13 @@ func (j *joining) switchToService(ctx context.Context, state []byte) (err error)
 		return err
 	}
 	if !renews {
-		if err := cmp.Or(j.keepProjectFiles(), gateway.ForgetFollowed(f.Place)); err != nil {
+		if err := j.keepProjectFiles(); err != nil {
+			return err
+		}
+	}
+	// A repair keeps this host's own stop, and its own sections of a state file that is still there.
+	if !renews && (j.project.recalled == nil || j.project.state == nil) {
+		if err := gateway.ForgetFollowed(f.Place); err != nil {
 			return err
 		}
 	}
@@ -297,7 +322,7 @@ func (j *joining) checkUnchanged(ctx context.Context, renews bool) error {
 	}
 	sameCommit := func(a, b localHead) bool { return a.Mark == b.Mark }
 	if !slices.EqualFunc(stored, j.stored, sameCommit) || !renews && !bytes.Equal(state, j.project.state) {
-		return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal on this host changed during the join; stop its agents, and run join again with the same invitation")
+		return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal on this host changed during the join; stop its agents")
 	}
 	return nil
 }

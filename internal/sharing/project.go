@@ -15,9 +15,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/git"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
@@ -28,6 +30,7 @@ type project struct {
 	goals.Home
 	registry registry.Registry
 	entry    registry.Object // the Goal's, or nil
+	recalled registry.Object // replaces entry in a repair, or nil
 	state    []byte          // nil without a state file
 }
 
@@ -64,7 +67,7 @@ func findProject(goal string, c goals.Choice, around fence.Surroundings) (p proj
 		return p, hold.Refuse(hold.KindRefused, "two_runtime_roots", "this project's Goal %s uses the runtime root %s, and join would point the registry at %s; "+
 			"make that root available and use it, or join from another folder", other, p.registry.Root(), root)
 	}
-	return p, p.readStateFile()
+	return p, p.readStateFile(p.entry)
 }
 
 // displacedGoal is another Goal of this user that a new runtime root would cut off from its store, or "".
@@ -138,10 +141,10 @@ func (p *project) otherProject(root, goal string) string {
 	return other.Project
 }
 
-func (p *project) readStateFile() (err error) {
+func (p *project) readStateFile(entry registry.Object) (err error) {
 	at := &p.Registration
-	named := cmp.Or(p.entry.Text("state_file"), ".loopx/goals/"+p.Place.GoalID()+"/ACTIVE_GOAL_STATE.md")
-	if repo := p.entry.Text("repo"); repo != "" && !p.owns(p.entry) {
+	named := cmp.Or(entry.Text("state_file"), ".loopx/goals/"+p.Place.GoalID()+"/ACTIVE_GOAL_STATE.md")
+	if repo := entry.Text("repo"); repo != "" && !p.owns(entry) {
 		named = strings.TrimPrefix(filepath.ToSlash(named), filepath.ToSlash(repo)+"/")
 	}
 	if at.StateFile = pathname.Resolve(filepath.FromSlash(named), at.Project); at.Outside() {
@@ -161,13 +164,19 @@ type template struct {
 
 // prepare returns what the project is to have: what it has where that fits, and otherwise LoopX's defaults.
 func (p *project) prepare(ctx context.Context, l LoopX, objective string) (t template, err error) {
-	if !p.owns(p.entry) || p.state == nil {
+	if !p.owns(p.entry) && p.recalled == nil || p.state == nil {
 		if t, err = p.bootstrap(ctx, l, objective); err != nil {
 			return t, err
 		}
 	}
 	if p.state != nil {
 		t.state = p.state
+	}
+	if p.recalled != nil {
+		if t.entry = slices.Clone(p.recalled); p.state == nil { // the host forgets which stops were the owner's
+			t.entry.Delete(activationKeys...)
+		}
+		return t, nil
 	}
 	if p.owns(p.entry) {
 		t.entry = p.entry
@@ -180,6 +189,9 @@ func (p *project) prepare(ctx context.Context, l LoopX, objective string) (t tem
 	return t, err
 }
 
+// activationKeys say whether a Goal is stopped.
+var activationKeys = []string{"activation", "activation_state"}
+
 // withClonedPolicy takes a clone's policy, because a service of 0.4.0 sends none. It leaves out a stop,
 // which may be outdated: it would count as this host's own, and the owner's resume would never undo it.
 func (p *project) withClonedPolicy(entry registry.Object) registry.Object {
@@ -187,7 +199,7 @@ func (p *project) withClonedPolicy(entry registry.Object) registry.Object {
 		return entry
 	}
 	cloned := slices.Clone(p.entry)
-	cloned.Delete("activation", "activation_state")
+	cloned.Delete(activationKeys...)
 	return parts.WithPolicy(entry, cloned)
 }
 
@@ -245,4 +257,17 @@ func (p *project) relative(path string) string {
 		return rest
 	}
 	return path
+}
+
+// warnOfTrackedFiles says what git must not carry between hosts.
+func (p *project) warnOfTrackedFiles(ctx context.Context) (warnings []string) {
+	if path := p.Registration.Path; git.Tracks(ctx, path) {
+		warnings = append(warnings, "git tracks "+p.relative(path)+", so LoopX gives no turn. Stop tracking it on the serving host. "+
+			"If a pull or a checkout then removes or reverts it here, run loopx-migrate join again; it needs no invitation.")
+	}
+	if path := p.Registration.StateFile; git.Tracks(ctx, path) {
+		warnings = append(warnings, "git tracks the state file. Change its prose on the serving host only; changes made here are undone, even committed ones. "+
+			"Leave it out of this host's commits: `"+screen.Shell([]string{"git", "commit", "--", ":!" + filepath.ToSlash(p.relative(path))})+"`.")
+	}
+	return warnings
 }

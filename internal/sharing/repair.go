@@ -1,0 +1,129 @@
+package sharing
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/parts"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+)
+
+// git removes or reverts a project's files on a pull or a checkout. The token and the machine's
+// registry are in the runtime root, and a join without an invitation rebuilds the project from them.
+
+// Membership is a Goal that this host has joined and has the token of.
+type Membership struct {
+	place   authority.Place
+	link    gateway.Link
+	project string
+	// entry is the project's, as the machine's registry has copied it, or nil.
+	entry registry.Object
+}
+
+// FindMemberships returns the joined Goals that a join without an invitation can mean: those that the
+// flags name, or else those of the project around the working directory, or else those in need of repair.
+func FindMemberships(c goals.Choice, around fence.Surroundings) []Membership {
+	all, named := listMemberships(c, around), pathname.Resolve(cmp.Or(c.Registry, around.Registry), around.Folder)
+	keep := func(list []Membership, wanted func(Membership) bool) []Membership {
+		return slices.DeleteFunc(slices.Clone(list), func(m Membership) bool { return !wanted(m) })
+	}
+	found := keep(all, func(m Membership) bool {
+		switch {
+		case c.GoalID != "":
+			return m.place.GoalID() == c.GoalID
+		case named != "":
+			return pathname.Same(named, m.link.Registry)
+		}
+		folder := pathname.Resolve(around.Folder, "")
+		return pathname.Same(folder, m.project) || pathname.Within(folder, m.project)
+	})
+	if len(found) == 0 && c.GoalID == "" && named == "" {
+		return keep(all, Membership.needsRepair)
+	}
+	if broken := keep(found, Membership.needsRepair); len(broken) > 0 {
+		return broken
+	}
+	return found
+}
+
+// listMemberships looks in the given runtime root, or else in the registry's and in LoopX's default one.
+func listMemberships(c goals.Choice, around fence.Surroundings) (all []Membership) {
+	roots := []string{pathname.Resolve(c.RuntimeRoot, around.Folder)}
+	if c.RuntimeRoot == "" {
+		usual, _ := fence.DefaultRoot(around) // the join reports that
+		roots[0] = pathname.Resolve(usual, "")
+		path := pathname.Resolve(cmp.Or(c.Registry, around.Registry, registry.Enclosing(around.Folder)), around.Folder)
+		if r, err := fence.OpenRegistry(path); err == nil && !pathname.Same(r.RuntimeRoot(""), roots[0]) {
+			roots = append(roots, r.RuntimeRoot(""))
+		}
+	}
+	for _, root := range slices.DeleteFunc(roots, func(root string) bool { return root == "" }) {
+		global, _ := registry.Read(filepath.Join(root, registry.Global)) // LoopX's defaults serve then
+		for _, place := range gateway.JoinedGoals(root) {
+			link, err := gateway.LoadLink(place)
+			listed := slices.ContainsFunc(all, func(m Membership) bool { return m.place.GoalID() == place.GoalID() })
+			if err == nil && !listed {
+				all = append(all, newMembership(place, link, global.Entry(place.GoalID())))
+			}
+		}
+	}
+	return all
+}
+
+func newMembership(place authority.Place, link gateway.Link, copied registry.Object) Membership {
+	m := Membership{place: place, link: link, project: filepath.Dir(filepath.Dir(link.Registry))}
+	if repo := copied.Text("repo"); filepath.IsAbs(repo) && pathname.Same(cmp.Or(copied.Text("source_registry"), link.Registry), link.Registry) {
+		m.project = pathname.Resolve(repo, "")
+		m.entry = slices.DeleteFunc(slices.Clone(copied), func(f registry.Field) bool {
+			group, _ := parts.GroupOf(f.Key)
+			return group == parts.Derived || parts.Summarized(f.Key)
+		})
+	}
+	return m
+}
+
+// needsRepair is false for a project that was deleted.
+func (m Membership) needsRepair() bool {
+	at, err := fence.ReadRegistry(m.link.Registry, m.place.GoalID())
+	return pathname.Exists(m.project) && (err != nil || !pathname.Same(at.Project, m.project) || !pathname.Exists(at.StateFile) ||
+		!pathname.Same(cmp.Or(at.RuntimeRoot, m.place.Root()), m.place.Root()))
+}
+
+// UseToken makes the join a repair of the only one of these Goals, which needs no invitation.
+func (j *Join) UseToken(found []Membership) error {
+	if len(found) != 1 {
+		var ids []string
+		for _, m := range found {
+			ids = append(ids, m.place.GoalID())
+		}
+		return hold.Refuse(hold.KindUsage, goals.GoalOpen, "this host has joined %s; run join with --goal-id for each", strings.Join(ids, ", "))
+	}
+	m := found[0]
+	j.member, j.Invitation = &m, gateway.Invitation{Endpoint: m.link.Endpoint, GoalID: m.place.GoalID()}
+	if j.Choice.Registry == "" && pathname.Exists(m.project) { // otherwise it was cloned again, into the working directory
+		j.Choice.Registry, j.Around.Folder = m.link.Registry, m.project
+	}
+	return nil
+}
+
+// recallEntry has the project get its own entry back, with the path of its state file, if git has
+// removed it or put another host's in its place.
+func (p *project) recallEntry(m *Membership) error {
+	if !pathname.Same(p.Place.Root(), m.place.Root()) {
+		return hold.Refuse(hold.KindRefused, "two_runtime_roots", "this host joined %s in the runtime root %s, and the project uses %s; give --runtime-root",
+			m.place.GoalID(), m.place.Root(), p.Place.Root())
+	}
+	if p.owns(p.entry) && !p.changesRoot() || !p.owns(m.entry) {
+		return nil
+	}
+	p.recalled = m.entry
+	return p.readStateFile(m.entry)
+}
