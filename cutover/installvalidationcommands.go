@@ -20,7 +20,7 @@ const (
 
 // validationHoldSubject returns the name under which an offered validation command is accepted with
 // --accept. It is long enough that no host can craft two commands with the same name.
-func validationHoldSubject(offer sharedgoal.Offer) string { return offer.Digest[:32] }
+func validationHoldSubject(digest string) string { return digest[:32] }
 
 // installValidationCommands is the project command on a host that lacks validation commands which
 // other hosts offer. LoopX runs a Todo's validation command when an agent completes that Todo. The plan
@@ -31,6 +31,7 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 		return Result{}, err
 	}
 	if !r.Execute {
+		r.Accept = pinnedByProject(plan).Accepted // by record, so that the execution leaves later offers out
 		result, err := f.PreviewCopy(r, plan)
 		if len(plan.Accepted) == 0 { // the next command names each offer, so that it accepts none that was not shown
 			for _, h := range plan.Holds {
@@ -48,9 +49,27 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 			return Result{begunOperation: r.OperationID}, err
 		}
 	}
-	// The commands are installed, so a failure to update the state file is not an error. The next
-	// project or status explains it.
-	result := Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
+	return f.updateStateFileAfterOffers(ctx, r, "done", len(chosen)), nil
+}
+
+// hasInstalledOffersOf reports whether r repeats an execution that has installed all its validation commands.
+func (f *Flow) hasInstalledOffersOf(r Request) bool {
+	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Accepted: r.Accept}
+	if !r.Execute || len(r.Accept) == 0 || SamePlan(plan, r) != nil {
+		return false
+	}
+	installed, _ := validation.Installed(f.Place, f.Registration.StateFile) // the rendering reports that
+	subjects := map[string]bool{}
+	for digest := range installed {
+		subjects[validationHoldSubject(digest)] = true
+	}
+	return !slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return !subjects[a.Record] })
+}
+
+// updateStateFileAfterOffers cannot fail, because the commands are installed. The next project or
+// status explains a state file that stays stale.
+func (f *Flow) updateStateFileAfterOffers(ctx context.Context, r Request, status string, installed int) Result {
+	result := Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
 	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
 		result.Facts = stateFileUpdateFacts(d)
 	} else if err == nil && !d.rebuilt && len(d.after.Vanished) == 0 {
@@ -58,8 +77,8 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 			result = written
 		}
 	}
-	result.Facts["validation_installed"] = strconv.Itoa(len(chosen))
-	return result, nil
+	result.Facts["validation_installed"] = strconv.Itoa(installed)
+	return result
 }
 
 // planInstallValidationCommands raises a hold for each offered validation command. If the request accepts
@@ -67,7 +86,7 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 func (f *Flow) planInstallValidationCommands(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
 	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
 	for _, offer := range offers {
-		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: validationHoldSubject(offer), Acceptable: true,
+		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: validationHoldSubject(offer.Digest), Acceptable: true,
 			Detail: "LoopX would run this command when an agent here completes its Todo"})
 	}
 	if plan.Accepted, err = hold.Accept(plan.Holds, r.Accept); err != nil {
@@ -80,7 +99,7 @@ func (f *Flow) planInstallValidationCommands(r Request, offers []sharedgoal.Offe
 			continue
 		}
 		chosen = append(chosen, offer)
-		plan.Effects = append(plan.Effects, "install the validation command "+validationHoldSubject(offer)+" of "+todos+": "+offer.Command.String())
+		plan.Effects = append(plan.Effects, "install the validation command "+validationHoldSubject(offer.Digest)+" of "+todos+": "+offer.Command.String())
 	}
 	if len(plan.Accepted) > 0 {
 		plan.Holds = slices.DeleteFunc(plan.Holds, func(h hold.Hold) bool { return !h.Accepted })

@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -39,13 +40,17 @@ type rendering struct {
 }
 
 // Project previews or executes an update of the state file's Todo sections from the store. Like
-// LoopX, it marks the sections with the revision and leaves the prose untouched. The plan pins the
-// head and the file's content. The file is only a display, so no outcome is stored. If rendering
-// needs validation commands that other hosts offer, each becomes a hold to accept.
+// LoopX, it marks the sections with the revision and leaves the prose untouched. An execution
+// renders the newest head, so commits do not invalidate the plan. The file is only a display, so no
+// outcome is stored. If rendering needs validation commands that other hosts offer, each becomes a
+// hold to accept.
 func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandProject
 	if err := f.Permitted(ctx, r); err != nil {
 		return Result{}, err
+	}
+	if f.hasInstalledOffersOf(r) {
+		return f.updateStateFileAfterOffers(ctx, r, "replayed", len(r.Accept)), nil
 	}
 	d, err := renderStateFile(ctx, f)
 	if hold.AsRefusal(err).Reason == validationMissing {
@@ -64,15 +69,39 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
 	case !r.Execute:
 		return f.PreviewCopy(r, plan)
-	case d.after.Changed:
-		if err := SamePlan(plan, r); err != nil {
-			return Result{}, err
-		}
-	}
-	if !d.after.Changed {
+	case !d.after.Changed:
 		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
 	}
+	if err := SamePlan(plan, r); err != nil {
+		return Result{}, err
+	}
 	return executeStateFileUpdate(ctx, f, r, d)
+}
+
+// pinnedByProject reduces a plan of project to what an agent's commit cannot change: the store, what
+// the file loses, and the accepted validation commands, whose records are their digests.
+func pinnedByProject(p Plan) Plan {
+	pinned := Plan{SchemaVersion: p.SchemaVersion, Command: p.Command, GoalID: p.GoalID, OperationID: p.OperationID,
+		Source: PlanSide{Kind: p.Source.Kind, Identity: p.Source.Identity}, Limits: map[string]string{limitLosses: p.Limits[limitLosses]}}
+	for _, a := range p.Accepted {
+		pinned.Accepted = append(pinned.Accepted, manifest.Accepted{Hold: a.Hold, Record: a.Record, Owner: a.Owner, Reason: a.Reason})
+	}
+	return pinned
+}
+
+// limitLosses is the key of [rendering.digestLosses] in a plan's limits.
+const limitLosses = "losses"
+
+// digestLosses covers what a person has to see before the file is replaced: that it has lost its
+// sections, and the rows that only it has. Any write of LoopX drops the archived ones too.
+func (d rendering) digestLosses() string {
+	losses := strconv.AppendBool(nil, d.rebuilt)
+	for _, row := range d.after.Vanished {
+		if !row.Archived {
+			losses = strconv.AppendQuote(losses, row.Text)
+		}
+	}
+	return authority.DigestOf(losses).String()
 }
 
 // renderStateFile reads the authority's head and the state file, and renders the new file in
@@ -254,7 +283,8 @@ func stateFileBackupPath(f *Flow, seen Seen, files legacy.Files) string {
 func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
-		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String()}}
+		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String(),
+			limitLosses: d.digestLosses()}}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
 	if d.rebuilt {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
@@ -299,25 +329,33 @@ func stateFileUpdateFacts(d rendering) map[string]string {
 		"todos": strconv.Itoa(d.after.Todos), "display": classifyStateFile(d), "prose_sha256": d.after.Narrative.String()}
 }
 
-// executeStateFileUpdate replaces the state file under LoopX's locks and reads it back. It refuses
-// if the file or the head has changed since d was rendered.
-func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, d rendering) (_ Result, err error) {
+// executeStateFileUpdate renders the state file again under LoopX's locks, replaces it and reads it
+// back. It refuses if the file would then lose more than planned.
+func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned rendering) (_ Result, err error) {
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: f.Registration.StateFile, Wait: f.LockWait, Operation: "loopx-migrate " + r.Command})
 	if err != nil {
 		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, held.Release()) }()
-	again, err := renderStateFile(ctx, f)
+	seen, err := f.Look(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	if string(again.before.State) != string(d.before.State) || again.head.Revision != d.head.Revision {
-		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "the store or the state file has changed since the preview")
+	d, err := renderStateFileFrom(ctx, f, seen, f.loadHead)
+	switch {
+	case err != nil:
+		return Result{}, err
+	case !d.after.Changed: // LoopX or a gateway was faster
+		return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
+	case d.from.Identity != planned.from.Identity || d.digestLosses() != planned.digestLosses():
+		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "the Goal has another store, or the state file other Todos of its own, than in the preview")
 	}
 	if err := backUpAndReplaceStateFile(f, r, d); err != nil {
 		return Result{begunOperation: r.OperationID}, err
 	}
-	if again, err = renderStateFile(ctx, f); err != nil {
+	// These locks do not keep other hosts from committing, so the file is compared with the same head.
+	again, err := renderStateFileFrom(ctx, f, seen, func(context.Context, side.Ref) (authority.Head, error) { return d.head, nil })
+	if err != nil {
 		return Result{begunOperation: r.OperationID}, err
 	}
 	if again.after.Changed || again.after.Narrative != d.after.Narrative {
