@@ -24,13 +24,9 @@ func (e *env) leaveCommand() *cli.Command {
 }
 
 func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	flow, err := e.flow(g)
+	flow, err := e.findLeaving(g, r)
 	if err != nil {
-		place, joined := e.joinedPlace(g)
-		if !joined {
-			return nil, err
-		}
-		flow = e.equip(g, migrate.At(goals.Home{Place: place}, g.options())).Flow
+		return nil, err
 	}
 	result, err := sharing.Leave(ctx, flow, r)
 	a := e.resultAnswer(r, result)
@@ -40,8 +36,19 @@ func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	return a, err
 }
 
-// joinedPlace finds a joined Goal that no registry lists any more, as after an interrupted leave.
-func (e *env) joinedPlace(g globals) (authority.Place, bool) {
-	place, err := authority.NewPlace(e.defaultRoot(g), g.GoalID)
-	return place, err == nil && gateway.Joined(place)
+// findLeaving also finds a Goal that no registry lists any more, because the same command has
+// removed it. What the flags select now may then be another Goal, or none.
+func (e *env) findLeaving(g globals, r cutover.Request) (*cutover.Flow, error) {
+	at := func(place authority.Place) *cutover.Flow {
+		return e.equip(g, migrate.At(goals.Home{Place: place}, g.options())).Flow
+	}
+	root := e.defaultRoot(g)
+	if place, found := sharing.FindEarlierLeave(root, g.GoalID, r); found {
+		return at(place), nil
+	}
+	flow, err := e.flow(g)
+	if place, invalid := authority.NewPlace(root, g.GoalID); err != nil && invalid == nil && gateway.Joined(place) {
+		return at(place), nil
+	}
+	return flow, err
 }

@@ -3,8 +3,10 @@ package sharing
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -31,6 +34,27 @@ func Leave(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 		result.Next, result.Idle = nil, true // no Goal is left to advise on
 	}
 	return result, err
+}
+
+// FindEarlierLeave returns the Goal on which r has run before and that has left the registries: one
+// with its stored outcome, or one whose leave was interrupted. goal is empty if the flags name none.
+func FindEarlierLeave(root, goal string, r cutover.Request) (authority.Place, bool) {
+	if root == "" || !r.Execute {
+		return authority.Place{}, false
+	}
+	for _, o := range findOutcomes(root, r.OperationID) {
+		if place, err := authority.NewPlace(root, o.GoalID); err == nil && o.Command == r.Command && cmp.Or(goal, o.GoalID) == o.GoalID {
+			return place, true
+		}
+	}
+	for _, place := range gateway.JoinedGoals(root) {
+		link, _ := gateway.LoadLink(place) // the plan is then another
+		plan, err := planLeave(&cutover.Flow{Place: place, Folder: manifest.Open(place)}, r)
+		if err == nil && cutover.SamePlan(plan, r) == nil && !lists(link.Registry, place.GoalID()) && cmp.Or(goal, place.GoalID()) == place.GoalID() {
+			return place, true
+		}
+	}
+	return authority.Place{}, false
 }
 
 func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
@@ -108,4 +132,17 @@ func unregister(ctx context.Context, f *cutover.Flow, path string) error {
 func accessEnded(err error) bool {
 	_, reason := authority.ReasonOf(err)
 	return err == nil || reason == "token_refused"
+}
+
+// findOutcomes returns an operation's outcomes in a runtime root, whatever their Goals.
+// It only finds the Goal; the flow verifies the outcome.
+func findOutcomes(root, operation string) (found []manifest.Outcome) {
+	names, _ := fs.Glob(os.DirFS(root), "authority-transition/loopx-migrate/*/outcomes/*.json") // the pattern is well-formed
+	for _, name := range names {
+		var o manifest.Outcome
+		if text, err := system.ReadFile(filepath.Join(root, name)); err == nil && json.Unmarshal(text, &o) == nil && o.OperationID == operation {
+			found = append(found, o)
+		}
+	}
+	return found
 }
