@@ -139,9 +139,9 @@ func accessEnded(err error) bool {
 func findOutcomes(root, operation string) (found []manifest.Outcome) {
 	names, _ := fs.Glob(os.DirFS(root), "authority-transition/loopx-migrate/*/outcomes/*.json") // the pattern is well-formed
 	for _, name := range names {
-		var o manifest.Outcome
-		if text, err := system.ReadFile(filepath.Join(root, name)); err == nil && json.Unmarshal(text, &o) == nil && o.OperationID == operation {
-			found = append(found, o)
+		var sealed struct{ Body manifest.Outcome }
+		if text, err := system.ReadFile(filepath.Join(root, name)); err == nil && json.Unmarshal(text, &sealed) == nil && sealed.Body.OperationID == operation {
+			found = append(found, sealed.Body)
 		}
 	}
 	return found
