@@ -65,3 +65,37 @@ func TestProjectInstallsOnlyAcceptedCommands(t *testing.T) {
 func TestProjectOffersNoCommandThatTheGoalLacks(t *testing.T) {
 	_ = servedWithOffers(t, "taste; rm -r flour").refuses(project, "validation_missing")
 }
+
+func TestProjectAcceptsOnlyTheCommandsOfItsPreview(t *testing.T) {
+	b := servedWithOffers(t, "taste")
+	accepting := project
+	accepting.Accept = []migrate.Acceptance{{Hold: "validation_offered", Reason: "test"}}
+	preview, err := b.goal.Run(t.Context(), accepting)
+	b.check(err)
+	execute := preview.Next[0].Do
+	offers := filepath.Join(b.goal.Flow.Place.Migration(), "service", "offered.json")
+	text, err := os.ReadFile(offers)
+	b.check(err)
+	offer := func(commands string) {
+		b.check(os.WriteFile(offers, []byte(strings.Replace(string(text), `"taste"`, commands, 1)), 0o600))
+	}
+
+	offer(`"count"`)
+	unnamed := execute
+	unnamed.Accept = accepting.Accept
+	for _, r := range []migrate.Request{execute, unnamed} {
+		if _, err := b.goal.Run(t.Context(), r); err == nil || b.installedCommands() != 0 {
+			t.Fatalf("with another command in place of the accepted one: %v", err)
+		}
+	}
+
+	offer(`"count"}, {"validation_command": "taste"`)
+	for _, status := range []string{"done", "replayed"} {
+		if result, err := b.goal.Run(t.Context(), execute); err != nil || result.Status != status || b.installedCommands() != 1 {
+			t.Fatalf("with a later offer: %s, want %s; %d commands, %v", result.Status, status, b.installedCommands(), err)
+		}
+	}
+	if preview, _ = b.goal.Run(t.Context(), project); !strings.Contains(preview.Plan.Effects[0], `"count"`) {
+		t.Errorf("still offered: %v", preview.Plan.Effects)
+	}
+}

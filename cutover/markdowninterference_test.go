@@ -3,6 +3,7 @@ package cutover_test
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -188,15 +189,56 @@ func TestProjectOverwritesNoProseThatIsTypedWhileItWaitsForTheLock(t *testing.T)
 	r := movedAndChanged(t)
 	execute, err := r.projectRequest()
 	must(t, err)
-	typed := ""
-	r.atFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, func() {
-		r.typeProse()
-		typed = r.text(r.state())
-	})
-	if _, err := beside.Project(t.Context(), r.flow, execute); hold.AsRefusal(err).Reason != "plan_changed" {
-		t.Fatalf("got %v, want plan_changed", err)
+	r.atFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, r.typeProse)
+	done, err := beside.Project(t.Context(), r.flow, execute)
+	if err != nil || done.Facts["display"] != "current" {
+		t.Fatalf("%v, facts %v", err, done.Facts)
 	}
-	r.stands(r.state(), typed)
+	r.stateFileHas(typedProse)
+}
+
+func TestProjectDropsNoTodoThatWasAddedAfterThePreview(t *testing.T) {
+	t.Parallel()
+	for _, beforeTheLock := range []bool{false, true} {
+		r := movedAndChanged(t)
+		execute, err := r.projectRequest()
+		must(t, err)
+		typed := ""
+		addTodo := func() {
+			r.edit(r.state(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] Added by hand\n")
+			typed = r.text(r.state())
+		}
+		if beforeTheLock {
+			r.atFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, addTodo)
+		} else {
+			addTodo()
+		}
+		if _, err := beside.Project(t.Context(), r.flow, execute); hold.AsRefusal(err).Reason != "plan_changed" {
+			t.Fatalf("got %v, want plan_changed", err)
+		}
+		r.stands(r.state(), typed)
+	}
+}
+
+// The commits take no lock of this host, as those of other hosts do not.
+func TestProjectGoesOnWhileAgentsCommit(t *testing.T) {
+	t.Parallel()
+	r := movedAndChanged(t)
+	execute, err := r.projectRequest()
+	must(t, err)
+	store, commits := r.sqlite(side.AccessWrite), 0
+	defer store.Close()
+	r.flow.Stores = beforeOpen{r.flow.Stores, func(side.Ref) {
+		commits++
+		r.mutate(store, "meanwhile-"+strconv.Itoa(commits), 1)
+	}}
+	done, err := beside.Project(t.Context(), r.flow, execute)
+	if err != nil || done.Status != "done" || commits < 2 {
+		t.Fatalf("after %d commits: %s, %v", commits, done.Status, err)
+	}
+	head, err := store.Load(t.Context())
+	must(t, err)
+	r.stateFileHas("provider_revision=" + string(head.Revision) + " ")
 }
 
 func TestProjectLeavesAStateFileAloneThatItMustNotWrite(t *testing.T) {

@@ -80,6 +80,9 @@ func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.
 		}
 	case "nothing_to_do", "replayed":
 		a.Sentence = "The state file shows the head already. Nothing was changed."
+		if facts, _ := a.Facts["result"].(map[string]string); facts["validation_installed"] != "" {
+			a.Sentence = "The accepted commands are installed already. Nothing was changed."
+		}
 	}
 	return a, err
 }
