@@ -50,6 +50,8 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
 			if remark.Code == side.WorkOutside && x.Position.Row().ID == "not_migrated" { // a migration would only be held by the same finding
 				x.suggestNextStep("copy the state file, if you want to repeat that work", Request{Command: CommandProject})
+			} else if remark.Code == hold.CommitsMissing {
+				x.suggestNextStep("put back a newer copy of the database if there is one, and run status; otherwise give those commits up", Request{Command: CommandProject})
 			}
 		}
 	}

@@ -160,6 +160,9 @@ func (s *scene) syncOlderDatabase() {
 	if a := s.tool("adopt"); !strings.Contains(a.text, "the store has lost commits") {
 		s.t.Errorf("adopt: %s", a.text)
 	}
+	if a := s.tool("status"); !slices.Contains(a.next(s.t), "project") || !strings.Contains(a.is("next", "need"), "newer copy") {
+		s.t.Errorf("status: %s", a.text)
+	}
 }
 
 // besideStores lists the names in the directories of the stores.

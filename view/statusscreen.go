@@ -85,6 +85,9 @@ func Tonight(goal string, s cutover.Status) Night {
 }
 
 func formatWarning(w cutover.Warning) string {
+	if strings.Contains(w.Path, "://") {
+		return Sentence(w.Summary) + " Address: " + w.Path
+	}
 	if w.Path != "" {
 		return Sentence(w.Summary) + " File: " + w.Path
 	}
