@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
@@ -32,6 +33,9 @@ type Membership struct {
 // flags name, or else those of the project around the working directory, or else those in need of repair.
 func FindMemberships(c goals.Choice, around fence.Surroundings) []Membership {
 	all, named := listMemberships(c, around), pathname.Resolve(cmp.Or(c.Registry, around.Registry), around.Folder)
+	if filepath.Base(named) == registry.Global { // it names a runtime root, and no project
+		named = ""
+	}
 	keep := func(list []Membership, wanted func(Membership) bool) []Membership {
 		return slices.DeleteFunc(slices.Clone(list), func(m Membership) bool { return !wanted(m) })
 	}
@@ -86,6 +90,11 @@ func newMembership(place authority.Place, link gateway.Link, copied registry.Obj
 			group, _ := parts.GroupOf(f.Key)
 			return group == parts.Derived || parts.Summarized(f.Key)
 		})
+		for _, f := range (decisions.Host{Place: place, Dir: filepath.Dir(gateway.LinkPath(place))}).LastPolicy() {
+			if parts.Summarized(f.Key) { // or their return would be reported as an undone change
+				m.entry.Set(f.Key, f.Value)
+			}
+		}
 	}
 	return m
 }
@@ -108,7 +117,7 @@ func (j *Join) UseToken(found []Membership) error {
 	}
 	m := found[0]
 	j.member, j.Invitation = &m, gateway.Invitation{Endpoint: m.link.Endpoint, GoalID: m.place.GoalID()}
-	if j.Choice.Registry == "" && pathname.Exists(m.project) { // otherwise it was cloned again, into the working directory
+	if pathname.Exists(m.project) { // otherwise it was cloned again, into the working directory
 		j.Choice.Registry, j.Around.Folder = m.link.Registry, m.project
 	}
 	return nil

@@ -1,0 +1,108 @@
+package sharing
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+func registryIn(home, project string) string {
+	return filepath.Join(home, project, ".loopx", "registry.json")
+}
+
+// joinedHome has joined two Goals, each in a project of its name.
+func joinedHome(t *testing.T) (home string) {
+	home = pathname.Resolve(t.TempDir(), "")
+	root := filepath.Join(home, ".loopx")
+	var copies []string
+	for _, id := range []string{"shop", "blog"} {
+		place, err := authority.NewPlace(root, id)
+		link := gateway.Link{Alias: alias, Token: "token", Registry: registryIn(home, id), Invitation: authority.DigestOf([]byte(id))}
+		link.GoalID = id
+		entry := fmt.Sprintf(`{"id": %q, "repo": %q, "state_file": "docs/goal.md", "next_probe": "make probe"`, id, filepath.Join(home, id))
+		copies = append(copies, entry+fmt.Sprintf(`, "source_registry": %q, "synced_at": "today"}`, link.Registry))
+		must(t, errors.Join(err, os.MkdirAll(filepath.Dir(place.Selector()), 0o700), fence.Select(place, link.Selection()), link.Save(place),
+			put(link.Registry, fmt.Sprintf(`{"common_runtime_root": %q, "goals": [%s}]}`, root, entry)), put(filepath.Join(home, id, "docs", "goal.md"), "prose")))
+	}
+	must(t, put(filepath.Join(root, "registry.global.json"), `{"goals": [`+strings.Join(copies, ",")+`]}`))
+	return home
+}
+
+func TestWhichGoalAJoinWithoutInvitationMeans(t *testing.T) {
+	for name, c := range map[string]struct{ from, goal, registry, removed, want string }{
+		"in the project":             {from: "shop", removed: "blog", want: "shop"},
+		"below it":                   {from: "shop/docs", removed: "shop", want: "shop"},
+		"in another folder":          {from: "new"},
+		"outside, with a broken one": {removed: "blog", want: "blog"},
+		"outside, with two":          {removed: "shop blog", want: "2"},
+		"by id":                      {from: "shop", goal: "blog", want: "blog"},
+		"by an unknown id":           {from: "shop", goal: "thesis", removed: "shop"},
+		"by the project's registry":  {registry: "blog/.loopx/registry.json", want: "blog"},
+		"by the machine's registry":  {registry: ".loopx/registry.global.json", removed: "shop", want: "shop"},
+	} {
+		home := joinedHome(t)
+		for _, id := range strings.Fields(c.removed) {
+			must(t, os.Remove(registryIn(home, id)))
+		}
+		j := Join{Choice: goals.Choice{GoalID: c.goal, Registry: pathname.Resolve(c.registry, home)}, Around: fence.Surroundings{Home: home, Folder: filepath.Join(home, c.from)}}
+		found := FindMemberships(j.Choice, j.Around)
+		switch err := j.UseToken(found); c.want {
+		case "", "2":
+			if len(found) != 2*len(c.want) || err == nil {
+				t.Errorf("%s: %d Goals, %v", name, len(found), err)
+			}
+		default:
+			if err != nil || j.Invitation.GoalID != c.want || j.Choice.Registry != registryIn(home, c.want) {
+				t.Errorf("%s: %s in %s, %v", name, j.Invitation.GoalID, j.Choice.Registry, err)
+			}
+		}
+	}
+}
+
+func TestARepairRecallsTheProjectsOwnEntry(t *testing.T) {
+	home := joinedHome(t)
+	must(t, os.Remove(registryIn(home, "shop")))
+	j := Join{Around: fence.Surroundings{Home: home, Folder: filepath.Join(home, "shop")}}
+	must(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
+	p, err := findProject("shop", j.Choice, j.Around)
+	must(t, errors.Join(err, p.recallEntry(j.member)))
+	made, err := p.prepare(t.Context(), LoopX{Program: "absent"}, "")
+	if err != nil || string(made.state) != "prose" || made.entry.Text("next_probe") != "make probe" || made.entry.Get("synced_at") != nil {
+		t.Errorf("%v: the entry is %s, the state file %q", err, made.entry.JSON(), made.state)
+	}
+
+	// The token must not be copied into a second runtime root.
+	p, err = findProject("shop", goals.Choice{RuntimeRoot: t.TempDir()}, j.Around)
+	if must(t, err); reasonOf(p.recallEntry(j.member)) != "two_runtime_roots" {
+		t.Error("another runtime root is not refused")
+	}
+}
+
+func TestAnInterruptedLeaveIsFoundByItsPlan(t *testing.T) {
+	home := joinedHome(t)
+	place, err := authority.NewPlace(filepath.Join(home, ".loopx"), "shop")
+	must(t, err)
+	r := cutover.Request{Command: "leave", OperationID: "op", Execute: true}
+	plan, err := planLeave(&cutover.Flow{Place: place, Folder: manifest.Open(place)}, r)
+	must(t, err)
+	r.PlanDigest, err = plan.Digest()
+	must(t, errors.Join(err, put(registryIn(home, "blog"), `{"goals": []}`)))
+	if found, is := FindEarlierLeave(place.Root(), "", r); is {
+		t.Errorf("before it began: %s", found.GoalID())
+	}
+	must(t, put(registryIn(home, "shop"), `{"goals": []}`))
+	if found, _ := FindEarlierLeave(place.Root(), "", r); found != place {
+		t.Errorf("found %q", found.GoalID())
+	}
+}
