@@ -98,7 +98,8 @@ func (c Checker) findHealthFault(ctx context.Context, run runner) error {
 	_ = json.Unmarshal(reply.Text, &status) // members of another type stay empty
 	if faults := status.Contract.Errors; len(faults) > 0 {
 		if strings.Contains(faults[0], "registry_tracked_but_not_push_allowed") {
-			return noTurnError{"git tracks its registry", "run `git rm --cached` on " + filepath.Base(c.Goal.Registration.Path) + ", and add it to .gitignore"}
+			return noTurnError{"git tracks its registry", "run `git rm --cached` on " + filepath.Base(c.Goal.Registration.Path) + ", and add it to .gitignore. " +
+				"Pulling that commit deletes the file in other clones, so have their owners save it"}
 		}
 		return noTurnError{cause: faults[0]}
 	}
