@@ -53,7 +53,8 @@ func TestLongJoinInClones(t *testing.T) {
 	desk, _ := newTeam(t)
 	desk.run("loopx todo add --role agent --text 'Not in any clone'" + onShop)
 	address, _ := desk.serve(program(t, built), "127.0.0.1:0")
-	clone := "cd && git clone -q " + desk.project + " " + shop + " && cd " + shop
+	// The registry is the desk's, as in a repository that has tracked it.
+	clone := "cd && git clone -q " + desk.project + " " + shop + " && cd " + shop + " && cp " + desk.project + "/.loopx/registry.json .loopx"
 	works := func(m teammate) {
 		m.t.Helper()
 		m.expect("cat "+stateFile, 0, "Fix the oven", "Not in any clone")

@@ -68,13 +68,13 @@ const (
 	stateFile = ".loopx/goals/" + shop + "/ACTIVE_GOAL_STATE.md"
 )
 
-// newTeam is an owner whose project tracks the Goal's state file and registry, and a teammate without a project.
+// newTeam is an owner whose project tracks the Goal's state file, and a teammate without a project.
 func newTeam(t *testing.T) (desk, laptop teammate) {
 	parent := publicDir(t)
 	desk, laptop = newTeammate(t, parent, "desk"), newTeammate(t, parent, "laptop")
 	must(t, os.Mkdir(desk.project, 0o700))
 	desk.run("loopx bootstrap --objective 'Open the shop'" + onShop + " && loopx register-agent --agent-id ana --execute" + onShop +
-		" && loopx todo add --role agent --text 'Fix the oven'" + onShop + " && git init -q && git add .loopx/registry.json " + stateFile + " && " + gitCommit)
+		" && loopx todo add --role agent --text 'Fix the oven'" + onShop + " && git init -q && git add " + stateFile + " && " + gitCommit)
 	return desk, laptop
 }
 
