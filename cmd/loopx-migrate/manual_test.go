@@ -64,7 +64,7 @@ func TestManualTasks_Slow(t *testing.T) {
 		{"goal-file-v1", "", "JSON journal", []string{"migrate.md#One Goal", "migrate.md#All Goals of a machine"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Following a live Goal"}},
-		{"goal-file-v1", "", "JSON journal", []string{"rehearsal.md"}},
+		{"goal-file-v1", "", "SQLite", []string{"rehearsal.md"}},
 		{"goal-file-v1", " --accept needs_service_runtime --accept rehearsal_missing --reason test", "PostgreSQL", []string{"postgresql.md#Use three roles", "hook.md#Run a command"}},
 		{"legacy/small", legacyAnswers, "SQLite", []string{"migrate-legacy.md"}},
 	} {

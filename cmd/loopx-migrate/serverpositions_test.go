@@ -251,7 +251,6 @@ var unmet = map[string]string{
 	"hand-over interrupted":                            "TestEveryEffectOfABackupBroken",
 	"handed over":                                      "TestEveryEffectOfABackupBroken",
 	"handed over, and writable again":                  "only release 0.3.0 leads there: the compatibility tests",
-	"way back: the copy of A cannot be used":           "TestLastingFaultsOfAFullDisk",
 	"adopt interrupted":                                "TestRestoreSchedules",
 }
 
