@@ -46,7 +46,7 @@ func madeUpCommit(n int, goal string, state authority.Canonical) authority.Trans
 		return mustCanonical("[" + strings.Join(items, ",") + "]")
 	}
 	lengths := listLengths[n%len(listLengths)]
-	// The ids come in pairs that differ in case only, and in one pair the first begins the second.
+	// The ids come in pairs that differ only in case, or in the last of many characters.
 	id := fmt.Sprintf("loopx-migrate-trial-%d-%c", n/2, "aA"[n%2])
 	if n/2 == 2 {
 		id = "loopx-migrate-trial-'_é " + strings.Repeat("x", 200+n%2)

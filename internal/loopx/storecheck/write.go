@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -90,7 +91,6 @@ func (w *writing) passedCheckpoint() bool {
 // extendCopy commits the workload to the copy, as far as its size allows.
 func (w *writing) extendCopy(ctx context.Context, workload Workload) {
 	w.fail(w.store.Read(ctx, w.at.Goal, func(ours authority.View) error {
-		w.identity = ours.Lineage().Identity
 		page, err := ours.Scan(ctx, ours.Lineage().End.Cursor-1, 1)
 		w.commits = page.Transactions
 		return err
@@ -148,14 +148,31 @@ func (w *writing) beginStore(ctx context.Context, onCopy *writing) {
 	w.expectConflict("commitAuthority to an empty store on another Goal's revision", first, onCopy.last().Revision, authority.ReasonRevisionMismatch)
 	w.commit("commitAuthority to an empty store", first)
 	for !w.ended() && (w.madeUp < len(listLengths) || !onCopy.passedCheckpoint() && !w.passedCheckpoint()) {
+		w.expectHead("loadAuthority", w.head())
 		w.commit("commitAuthority", w.nextMadeUp())
 	}
 	w.compareStored(ctx, nil)
 	w.tryRetriesAndConflicts()
 	w.tryOutages()
 	w.readBack(ctx)
-	if w.store.Kind == authority.KindSQLite && w.identity == onCopy.identity {
-		w.differ(subject{about: "storeIdentity of a new database"}, "store_identity", "a new identity", "that of another database")
+	w.beginSecondStore()
+}
+
+// beginSecondStore commits the least that a store takes: an empty state, without events or receipts.
+// A local store gets the same Goal in another folder, and must not share the first one's identity.
+func (w *writing) beginSecondStore() {
+	first := w.at
+	defer func() { w.at = first }()
+	if w.store.Path == "" {
+		w.at.Goal += "-2"
+	} else {
+		w.at.Directory = filepath.Join(w.at.Directory, trialGoal)
+	}
+	second := &writing{checker: w.checker}
+	second.commit("commitAuthority of an empty state", authority.Transaction{OperationID: trialGoal, Events: []byte("[]"), Receipts: []byte("[]"), Projection: []byte("{}")})
+	w.expectHead("loadAuthority of an empty state", second.head())
+	if w.store.Path != "" && canonical.MapOf(w.call("storeIdentity")).Text("store_identity") == string(w.identity) {
+		w.differ(subject{about: "storeIdentity of two new stores"}, "store_identity", "different", "the same")
 	}
 }
 
