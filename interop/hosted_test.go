@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -217,4 +218,55 @@ func TestLongStatusNamesAWeakerRecord(t *testing.T) {
 	c.restartLoopX()
 	c.db.Restart(t, "ssl = off")
 	c.fails(nil, agentWrite(), "does not offer TLS")
+}
+
+// An agent that keeps polling keeps the gateway alive, so only a new connection can bring the new password.
+func TestLongAPasswordIsRotatedWhileAgentsPoll(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	c.setPassword(rentedPassword)
+	c.works([]string{"LOOPX_MIGRATE_POSTGRES=" + c.verified(c.db.Port())}, "loopx-migrate pg install --yes && loopx-migrate hook --yes && "+scriptedCutover)
+	c.works(nil, agentWrite())
+	const listGateways = `for p in /proc/[0-9]*; do tr '\0' ' ' <$p/cmdline | grep -q "^$PROGRAM .*exec-gateway" && echo $p; done 2>/dev/null; true`
+	gateways := c.works([]string{"PROGRAM=" + c.program}, listGateways)
+
+	var rotated, stopped atomic.Bool
+	var failedBefore, passedAfter, failedAfter atomic.Int64
+	var agents sync.WaitGroup
+	for range 2 {
+		agents.Go(func() {
+			for !stopped.Load() {
+				after := rotated.Load()
+				switch _, exit := c.try(nil, "loopx todo list --goal-id shop"); {
+				case after && exit == 0:
+					passedAfter.Add(1)
+				case after:
+					failedAfter.Add(1)
+				case exit != 0:
+					failedBefore.Add(1)
+				}
+			}
+		})
+	}
+	defer agents.Wait()
+	defer stopped.Store(true)
+	c.db.Exec(t, "ALTER ROLE "+c.role+" PASSWORD 'second'")
+	c.cutConnections()
+	awaitThat(t, "the old password is refused", func() bool { return failedBefore.Load() >= 4 })
+	c.setPassword("second")
+	rotated.Store(true)
+	awaitThat(t, "the agents have polled again", func() bool { return passedAfter.Load()+failedAfter.Load() >= 4 })
+	if now := c.works([]string{"PROGRAM=" + c.program}, listGateways); failedAfter.Load() > 0 || gateways == "" || now != gateways {
+		t.Errorf("%d commands failed with the new password; the gateway was %q and is %q", failedAfter.Load(), gateways, now)
+	}
+}
+
+func TestLongRehearsalOnAnEmptyDatabaseNamesPgInstall(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	c.setPassword(rentedPassword)
+	url := " '" + strings.Replace(c.verified(c.db.Port()), ":s3%3Ac%5Cret", "", 1) + "'"
+	rehearse := "loopx-migrate rehearse --loopx none --operations 10 --arms postgresql --server" + url
+	c.fails(nil, rehearse, "pg install")
+	c.works(nil, "loopx-migrate pg install --yes --postgres"+url+" && "+rehearse)
 }
