@@ -95,6 +95,8 @@ var blindFaults = []storeFault{
 		`projection: historical.projection};`, `projection: normalized.next_projection};`),
 	fault("file", "receipt batch drops repeated ids", "",
 		`results: normalized.map((id): AuthorityStoreReceiptResult => {`, `results: [...new Set(normalized)].map((id): AuthorityStoreReceiptResult => {`),
+	fault("sqlite", "store identity is derived from the goal id instead of being random", "",
+		"`sqlite:${randomUUID().replaceAll(\"-\", \"\")}`", "`sqlite:${createHash(\"sha256\").update(this.goalId).digest(\"hex\").slice(0, 32)}`"),
 	fault("sqlite", "replay of an older commit answers with the head's revision and cursor", "",
 		"provider_revision: `${identity}:${row.cursor}`, cursor: row.cursor.toString()};", `provider_revision: revision!, cursor: cursor!.toString()};`),
 	fault("sqlite", "receipt batch assumes ids come in commit order", "",
@@ -105,4 +107,6 @@ var blindFaults = []storeFault{
 		"WHERE commit.tenant_id = $1 AND commit.goal_id = $2 AND commit.operation_id = $3`,\n          [this.tenantId, this.goalId, normalized],", "WHERE commit.tenant_id = $1 AND commit.operation_id = $2`,\n          [this.tenantId, normalized],"),
 	fault("postgresql", "events of a commit are ordered by their index as text", "",
 		`ORDER BY event.event_index)`, `ORDER BY event.event_index::text)`),
+	fault("postgresql", "an empty committed projection loads as missing", "",
+		`if (head.head === null) return { status: "missing" } as const;`, `if (head.head === null || Object.keys(head.head).length === 0) return { status: "missing" } as const;`),
 }
