@@ -115,7 +115,7 @@ func (o operator) line(command string) []string {
 
 // goesOn reports whether the line to run next finishes something.
 func (o object) goesOn() bool {
-	return o.Next != nil && (commandIn(o.Next.Argv) == "resume" || slices.Contains(o.Next.Argv, "--execute"))
+	return o.Next != nil && (o.Facts.State == "unfinished" || commandIn(o.Next.Argv) == "resume" || slices.Contains(o.Next.Argv, "--execute"))
 }
 
 // tooMany reports whether more lines changed something than may be needed.
