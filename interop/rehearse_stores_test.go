@@ -122,7 +122,7 @@ func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
 	const all = "loopx reads file, loopx reads postgresql, loopx reads sqlite, loopx writes file, loopx writes postgresql, loopx writes sqlite"
 	for release := range strings.FieldsSeq("1.1.0 1.2.0 1.2.4 1.3.0 1.4.2 2.0.0 2.1.1") {
 		for _, source := range []string{"markdown", "store"} {
-			if !available(release, "") {
+			if !available(release, "") || release == "1.1.0" && source == "store" { // from SQLite it has no store to move to
 				continue
 			}
 			t.Run(release+"/"+source, func(t *testing.T) {
@@ -133,8 +133,8 @@ func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
 					d, want = markdownDesk(t, release), "loopx reads sqlite, loopx writes sqlite"
 				case source == "markdown":
 					d = markdownDesk(t, release)
-				case release <= "1.2.0":
-					d = fixtureDesk(t, map[string]string{"1.1.0": "goal-file-v0", "1.2.0": promotedV0}[release], release)
+				case release == "1.2.0":
+					d = fixtureDesk(t, promotedV0, release)
 				case release < "1.4":
 					d = markdownDesk(t, release)
 					d.move(cutoverTo("file:", "--writers-stopped")...)
