@@ -48,6 +48,29 @@ func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
 	}
 }
 
+func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
+	server, _, g, _ := movedBehindProxy(t)
+	server.Exec(t, "CREATE POLICY hide ON "+commitsTable+" AS RESTRICTIVE FOR SELECT USING (cursor < 2)")
+	got := run(t, with(g, "export", "--yes", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
+	if got.exit == 0 || !strings.Contains(got.stderr, "policy hide") || strings.Contains(got.stderr, "history_defect") {
+		t.Errorf("export: %d %s", got.exit, got.stderr)
+	}
+	server.Exec(t, "DROP POLICY hide ON "+commitsTable)
+	backsUp(t, g)
+}
+
+// A preview cannot tell such a trigger from one that only audits.
+func TestATriggerThatFailsARollbackIsNamed(t *testing.T) {
+	server, _, g, _ := movedBehindProxy(t)
+	server.Exec(t, strings.Replace(auditTrigger, "PERFORM pg_notify('audit', TG_OP)", "IF TG_OP = 'DELETE' THEN RAISE EXCEPTION 'no'; END IF", 1))
+	if got := run(t, with(g, "rollback", "--yes")...); got.exit == 0 || !strings.Contains(strings.Join(strings.Fields(got.stderr), " "), "a trigger or rule") {
+		t.Errorf("rollback: %d %s", got.exit, got.stderr)
+	}
+	server.commitTo(t, "op-5")
+	server.Exec(t, "ALTER TABLE "+commitsTable+" DISABLE TRIGGER audit")
+	execute(t, 0, with(g, "rollback")...)
+}
+
 func TestAForeignTriggerOnTheTargetIsAHold(t *testing.T) {
 	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
 	c.Exec(t, auditTrigger)

@@ -73,6 +73,7 @@ var bySQLState = map[string]Cause{
 	"57P01": {"PostgreSQL ended the session", "make PostgreSQL reachable", Closed},
 	"57P02": Starting,
 	"57P03": Starting,
+	"P0001": {"a trigger or rule that is neither LoopX's nor this program's raised an error", "find it in the server's log, and disable it until the command has ended", ""},
 	"57P05": {"PostgreSQL ended the session at its idle_session_timeout", "retry, or raise idle_session_timeout for this role", Cancelled},
 }
 

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -52,6 +53,7 @@ type audit struct {
 	states  projections
 	adopted uint64
 	head    *headRow
+	policy  string // a foreign one that can hide rows, which then only seem to be missing
 }
 
 func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit, error) {
@@ -96,6 +98,10 @@ func (a *audit) run(ctx context.Context, s *session) error {
 		prove = a.bare
 	}
 	if err := prove(ctx, s); err != nil {
+		if _, ours := errors.AsType[*refusal](err); ours && a.policy != "" && !bypass {
+			return refuse(authority.ClassFailed, authority.ReasonReadUnavailable, "the "+a.policy+" may hide rows from this role; "+
+				"drop it, or connect as a role with BYPASSRLS")
+		}
 		return err
 	}
 	a.finish(bypass)
@@ -105,7 +111,11 @@ func (a *audit) run(ctx context.Context, s *session) error {
 // sealed proves the rows, and then what surrounds them.
 func (a *audit) sealed(ctx context.Context, s *session) error {
 	around := s.queueSurroundings(a.behind)
-	s.queueForeignObjects(func(name string, _ bool) { a.note("extra_object", "pg_catalog", name) })
+	s.queueForeignObjects(func(name string, _ bool) {
+		if a.note("extra_object", "pg_catalog", name); strings.HasPrefix(name, restrictivePolicy) {
+			a.policy = name
+		}
+	})
 	if err := a.stream(ctx, s); err != nil {
 		return err
 	}

@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// restrictivePolicy begins the name of a foreign object that can hide rows.
+const restrictivePolicy = "restrictive policy "
+
 // foreignObjectsQuery lists what others have attached to LoopX's tables, and whether it is made to intercept a DELETE.
 // In tgtype, 2 is BEFORE and 8 is DELETE. It must not sort: an audit disables sorting, and the inflated cost of
 // the plan would have the server compile it with JIT.
@@ -12,6 +15,8 @@ const foreignObjectsQuery = `SELECT f.name || ' on ' || c.relname, f.deletes FRO
 		SELECT tgrelid AS relation, 'trigger ' || tgname AS name, tgtype & 10 = 10 AS deletes FROM pg_catalog.pg_trigger
 			WHERE NOT tgisinternal AND NOT starts_with(tgname, 'loopx_migrate_')
 		UNION ALL SELECT ev_class, 'rule ' || rulename, ev_type = '4' FROM pg_catalog.pg_rewrite WHERE rulename <> '_RETURN'
+		UNION ALL SELECT polrelid, '` + restrictivePolicy + `' || polname, polcmd IN ('*', 'r', 'd') FROM pg_catalog.pg_policy
+			WHERE NOT polpermissive AND NOT starts_with(polname, 'loopx_migrate_')
 		UNION ALL SELECT k.confrelid, 'foreign key ' || k.conname || ' of ' || t.relname, TRUE
 			FROM pg_catalog.pg_constraint AS k JOIN pg_catalog.pg_class AS t ON t.oid = k.conrelid
 			WHERE k.contype = 'f' AND NOT (t.relnamespace = to_regnamespace('loopx_control_plane')
@@ -26,7 +31,7 @@ func (s *session) queueForeignObjects(visit func(name string, interceptsDelete b
 	}, foreignObjectsQuery)
 }
 
-// ForeignObjects names the triggers, rules and foreign keys on LoopX's tables that are neither LoopX's nor this
+// ForeignObjects names the triggers, rules, restrictive policies and foreign keys on LoopX's tables that are neither LoopX's nor this
 // program's. onDelete has those of them that can refuse or redirect a DELETE, and so the move of a Goal to quarantine.
 func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err error) {
 	err = s.link.reading(ctx, snapshot, func(in *session) error {
