@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -46,6 +47,14 @@ func (p Position) nextStepsIfServerLost() []Way {
 		giveUp = Way{Do: last.request}.adjustedForHolds(last.holds)
 	case p.rollbackPruned, last.reason == "store_missing":
 		giveUp.Do = Request{Command: commandRestore, Backup: "BACKUP"}
+	}
+	switch {
+	case giveUp.Do.Command == commandRestore:
+		giveUp.Ends = authority.KindSQLite
+	case p.A.inServer:
+		giveUp.Ends = p.B.Kind
+	default:
+		giveUp.Ends = p.A.Kind
 	}
 	return []Way{bringBack, giveUp.withPrerequisite(goneForGood)}
 }

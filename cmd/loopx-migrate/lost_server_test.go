@@ -44,6 +44,9 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	if !strings.Contains(held.Sentence, "unreachable") || !strings.Contains(held.Next.Need, "reachable") {
 		t.Errorf("%q, and first %+v", held.Sentence, held.Next)
 	}
+	if text := run(t, with(g, "status")...).stdout; strings.Contains(text, "ends frozen") {
+		t.Errorf("status: %s", text)
+	}
 	ask(t, 2, with(g, "rollback", "--accept", "server_lost", "--owner", "ana", "--reason", "gone")...)
 	ask(t, 2, with(g, "rollback", "--accept", "server_lost:t1")...)
 	if done := execute(t, 0, with(g, giveUp...)...); done.Facts.Result["authority"] != "file" || done.Facts.Result["commits_known_lost"] != "2" {

@@ -52,7 +52,7 @@ var layers = []layer{
 	{"internal/plain", base + "authority hold internal/gateway internal/loopx", "installs the hook in LoopX's environment, and knows no migration"},
 	{"internal/backup", nouns + base + "manifest internal/parts export fence hold internal/registry internal/screen", "reads and writes backups, and opens no store"},
 	{"internal/transfer/record", nouns + base + "manifest hold", "the intent of a restore or hand-over, for the engine to see"},
-	{"internal/transfer", nouns + base + "internal/gateway internal/parts legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record internal/validation", "restores and hand-overs go by the flow's protocol"},
+	{"internal/transfer", nouns + base + "internal/gateway internal/parts legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record internal/validation internal/lostserver", "restores and hand-overs go by the flow's protocol"},
 	{"internal/wording", nouns + "fence manifest hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
 	{"internal/request", "authority hold position internal/screen", "the fields of a request, for the API and the command line alike"},
 	{"internal/build", "evidence", "names this build as evidence does"},

@@ -37,6 +37,12 @@ func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest) (*L
 	if store.Identity == "" || store.Tenant == storename.ServiceTenant || !dependsOnServer(g, m, store) || !ownsGoalIn(g, m, store) {
 		return nil, nil
 	}
+	return AskWhetherLost(ctx, g, m, store)
+}
+
+// AskWhetherLost is [FindLostServer] for a caller that has shown by its own records that this runtime root owns
+// the Goal in store.
+func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, store manifest.Binding) (*LostServer, error) {
 	host, err := g.Folder.LoadHost()
 	if err != nil {
 		return nil, err
@@ -54,7 +60,7 @@ func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest) (*L
 				"still answers: correct --postgres", lost.Cause, host.Postgres)
 		}
 	}
-	lost.Cursor = LastKnownCursor(g, m, store)
+	lost.Cursor = max(store.Cursor, LastKnownCursor(g, m, store))
 	return lost, nil
 }
 

@@ -33,15 +33,23 @@ func LastKnownCursor(g *side.Goal, m *manifest.Manifest, store manifest.Binding)
 // readStateFile returns the state file and the commit from which it was last rendered, or zero.
 func readStateFile(g *side.Goal) (state []byte, rendered authority.Cursor) {
 	state, _ = legacy.ReadState(g.Registration.StateFile) // status reports a file that is missing or unreadable
-	marks, _ := legacy.Watermarks(state)
+	return state, ShownCursor(state)
+}
+
+// ShownCursor returns the cursor that a state file displays, or 0.
+func ShownCursor(state []byte) (cursor authority.Cursor) {
+	marks, _ := legacy.Watermarks(state) // a file that cannot be read shows none
 	for _, mark := range marks {
-		for _, part := range strings.Split(string(mark.Revision), ":")[1:] { // file:CURSOR:DIGEST, or KIND:IDENTITY:CURSOR
-			if cursor, err := authority.ParseCursor(part); err == nil && len(part) < 20 {
-				rendered = max(rendered, cursor)
-			}
+		fields := strings.Split(string(mark.Revision), ":")
+		at := fields[len(fields)-1]
+		if len(fields) > 1 && fields[0] == string(authority.KindFile) {
+			at = fields[1]
+		}
+		if shown, err := authority.ParseCursor(at); err == nil {
+			cursor = max(cursor, shown)
 		}
 	}
-	return state, rendered
+	return cursor
 }
 
 // DescribeStateFileKept says what [KeepStateFile] will do, or returns "" if the state file shows nothing newer

@@ -290,3 +290,23 @@ func TestOffersComeBackAsOffers(t *testing.T) {
 	}
 	mentions(t, "the state file", read(t, laptop.stateFile()), "make%20test")
 }
+
+func TestAHostsOwnOldHandOverReplacesNothing(t *testing.T) {
+	desk, laptop := withShop(t), newMachine(t, "shop")
+	first := desk.export(true)
+	must(t, laptop.restore(first, "commands_in_backup"))
+	must(t, desk.restore(laptop.export(true)))
+	must(t, os.WriteFile(desk.note("NEW.md"), []byte("written since\n"), 0o600))
+	refused(t, desk.restore(first), "goal_exists")
+	mentions(t, "the note", read(t, desk.note("NEW.md")), "written since")
+}
+
+func TestABackupOfAStubDoesNotSayThatNothingIsLacking(t *testing.T) {
+	m := withShop(t)
+	const stub = "# Recovered Todo projection\n\n> Regenerated from canonical Todo authority. Non-Todo sections are not in this provider " +
+		"snapshot and were not recovered. This is a Todo projection, not a complete Goal-state restore.\n"
+	must(t, os.WriteFile(m.stateFile(), []byte(stub), 0o600))
+	err := m.restore(m.export(false))
+	refused(t, err, "goal_exists")
+	mentions(t, "the refusal", err.Error(), "restore an earlier one")
+}

@@ -3,6 +3,8 @@ package transfer
 import (
 	"bytes"
 	"slices"
+
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 )
 
 // An outcome is what a restore does with one part of a Goal.
@@ -113,9 +115,16 @@ func (x *restore) decide(v versions, source string) (_ outcome, why string) {
 }
 
 // isHandOver reports whether the Goal comes from where it has been working. A hand-over that this host
-// has restored before, or has worked on from, is an ordinary backup.
+// has restored before, has worked on from, or wrote before the Goal came back, is an ordinary backup.
 func (x *restore) isHandOver() bool {
-	return x.file.HandOver && !x.here.workedOn && x.here.server == nil && x.earlier == nil
+	return x.file.HandOver && !x.here.workedOn && x.here.server == nil && x.earlier == nil && !x.wroteFile
+}
+
+// isOwnEndedHandOver reports whether this host has the Goal again, after it handed over the backup's store.
+func (x *restore) isOwnEndedHandOver() bool {
+	return x.here.handedOver == nil && slices.ContainsFunc(record.History(x.f.Folder), func(r *record.Record) bool {
+		return r.Command == CommandExport && r.Store.Identity == x.history.Identity
+	})
 }
 
 // isRepeat reports whether the Goal is here, and this file was restored to it before.

@@ -140,7 +140,7 @@ func (x *restore) examine(ctx context.Context, open *record.Record) (err error) 
 	} else if err != nil {
 		return err
 	}
-	d.saw(max(seen.Cursor, d.recorded.Cursor, shownCursor(d.state)), seen.Epochs)
+	d.saw(max(seen.Cursor, d.recorded.Cursor, reconcile.ShownCursor(d.state)), seen.Epochs)
 	return x.notFrozen()
 }
 
@@ -162,7 +162,7 @@ func (x *restore) readEntries() (err error) {
 func (x *restore) notServed(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if away := d.handedOver; away != nil {
-		return stillFenced(ctx, x.f, away)
+		return x.checkServerOfHandOver(ctx, away)
 	}
 	if x.file.HandOver && gateway.Joined(x.f.Place) {
 		return x.askService(ctx)
@@ -252,7 +252,7 @@ func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	}
 	switch {
 	case d.handedOver != nil, !usedHere(x.f), d.state == nil, d.status.Observation.WriterFence.State != fence.WriterFenceAbsent,
-		d.status.Observation.Selector.Frozen != nil, shownCursor(d.state) > 0 && d.status.Manifest == nil:
+		d.status.Observation.Selector.Frozen != nil, reconcile.ShownCursor(d.state) > 0 && d.status.Manifest == nil:
 		return false, nil
 	case ofMarkdown:
 		return !x.isOldCheckout(ctx), nil

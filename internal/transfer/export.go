@@ -105,9 +105,9 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; the next export removes it"))
 	}
 	if incomplete != nil {
-		cause := hold.AsRefusal(incomplete)
-		return cutover.Result{Effect: "the backup is " + cmp.Or(result.Facts["file"], "in the pipe")},
-			hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)
+		refusal := *hold.AsRefusal(incomplete)
+		refusal.Sentence = "the backup was written, but is incomplete: " + refusal.Sentence
+		return cutover.Result{Effect: "the backup is " + cmp.Or(result.Facts["file"], "in the pipe")}, &refusal
 	}
 	return result, nil
 }

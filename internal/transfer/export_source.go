@@ -67,7 +67,7 @@ func (s *source) findStore(ctx context.Context, f *cutover.Flow) error {
 		return o.SelectedErr
 	}
 	state, _ := legacy.ReadState(s.StateFile) // the inventory reports it
-	unfenced := now.Verdict.Kind == authority.KindLegacy && o.Selector.Selection != nil && (state == nil || shownCursor(state) > 0)
+	unfenced := now.Verdict.Kind == authority.KindLegacy && o.Selector.Selection != nil && (state == nil || reconcile.ShownCursor(state) > 0)
 	if s.Store = now.Authority(); !now.Verdict.Blocked && !unfenced {
 		return nil
 	}
@@ -199,9 +199,9 @@ func checkHasSeenCommits(ctx context.Context, f *cutover.Flow, store manifest.Bi
 	if n == 0 {
 		return nil
 	}
-	cause := ""
+	lacking := hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "the store lacks at least %s that this host has seen", screen.Count(n, "commit"))
 	if now.Standby {
-		cause = "; " + diagnosis.Standby.What + "; " + diagnosis.Standby.Remedy
+		lacking.Sentence, lacking.Err = lacking.Sentence+"; "+diagnosis.Standby.What, diagnosis.ErrStandby
 	}
-	return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "the store lacks at least %s that this host has seen%s", screen.Count(n, "commit"), cause)
+	return lacking
 }

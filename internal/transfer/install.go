@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -231,7 +232,7 @@ func (in installation) leaveServer(ctx context.Context) error {
 		return nil
 	}
 	away, err := record.Closed(in.f.Folder, in.open.Ends)
-	if err != nil || away == nil || away.Store.Tenant == "" {
+	if err != nil || away == nil || away.Store.Tenant == "" || lostserver.HasIdentity(in.f.Folder, away.Store.Identity, away.Store.Tenant) {
 		return err
 	}
 	return asOwner(ctx, in.f, away, func(store side.Store) error {

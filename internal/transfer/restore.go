@@ -52,6 +52,7 @@ type restore struct {
 	choices choices
 	// earlier is the record of an earlier restore of the same file here, or nil.
 	earlier     *record.Record
+	wroteFile   bool     // it is a hand-over of this host that has ended
 	restored    []string // the kinds of part that are written
 	differences []difference
 	diffs       int // how many of them have one
@@ -72,6 +73,8 @@ type restore struct {
 	offered map[string]validation.Command // after the restore, by digest
 	// suggestedMode completes the next command where Markdown files need a handoff mode.
 	suggestedMode string
+	// adoptsFirst is the server that has the Goal, if the restore was refused because this host has not selected it.
+	adoptsFirst *manifest.Binding
 
 	// open is the record once it may be on disk. Until then the stage is disposable.
 	open *record.Record
@@ -112,6 +115,9 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	}
 	if x.suggestedMode != "" && len(result.Next) > 0 {
 		result.Next[0].Do.HandoffMode = x.suggestedMode
+	}
+	if x.adoptsFirst != nil {
+		result.Next = joinServer(f, *x.adoptsFirst)
 	}
 	if x.writesNothing {
 		return x.explainNothingMissing(result), err
@@ -226,6 +232,7 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 		if read, err := x.readHistory(ctx); !read {
 			return err
 		}
+		x.wroteFile = x.isOwnEndedHandOver()
 		if err := x.reconcile(); err != nil {
 			return err
 		}
@@ -275,7 +282,9 @@ func (x *restore) checkNewStore(ctx context.Context) error {
 	if x.keepsStore {
 		return nil
 	}
-	x.holdBackupOfServer()
+	if err := x.holdBackupOfServer(ctx); err != nil {
+		return err
+	}
 	room, err := x.f.Goal().Room(manifest.Binding{Kind: authority.KindSQLite}, x.history.Lineage)
 	if x.plan.Holds = append(x.plan.Holds, room...); err != nil {
 		return err

@@ -3,16 +3,19 @@ package transfer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -54,6 +57,19 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	return nil
 }
 
+// checkServerOfHandOver requires that the server which a hand-over has fenced is still fenced, or lost.
+func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record) error {
+	unconfirmed := stillFenced(ctx, x.f, away)
+	if _, copied, err := x.f.Folder.Root(); unconfirmed == nil || copied || err != nil {
+		return unconfirmed
+	}
+	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store)
+	if x.here.lost = lost; lost != nil {
+		return nil
+	}
+	return cmp.Or(err, unconfirmed)
+}
+
 // compareWithServer lets the server's history stay, unless the backup is of another Goal or has left that server.
 func (x *restore) compareWithServer() error {
 	shared, end := x.here.server.Shared(x.history.digests), x.history.End.Cursor
@@ -77,12 +93,29 @@ func joinServer(f *cutover.Flow, store manifest.Binding) []cutover.Way {
 }
 
 // holdBackupOfServer keeps a host that knows nothing of the backup's server from making a second Goal unasked.
-func (x *restore) holdBackupOfServer() {
+func (x *restore) holdBackupOfServer(ctx context.Context) error {
 	d := &x.here
 	selected := d.status.Observation.Selector.Selection
 	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {
-		return
+		return nil
 	}
-	x.hold("goal_in_server", x.file.Tenant, `the Goal was in PostgreSQL and may still be live there; to continue in the server, add --postgres URL `+
-		`and then adopt it ("A Goal in PostgreSQL" in docs/backup.md); accepting makes a second Goal in SQLite`)
+	advice := `to continue in the server, add --postgres URL and then adopt it ("A Goal in PostgreSQL" in docs/backup.md)`
+	if x.f.Server != "" {
+		store := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(x.f.Tenant, x.file.Tenant)}
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(store, side.AccessUntouched))
+		switch cause := diagnosis.Of(err); {
+		case cause.Condition.Gone():
+			advice = cause.What + ", so check --postgres"
+		case err != nil && !errors.Is(err, authority.ErrMissing):
+			return err
+		case now.Open && now.End.Cursor > 0:
+			x.adoptsFirst = &store
+			return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, and this host has a Goal of that id, "+
+				"such as one that loopx bootstrap made; adopt the server's first, and then restore again", x.goal.ID)
+		default:
+			advice = "the given server does not have it open in tenant " + store.Tenant + ", so check --postgres and --tenant"
+		}
+	}
+	x.hold("goal_in_server", x.file.Tenant, "the Goal was in PostgreSQL and may still be live there; "+advice+"; accepting makes a second Goal in SQLite")
+	return nil
 }

@@ -5,12 +5,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -105,10 +107,51 @@ func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "shop.tar.gz")
 	err := m.do(exportTo(file))
 	refused(t, err, hold.CommitsMissing)
+	mentions(t, "the remedy", diagnosis.Of(err).Remedy, "primary")
 	mentions(t, "the error", err.Error(), "was written", "1 commit", "standby")
 	other := newMachine(t, "shop")
 	must(t, other.restore(file, "commands_in_backup", "goal_in_server:acme"))
 	if slices.Contains(other.operations(), "not-replayed") {
 		t.Error("the standby was not behind")
 	}
+}
+
+func TestAHandOverComesBackAfterItsServerIsLost(t *testing.T) {
+	for name, replaced := range map[string]bool{"dropped": false, "replaced": true} {
+		t.Run(name, func(t *testing.T) {
+			d := pgtest.New(t)
+			desk, _ := inServer(t, d)
+			laptop := newMachine(t, "shop")
+			must(t, laptop.restore(desk.export(true), "commands_in_backup"))
+			must(t, laptop.commit("on-the-laptop"))
+			back := laptop.export(true)
+			d.Exec(t, "DROP SCHEMA loopx_control_plane CASCADE")
+			if desk.options.Postgres = urlOf(d, pgtest.Admin); replaced {
+				_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
+				must(t, err)
+			} else if err := desk.do(migrate.Request{Command: migrate.Abort}); err != nil {
+				mentions(t, "abort", hold.AsRefusal(err).Sentence, "restore the newest file")
+			}
+			desk.held(back, "server_lost:acme")
+			must(t, desk.restore(back, "server_lost:acme"))
+			must(t, desk.commit("on-the-desk"))
+			if got := desk.operations(); !slices.Contains(got, "on-the-laptop") {
+				t.Errorf("the Goal has %q", got)
+			}
+		})
+	}
+}
+
+func TestANewMachineMakesNoSecondGoalBesideItsServer(t *testing.T) {
+	d := pgtest.New(t)
+	desk, _ := inServer(t, d)
+	file := desk.export(false)
+
+	laptop := newMachine(t, "shop")
+	laptop.options.Postgres = urlOf(d, "nobody")
+	if err := laptop.restore(file, "commands_in_backup", "goal_in_server:acme"); diagnosis.Of(err).Condition != diagnosis.Login {
+		t.Errorf("with an unknown role: %v", err)
+	}
+	laptop.options.Postgres = strings.Replace(desk.options.Postgres, "/"+d.Name+"?", "/mistyped?", 1)
+	mentions(t, "the hold", laptop.held(file, "commands_in_backup", "goal_in_server:acme").Holds[1].Detail, "no such database")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
@@ -88,6 +89,9 @@ func (x *restore) chooseState(ctx context.Context) error {
 	// A stub is never taken for a version, so that it replaces no prose.
 	v.equal = here != nil && (v.equal || isEmpty(theirs) && !x.isHandOver() || theirs == nil)
 	v.evidence = func() age { return x.committedAge(ctx, x.stateFile, v.here, partOf) }
+	if v.absent && isStub(theirs) && bytes.Contains(theirs, []byte(loopxStub)) {
+		x.unrestorable = "the prose of its state file was lost before this backup was written; restore an earlier one"
+	}
 	take := x.judge(v)
 	if !take && !v.equal {
 		x.losers[declined(filepath.Base(x.stateFile))] = theirs
@@ -168,7 +172,7 @@ func (x *restore) isOldCheckout(ctx context.Context) bool {
 // holdLostTodos raises a hold for work that only the project's state file has, since that file is about to be rendered again.
 func (x *restore) holdLostTodos(ctx context.Context) {
 	lost := legacy.Unknown(x.here.state, x.head)
-	if x.contents.Kind == authority.KindLegacy && !x.keepsStore && x.here.state != nil && shownCursor(x.here.state) == 0 {
+	if x.contents.Kind == authority.KindLegacy && !x.keepsStore && x.here.state != nil && reconcile.ShownCursor(x.here.state) == 0 {
 		stray := legacy.StrayWork(legacy.Files{State: x.here.state}, x.f.Now(), x.head)
 		if lost = slices.Concat(lost, stray.Added, stray.Changed); len(lost) > 0 && x.isOldCheckout(ctx) {
 			return
@@ -219,20 +223,4 @@ func (x *restore) displayed(now authority.Head) ([]byte, error) {
 		return shown.State, err
 	}
 	return x.state, err
-}
-
-// shownCursor is the cursor that a state file displays, or 0.
-func shownCursor(state []byte) (cursor authority.Cursor) {
-	marks, _ := legacy.Watermarks(state) // a file that cannot be read shows none
-	for _, mark := range marks {
-		fields := strings.Split(string(mark.Revision), ":")
-		at := fields[len(fields)-1]
-		if len(fields) > 1 && fields[0] == string(authority.KindFile) {
-			at = fields[1]
-		}
-		if shown, err := authority.ParseCursor(at); err == nil {
-			cursor = max(cursor, shown)
-		}
-	}
-	return cursor
 }

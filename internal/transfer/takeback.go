@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -56,7 +57,11 @@ func planTakeBack(ctx context.Context, f *cutover.Flow, r cutover.Request, open 
 		return planToFinish(f, r, open), nil
 	}
 	if err := stillFenced(ctx, f, open); err != nil && hold.AsRefusal(err).Reason != "goal_in_server" {
-		return p, err
+		refusal := *hold.AsRefusal(err)
+		if open.State == record.HandedOver && diagnosis.Of(err).Condition.Gone() {
+			refusal.Sentence += "; if the server is gone for good, restore the newest file of the Goal instead, such as " + open.File
+		}
+		return p, &refusal
 	}
 	p = newPlan(f, r)
 	p.Source = cutover.PlanSide{Kind: open.Store.Kind, Identity: open.Store.Identity, Tenant: open.Store.Tenant}
