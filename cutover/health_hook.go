@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
@@ -60,6 +61,29 @@ func (x examination) checkHook(checked *loopx.Report) (broken bool) {
 		x.suggestNextStep("", Request{Command: "hook"})
 	}
 	return true
+}
+
+// checkHookCanLogIn connects as the installed hook does, unless plain LoopX has just been tried. The hook has
+// none of this process's passwords.
+func (x examination) checkHookCanLogIn(ctx context.Context, checked *loopx.Report) {
+	h := &x.Health
+	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || checked != nil && checked.Plain {
+		return
+	}
+	host, _ := x.f.Folder.LoadHost() // the state of the Goal reports a record that cannot be read
+	user := plain.CurrentUser()
+	login := user.FindLoginFault(ctx, host.Postgres)
+	if login.Fault == "" {
+		return
+	}
+	cause, need := "the hook cannot connect: "+login.Fault, "correct that; the hook gets none of your environment"
+	if prefix, _ := pgurl.PasswordLine(user.Server(host.Postgres)); login.PasswordRefused {
+		cause, need = "the hook's password is missing or wrong", "put the line "+prefix+"PASSWORD into ~/.pgpass (mode 0600)"
+	}
+	if h.worsenAnswer(no, string(authority.ReasonReadUnavailable), cause) && h.err == nil {
+		h.err = hold.Refuse(hold.KindUnproved, h.Reason, "%s", cause)
+	}
+	x.suggestNextStep(need, Request{Command: "status"})
 }
 
 // checkHookUsesThisServer reports whether it does. A command can be given another server than the agents', such

@@ -32,7 +32,10 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 			known = checked
 		}
 	}
-	if x.checkHook(checked) || known == nil || !x.Position.Live() {
+	if x.checkHook(checked) {
+		return
+	}
+	if x.checkHookCanLogIn(ctx, checked); known == nil || !x.Position.Live() {
 		return
 	}
 	recheck := Request{Command: "status", CheckLoopX: true}

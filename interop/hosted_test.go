@@ -270,3 +270,57 @@ func TestLongRehearsalOnAnEmptyDatabaseNamesPgInstall(t *testing.T) {
 	c.fails(nil, rehearse, "pg install")
 	c.works(nil, "loopx-migrate pg install --yes --postgres"+url+" && "+rehearse)
 }
+
+func TestLongTheHooksPasswordIsTriedAndItsOwn(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	env := []string{"LOOPX_MIGRATE_POSTGRES=" + strings.Replace(c.verified(c.db.Port()), fmt.Sprint(":", c.db.Port()), "", 1), fmt.Sprint("PGPORT=", c.db.Port())}
+	if text := c.works(env, "loopx-migrate pg install --yes && loopx-migrate hook --yes && "+scriptedCutover); strings.Contains(text, "Agents can work") {
+		t.Errorf("the hook has no password, and the move says: %s", text)
+	}
+	c.fails(nil, agentWrite(), ".pgpass")
+	c.fails(env, "loopx-migrate status --all", "hook's password")
+
+	// PGPASSWORD is that of another role than the hook's.
+	agents, pgpass := c.db.Role(t, "agents"), filepath.Join(c.home, ".pgpass")
+	asAgents := strings.Replace(c.verified(c.db.Port()), c.role+":s3%3Ac%5Cret", agents, 1)
+	c.works(env, "loopx-migrate hook --yes --postgres '"+asAgents+"'")
+	term := openTerminal(t, c.project, slices.Concat(c.bare, []string{"PGPASSWORD=" + rentedPassword}))
+	term.await("$")
+	term.tmux("send-keys", "loopx-migrate hook --confirm; echo ended with $?", "Enter")
+	term.tmux("send-keys", "y", "Enter")
+	term.awaitText("ended with 0")
+	if text, err := os.ReadFile(pgpass); err == nil {
+		t.Errorf("~/.pgpass has %s", text)
+	}
+
+	c.works(env, "loopx-migrate hook --remove --yes")
+	term = openTerminal(t, c.project, slices.Concat(c.bare, env))
+	for _, turn := range [][2]string{{"$", "loopx-migrate hook --confirm"}, {"hook now? [y/N]", "y"}, {"password now? [y/N]", "y"}} {
+		term.await(turn[0])
+		term.tmux("send-keys", turn[1], "Enter")
+	}
+	term.awaitText("can connect")
+	c.restartLoopX()
+	c.works(nil, agentWrite())
+	c.works(env, "loopx-migrate status --all")
+}
+
+// People set a project up before they think of its backup.
+func TestLongRestoreBesideAServerAfterBootstrap(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	c.setPassword(rentedPassword)
+	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.verified(c.db.Port())}
+	c.works(env, "echo '- Tests first.' >> .loopx/goals/shop/ACTIVE_GOAL_STATE.md && loopx-migrate pg install --yes && "+scriptedCutover+
+		" && loopx-migrate export --to backup:../shop.tar.gz --yes")
+	const onLaptop = "mkdir -p ../laptop/shop && cd ../laptop/shop && export HOME=$(dirname $PWD) && "
+	const restore = "loopx-migrate restore ../../shop.tar.gz --take backup --yes"
+	c.works(env, onLaptop+"git init -q && loopx bootstrap --goal-id shop --objective Other")
+	c.fails(env, onLaptop+restore, "is open in PostgreSQL", "adopt --to")
+	c.works(env, onLaptop+"loopx-migrate adopt --to postgres --tenant shop --yes && "+restore)
+	if text := c.works(env, onLaptop+"cat .loopx/goals/shop/ACTIVE_GOAL_STATE.md && loopx-migrate exec -- loopx todo list --goal-id shop"); !strings.Contains(text, "Tests first.") ||
+		!strings.Contains(text, "Order ") {
+		t.Errorf("the laptop has %s", text)
+	}
+}

@@ -84,5 +84,11 @@ func (e *env) offerHookAfterMove(ctx context.Context, g globals, d *dialog, resu
 	if state, text := e.offerHook(ctx, g, flow, d.prompt); state != "" {
 		result.Fact("hook", state)
 		result.Show(screen.Pairs("", "Hook", text))
+		if d.prompt == nil {
+			return
+		}
+		if s, _ := flow.Status(ctx); s.Health.Answer == "no" { // by a hook that was installed after the move
+			result.Fact("health", s.Health)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"os"
-	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
@@ -84,26 +83,19 @@ type hookLogin struct {
 	elsewhere bool   // it reached another database
 }
 
-// connectWord makes exec-gateway connect once, and report a loginReport.
-const connectWord = "connect"
-
-type loginReport struct {
-	Identity authority.Identity `json:"store_identity"`
-	Fault    string             `json:"fault"`
-	Password bool               `json:"password_refused"`
-}
+const connectWord = plain.ConnectWord
 
 func reportLogin(ctx context.Context, url string) (*answer.Answer, error) {
-	var report loginReport
+	var report plain.Login
 	var err error
 	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
-		report.Fault, report.Password = diagnosis.Describe(err), diagnosis.Of(err) == diagnosis.WrongPassword
+		report.Fault, report.PasswordRefused = diagnosis.Describe(err), diagnosis.Of(err) == diagnosis.WrongPassword
 	}
 	text, err := json.Marshal(report)
 	return &answer.Answer{Status: answer.Done, Raw: text}, err
 }
 
-// tryHookLogin starts this program as the hook does, without this process's environment, secrets and directory.
+// tryHookLogin connects as the hook will, also before it is installed.
 // recorded is the Goal's own URL, which one that was given to the hook overrides.
 func (e *env) tryHookLogin(ctx context.Context, recorded string) hookLogin {
 	home, err := os.UserHomeDir()
@@ -112,14 +104,12 @@ func (e *env) tryHookLogin(ctx context.Context, recorded string) hookLogin {
 	}
 	user := plain.User{Home: home}
 	login := hookLogin{url: user.Server(recorded)}
-	child := exec.CommandContext(ctx, e.self, "--postgres="+login.url, "exec-gateway", connectWord)
-	child.Env, child.Dir = user.GatewayEnvironment(), "/"
-	var report loginReport
-	if out, err := child.Output(); err != nil || json.Unmarshal(out, &report) != nil {
+	report, err := user.TryLogin(ctx, e.self, login.url)
+	if err != nil {
 		login.fault = "the attempt gave no result"
 		return login
 	}
-	login.fault, login.refused = report.Fault, report.Password
+	login.fault, login.refused = report.Fault, report.PasswordRefused
 	if login.fault == "" && login.url != recorded {
 		own, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: recorded})
 		login.elsewhere = err == nil && own != report.Identity

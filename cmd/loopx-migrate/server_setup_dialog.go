@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -106,7 +107,7 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 	d.offeredHook = true
 	login := e.tryHookLogin(ctx, url)
 	prefix, secret := pgurl.PasswordLine(login.url)
-	store := login.refused && secret != ""
+	store := login.refused && secret != "" && canLogIn(ctx, login.url)
 	if !canExecute(files) && !store {
 		return login.works(), nil
 	}
@@ -141,4 +142,11 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 		d.say(note.Label + ": " + note.Text)
 	}
 	return login.works(), nil
+}
+
+// canLogIn reports whether this process's password is that of the URL's role. PGPASSWORD may be another role's,
+// which agents must not read.
+func canLogIn(ctx context.Context, url string) bool {
+	_, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
+	return err == nil
 }

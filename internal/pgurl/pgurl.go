@@ -28,7 +28,8 @@ var secrets sync.Map
 type slot struct{ parameter, role, host, port, service string }
 
 func (a Address) slot(parameter string) slot {
-	return slot{parameter, a.settings["user"], a.settings["host"], a.settings["port"], a.settings["service"]}
+	all := a.resolved(a.fromEnvironment()) // so that an address and its Effective form share a slot
+	return slot{parameter, all["user"], all["host"], all["port"], all["service"]}
 }
 
 // Conceal returns the URL without its password and sslpassword, and remembers both for Reveal.

@@ -19,11 +19,6 @@ func (u User) Server(recorded string) string {
 	return cmp.Or(s.Postgres, recorded)
 }
 
-// GatewayEnvironment is all that plain.cjs gives the gateway that it starts.
-func (u User) GatewayEnvironment() []string {
-	return []string{"HOME=" + u.Home, "LOOPX_MIGRATE_CONFIG=off"}
-}
-
 // StorePassword puts a line first into ~/.pgpass, since the first match counts. It replaces an earlier
 // line with the same prefix, and keeps all others.
 func (u User) StorePassword(prefix, secret string) error {

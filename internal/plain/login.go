@@ -1,0 +1,58 @@
+package plain
+
+import (
+	"context"
+	"encoding/json"
+	"os/exec"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+// ConnectWord makes exec-gateway connect once and print a [Login].
+const ConnectWord = "connect"
+
+// Login is the outcome of connecting as the hook's gateway does.
+type Login struct {
+	Identity authority.Identity `json:"store_identity"`
+	// Fault is empty if the connection succeeded.
+	Fault           string `json:"fault"`
+	PasswordRefused bool   `json:"password_refused"`
+}
+
+// TryLogin starts program as the hook does, without this process's environment, secrets and directory, and has
+// it connect to url. It returns an error if the program gave no result, as release 0.5.0 does.
+func (u User) TryLogin(ctx context.Context, program, url string) (login Login, err error) {
+	child := exec.CommandContext(ctx, program, "--postgres="+url, "exec-gateway", ConnectWord)
+	child.Env, child.Dir = []string{"HOME=" + u.Home, "LOOPX_MIGRATE_CONFIG=off"}, "/" // as in plain.cjs
+	out, err := child.Output()
+	if err != nil {
+		return login, err
+	}
+	err = json.Unmarshal(out, &login)
+	return login, err
+}
+
+// recentLogins holds the time of the last successful login for each user and URL, so that a list of Goals
+// connects once.
+var recentLogins sync.Map
+
+const loginLifetime = 2 * time.Second
+
+// FindLoginFault returns why the installed hook cannot connect for a Goal with the recorded URL. The fault is
+// empty if it can, and if that cannot be tried.
+func (u User) FindLoginFault(ctx context.Context, recorded string) Login {
+	s, _ := u.readSettings() // Check reports settings that cannot be read
+	url := u.Server(recorded)
+	key := [2]string{u.Home, url}
+	stored, _ := recentLogins.Load(key)
+	if last, _ := stored.(time.Time); url == "" || time.Since(last) < loginLifetime {
+		return Login{}
+	}
+	login, err := u.TryLogin(ctx, s.Program, url)
+	if err == nil && login.Fault == "" {
+		recentLogins.Store(key, time.Now())
+	}
+	return login
+}
