@@ -144,10 +144,10 @@ var obstacles = []struct {
 func TestInteropAStopIsNeverMissed(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(*pair){"hook": (*pair).useHook, "exec": (*pair).useExec} {
+		if name == "hook" && !fixture.Long() { // both have the same guard
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
-			if name == "hook" && !fixture.Long() {
-				t.Skip("both have the same guard")
-			}
 			t.Parallel()
 			p := newPair(t)
 			prepare(p)

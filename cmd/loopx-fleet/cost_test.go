@@ -69,6 +69,9 @@ func TestFleetCost(t *testing.T) {
 	}
 	checks := started["loopx todo list"] - goals // each cutover makes one
 	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d health checks, %d of them by LoopX", goals, len(start.Waves), float64(all)/float64(goals), verdicts, checks)
+	if all > 12*goals {
+		t.Errorf("%d processes for %d Goals, want at most 12 for each", all, goals)
+	}
 	if most := goals + len(site.Hosts)*(len(start.Waves)-1); checks < goals || checks > most {
 		t.Errorf("%d checks by LoopX after the cutovers' own, want %d to %d", checks, goals, most)
 	}

@@ -1,0 +1,24 @@
+//go:build compat
+
+package compat
+
+import (
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+)
+
+func TestARehearsalOfRelease050StillCounts(t *testing.T) {
+	t.Parallel()
+	g := newGoal(t, released.Program(t, "dedd2185", "loopx-migrate"), route{"journal", "sqlite"})
+	g.succeed("rehearse", "rehearse", "--operations", "10", "--out", "result.json")
+	g.succeed("report", "report", "--rehearsal", "result.json", "--to", "earlier")
+
+	g.program = fixture.Program(t, "loopx-migrate")
+	g.succeed("verify", "evidence", "verify", "earlier")
+	g.succeed("report", "report", "--rehearsal", "result.json", "--to", "later")
+	g.succeed("verify", "evidence", "verify", "later")
+	preview := g.succeed("preview", "cutover", "--to", "sqlite:", "--max-stall", "5m", "--rehearsal", "result.json")
+	g.succeed("cutover", preview.Next.Argv[1:]...)
+}
