@@ -37,7 +37,7 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 	}
 	notices := os.Stderr
 	if l.Config.OnUndo == nil {
-		if notices, err = os.OpenFile(os.DevNull, os.O_WRONLY, 0); err != nil {
+		if notices, err = os.Open(os.DevNull); err != nil { // a write to it fails, which the gateway ignores
 			return nil, errors.Join(err, file.Close())
 		}
 		defer notices.Close()
