@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -76,7 +77,16 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 
 func (e *env) followDecisions(ctx context.Context, root string, ids ...string) {
 	for _, err := range gateway.FollowDecisions(ctx, root, ids...) {
-		e.progress.Warn(view.Sentence(strings.TrimSuffix(err.Error(), ".")))
+		e.warnAlways(view.Sentence(strings.TrimSuffix(err.Error(), ".")))
+	}
+}
+
+// warnAlways also writes to standard error where JSON was asked for, since no later command repeats the line.
+func (e *env) warnAlways(line string) {
+	if e.mode == outputJSON {
+		_, _ = fmt.Fprintln(e.stderr, screen.Clean(line))
+	} else {
+		e.progress.Warn(line)
 	}
 }
 
@@ -113,6 +123,7 @@ func (e *env) execGatewayCommand() *cli.Command {
 			done, config := &answer.Answer{Status: answer.Done, Shown: true}, gateway.Config{Stores: e.stores, Server: g.postgres}
 			switch c.Args().First() {
 			case "follow":
+				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // as below; a Goal that is stopped starts no gateway
 				e.followDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
 			case connectWord:
