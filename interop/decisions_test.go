@@ -152,11 +152,14 @@ func TestInteropValidationCommandsAreOffered(t *testing.T) {
 	laptop := desk.add("laptop", "ben")
 	proof := filepath.Join(t.TempDir(), "validated")
 	todo := laptop.asAgent(addTodo("checked", "--validation-command-json", `["touch", "`+proof+`"]`)...).done(t).is("todo_id")
-	awaitThat(t, "the serving host's status shows the command", func() bool {
+	awaitThat(t, "the serving host's status names the offer", func() bool {
 		a := desk.own("status", "--no-loopx-check")
-		return a.at("facts", "validation_offered") != nil && strings.Contains(a.text, proof)
+		if strings.Contains(a.text, proof) {
+			t.Fatalf("status prints the command: %s", a.text)
+		}
+		return a.at("facts", "validation_offered") != nil && strings.Contains(a.text, "offer the validation command of "+todo)
 	})
-	if a := desk.own("project", "--yes"); a.reason() != "validation_offered" || strings.Contains(desk.stateFile(), todo) {
+	if a := desk.own("project", "--yes"); a.reason() != "validation_offered" || !strings.Contains(a.text, proof) || strings.Contains(desk.stateFile(), todo) {
 		t.Fatalf("without consent: %s", a.text)
 	}
 	desk.own("project", "--yes", "--accept", "validation_offered", "--reason", "it only touches a file").done(t)

@@ -91,16 +91,9 @@ func (v Validations) todos() (todos []string) {
 // warnings take the folder of the declarations, relative to the runtime root.
 func (v Validations) warnings(directory string) (warnings []string) {
 	if len(v.Offered) > 0 {
-		var commands []string
-		for _, offer := range v.Offered {
-			command := []rune(offer.Command.String())
-			if longest := 200; len(command) > longest {
-				command = append(command[:longest], []rune("...")...)
-			}
-			commands = append(commands, someOf(offer.Todos)+" runs "+string(command))
-		}
-		warnings = append(warnings, "Other hosts offer validation commands: "+someOf(commands)+". Until you accept them with "+
-			"`loopx-migrate project --confirm`, LoopX can neither complete these Todos here nor update the state file.")
+		// A command may hold a password, and status ends up in logs.
+		warnings = append(warnings, "Other hosts offer the validation command of "+someOf(Validations{Offered: v.Offered}.todos())+
+			". Review and accept it with `loopx-migrate project --confirm`. Until then LoopX can neither complete such a Todo here nor update the state file.")
 	}
 	if len(v.Unavailable) > 0 {
 		remedy := "Review the commands in " + directory + " under the other host's runtime root, then copy them here."
