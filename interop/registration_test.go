@@ -85,7 +85,7 @@ func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
 			desk, laptop := newTeam(t)
 			address, _ := desk.serve(old, "127.0.0.1:0")
 			desk.invite(old, "laptop", address, laptop)
-			laptop.run("git clone -q " + desk.project + " " + shop + " && cd " + shop + " && " + joins)
+			laptop.run("mkdir " + shop + " && cd " + shop + " && " + joins)
 			register, turn := "register-agent --goal-id shop --agent-id codex-1 --execute", underExec+"quota should-run --agent-id codex-1"+onShop
 			laptop.run(underExec + register)
 			laptop.expect(turn+" 2>&1 >/dev/null; true", 0, "Ask the owner to run `loopx "+register+"` on the serving host")
@@ -96,4 +96,29 @@ func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
 			laptop.run(underExec + acquires(desk.firstTodo(), "codex-1", "3600"))
 		})
 	}
+}
+
+func TestLongTheOwnerSeesWhatLeavesAndWhatDoesNotArrive(t *testing.T) {
+	t.Parallel()
+	desk, laptop, address, _ := joinedTeam(t)
+	desk.run("git rm -q --cached .loopx/registry.json")
+	desk.expect("loopx-migrate invite bench --address "+address+" > /dev/null", 0,
+		"bench will be able to read the Goal's whole history", "all prose of the state file and all validation commands", "keeps them")
+
+	const guard = "/api/v1 is frozen: change no route under it"
+	replaceIn(t, filepath.Join(desk.project, ".loopx", "registry.json"), `"guards": [`, `"notes_dir": "/srv/notes", "guards": ["`+guard+`",`)
+	desk.run("loopx semantic-preference agent remember --agent-id ana --key loads --statement 'Lift slowly' --source-ref chat:1 --source-quote slowly " +
+		"--expected-revision none --operation-id loads --execute" + onShop)
+	desk.run("loopx todo add --role agent --text Long --validation-command 'true " + strings.Repeat("x", 17<<10) + "'" + onShop)
+	last := strings.TrimSpace(desk.run("echo '- Tests first.' >> " + stateFile + " && wc -l < " + stateFile))
+	desk.expect("loopx-migrate status", 0, "Joined hosts do not get notes_dir, because", "do not get remembered instructions",
+		"the service carries commands of up to 16 KiB", last+" of the state file, because each host writes its own")
+	laptop.expect(underExec+"--format json quota should-run --agent-id ben"+onShop, 0, guard)
+
+	desk.run("echo '<<<<<<< HEAD' >> " + stateFile)
+	desk.expect("loopx-migrate status", 0, "No change to the prose reaches joined hosts, because the state file has a merge conflict in line")
+
+	laptop.run("sed -i 's/^## Non-Goals/&\\n- Mine./' " + stateFile)
+	desk.run("sed -i '$d' " + stateFile)
+	laptop.expect("loopx-migrate status 2>&1 > /dev/null", 0, "Goal shop: the serving host's version replaced this host's prose. A copy is in "+laptop.home)
 }

@@ -62,9 +62,9 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 		examine = goal.Check
 	}
 	s, err := examine(ctx)
-	if s.Health.Joined && g.set == nil { // it has installed the owner's decisions
+	if s.Health.Joined && g.installation.DryRuns == loopx.DryRunEachGoal { // it has installed the owner's decisions
 		for _, line := range gateway.TakeNotices(ctx, goal.Flow.Place) {
-			e.progress.Warn(line)
+			e.warnAlways(line)
 		}
 	}
 	a := &answer.Answer{Status: s.State}
@@ -84,6 +84,9 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
 	if s.Health.Live {
 		showTeam(a, place, e.now())
+		if note := s.Health.Shared.LocalProse(); note != "" {
+			a.Night.Notes = append(a.Night.Notes, note)
+		}
 	}
 	if e.details {
 		a.Show(seen.Details()...)

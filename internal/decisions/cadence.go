@@ -88,6 +88,7 @@ func (s *Set) filterCadence(cadence *Cadence) {
 		}
 		if scopes[scope] = true; parts.IsHostPath(rule.Reference) {
 			rules[i].Reference = "serving host"
+			s.withhold("the owner's reference in the cadence", reasonPrivate)
 		}
 	}
 	s.Cadence = &Cadence{Revision: cadence.Revision, Rules: rules}

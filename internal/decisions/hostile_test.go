@@ -69,7 +69,7 @@ func TestAHostFiltersWhatTheServiceSends(t *testing.T) {
 			"remote_authority": {"url": "PLANTED"}, "coordination": {"storage_target": "PLANTED"}}`,
 		"commands": `{"next_probe": "PLANTED", "adapter": {"command": "PLANTED", "hooks": [{"start_argv": ["PLANTED"]}]},
 			"spawn_policy": {"execution_config": "PLANTED"}}`,
-		"paths":              `{"guards": ["/PLANTED", "~/PLANTED", "C:\\PLANTED"], "authority_sources": [{"path": ".loopx/config/PLANTED"}], "/PLANTED": 1}`,
+		"paths":              `{"later": ["/PLANTED", "~/PLANTED", "C:\\PLANTED"], "guards": [{"file": "/PLANTED"}], "authority_sources": [{"path": ".loopx/config/PLANTED"}], "/PLANTED": 1}`,
 		"secrets":            `{"control_plane": {"chat": {"bot_token": "PLANTED", "password": "PLANTED"}}}`,
 		"an oversized value": `{"guards": ["` + large + `"]}`,
 		"many keys":          `{` + manyKeys + `"a": 1, "b": 1, "c": 1, "d": 1, "e": 1, "f": 1, "g": 1, "h": 1}`,

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -91,8 +92,18 @@ func (h Host) load() (record, error) {
 		r, err = record{}, nil
 	}
 	r.Schema, r.GoalID = recordFormat.Schema, h.Place.GoalID()
+	if lacksSentences(r) {
+		r.Digest += " without sentences" // so that the service sends the decisions again
+	}
 	r.Installed, r.Undone = ensure(r.Installed), ensure(r.Undone)
 	return r, err
+}
+
+var sentenceName = regexp.MustCompile(`^(guards\[\d+\]|objective( in the state file)?)$`)
+
+// lacksSentences reports whether release 0.5.0 wrote the record, and took a sentence that it was sent for a path.
+func lacksSentences(r record) bool {
+	return slices.ContainsFunc(r.Set.Withheld, func(w Withheld) bool { return sentenceName.MatchString(w.Name) }) && r.Set.Digest() != r.Digest
 }
 
 func ensure[V any](m map[string]V) map[string]V {

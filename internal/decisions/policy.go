@@ -44,7 +44,11 @@ func (s *Set) filterPolicy(text string) {
 	if activation, err := registry.ParseObject(policy.Get("activation")); err == nil {
 		// A stop arrives without a text that cannot follow.
 		activation = slices.DeleteFunc(activation, func(f registry.Field) bool {
-			return len(f.Value) > maxActivationText || !safeForPython(registry.Object{f}.JSON())
+			unfit := len(f.Value) > maxActivationText || !safeForPython(registry.Object{f}.JSON())
+			if unfit {
+				s.withhold("activation."+f.Key, "it is too long for a stop, or LoopX could not read it")
+			}
+			return unfit
 		})
 		policy.Set("activation", activation.JSON())
 	}

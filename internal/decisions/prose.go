@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"regexp"
 	"slices"
@@ -16,7 +17,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-const maxProse = 1 << 20
+const (
+	maxProse       = 1 << 20
+	reasonRendered = "each host renders its Todos from the store"
+)
 
 type pieceKind int
 
@@ -59,16 +63,19 @@ func split(state string) (pieces []piece, err error) {
 }
 
 func isPrivate(key, value string) bool {
-	return parts.IsCommandKey(strings.TrimSpace(key)) || parts.IsHostPath(strings.Trim(value, " \t\r\n\"'"))
+	key = strings.TrimSpace(key)
+	return parts.IsCommandKey(key) || !parts.IsSentenceKey(key) && parts.IsHostPath(strings.Trim(value, " \t\r\n\"'"))
 }
 
 var (
 	// lineBreak has all that Python ends a line at, so that no line is hidden from the filters.
 	lineBreak    = regexp.MustCompile(`\r\n|[\v\f\r\x1c-\x1e\x{85}\x{2028}\x{2029}]`)
+	anyLineBreak = regexp.MustCompile(`\n|` + lineBreak.String())
 	regionMarker = regexp.MustCompile(`^<!-- loopx:todo-region-v0 role=\w+ (begin|end) -->\n?$`)
+	// renderedLine matches, with the line after it, what LoopX writes into a Todo section. Someone has typed any other line there.
+	renderedLine = regexp.MustCompile(`^[ \t]*(\n|$|<!-- loopx:|[-*] \[.\].*\n\s*<!-- loopx:todo )`)
 	// todoMetadata can hold a validation command, which LoopX would take from the file and run.
-	todoMetadata  = regexp.MustCompile(`(?i)<!--.*validation[_-]command|<!--\s*loopx:todo(\s|-section)`)
-	mergeConflict = regexp.MustCompile(`(?m)^<{7} `)
+	todoMetadata = regexp.MustCompile(`(?i)<!--.*validation[_-]command|<!--\s*loopx:todo(\s|-section)`)
 )
 
 // InitialProse is Set.Prose with the text of the local sections, which a host takes once, when it joins.
@@ -80,49 +87,124 @@ func InitialProse(stateFile string) string {
 
 func (s *Set) filterProse(state string) { s.Prose = s.proseOf(state, false) }
 
-// proseOf reduces a state file to what follows. Todo sections and local pieces stay as empty slots, which say where they belong.
+// proseOf reduces a state file to what follows, and withholds the rest.
 func (s *Set) proseOf(state string, withLocalSections bool) string {
-	state = lineBreak.ReplaceAllString(state, "\n")
-	pieces, err := split(state)
-	if err != nil || mergeConflict.MatchString(state) {
+	kept, dropped, err := reduceProse(numberLines(state), withLocalSections)
+	if errors.Is(err, errProseTooLarge) {
+		s.withhold(partProse, reasonTooLarge)
+	} else if err != nil {
 		s.withhold(partProse, "the state file is malformed, or has a merge conflict")
-		return ""
 	}
-	var prose strings.Builder
-	for _, p := range pieces {
-		heading, body, _ := strings.Cut(p.text, "\n")
-		switch {
-		case p.kind == ownersText, p.kind == localSection && withLocalSections:
-			prose.WriteString(p.text)
-		case p.kind == localSection:
-			prose.WriteString(heading + "\n\n")
-		case p.kind == todoSection:
-			markers := slices.DeleteFunc(slices.Collect(strings.Lines(body)), func(line string) bool { return !regionMarker.MatchString(line) })
-			prose.WriteString(heading + "\n" + strings.Join(markers, ""))
-		case parts.FrontMatterReach(p.name) != parts.Follows:
-			prose.WriteString(p.name + ":\n")
-		default:
-			s.withhold(p.name+" in the state file", reasonPrivate)
+	for _, line := range dropped {
+		if line.name != "" {
+			s.withhold(line.name, line.reason)
 		}
 	}
-	if prose.Len() > maxProse {
-		s.withhold(partProse, reasonTooLarge)
-		return ""
-	}
-	filtered := withoutTodos(prose.String())
-	if len(filtered) < prose.Len() {
-		s.withhold("Todo rows outside the Todo sections", "each host renders its Todos from the store")
-	}
-	return filtered
+	return joinLines(kept)
 }
 
-// withoutTodos takes a text with LF line ends. The metadata goes first, since an open comment would hide rows.
-func withoutTodos(text string) string {
-	lines := slices.DeleteFunc(slices.Collect(strings.Lines(text)), todoMetadata.MatchString)
-	for _, row := range todoRows(strings.Join(lines, "")) {
-		lines[row.Line-1] = ""
+// proseLine ends in LF, unless it is the last. Its number is that which an editor shows in the owner's file.
+type proseLine struct {
+	number int
+	text   string
+}
+
+// droppedLine does not follow. name is what a joined host is told, if anything.
+type droppedLine struct {
+	number       int
+	name, reason string
+}
+
+func numberLines(state string) (lines []proseLine) {
+	number := 1
+	for state != "" {
+		end := anyLineBreak.FindStringIndex(state)
+		if end == nil {
+			return append(lines, proseLine{number, state})
+		}
+		if lines = append(lines, proseLine{number, state[:end[0]] + "\n"}); state[end[0]] == '\n' || state[end[0]] == '\r' {
+			number++
+		}
+		state = state[end[1]:]
 	}
-	return strings.Join(lines, "")
+	return lines
+}
+
+func joinLines(lines []proseLine) string {
+	var text strings.Builder
+	for _, line := range lines {
+		text.WriteString(line.text)
+	}
+	return text.String()
+}
+
+var errProseTooLarge = errors.New("it is larger than 1 MiB")
+
+// reduceProse separates the lines that follow from the prose that does not. Todo sections and local pieces
+// stay as empty slots, which say where they belong.
+func reduceProse(lines []proseLine, withLocalSections bool) (kept []proseLine, dropped []droppedLine, err error) {
+	if i := slices.IndexFunc(lines, func(l proseLine) bool { return strings.HasPrefix(l.text, "<<<<<<< ") }); i >= 0 {
+		return nil, nil, fmt.Errorf("the state file has a merge conflict in line %d", lines[i].number)
+	}
+	pieces, err := split(joinLines(lines))
+	if err != nil {
+		return nil, nil, fmt.Errorf("the state file is malformed: %w", err)
+	}
+	for _, p := range pieces {
+		count := strings.Count(strings.TrimSuffix(p.text, "\n"), "\n") + 1
+		first, body := lines[0], lines[1:count]
+		first.text, lines = p.text[:len(p.text)-len(joinLines(body))], lines[count:] // without a byte order mark
+		switch {
+		case p.kind == ownersText, p.kind == localSection && withLocalSections:
+			kept = append(append(kept, first), body...)
+		case p.kind == localSection:
+			kept = append(kept, proseLine{first.number, strings.TrimSuffix(first.text, "\n") + "\n"}, proseLine{first.number, "\n"})
+			for _, line := range body {
+				if strings.TrimSpace(line.text) != "" {
+					dropped = append(dropped, droppedLine{line.number, "", ReasonLocalSection})
+				}
+			}
+		case p.kind == todoSection:
+			kept = append(kept, proseLine{first.number, strings.TrimSuffix(first.text, "\n") + "\n"})
+			for i, line := range body {
+				if regionMarker.MatchString(line.text) {
+					kept = append(kept, line)
+				} else if !renderedLine.MatchString(joinLines(body[i:min(i+2, len(body))])) {
+					dropped = append(dropped, droppedLine{line.number, "", reasonRendered})
+				}
+			}
+		case parts.FrontMatterReach(p.name) != parts.Follows:
+			kept = append(kept, proseLine{first.number, p.name + ":\n"})
+		default:
+			dropped = append(dropped, droppedLine{first.number, p.name + " in the state file", reasonPrivate})
+		}
+	}
+	if len(joinLines(kept)) > maxProse {
+		return nil, nil, errProseTooLarge
+	}
+	kept, rows := withoutTodos(kept)
+	return kept, append(dropped, rows...), nil
+}
+
+// withoutTodos drops the metadata first, since an open comment would hide rows.
+func withoutTodos(lines []proseLine) (kept []proseLine, dropped []droppedLine) {
+	drop := func(line proseLine) {
+		dropped = append(dropped, droppedLine{line.number, "Todo rows outside the Todo sections", reasonRendered})
+	}
+	for _, line := range lines {
+		if todoMetadata.MatchString(line.text) {
+			drop(line)
+		} else {
+			kept = append(kept, line)
+		}
+	}
+	for _, row := range todoRows(joinLines(kept)) {
+		if line := &kept[row.Line-1]; line.text != "" {
+			drop(*line)
+			line.text = ""
+		}
+	}
+	return slices.DeleteFunc(kept, func(l proseLine) bool { return l.text == "" }), dropped
 }
 
 // todoRows are the Todos that any release of LoopX finds in a text.
@@ -220,7 +302,8 @@ func withProse(state string, owners, local []piece, replaced []pieceKind) (strin
 	reread, err := split(merged)
 	if err != nil || textDigest(reread, ownersText) != textDigest(owners, ownersText) || !slices.Equal(todoSections(reread), todoSections(local)) ||
 		slices.ContainsFunc(todoRows(merged), func(row *legacy.Row) bool { return !known[row.Text] }) {
-		return "", errors.New("it would change how the state file's Todo sections are read; look for an open code fence or comment on the serving host")
+		return "", errors.New("it would change how the state file's Todo sections are read; " +
+			"on the serving host, look for an open code fence or comment, a repeated Todo heading, or indented lines below the Todos")
 	}
 	return merged, nil
 }

@@ -101,12 +101,17 @@ func IsCommandKey(key string) bool { return commandKey.MatchString(key) }
 // IsHostPath reports whether a text is an absolute path, or points into the private .loopx/config.
 func IsHostPath(text string) bool { return hostPath.MatchString(text) }
 
+// IsSentenceKey reports whether a top-level key of an entry or of the front matter holds sentences for agents.
+// One may begin like a path, as "/api/v1 is frozen" does.
+func IsSentenceKey(key string) bool { return key == "guards" || key == "objective" }
+
 // maxDepth bounds the work on an entry from another host. What lies deeper is withheld.
 const maxDepth = 32
 
 // PolicyOf returns the part of an entry that follows. At any depth it withholds commands, secrets, absolute
-// paths and pointers into .loopx/config. withheld has the paths of these and of the bindings, such
-// as "guards[2]" or "adapter.command". It serves both the sender and the receiver of a policy.
+// paths and pointers into .loopx/config, but no sentence. withheld has the paths of these and of the bindings, such
+// as "authority_sources[2]" or "adapter.command".
+// It serves both the sender and the receiver of a policy.
 func PolicyOf(entry registry.Object) (policy registry.Object, withheld []string) {
 	var f policyFilter
 	policy = f.object(entry, nil, "")
@@ -151,7 +156,7 @@ func (f *policyFilter) value(value json.RawMessage, path []string, label string)
 		}
 		return registry.List(kept)
 	case strings.HasPrefix(strings.TrimSpace(string(value)), "{"): // it has too many keys to be examined
-	case json.Unmarshal(value, &text) != nil || !IsHostPath(text):
+	case json.Unmarshal(value, &text) != nil || !IsHostPath(text), IsSentenceKey(path[0]) && (len(path) == 1 || len(path) == 2 && path[1] == "[]"):
 		return value
 	}
 	f.withheld = append(f.withheld, label)

@@ -37,22 +37,23 @@ type Report struct {
 
 	decisions       decisions.Report // on a joined host
 	serviceOutdated bool
-	outdatedHosts   []string // on the serving host
-	unexamined      []string // sentences
+	outdatedHosts   []string  // on the serving host
+	omissions       omissions // on the serving host
+	unexamined      []string  // sentences
 }
 
 // Check examines a Goal that is in PostgreSQL, joined or served. An unreachable store gives an
 // empty report: the command that asks reports that itself.
 func Check(ctx context.Context, g *side.Goal) (r Report) {
-	reached := false
+	var head authority.Head
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
-		reached = r.checkStore(ctx, g, liveIn(g, s.TenantID))
+		head = r.checkStore(ctx, g, liveIn(g, s.TenantID))
 		r.unhooked = gateway.Unhooked()
 	} else if ref, err := gateway.Servable(g.Place, ""); err == nil && serves(g.Place) {
-		r.checkStore(ctx, g, ref)
+		head = r.checkStore(ctx, g, ref)
 	}
 	var err error
-	if reached && gateway.Joined(g.Place) {
+	if head.Projection != nil && gateway.Joined(g.Place) {
 		r.decisions, err = gateway.CompareDecisions(ctx, g.Place)
 		if r.serviceOutdated = errors.Is(err, gateway.ErrServiceOutdated); gateway.IsDecisionsPending(err) {
 			r.decisions.Obstacle = err
@@ -62,6 +63,7 @@ func Check(ctx context.Context, g *side.Goal) (r Report) {
 	} else if serves(g.Place) {
 		r.outdatedHosts, err = gateway.OutdatedHosts(g.Place)
 		r.noteUnexamined("Whether all hosts follow the owner's decisions", err)
+		r.omissions = findOmissions(g.Place, head.Projection)
 	}
 	return r
 }
@@ -72,8 +74,8 @@ func CheckTenant(ctx context.Context, g *side.Goal, tenant string) (r Report) {
 	return r
 }
 
-func (r *Report) checkStore(ctx context.Context, g *side.Goal, ref side.Ref) (reached bool) {
-	var head authority.Head
+// checkStore returns the head, which is empty if the store was not reached.
+func (r *Report) checkStore(ctx context.Context, g *side.Goal, ref side.Ref) (head authority.Head) {
 	err := g.With(ctx, ref, func(store side.History) (err error) {
 		if head, err = store.Load(ctx); err != nil {
 			return err
@@ -86,12 +88,12 @@ func (r *Report) checkStore(ctx context.Context, g *side.Goal, ref side.Ref) (re
 		return nil
 	})
 	if err != nil {
-		return false
+		return authority.Head{}
 	}
 	r.directory = g.Place.Rel(validation.Dir(g.Place))
 	r.validations, err = FindValidations(ctx, g, head.Projection)
 	r.noteUnexamined("Whether this host has all validation commands", err)
-	return true
+	return head
 }
 
 func (r *Report) noteUnexamined(question string, err error) {
@@ -108,7 +110,7 @@ func (r Report) HasOffers() bool { return len(r.validations.Offered) > 0 }
 
 // Warnings are the report for people.
 func (r Report) Warnings() []string {
-	warnings := slices.Concat(r.decisions.Warnings, r.validations.warnings(r.directory), r.unexamined)
+	warnings := slices.Concat(r.decisions.Warnings, r.omissions.warnings(), r.validations.warnings(r.directory), r.unexamined)
 	if r.serviceOutdated {
 		warnings = append(warnings, "The service runs release 0.4, which sends only the list of agents. The owner's stops, settings, gates, "+
 			"cadence and prose do not reach this host, nor do validation commands. Upgrade loopx-migrate on the serving host, and restart the service.")
@@ -146,7 +148,9 @@ func (r Report) Facts() (facts []any) {
 	add("validation_missing", slices.Sorted(slices.Values(missing)), len(missing) > 0)
 	add("validation_offered", offered, len(offered) > 0)
 	add("decisions_pending", r.decisions.Pending, len(r.decisions.Pending) > 0)
-	add("decisions_withheld", r.decisions.Withheld, len(r.decisions.Withheld) > 0)
+	withheld := slices.Concat(r.decisions.Withheld, r.omissions.names())
+	add("decisions_withheld", withheld, len(withheld) > 0)
+	add("prose_withheld", r.omissions.Lines, len(r.omissions.Lines) > 0)
 	add("stopped_on_this_host", true, r.decisions.OwnStop)
 	add("service_outdated", true, r.serviceOutdated)
 	add("hosts_outdated", r.outdatedHosts, len(r.outdatedHosts) > 0)

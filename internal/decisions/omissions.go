@@ -1,0 +1,127 @@
+package decisions
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+)
+
+// Omissions are what the serving host has and joined hosts do not get.
+type Omissions struct {
+	// Settings has every one, although a joined host is told only of the first few.
+	Settings []Withheld
+	// Lines are those of the state file's prose.
+	Lines []OmittedLines
+	// Prose says why none of the prose follows, or is empty.
+	Prose string
+}
+
+// OmittedLines is a range of lines of the state file, counted from 1.
+type OmittedLines struct {
+	First  int    `json:"first_line"`
+	Last   int    `json:"last_line"`
+	Reason string `json:"reason"`
+}
+
+// ReasonLocalSection is that of the lines which stay by design, and which nearly every state file has.
+const ReasonLocalSection = "each host writes its own Next Action and Progress Ledger"
+
+// StopsTurns reports whether agents of joined hosts get no turn without what is withheld.
+func (w Withheld) StopsTurns() bool { return slices.Contains(turnParts, w.Name) }
+
+// plainStateFile has the sections of every joined host, which an open code fence can hide in the owner's file.
+const plainStateFile = `## User Todo / Owner Review Reading Queue
+<!-- loopx:todo-region-v0 role=user begin -->
+<!-- loopx:todo-region-v0 role=user end -->
+## Agent Todo
+<!-- loopx:todo-region-v0 role=agent begin -->
+- [ ] A Todo
+<!-- loopx:todo-region-v0 role=agent end -->
+## Next Action
+
+## Progress Ledger
+`
+
+// FindOmissions examines the serving host's files as the service and then a joined host do.
+func FindOmissions(place authority.Place, registration fence.Registration) (o Omissions) {
+	stateFile := registration.StateFile
+	registration.StateFile = ""
+	for _, w := range Read(place, registration).unabridged {
+		if !slices.Contains(o.Settings, w) {
+			o.Settings = append(o.Settings, w)
+		}
+	}
+	if stateFile == "" {
+		return o
+	}
+	state, err := system.ReadFile(stateFile)
+	if err != nil {
+		o.Prose = "the state file cannot be read: " + hold.FirstLine(err)
+	} else if o.Lines, err = findOmittedLines(string(state)); err != nil {
+		o.Prose = err.Error()
+	}
+	return o
+}
+
+func findOmittedLines(state string) (ranges []OmittedLines, err error) {
+	all := numberLines(state)
+	kept, dropped, err := reduceProse(all, false)
+	if err != nil {
+		return nil, err
+	}
+	kept, droppedByHost, err := reduceProse(kept, false)
+	if err == nil {
+		err = tryProse(joinLines(kept), joinLines(all))
+	}
+	if err != nil {
+		return nil, err
+	}
+	dropped = append(dropped, droppedByHost...)
+	slices.SortStableFunc(dropped, func(a, b droppedLine) int { return cmp.Compare(a.number, b.number) })
+	hasText := map[int]bool{}
+	for _, line := range all {
+		hasText[line.number] = hasText[line.number] || strings.TrimSpace(line.text) != ""
+	}
+	for _, line := range dropped {
+		if !hasText[line.number] {
+			continue
+		}
+		previous := line.number - 1
+		for previous > 0 && !hasText[previous] {
+			previous--
+		}
+		if last := len(ranges) - 1; last >= 0 && ranges[last].Reason == line.reason && ranges[last].Last >= previous {
+			ranges[last].Last = line.number
+		} else {
+			ranges = append(ranges, OmittedLines{line.number, line.number, line.reason})
+		}
+	}
+	return ranges, nil
+}
+
+// tryProse fails if a joined host, which has the Todos of the owner's state file, would refuse the prose.
+func tryProse(prose, state string) error {
+	owners, err := split(prose)
+	if err != nil {
+		return fmt.Errorf("the state file is malformed without the lines that stay: %w", err)
+	}
+	own, _ := split(state)            // reduceProse has read it
+	plain, _ := split(plainStateFile) // and this is well-formed
+	own = slices.DeleteFunc(own, func(p piece) bool { return p.kind != todoSection })
+	// A host has one section of each role. Where the owner has repeated a heading, the longer one has the Todos.
+	slices.SortStableFunc(own, func(a, b piece) int { return cmp.Compare(len(b.text), len(a.text)) })
+	var local []piece
+	for _, p := range append(own, plain...) {
+		if !slices.ContainsFunc(local, p.sameSlot) {
+			local = append(local, p)
+		}
+	}
+	_, err = withProse(join(local), owners, local, []pieceKind{ownersText})
+	return err
+}
