@@ -23,8 +23,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
-// firstWithService is release 0.4.0.
-const firstWithService = "cdcd3163"
+const (
+	firstWithService   = "cdcd3163" // release 0.4.0
+	firstWithDecisions = "dedd2185" // release 0.5.0
+)
 
 // sharingHost is a copy of the Goal on a host with its own home folder.
 type sharingHost struct {
@@ -161,5 +163,117 @@ func TestHostsAndServicesOfTwoReleases(t *testing.T) {
 				t.Errorf("after the upgrade: %s", current.answers["status"].text)
 			}
 		})
+	}
+}
+
+// editEntry changes keys of the Goal's entry, given as names before JSON values.
+func (h *sharingHost) editEntry(pairs ...string) {
+	h.t.Helper()
+	check(h.t, registry.Edit(h.t.Context(), h.registry, time.Minute, func(r *registry.Registry) {
+		entry := r.Entry(h.place.GoalID())
+		for i := 0; i < len(pairs); i += 2 {
+			entry.Set(pairs[i], []byte(pairs[i+1]))
+		}
+		r.Put(entry.JSON())
+	}))
+}
+
+func (h *sharingHost) register(agents ...string) {
+	h.t.Helper()
+	list, err := json.Marshal(append([]string{"agent-north", "agent-south", "agent-review"}, agents...))
+	check(h.t, err)
+	h.editEntry("coordination", `{"agent_model": "peer_v1", "registered_agents": `+string(list)+`}`)
+}
+
+// follow does what the installed hook does before a command of LoopX, and returns the standard error.
+func (h *sharingHost) follow() string {
+	h.t.Helper()
+	command := exec.Command(h.program, "--runtime-root="+h.place.Root(), "--goal-id="+h.place.GoalID(), "exec-gateway", "follow")
+	command.Env = h.env
+	said, err := command.CombinedOutput()
+	check(h.t, err)
+	return string(said)
+}
+
+func TestAnAgentRegistersAcrossReleases(t *testing.T) {
+	t.Parallel()
+	now := fixture.Program(t, "loopx-migrate")
+	for _, commit := range []string{firstWithService, firstWithDecisions} {
+		t.Run("service of "+commit, func(t *testing.T) {
+			t.Parallel()
+			desk, laptop := newSharingHost(t, now), newSharingHost(t, now)
+			desk.register()
+			desk.program = released.Program(t, commit, "loopx-migrate")
+			_, address, _ := strings.Cut(desk.startGateway("--listen", "127.0.0.1:0"), "address=")
+			laptop.join(desk, address)
+			laptop.follow()
+
+			laptop.register("agent-new")
+			const ask = "Ask the owner to run `loopx register-agent --goal-id harbour-crane --agent-id agent-new --execute` on the serving host"
+			if said := laptop.follow(); !strings.Contains(said, ask) || strings.Count(said, "\n") != 1 {
+				t.Errorf("the agent is told %q", said)
+			}
+			if trail := read(t, filepath.Join(desk.place.Migration(), "service", "trail.jsonl")); strings.Contains(trail, "refused") {
+				t.Errorf("the service has refused a call: %s", trail)
+			}
+			desk.register("agent-new")
+			if said := laptop.follow(); said != "" || !strings.Contains(read(t, laptop.registry), "agent-new") {
+				t.Errorf("after the owner has registered it: %q", said)
+			}
+
+			desk.stop()
+			desk.program = now
+			desk.startGateway("--listen", address)
+			laptop.register("agent-new", "agent-newer")
+			if said := laptop.follow(); commit == firstWithService { // the first installation cannot tell it from a removed agent
+				if !strings.Contains(said, "replaced this host's settings (coordination)") {
+					t.Errorf("after the upgrade: %q", said)
+				}
+				laptop.register("agent-new", "agent-newer")
+				laptop.follow()
+			}
+			if !strings.Contains(read(t, desk.registry), "agent-newer") {
+				t.Error("the upgraded service has not added the agent")
+			}
+
+			desk.stop()
+			desk.program = released.Program(t, commit, "loopx-migrate")
+			desk.startGateway("--listen", address)
+			if desk.succeed("grants", "grants"); laptop.follow() != "" {
+				t.Errorf("after a downgrade: %s", laptop.follow())
+			}
+		})
+	}
+}
+
+// Release 0.5.0 shares its record with this one, and takes a guard for a path.
+func TestAHostOfRelease050AndItsUpgrade(t *testing.T) {
+	t.Parallel()
+	then, now := released.Program(t, firstWithDecisions, "loopx-migrate"), fixture.Program(t, "loopx-migrate")
+	desk, laptop := newSharingHost(t, now), newSharingHost(t, now)
+	desk.register()
+	_, address, _ := strings.Cut(desk.startGateway("--listen", "127.0.0.1:0"), "address=")
+	link := laptop.join(desk, address)
+	laptop.program = then
+	laptop.startGateway()
+	head := laptop.call(link, "load", "loaded", map[string]any{})
+	laptop.call(link, "commit", "applied", map[string]any{"operation_id": "across-releases", "expected_provider_revision": head["provider_revision"],
+		"next_projection": head["head"], "events": []any{}, "receipts": []any{}})
+	laptop.stop()
+	desk.editEntry("guards", `["/api/v1 is frozen", "No paint"]`)
+	if said := laptop.follow(); said != "" || !strings.Contains(read(t, laptop.registry), "No paint") {
+		t.Fatalf("the older host says %q, and has %s", said, read(t, laptop.registry))
+	}
+
+	laptop.program = now
+	laptop.register("agent-new")
+	if said := laptop.follow(); said != "" || !strings.Contains(read(t, laptop.registry), "/api/v1 is frozen") || !strings.Contains(read(t, desk.registry), "agent-new") {
+		t.Errorf("after its upgrade the host says %q, and has %s", said, read(t, laptop.registry))
+	}
+
+	laptop.program = then
+	desk.editEntry("activation_state", `"stopped"`)
+	if said := laptop.follow(); said != "" || !strings.Contains(read(t, laptop.registry), "stopped") {
+		t.Errorf("after a downgrade the host says %q, and has %s", said, read(t, laptop.registry))
 	}
 }
