@@ -101,7 +101,6 @@ func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
 func TestLongTheOwnerSeesWhatLeavesAndWhatDoesNotArrive(t *testing.T) {
 	t.Parallel()
 	desk, laptop, address, _ := joinedTeam(t)
-	desk.run("git rm -q --cached .loopx/registry.json")
 	desk.expect("loopx-migrate invite bench --address "+address+" > /dev/null", 0,
 		"bench will be able to read the Goal's whole history", "all prose of the state file and all validation commands", "keeps them")
 

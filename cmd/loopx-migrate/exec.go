@@ -126,7 +126,7 @@ func (e *env) execGatewayCommand() *cli.Command {
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // as below; a Goal that is stopped starts no gateway
 				e.followDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
-			case connectWord:
+			case plain.ConnectWord:
 				return reportLogin(ctx, g.postgres)
 			case "serve":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // the files of another release speak the same protocol

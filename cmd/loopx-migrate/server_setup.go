@@ -83,8 +83,6 @@ type hookLogin struct {
 	elsewhere bool   // it reached another database
 }
 
-const connectWord = plain.ConnectWord
-
 func reportLogin(ctx context.Context, url string) (*answer.Answer, error) {
 	var report plain.Login
 	var err error
