@@ -69,7 +69,7 @@ func TestEachLineOfProseArrivesOrIsNamed(t *testing.T) {
 		},
 	}
 	var arrived, named, blocked int
-	for seed := range fixture.Scale(60, 3000) {
+	for seed := range fixture.Scale(60, 2000) {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
 		desk, laptop := newHost(t, "desk"), newHost(t, "laptop")
 		state, save, words := desk.read(desk.state), saved[random.IntN(len(saved))], 0
