@@ -36,11 +36,14 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 		return nil, err
 	}
 	notices := os.Stderr
-	if l.Config.OnUndo == nil {
-		if notices, err = os.Open(os.DevNull); err != nil { // a write to it fails, which the gateway ignores
+	if l.Config.OnUndo == nil { // the descriptor has to be open all the same, or the child would take one of its own files for it
+		unread, unheard, err := os.Pipe()
+		if err != nil {
 			return nil, errors.Join(err, file.Close())
 		}
-		defer notices.Close()
+		defer unread.Close()
+		defer unheard.Close()
+		notices = unheard
 	}
 	child := exec.Command(l.Gateway[0], append(l.Gateway[1:], strconv.Itoa(os.Getpid()))...)
 	child.Env, child.ExtraFiles = l.Env, []*os.File{file, notices}
