@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
@@ -211,10 +212,13 @@ func TestInteropInviteAndJoin(t *testing.T) {
 		t.Errorf("a joined host migrates: %s", a.text)
 	}
 
-	// The serving host's list of agents is the list.
-	laptop.plain("configure-goal", "--registered-agent=ana", "--registered-agent=ben", "--registered-agent=eve", "--execute").done(t)
-	if a := laptop.asAgent(acquireLease(one, "eve")...); a.exit == 0 || !strings.Contains(a.text, "registered") {
-		t.Errorf("an agent of one host only: %s", a.text)
+	// The serving host's list of agents is the list: a joined host adds to it, and removes nobody.
+	laptop.plain("configure-goal", "--registered-agent=ben", "--registered-agent=eve", "--execute").done(t)
+	if a := laptop.asAgent(acquireLease(one, "dee")...); a.exit == 0 || !strings.Contains(a.text, "registered") {
+		t.Errorf("an agent of no host: %s", a.text)
+	}
+	if listed, err := fence.ReadRegistry(desk.registry(), goalID); err != nil || !slices.Equal(listed.Agents, []string{"ana", "ben", "eve"}) {
+		t.Errorf("the serving host lists %v, %v", listed.Agents, err)
 	}
 	desk.own("invite", "spare", "--address", desk.address, "--agent", "cy").done(t)
 	idle := laptop.start(laptop.agent, []string{"sleep", "600"})
