@@ -112,7 +112,7 @@ var conditions = []condition{
 	{store: "sqlite", name: "trigger without its table", answer: "no", exit: 6, code: refusesWrites, says: "no such table", cause: inSQLite(auditTrigger + "; DROP TABLE audit")},
 	{store: "sqlite", name: "audit trigger", answer: "yes", cause: inSQLite(auditTrigger)},
 	{store: "sqlite", name: "append-only trigger", answer: "yes", cause: inSQLite("CREATE TRIGGER kept BEFORE DELETE ON commits BEGIN SELECT RAISE(ABORT, 'append only'); END")},
-	{store: "sqlite", name: "row above the marker", answer: "yes", exit: 6, code: "work_outside_authority", says: "stands between a Todo heading and LoopX's marker",
+	{store: "sqlite", name: "row above the marker", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "stands between a Todo heading and LoopX's marker",
 		cause: func(s *scene) { s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n- [ ] call the bank\n") }},
 	{store: "sqlite", name: "unmounted runtime root", short: true, answer: "no", exit: 6, code: "state_file_shows_store", says: "its store is missing", cause: func(s *scene) {
 		must(s.t, os.Rename(s.runtime(), s.runtime()+"-unmounted"))
