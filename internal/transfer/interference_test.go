@@ -120,6 +120,10 @@ func TestCopyOfARootCannotRestoreOverItsHandOverFromPostgreSQL(t *testing.T) {
 	if fence.ReadSelector(copied.place).Frozen == nil {
 		t.Error("the copy of the runtime root is no longer frozen")
 	}
+	d.Exec(t, "DROP SCHEMA loopx_control_plane CASCADE")
+	if err := copied.restore(file, "commands_in_backup", "handed_over:4", "server_lost:acme"); err == nil {
+		t.Error("the copy of the runtime root has given the server up")
+	}
 }
 
 func TestExportNeedsALiveGoalOfThisHostAndItsRegistry(t *testing.T) {
