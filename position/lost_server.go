@@ -11,17 +11,24 @@ import (
 
 const goneForGood = "make sure that the server is gone for good, since its newest commits are given up"
 
-// lostServer returns the server that has the Goal's newest commits, if it may be gone for good and this
-// runtime root owns the Goal there.
+// lostServer returns the server that has the Goal's newest commits or that an unfinished command needs, if it
+// may be gone for good and this runtime root owns the Goal there.
 func (p Position) lostServer() (Spot, bool) {
 	s := p.selectedStore()
 	if oldStore, newStore := p.oldAndNewStore(); p.Incident {
 		s = newStore
 	} else if p.Selector == SelectorFrozen {
 		s = oldStore
+	} else if p.cleanUpNeedsServer() {
+		s = p.A
 	}
 	gone := s.cause.Condition.Gone() || s.otherIdentity && s.lastCursor == 0
 	return s, gone && s.inServer && !s.viaService && p.Record == RecordGood && p.Lead != LeadCopy && p.root.ID != "" && p.transfer == ""
+}
+
+// cleanUpNeedsServer reports whether the Goal has left its server, and a command has yet to finish there.
+func (p Position) cleanUpNeedsServer() bool {
+	return p.interrupted != "" && p.A.inServer && p.Selector == SelectsB
 }
 
 // nextStepsIfServerLost returns the two choices that a lost server leaves, or nil if it is not lost: to bring it
@@ -45,6 +52,8 @@ func (p Position) nextStepsIfServerLost() []Way {
 	switch {
 	case offered:
 		giveUp = Way{Do: last.request}.adjustedForHolds(last.holds)
+	case p.cleanUpNeedsServer():
+		giveUp.Do.Command = CommandAdopt
 	case p.rollbackPruned, last.reason == "store_missing":
 		giveUp.Do = Request{Command: commandRestore, Backup: "BACKUP"}
 	}

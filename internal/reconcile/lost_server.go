@@ -65,7 +65,8 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 }
 
 // dependsOnServer reports whether the Goal's newest commits are in the server: it is selected, or was when a
-// migration froze the Goal, or when an interrupted command began to give it up.
+// migration froze the Goal, or when an interrupted command began to give it up. It is also true if the Goal has
+// left the server, and an unfinished command cannot end without it.
 func dependsOnServer(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool {
 	selector := fence.ReadSelector(g.Place)
 	if s := selector.Selection; s != nil && s.TenantID != "" {
@@ -75,6 +76,8 @@ func dependsOnServer(g *side.Goal, m *manifest.Manifest, store manifest.Binding)
 		return true
 	}
 	switch {
+	case selector.Selection != nil && m != nil && m.Intent != nil && m.Source.Tenant != "" && m.Promotion != nil:
+		return true
 	case selector.Frozen == nil || m == nil || selector.Frozen.MigrationID != m.MigrationID:
 		return false
 	case m.Target.Tenant != "":
