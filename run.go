@@ -83,7 +83,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
-	if plannedStore(result) == PostgreSQL {
+	if destination(result) == PostgreSQL {
 		for _, note := range sharedgoal.Consequences() {
 			result.Notes = append(result.Notes, cutover.Note(note))
 		}
@@ -106,11 +106,11 @@ func (g *Goal) connect() (_ *cutover.Flow, release func()) {
 	return &flow, pooled.Close
 }
 
-// plannedStore is the store that a previewed move ends in.
-func plannedStore(result Result) authority.Kind {
+// destination is the store that a previewed or finished move ends in.
+func destination(result Result) authority.Kind {
 	switch {
 	case result.Plan == nil:
-		return ""
+		return result.Authority()
 	case result.Command == Rollback:
 		return result.Plan.Source.Kind
 	case slices.Contains([]string{Cutover, cutover.CommandFreeze, cutover.CommandPromote}, result.Command):

@@ -3,7 +3,7 @@ package sharedgoal
 
 import "github.com/loopx-project/loopx-migrate/internal/plain"
 
-// Note is a labelled row of a preview.
+// Note is a labelled row of a preview or a result.
 type Note = struct{ Label, Text string }
 
 // WithoutHook says what plain LoopX cannot do on a machine that has a shared Goal and no hook.
