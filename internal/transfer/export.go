@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -105,9 +106,12 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; the next export removes it"))
 	}
 	if incomplete != nil {
-		refusal := *hold.AsRefusal(incomplete)
-		refusal.Sentence = "the backup was written, but is incomplete: " + refusal.Sentence
-		return cutover.Result{Effect: "the backup is " + cmp.Or(result.Facts["file"], "in the pipe")}, &refusal
+		cause := hold.AsRefusal(incomplete)
+		refusal := hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)
+		if errors.Is(incomplete, diagnosis.ErrStandby) {
+			refusal.Err = diagnosis.ErrStandby // for its remedy
+		}
+		return cutover.Result{Effect: "the backup is " + cmp.Or(result.Facts["file"], "in the pipe")}, refusal
 	}
 	return result, nil
 }
