@@ -86,6 +86,9 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 					} else if outcomes[label] != was.outcome() {
 						continue // the releases contradict each other
 					}
+					if label == "pg doctor when promoted" && was.Reason == "server_unsuitable" && is.Exit == 0 {
+						continue // a corrected result: without --runtime-role, earlier releases failed a sound server
+					}
 					if is.outcome() != was.outcome() && !is.namesTheNextHoldOf(was) {
 						t.Errorf("%s: %s answered %s, now %s", label, commit, was.outcome(), is.outcome())
 						continue

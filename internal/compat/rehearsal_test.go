@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
-func TestARehearsalOfRelease050StillCounts(t *testing.T) {
+func TestARehearsalOfRelease050StillVerifies(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, released.Program(t, "dedd2185", "loopx-migrate"), route{"journal", "sqlite"})
 	g.succeed("rehearse", "rehearse", "--operations", "10", "--out", "result.json")
@@ -19,6 +19,9 @@ func TestARehearsalOfRelease050StillCounts(t *testing.T) {
 	g.succeed("verify", "evidence", "verify", "earlier")
 	g.succeed("report", "report", "--rehearsal", "result.json", "--to", "later")
 	g.succeed("verify", "evidence", "verify", "later")
-	preview := g.succeed("preview", "cutover", "--to", "sqlite:", "--max-stall", "5m", "--rehearsal", "result.json")
-	g.succeed("cutover", preview.Next.Argv[1:]...)
+	// A move reads it too, and as in release 0.5.0 holds a result of another build.
+	preview := g.run("preview", "cutover", "--to", "sqlite:", "--max-stall", "5m", "--rehearsal", "result.json")
+	if h := preview.Facts.Holds; len(h) != 1 || h[0].Code != "rehearsal_outdated" || h[0].Record != "another_program" {
+		t.Errorf("%s", preview.text)
+	}
 }
