@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -7,8 +7,7 @@ import "testing"
 // BenchmarkInteropStatus compares status with its two commands of LoopX run side by side, both with LoopX's background
 // process running. "x" is how many times as long status takes.
 func BenchmarkInteropStatus(b *testing.B) {
-	g := newGoal(b, goalV1)
-	g.forward()
+	g := smallGoal(b)
 	dryRun := g.loopxLine("todo", "add", "--goal-id", goalID, "--dry-run", "--role", "agent", "--task-class", "advancement_task", "--text", "[P4] A dry run")
 	plan := g.loopxLine("quota", "plan", "--goal-id", goalID)
 	status := []string{program(b, built), "--registry", g.registry(), "--goal-id", goalID, "--output=json", "status"}
