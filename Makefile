@@ -199,8 +199,17 @@ golden:
 
 # Each LoopX command starts Python and Node.js. The short run leaves out whole days of work, most
 # releases, and Goals that take the same path as another. A failed installation or a skip is a failure.
-LONG_INTEROP := Restore|RestoreRefusals|HandOver|DayOnAJoinedHost|EightWriters|InviteAndJoin|OneAgentReplacesNodeOptions|DayOnPostgreSQL|ExecByRelease|RehearsalFromPostgreSQL|UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|RollbackDiesBeforeItFroze|TamperedArchives|Contradictions
-interop-short: INTEROP_FLAGS := -skip '^(TestInterop($(LONG_INTEROP))|TestLong.*|TestRehearsalWithLoopX|TestRehearsalNamesALoopXThatDiffers)$$|^TestInteropForward$$/^v0'
+LONG_INTEROP := TestLong.* \
+	TestInterop(UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|Contradictions) \
+	TestInterop(RollbackDiesBeforeItFroze|RollbackDiesFrozen|TamperedArchives) \
+	TestInterop(Restore|RestoreRefusals|RestoredGoalAnswersAlike|HandOver) \
+	TestInterop(DayOnAJoinedHost|EightWriters|InviteAndJoin|TwoHosts|TurnsOnTwoHosts|OwnersDecisionsFollow|PlainLoopXOnAJoinedHost) \
+	TestInterop(SharingThroughPostgreSQL|ValidationCommandsAreOffered|DayOnPostgreSQL|ExecByRelease|OneAgentReplacesNodeOptions) \
+	TestInteropRehearsalFromPostgreSQL TestRehearsalWithLoopX TestRehearsalNamesALoopXThatDiffers \
+	TestVerdictOnSharedGoals TestPastedRowIsAHoldAndNoFailedCheck TestStatusKeepsTheEvidenceInMarkdown \
+	TestEachProjectKeepsItsRelease TestUnknownReleaseIsTriedOnACopy TestShadowHoldsUntilLoopXPromotesIt
+LONG_INTEROP_CASES := ^TestInteropForward$$/^v0|^TestReleaseMatrix$$/^(promoted|markdown)$$/^1.2.0$$
+interop-short: INTEROP_FLAGS := -skip '^($(shell tr ' ' '|' <<<'$(LONG_INTEROP)'))$$|$(LONG_INTEROP_CASES)'
 crash interop: TIMEOUT := 120m
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null
