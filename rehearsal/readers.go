@@ -28,10 +28,25 @@ func (r *run) copyForLoopX(ctx context.Context) error {
 	return r.assemble(ctx, &r.panel)
 }
 
+// startReaders asks LoopX's readers while its store code is checked, since either leaves the processors partly idle.
+func (r *run) startReaders(ctx context.Context) error {
+	r.readers = r.startInBackground(ctx, (*run).askReaders)
+	return nil
+}
+
+// awaitReaders reports what the readers answered. After a wrong answer of the store code they could only repeat it.
+func (r *run) awaitReaders(context.Context) error {
+	if !r.commands {
+		r.readers.stop()
+		return nil
+	}
+	return r.await(r.readers)
+}
+
 // askReaders compares what LoopX's readers answer on the source and on each arm.
 func (r *run) askReaders(ctx context.Context) error {
 	p, start := r.panel, r.since()
-	if !r.commands || len(p.pairs) == 0 {
+	if len(p.pairs) == 0 {
 		return nil
 	}
 	now, err := p.copies[0].head(ctx)

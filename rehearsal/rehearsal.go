@@ -126,6 +126,7 @@ type run struct {
 	program       loopx.Program
 	unhooked      string // why exec would refuse that program
 	panel         panel
+	readers       *background // nil until they are started
 	// commands is set if LoopX's commands are to be tried: there is a LoopX, and its store code gave no wrong answer.
 	commands bool
 }
@@ -152,8 +153,9 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	}
 	defer r.unsee()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
+	defer func() { r.readers.stop() }()
 	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.copyForLoopX, r.work, r.compare, r.testify,
-		r.checkStores, r.askReaders, r.tryCommands, r.back} {
+		r.startReaders, r.checkStores, r.awaitReaders, r.tryCommands, r.back} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
 		}

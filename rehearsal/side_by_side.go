@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"cmp"
+	"context"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,7 +15,7 @@ import (
 // sideBySide does the same on several arms at once. Each gets a run with a report of its own, and those are
 // joined in the order of the arms. Steps whose times are reported as measurements must not use it.
 func (r *run) sideBySide(activity string, arms []*arm, do func(*run, *arm) error) error {
-	branches, errs := make([]run, len(arms)), make([]error, len(arms))
+	branches, errs := make([]*run, len(arms)), make([]error, len(arms))
 	slots := make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
 	var mu sync.Mutex
 	var running []*arm
@@ -26,25 +27,84 @@ func (r *run) sideBySide(activity string, arms []*arm, do func(*run, *arm) error
 	}
 	var group sync.WaitGroup
 	for i, a := range arms {
-		branches[i] = *r
-		branches[i].Watch = nil
-		branches[i].report = &evidence.Rehearsal{StartedAt: r.report.StartedAt, Environment: r.report.Environment}
+		branches[i] = r.branch()
 		slots <- struct{}{}
 		update(func() { running = append(running, a) })
 		group.Go(func() {
-			errs[i] = do(&branches[i], a)
+			errs[i] = do(branches[i], a)
 			update(func() { running = slices.DeleteFunc(running, func(other *arm) bool { return other == a }) })
 			<-slots
 		})
 	}
 	group.Wait()
 	for _, b := range branches {
-		r.report.Phases, r.report.Verdicts = append(r.report.Phases, b.report.Phases...), append(r.report.Verdicts, b.report.Verdicts...)
-		for _, n := range b.report.NotChecked {
-			r.leaveOnce(n.What, n.Why)
-		}
+		r.merge(b)
 	}
 	return cmp.Or(errs...)
+}
+
+// branch returns a copy of the run for another goroutine, with an empty report and no progress.
+func (r *run) branch() *run {
+	b := *r
+	b.Watch = nil
+	b.report = &evidence.Rehearsal{StartedAt: r.report.StartedAt, Environment: r.report.Environment}
+	return &b
+}
+
+// merge adds the report of a branch that has ended.
+func (r *run) merge(b *run) {
+	r.report.Phases, r.report.Verdicts = append(r.report.Phases, b.report.Phases...), append(r.report.Verdicts, b.report.Verdicts...)
+	for _, n := range b.report.NotChecked {
+		r.leaveOnce(n.What, n.Why)
+	}
+}
+
+// background is a step that runs beside the later ones.
+type background struct {
+	branch   *run
+	cancel   context.CancelFunc
+	progress chan side.Progress // holds the newest report, and is closed when the step has ended
+	err      error
+}
+
+// startInBackground begins a step. It reports nothing unless it is awaited.
+func (r *run) startInBackground(ctx context.Context, step func(*run, context.Context) error) *background {
+	b := &background{branch: r.branch(), progress: make(chan side.Progress, 1)}
+	ctx, b.cancel = context.WithCancel(ctx)
+	b.branch.Watch = func(p side.Progress) {
+		select {
+		case <-b.progress:
+		default:
+		}
+		b.progress <- p
+	}
+	go func() {
+		defer close(b.progress)
+		b.err = step(b.branch, ctx)
+	}()
+	return b
+}
+
+// await shows the progress of a background step until it has ended, and adds its report.
+func (r *run) await(b *background) error {
+	for p := range b.progress {
+		if r.Watch != nil {
+			r.Watch(p)
+		}
+	}
+	r.merge(b.branch)
+	return b.err
+}
+
+// stop ends the step and waits for it. The step may be nil, or have ended.
+func (b *background) stop() {
+	if b == nil {
+		return
+	}
+	b.cancel()
+	for open := true; open; {
+		_, open = <-b.progress
+	}
 }
 
 // announce reports a step that has no count of its own. view.Progress has the words for each.
