@@ -51,8 +51,10 @@ func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
 	if a.worked, err = r.trial(ctx, a.at, a.kind, a.name, a.name, func(t *trial) error { return t.model(ctx) }); err != nil || a.kind == authority.KindLegacy {
 		return err
 	}
+	var runner storecheck.Runner
+	defer runner.Close()
 	read, err := r.runStoreCheck(checkStoreReads, a.worked, func(store storecheck.Store) (storecheck.Result, error) {
-		return storecheck.Read(ctx, a.worked.Session, store)
+		return runner.Read(ctx, a.worked.Session, store)
 	})
 	if err != nil || a.unworked == nil {
 		return err
@@ -62,7 +64,7 @@ func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
 		return nil
 	}
 	written, err := r.runStoreCheck(checkStoreWrites, a.unworked, func(store storecheck.Store) (storecheck.Result, error) {
-		return storecheck.Write(ctx, a.unworked.Session, store, func(ctx context.Context, use func(authority.View) error) error {
+		return runner.Write(ctx, a.unworked.Session, store, func(ctx context.Context, use func(authority.View) error) error {
 			return r.view(ctx, r.ownPlace(a.at, a.kind, side.AccessUntouched), use)
 		})
 	})
@@ -170,7 +172,9 @@ func (t *trial) storeMisreads(ctx context.Context) bool {
 	if t.kind == authority.KindLegacy || t.kind == authority.KindPostgreSQL || t.storeCodeProblem() != "" {
 		return false
 	}
-	result, err := storecheck.Read(ctx, t.Session, t.store())
+	var runner storecheck.Runner
+	defer runner.Close()
+	result, err := runner.Read(ctx, t.Session, t.store())
 	return err == nil && result.Difference != nil
 }
 

@@ -66,9 +66,33 @@ var modules = map[authority.Kind][2]string{
 	authority.KindPostgreSQL: {"postgresql_authority_store.ts", "PostgreSqlAuthorityStore"},
 }
 
+// Runner runs one check at a time. Those of local stores share a Node.js process, which saves loading and compiling the code again.
+type Runner struct {
+	idle    *process // nil unless the last check left it usable
+	session *loopx.Session
+}
+
+// Close ends the process that the last check left.
+func (r *Runner) Close() {
+	if r.idle != nil {
+		r.idle.stop()
+		r.idle = nil
+	}
+}
+
+// takeProcess returns the idle process if it belongs to the session, and otherwise a new one.
+func (r *Runner) takeProcess(ctx context.Context, s *loopx.Session) (*process, error) {
+	if p := r.idle; p != nil && r.session == s {
+		r.idle = nil
+		return p, nil
+	}
+	r.Close()
+	return startProcess(ctx, s)
+}
+
 // Read has LoopX's code read a store: its identity, its head, its receipts and its history.
-func Read(ctx context.Context, s *loopx.Session, store Store) (Result, error) {
-	return run(ctx, s, store, func(c *checker) {
+func (r *Runner) Read(ctx context.Context, s *loopx.Session, store Store) (Result, error) {
+	return r.run(ctx, s, store, func(c *checker) {
 		c.fail(store.Read(ctx, store.Goal, func(ours authority.View) error {
 			c.readHistory(ctx, ours, 0).readEdgeCases(ctx)
 			return nil
@@ -86,15 +110,19 @@ type checker struct {
 	batches bool // the store has readReceipts
 }
 
-func run(ctx context.Context, s *loopx.Session, store Store, check func(*checker)) (_ Result, err error) {
+func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check func(*checker)) (_ Result, err error) {
 	c := &checker{store: store, at: location{Goal: store.Goal, Tenant: store.Tenant}}
 	if err := c.locate(s.Package); err != nil {
 		return c.Result, err
 	}
-	if c.process, err = startProcess(ctx, s); err != nil {
+	if c.process, err = r.takeProcess(ctx, s); err != nil {
 		return c.Result, err
 	}
-	defer c.process.stop()
+	defer func() {
+		if r.idle, r.session = c.process, s; err != nil || store.Path == "" {
+			r.Close()
+		}
+	}()
 	if store.Kind == authority.KindPostgreSQL && store.GatewayRoot == "" {
 		c.process.relay = &relay{db: store.Database, taken: map[int]*sql.Conn{}}
 	}

@@ -28,8 +28,8 @@ type Workload func(ctx context.Context, use func(authority.View) error) error
 
 // Write has LoopX's code commit to a store, and to a new one beside it, and tries retries and conflicts
 // on both. LoopX and this program then read what was stored.
-func Write(ctx context.Context, s *loopx.Session, store Store, workload Workload) (Result, error) {
-	return run(ctx, s, store, func(c *checker) {
+func (r *Runner) Write(ctx context.Context, s *loopx.Session, store Store, workload Workload) (Result, error) {
+	return r.run(ctx, s, store, func(c *checker) {
 		onCopy := &writing{checker: c}
 		onCopy.extendCopy(ctx, workload)
 		if store.GatewayRoot != "" {
