@@ -33,10 +33,14 @@ func smallGoal(b *testing.B) goal {
 	return g
 }
 
-func (g goal) timeRehearsal(program, arms string) perf.Cost {
+func (g goal) rehearsal(program, arms string) *exec.Cmd {
 	cmd := exec.Command(program, "--registry", g.registry(), "--goal-id", goalID, "rehearse", "--arms", arms)
 	cmd.Env = append(os.Environ(), "NODE_COMPILE_CACHE=") // users have none
-	cost, err := perf.Run(cmd)
+	return cmd
+}
+
+func (g goal) timeRehearsal(program, arms string) perf.Cost {
+	cost, err := perf.Run(g.rehearsal(program, arms))
 	must(g.t, err)
 	return cost
 }
@@ -46,12 +50,14 @@ func BenchmarkInteropRehearsal(b *testing.B) {
 	for _, arms := range []string{"file,sqlite", "file,sqlite,postgresql"} {
 		b.Run(arms, func(b *testing.B) {
 			g, now, then := smallGoal(b), program(b, built), released.Program(b, "dedd2185", "loopx-migrate")
+			var ours, earlier spent // not perf.Run, whose watch of the memory takes a share of a busy processor
 			for b.Loop() {
-				ours, earlier := g.timeRehearsal(now, arms), g.timeRehearsal(then, arms)
-				b.ReportMetric(ours.Wall.Seconds(), "s")
-				b.ReportMetric(earlier.Wall.Seconds(), "s-0.5.0")
-				b.ReportMetric(ours.Wall.Seconds()/earlier.Wall.Seconds(), "x")
+				ours.on(b, func() { must(b, g.rehearsal(now, arms).Run()) })
+				earlier.on(b, func() { must(b, g.rehearsal(then, arms).Run()) })
 			}
+			b.ReportMetric(ours.clock.Seconds()/float64(b.N), "s")
+			b.ReportMetric(earlier.clock.Seconds()/float64(b.N), "s-0.5.0")
+			b.ReportMetric(ours.clock.Seconds()/earlier.clock.Seconds(), "x")
 		})
 	}
 }
