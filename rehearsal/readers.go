@@ -143,12 +143,14 @@ func (r *run) hear(ctx context.Context, p panel, questions []check.Question) err
 		if r.Watch != nil {
 			r.Watch(side.Progress{Act: "loopx_readers", Done: uint64(n), Total: uint64(len(questions))})
 		}
-		found, err := check.Ask(ctx, q, drivers, p.pairs)
+		asked := p.forQuestion(q)
+		found, err := check.Ask(ctx, q, drivers, asked.pairs)
 		if err != nil {
 			return err
 		}
 		for i, c := range found {
-			r.enter(verdicts[q.Reader][i], strings.Join(q.Command, " "), c, func(d check.Difference) string { return p.blame(found, i, d) })
+			v := verdicts[q.Reader][slices.Index(p.pairs, asked.pairs[i])]
+			r.enter(v, strings.Join(q.Command, " "), c, func(d check.Difference) string { return asked.blame(found, i, d) })
 		}
 	}
 	for _, reader := range check.Readers {
@@ -159,6 +161,13 @@ func (r *run) hear(ctx context.Context, p panel, questions []check.Question) err
 		}
 	}
 	return nil
+}
+
+// forQuestion returns the panel with the pairs that are compared for a question. Two stores without their state
+// file are not asked for filtered lists: their whole lists are compared, and so are the filters with the file.
+func (p panel) forQuestion(q check.Question) panel {
+	p.pairs = slices.DeleteFunc(slices.Clone(p.pairs), func(pair check.Pair) bool { return q.Filtered() && p.bare[pair.Want] })
+	return p
 }
 
 // blame names the arm at fault for a difference in one pair of copies. That takes a third arm, which

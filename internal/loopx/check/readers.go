@@ -36,6 +36,9 @@ type Question struct {
 	Command []string
 }
 
+// Filtered reports whether the question lists only some Todos.
+func (q Question) Filtered() bool { return q.Reader == TodoList && len(q.Command) > 2 }
+
 // sampled is how many archived Todos and ended leases are asked for: each takes a command of its own.
 const sampled = 3
 
@@ -103,7 +106,7 @@ type Pair struct {
 	Across    Across
 }
 
-// Ask puts a question to all copies and returns one Comparison for each pair.
+// Ask puts a question to the copies that the pairs name, and returns one Comparison for each pair.
 //
 // Answers depend on the clock: a lease ends, a monitor falls due. So after a difference all copies
 // are asked again, and only what then differs in the same way counts.
@@ -127,6 +130,9 @@ func askOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]
 	failures, slots := make([]error, len(copies)), make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
 	var group sync.WaitGroup
 	for i, d := range copies {
+		if !slices.ContainsFunc(pairs, func(p Pair) bool { return p.Want == i || p.Got == i }) {
+			continue
+		}
 		slots <- struct{}{}
 		group.Go(func() {
 			answers[i], failures[i] = d.answer(ctx, q)
