@@ -4,7 +4,7 @@
 #   podman run --rm --pid=host --user "$(id -u)" -v /srv/loopx:/srv/loopx loopx-migrate --runtime-root /srv/loopx status
 #
 # Run it on the host whose agents use the folder: locks do not reach across machines.
-# Without --pid=host it cannot clear the lock of a crashed LoopX process (docs/install.md).
+# Without --pid=host it cannot clear the lock of a crashed LoopX process (docs/platforms.md).
 FROM scratch AS archive
 ARG ARCHIVE
 ADD ${ARCHIVE} /
