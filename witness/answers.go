@@ -15,46 +15,46 @@ const CheckAnswers = "answers"
 // operation that never was, and pages of several sizes from the start, the middle and
 // the end.
 func Ask(ctx context.Context, r *Reading, store authority.Reader) (Check, error) {
-	a := asking{r: r, check: Check{Name: CheckAnswers}}
+	a := driverChecker{r: r, check: Check{Name: CheckAnswers}}
 	head, err := store.Load(ctx)
 	if err != nil {
 		return a.check, err
 	}
 	last := r.rows[len(r.rows)-1]
-	a.same(last, "projection", last.projection, head.Projection)
-	a.equal(last, "cursor", uint64(head.Cursor) == last.cursor && string(head.Revision) == r.header.revision)
+	a.checkDigest(last, "projection", last.projection, head.Projection)
+	a.recordResult(last, "cursor", uint64(head.Cursor) == last.cursor && string(head.Revision) == r.header.revision)
 	for _, t := range r.rows {
 		receipt, err := store.Receipt(ctx, t.operation)
 		if err != nil {
 			return a.check, err
 		}
-		a.same(t, "receipts", t.receipts, receipt.Receipts)
-		a.equal(t, "receipt.cursor", uint64(receipt.Cursor) == t.cursor)
+		a.checkDigest(t, "receipts", t.receipts, receipt.Receipts)
+		a.recordResult(t, "receipt.cursor", uint64(receipt.Cursor) == t.cursor)
 	}
 	_, err = store.Receipt(ctx, "witness-operation-that-never-was")
 	var answer *authority.Error
-	a.equal(last, "absent operation", errors.As(err, &answer) && answer.Class == authority.ClassMissing)
-	return a.check, a.pages(ctx, store)
+	a.recordResult(last, "absent operation", errors.As(err, &answer) && answer.Class == authority.ClassMissing)
+	return a.check, a.checkPages(ctx, store)
 }
 
-type asking struct {
+type driverChecker struct {
 	r     *Reading
 	check Check
 }
 
-func (a *asking) same(t trace, field, want string, got authority.Canonical) {
-	a.equal(t, field, digest(string(got)) == want)
+func (a *driverChecker) checkDigest(t rowDigests, field, want string, got authority.Canonical) {
+	a.recordResult(t, field, digest(string(got)) == want)
 }
 
-func (a *asking) equal(t trace, field string, alike bool) {
+func (a *driverChecker) recordResult(t rowDigests, field string, alike bool) {
 	a.check.Compared++
 	if !alike {
-		a.check.find(t.finding(field, "", ""))
+		a.check.addFinding(t.newFinding(field, "", ""))
 	}
 }
 
-// pages reads windows of the history, page by page.
-func (a *asking) pages(ctx context.Context, store authority.Reader) error {
+// checkPages reads windows of the history, page by page.
+func (a *driverChecker) checkPages(ctx context.Context, store authority.Reader) error {
 	n := len(a.r.rows)
 	for _, size := range []int{1, 7, 64} {
 		for _, from := range []int{0, n / 2, max(0, n-size), n} {
@@ -62,24 +62,24 @@ func (a *asking) pages(ctx context.Context, store authority.Reader) error {
 			if err != nil {
 				return err
 			}
-			a.page(page, from, size)
+			a.checkPage(page, from, size)
 		}
 	}
 	return nil
 }
 
-func (a *asking) page(page authority.Page, from, size int) {
+func (a *driverChecker) checkPage(page authority.Page, from, size int) {
 	rows := a.r.rows[from:min(from+size, len(a.r.rows))]
-	at := trace{cursor: uint64(from)}
-	a.equal(at, "page", len(page.Transactions) == len(rows) && page.HasMore == (from+size < len(a.r.rows)))
+	at := rowDigests{cursor: uint64(from)}
+	a.recordResult(at, "page", len(page.Transactions) == len(rows) && page.HasMore == (from+size < len(a.r.rows)))
 	for i, t := range rows {
 		if i >= len(page.Transactions) {
 			return
 		}
 		got := page.Transactions[i]
-		a.equal(t, "operation_id", got.OperationID == t.operation && uint64(got.Cursor) == t.cursor)
-		a.same(t, "events", t.events, got.Events)
-		a.same(t, "projection", t.projection, got.Projection)
-		a.same(t, "receipts", t.receipts, got.Receipts)
+		a.recordResult(t, "operation_id", got.OperationID == t.operation && uint64(got.Cursor) == t.cursor)
+		a.checkDigest(t, "events", t.events, got.Events)
+		a.checkDigest(t, "projection", t.projection, got.Projection)
+		a.checkDigest(t, "receipts", t.receipts, got.Receipts)
 	}
 }

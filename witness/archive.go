@@ -28,21 +28,21 @@ func Archive(name, path string) (*History, error) {
 	if err != nil {
 		return nil, err
 	}
-	return archive{string(content)}.history(name), nil
+	return archive{string(content)}.asHistory(name), nil
 }
 
-func (a archive) history(name string) *History {
-	return &History{Name: name, read: a.read, plant: plantArchive}
+func (a archive) asHistory(name string) *History {
+	return &History{Name: name, read: a.read, makeCopy: copyToArchive}
 }
 
-// archiveWalk goes from line to line.
-type archiveWalk struct {
-	header   *header
-	previous string // sha256 of the line before
-	state    *value
-	count    uint64
-	sealed   bool
-	promised string // projection_sha256 of the header
+// archiveVerifier goes from line to line.
+type archiveVerifier struct {
+	header     *header
+	previous   string // sha256 of the line before
+	state      *value
+	count      uint64
+	sealed     bool
+	headDigest string // projection_sha256 of the header
 }
 
 func (a archive) read(ctx context.Context, h *header, visit func(*row) error) error {
@@ -50,13 +50,13 @@ func (a archive) read(ctx context.Context, h *header, visit func(*row) error) er
 		return &Defect{Check: "format", Detail: "the last line has no end"}
 	}
 	h.format = "archive-v0"
-	w := archiveWalk{header: h, state: newObject(nil)}
+	w := archiveVerifier{header: h, state: newObject(nil)}
 	for line := range strings.Lines(a.lines) {
-		v, err := w.line(strings.TrimSuffix(line, "\n"))
+		v, err := w.verifyLine(strings.TrimSuffix(line, "\n"))
 		if err != nil {
 			return err
 		}
-		t, err := w.take(v)
+		t, err := w.decodeLine(v)
 		if err != nil {
 			return err
 		}
@@ -76,8 +76,8 @@ func (a archive) read(ctx context.Context, h *header, visit func(*row) error) er
 	return nil
 }
 
-// line proves a line by its own digest and the link to the one before.
-func (w *archiveWalk) line(s string) (*value, error) {
+// verifyLine proves a line by its own digest and the link to the one before.
+func (w *archiveVerifier) verifyLine(s string) (*value, error) {
 	at := authority.Cursor(w.count + 1)
 	v, err := parse(s)
 	if err != nil {
@@ -86,32 +86,32 @@ func (w *archiveWalk) line(s string) (*value, error) {
 	if w.sealed {
 		return nil, &Defect{Check: "format", Cursor: at, Detail: "a line behind the seal"}
 	}
-	if v.kind != object || digest(v.with("sha256", nil).canonical()) != v.string("sha256") {
+	if v.kind != object || digest(v.withMember("sha256", nil).canonical()) != v.stringMember("sha256") {
 		return nil, &Defect{Check: "chain", Cursor: at, Field: "sha256", Detail: "it is not that of the line"}
 	}
-	if w.previous != "" && v.string("previous_sha256") != w.previous {
+	if w.previous != "" && v.stringMember("previous_sha256") != w.previous {
 		return nil, &Defect{Check: "chain", Cursor: at, Field: "previous_sha256", Detail: "it is not that of the line before"}
 	}
-	w.previous = v.string("sha256")
+	w.previous = v.stringMember("sha256")
 	return v, nil
 }
 
-// take returns the transaction of a line, nil for header and seal.
-func (w *archiveWalk) take(v *value) (*row, error) {
+// decodeLine returns the transaction of a line, nil for header and seal.
+func (w *archiveVerifier) decodeLine(v *value) (*row, error) {
 	h := w.header
-	switch kind := v.string("kind"); {
-	case kind == "header" && w.promised == "" && v.string("schema_version") == archiveSchema && v.only(archiveHeader...) && strings.HasPrefix(v.string("store_identity"), v.string("source_provider")+":"):
-		h.goal, h.identity, h.revision, w.promised = v.string("goal_id"), v.string("store_identity"), v.string("provider_revision"), v.string("projection_sha256")
+	switch kind := v.stringMember("kind"); {
+	case kind == "header" && w.headDigest == "" && v.stringMember("schema_version") == archiveSchema && v.hasExactMembers(archiveHeader...) && strings.HasPrefix(v.stringMember("store_identity"), v.stringMember("source_provider")+":"):
+		h.goal, h.identity, h.revision, w.headDigest = v.stringMember("goal_id"), v.stringMember("store_identity"), v.stringMember("provider_revision"), v.stringMember("projection_sha256")
 		var err error
-		if h.cursor, err = cursorText(v.string("cursor")); err != nil {
+		if h.cursor, err = parseCursor(v.stringMember("cursor")); err != nil {
 			return nil, &Defect{Check: "format", Field: "cursor", Detail: err.Error()}
 		}
 		return nil, nil
-	case kind == "transaction" && w.promised != "" && v.only(archiveRow...):
-		return w.transaction(v)
-	case kind == "seal" && w.promised != "" && v.only(archiveSeal...):
+	case kind == "transaction" && w.headDigest != "" && v.hasExactMembers(archiveRow...):
+		return w.decodeTransaction(v)
+	case kind == "seal" && w.headDigest != "" && v.hasExactMembers(archiveSeal...):
 		w.sealed, h.head = true, w.state
-		if v.string("cursor") != strconv.FormatUint(w.count, 10) || v.string("projection_sha256") != w.promised || digest(w.state.canonical()) != w.promised {
+		if v.stringMember("cursor") != strconv.FormatUint(w.count, 10) || v.stringMember("projection_sha256") != w.headDigest || digest(w.state.canonical()) != w.headDigest {
 			return nil, &Defect{Check: "head", Cursor: authority.Cursor(w.count), Field: "projection_sha256", Detail: "the seal, the header and the last state do not agree"}
 		}
 		return nil, nil
@@ -119,53 +119,53 @@ func (w *archiveWalk) take(v *value) (*row, error) {
 	return nil, &Defect{Check: "format", Cursor: authority.Cursor(w.count + 1), Field: "kind", Detail: "the line is none that belongs here"}
 }
 
-func (w *archiveWalk) transaction(v *value) (*row, error) {
+func (w *archiveVerifier) decodeTransaction(v *value) (*row, error) {
 	w.count++
-	t := &row{cursor: w.count, revision: v.string("provider_revision"), operation: v.string("operation_id"), events: v.member("events"), receipts: v.member("receipts")}
-	if v.string("cursor") != strconv.FormatUint(w.count, 10) {
-		return nil, t.defect("order", "cursor", "it is %q", v.string("cursor"))
+	t := &row{cursor: w.count, revision: v.stringMember("provider_revision"), operation: v.stringMember("operation_id"), events: v.member("events"), receipts: v.member("receipts")}
+	if v.stringMember("cursor") != strconv.FormatUint(w.count, 10) {
+		return nil, t.newDefect("order", "cursor", "it is %q", v.stringMember("cursor"))
 	}
-	next, err := apply(w.state, v.member("delta"))
+	next, err := applyDelta(w.state, v.member("delta"))
 	if err != nil {
-		return nil, t.defect("chain", "delta", "%v", err)
+		return nil, t.newDefect("chain", "delta", "%v", err)
 	}
-	if digest(next.canonical()) != v.string("projection_sha256") {
-		return nil, t.defect("chain", "projection_sha256", "it is not that of the replayed state")
+	if digest(next.canonical()) != v.stringMember("projection_sha256") {
+		return nil, t.newDefect("chain", "projection_sha256", "it is not that of the replayed state")
 	}
-	if next.string("goal_id") != w.header.goal {
-		return nil, t.defect("format", "goal_id", "the state is of another goal")
+	if next.stringMember("goal_id") != w.header.goal {
+		return nil, t.newDefect("format", "goal_id", "the state is of another goal")
 	}
 	w.state, t.projection = next, next
 	return t, nil
 }
 
-// plantArchive writes the rows as an archive, in memory, every digest right but one.
-func plantArchive(_ context.Context, h header, rows []*row, edited uint64) (*History, error) {
+// copyToArchive writes the rows as an archive, in memory, every digest right but one.
+func copyToArchive(_ context.Context, h header, rows []*row, edited uint64) (*History, error) {
 	last := rows[len(rows)-1]
 	count := newText(strconv.Itoa(len(rows)))
 	var lines strings.Builder
 	previous := ""
 	add := func(v *value) {
 		if previous != "" {
-			v = v.with("previous_sha256", newText(previous))
+			v = v.withMember("previous_sha256", newText(previous))
 		}
 		previous = digest(v.canonical())
-		printed := v.with("sha256", newText(previous)).canonical()
-		if edited > 0 && v.string("cursor") == strconv.FormatUint(edited, 10) && v.string("kind") == "transaction" {
+		printed := v.withMember("sha256", newText(previous)).canonical()
+		if edited > 0 && v.stringMember("cursor") == strconv.FormatUint(edited, 10) && v.stringMember("kind") == "transaction" {
 			at := strings.LastIndex(printed, `"sha256":"`) + len(`"sha256":"`)
-			printed = printed[:at] + string(flipped(printed[at])) + printed[at+1:]
+			printed = printed[:at] + string(otherDigit(printed[at])) + printed[at+1:]
 		}
 		fmt.Fprintln(&lines, printed)
 	}
 	end := newText(digest(last.projection.canonical()))
-	add(pairs("kind", newText("header"), "schema_version", newText(archiveSchema), "goal_id", newText(h.goal), "store_identity", newText(h.identity),
+	add(objectOf("kind", newText("header"), "schema_version", newText(archiveSchema), "goal_id", newText(h.goal), "store_identity", newText(h.identity),
 		"source_provider", newText(strings.SplitN(h.identity, ":", 2)[0]), "cursor", count, "provider_revision", newText(last.revision), "projection_sha256", end))
 	state := newObject(nil)
 	for i, t := range rows {
-		add(pairs("kind", newText("transaction"), "cursor", newText(strconv.Itoa(i+1)), "provider_revision", newText(t.revision), "operation_id", newText(t.operation),
-			"events", t.events, "receipts", t.receipts, "delta", difference(state, t.projection), "projection_sha256", newText(digest(t.projection.canonical()))))
+		add(objectOf("kind", newText("transaction"), "cursor", newText(strconv.Itoa(i+1)), "provider_revision", newText(t.revision), "operation_id", newText(t.operation),
+			"events", t.events, "receipts", t.receipts, "delta", buildDelta(state, t.projection), "projection_sha256", newText(digest(t.projection.canonical()))))
 		state = t.projection
 	}
-	add(pairs("kind", newText("seal"), "cursor", count, "projection_sha256", end))
-	return archive{lines.String()}.history("copy of " + h.identity), nil
+	add(objectOf("kind", newText("seal"), "cursor", count, "projection_sha256", end))
+	return archive{lines.String()}.asHistory("copy of " + h.identity), nil
 }

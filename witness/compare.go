@@ -36,10 +36,10 @@ type Check struct {
 	Findings []Finding // the first of them
 }
 
-// find counts a finding and lists it if it is one of the first.
-func (c *Check) find(f Finding) {
+// addFinding counts a finding and lists it if it is one of the first.
+func (c *Check) addFinding(f Finding) {
 	f.Check = c.Name
-	if c.Total++; len(c.Findings) < listed {
+	if c.Total++; len(c.Findings) < maxListedFindings {
 		c.Findings = append(c.Findings, f)
 	}
 }
@@ -60,8 +60,8 @@ func (c Comparison) Alike() bool {
 	return len(c.Checks) > 0
 }
 
-// listed is how many findings of a check are listed; all are counted.
-const listed = 20
+// maxListedFindings is how many findings of a check are listed; all are counted.
+const maxListedFindings = 20
 
 // Compare holds two histories against each other, rows 1 to through of the left one
 // against all of the right one; through 0 is all of both. Provider revisions belong to
@@ -71,35 +71,35 @@ func Compare(ctx context.Context, left, right *Reading, through uint64) (Compari
 	if through > 0 && through < uint64(len(rows)) {
 		rows = rows[:through]
 	}
-	p := pairing{ctx: ctx, left: left, right: right, l: rows, r: right.rows, checks: map[string]*Check{}}
+	p := historyComparer{ctx: ctx, left: left, right: right, l: rows, r: right.rows, checks: map[string]*Check{}}
 	c := Comparison{Left: left.Name(), Right: right.Name(),
 		Checks: []Check{{Name: CheckHead}, {Name: CheckReceipts}, {Name: CheckOrder}, {Name: CheckScans}}}
 	for i := range c.Checks {
 		p.checks[c.Checks[i].Name] = &c.Checks[i]
 	}
-	p.heads()
-	p.receipts()
-	p.rows()
+	p.compareHeads()
+	p.compareReceipts()
+	p.compareRows()
 	return c, p.err
 }
 
-type pairing struct {
+type historyComparer struct {
 	ctx         context.Context
 	left, right *Reading
-	l, r        []trace
+	l, r        []rowDigests
 	checks      map[string]*Check
 	err         error
 }
 
-func (p *pairing) heads() {
+func (p *historyComparer) compareHeads() {
 	l, r := p.l[len(p.l)-1], p.r[len(p.r)-1]
-	p.same(CheckHead, "projection", l, r, l.projection, r.projection, func(t *row) *value { return t.projection })
+	p.compareDigests(CheckHead, "projection", l, r, l.projection, r.projection, func(t *row) *value { return t.projection })
 }
 
-// receipts asks both sides for every operation id that either has.
-func (p *pairing) receipts() {
-	byID := func(rows []trace) map[string]trace {
-		of := map[string]trace{}
+// compareReceipts asks both sides for every operation id that either has.
+func (p *historyComparer) compareReceipts() {
+	byID := func(rows []rowDigests) map[string]rowDigests {
+		of := map[string]rowDigests{}
 		for _, t := range rows {
 			of[t.operation] = t
 		}
@@ -109,58 +109,58 @@ func (p *pairing) receipts() {
 	for _, t := range p.l {
 		other, there := r[t.operation]
 		if !there {
-			p.checks[CheckReceipts].find(t.finding("", "present", "absent"))
+			p.checks[CheckReceipts].addFinding(t.newFinding("", "present", "absent"))
 			continue
 		}
-		p.same(CheckReceipts, "receipts", t, other, t.receipts, other.receipts, func(t *row) *value { return t.receipts })
+		p.compareDigests(CheckReceipts, "receipts", t, other, t.receipts, other.receipts, func(t *row) *value { return t.receipts })
 	}
 	for _, t := range p.r {
 		if _, there := l[t.operation]; !there {
-			p.checks[CheckReceipts].find(t.finding("", "absent", "present"))
+			p.checks[CheckReceipts].addFinding(t.newFinding("", "absent", "present"))
 		}
 	}
 }
 
-// rows goes through both in step.
-func (p *pairing) rows() {
+// compareRows goes through both in step.
+func (p *historyComparer) compareRows() {
 	for i := range max(len(p.l), len(p.r)) {
 		p.checks[CheckOrder].Compared++
 		if i >= len(p.l) || i >= len(p.r) {
-			p.checks[CheckOrder].find(Finding{Cursor: authority.Cursor(i) + 1, Left: presence(p.l, i), Right: presence(p.r, i)})
+			p.checks[CheckOrder].addFinding(Finding{Cursor: authority.Cursor(i) + 1, Left: presentOrAbsent(p.l, i), Right: presentOrAbsent(p.r, i)})
 			continue
 		}
 		l, r := p.l[i], p.r[i]
 		if l.operation != r.operation {
-			p.checks[CheckOrder].find(l.finding("operation_id", digest(l.operation), digest(r.operation)))
+			p.checks[CheckOrder].addFinding(l.newFinding("operation_id", digest(l.operation), digest(r.operation)))
 			continue
 		}
-		p.same(CheckScans, "events", l, r, l.events, r.events, func(t *row) *value { return t.events })
-		p.same(CheckScans, "projection", l, r, l.projection, r.projection, func(t *row) *value { return t.projection })
+		p.compareDigests(CheckScans, "events", l, r, l.events, r.events, func(t *row) *value { return t.events })
+		p.compareDigests(CheckScans, "projection", l, r, l.projection, r.projection, func(t *row) *value { return t.projection })
 	}
 }
 
-func presence(rows []trace, i int) string {
+func presentOrAbsent(rows []rowDigests, i int) string {
 	if i < len(rows) {
 		return "present"
 	}
 	return "absent"
 }
 
-// same compares two digests and names the first field where they differ.
-func (p *pairing) same(check, part string, l, r trace, a, b string, of func(*row) *value) {
+// compareDigests compares two digests and names the first field where they differ.
+func (p *historyComparer) compareDigests(check, part string, l, r rowDigests, a, b string, of func(*row) *value) {
 	p.checks[check].Compared++
 	if a == b {
 		return
 	}
-	f := l.finding(part, a, b)
+	f := l.newFinding(part, a, b)
 	if p.checks[check].Total == 0 && p.err == nil {
-		p.err = p.locate(&f, l.cursor, r.cursor, of)
+		p.err = p.locateDifference(&f, l.cursor, r.cursor, of)
 	}
-	p.checks[check].find(f)
+	p.checks[check].addFinding(f)
 }
 
-// locate reads both rows again, whole.
-func (p *pairing) locate(f *Finding, l, r uint64, of func(*row) *value) error {
+// locateDifference reads both rows again, whole.
+func (p *historyComparer) locateDifference(f *Finding, l, r uint64, of func(*row) *value) error {
 	a, err := p.left.rowAt(p.ctx, l)
 	if err != nil || a == nil {
 		return err
@@ -169,41 +169,41 @@ func (p *pairing) locate(f *Finding, l, r uint64, of func(*row) *value) error {
 	if err != nil || b == nil {
 		return err
 	}
-	path, x, y := apart(of(a), of(b))
-	f.Field, f.Left, f.Right = f.Field+path, shown(x), shown(y)
+	path, x, y := firstDifference(of(a), of(b))
+	f.Field, f.Left, f.Right = f.Field+path, digestOrAbsent(x), digestOrAbsent(y)
 	return nil
 }
 
-func shown(v *value) string {
+func digestOrAbsent(v *value) string {
 	if v == nil {
 		return "absent"
 	}
 	return digest(v.canonical())
 }
 
-// apart is the path to the first difference of two values, and what stands there.
-func apart(a, b *value) (path string, x, y *value) {
+// firstDifference is the path to the first difference of two values, and what stands there.
+func firstDifference(a, b *value) (path string, x, y *value) {
 	switch {
 	case a.kind == object && b.kind == object:
 		keys := append(a.keys(), b.keys()...)
-		slices.SortFunc(keys, inOrder)
+		slices.SortFunc(keys, compareKeys)
 		for _, key := range keys {
 			x, y := a.members[key], b.members[key]
 			if x == nil || y == nil {
-				return "." + plain(key), x, y
+				return "." + redactKey(key), x, y
 			}
 			if x.canonical() != y.canonical() {
-				path, x, y := apart(x, y)
-				return "." + plain(key) + path, x, y
+				path, x, y := firstDifference(x, y)
+				return "." + redactKey(key) + path, x, y
 			}
 		}
 	case a.kind == list && b.kind == list:
 		for i := range max(len(a.list), len(b.list)) {
 			if i >= len(a.list) || i >= len(b.list) {
-				return "[" + strconv.Itoa(i) + "]", element(a.list, i), element(b.list, i)
+				return "[" + strconv.Itoa(i) + "]", elementOrNil(a.list, i), elementOrNil(b.list, i)
 			}
 			if a.list[i].canonical() != b.list[i].canonical() {
-				path, x, y := apart(a.list[i], b.list[i])
+				path, x, y := firstDifference(a.list[i], b.list[i])
 				return "[" + strconv.Itoa(i) + "]" + path, x, y
 			}
 		}
@@ -211,15 +211,15 @@ func apart(a, b *value) (path string, x, y *value) {
 	return "", a, b
 }
 
-func element(elements []*value, i int) *value {
+func elementOrNil(elements []*value, i int) *value {
 	if i < len(elements) {
 		return elements[i]
 	}
 	return nil
 }
 
-// plain is a key, or the start of its digest where it could be somebody's text.
-func plain(key string) string {
+// redactKey is a key, or the start of its digest where it could be somebody's text.
+func redactKey(key string) string {
 	for _, r := range key {
 		if !(r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z') {
 			return "#" + digest(key)[:8]

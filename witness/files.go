@@ -59,7 +59,7 @@ type FilesReading struct {
 	doc       *markdown
 	rows      []*todoRow // those that a head can have
 	view      view
-	not       []Unjudged
+	skipped   []Unjudged
 	classless int // Todos whose lines name no task class
 }
 
@@ -68,7 +68,7 @@ type FilesReading struct {
 type Unjudged struct{ What, Why string }
 
 // NotJudged lists what was left out.
-func (r *FilesReading) NotJudged() []Unjudged { return r.not }
+func (r *FilesReading) NotJudged() []Unjudged { return r.skipped }
 
 // ReadFiles reads legacy files. What stands against them by themselves is a *Defect.
 func ReadFiles(name string, f Files) (*FilesReading, error) {
@@ -77,28 +77,28 @@ func ReadFiles(name string, f Files) (*FilesReading, error) {
 	if r.view.mode, err = r.doc.handoffMode(); err != nil {
 		return nil, err
 	}
-	rows, err := r.doc.todoRows()
+	rows, err := r.doc.parseTodos()
 	if err != nil {
 		return nil, err
 	}
 	for _, row := range rows {
-		if err := r.take(row); err != nil {
+		if err := r.addTodo(row); err != nil {
 			return nil, err
 		}
 	}
 	if r.classless > 0 {
-		r.not = append(r.not, Unjudged{"task_class of " + itoa(r.classless) + " Todos of arm " + r.Name,
+		r.skipped = append(r.skipped, Unjudged{"task_class of " + itoa(r.classless) + " Todos of arm " + r.Name,
 			"their lines name none, and this reader does not know what LoopX assumes"})
 	}
-	return r, r.takeLeases()
+	return r, r.addLeases()
 }
 
-var minted = expression(`^todo_[0-9a-f]{12}$`)
+var derivedIDPattern = lazyRegexp(`^todo_[0-9a-f]{12}$`)
 
-// roleIn finds the role that LoopX made a Todo's id of: it is a SHA-1 of role, heading, place and text. It
+// roleFromDerivedID finds the role that LoopX made a Todo's id of: it is a SHA-1 of role, heading, place and text. It
 // is empty for an id that was made of something else.
-func (m *markdown) roleIn(id, body string) string {
-	if !minted().MatchString(id) {
+func (m *markdown) roleFromDerivedID(id, body string) string {
+	if !derivedIDPattern().MatchString(id) {
 		return ""
 	}
 	headings := m.firstHeadings()
@@ -117,7 +117,7 @@ func (m *markdown) firstHeadings() map[string]string {
 	for i, line := range m.lines {
 		heading, is := strings.CutPrefix(line, "## ")
 		if role := sectionRole(heading); is && !m.hidden[i] && headings[role] == "" {
-			headings[role] = squeezed(heading)
+			headings[role] = collapseSpaces(heading)
 		}
 	}
 	return headings
@@ -128,23 +128,23 @@ func derivedID(role, heading string, place int, body string) string {
 	return "todo_" + hex.EncodeToString(sum[:6])
 }
 
-// take puts a row into the view, unless it is an archived one that enters no head.
-func (r *FilesReading) take(row *todoRow) error {
-	id := row.fields["todo_id"].string0()
+// addTodo puts a row into the view, unless it is an archived one that enters no head.
+func (r *FilesReading) addTodo(row *todoRow) error {
+	id := row.fields["todo_id"].stringOrEmpty()
 	role := row.role
 	if row.archived {
-		role = row.fields["role"].string0()
-		switch row.fields["task_class"].string0() {
+		role = row.fields["role"].stringOrEmpty()
+		switch row.fields["task_class"].stringOrEmpty() {
 		case "advancement_task", "continuous_monitor", "blocker": // only agents have these
 			role = cmp.Or(role, "agent")
 		case "user_gate", "user_action":
 			role = cmp.Or(role, "user")
 		}
 		if role == "" {
-			role = r.doc.roleIn(id, row.text)
+			role = r.doc.roleFromDerivedID(id, row.text)
 		}
 		if id == "" || role == "" {
-			r.not = append(r.not, Unjudged{"archived row at line " + itoa(row.from+1) + " of arm " + r.Name, "it has no id or no role and enters no head"})
+			r.skipped = append(r.skipped, Unjudged{"archived row at line " + itoa(row.from+1) + " of arm " + r.Name, "it has no id or no role and enters no head"})
 			return nil
 		}
 	}
@@ -157,20 +157,20 @@ func (r *FilesReading) take(row *todoRow) error {
 		row.fields["todo_id"] = newText(id)
 	}
 	if r.view.todos[id] != nil {
-		return fileDefect("identity", place("todos", id), "the Todo stands there twice")
+		return fileDefect("identity", recordPath("todos", id), "the Todo stands there twice")
 	}
-	record, unsure := row.record(role)
+	record, unsure := row.toRecord(role)
 	if record.member("task_class") == nil && !row.unsure["task_class"] {
-		r.view.leave(id, "task_class")
+		r.view.ignoreField(id, "task_class")
 		r.classless++
 	}
 	for _, field := range unsure {
-		r.view.leave(id, field)
-		r.not = append(r.not, Unjudged{place("todos", id) + "." + field + " of arm " + r.Name, "its spelling is not the plain one, which is all this reader knows"})
+		r.view.ignoreField(id, field)
+		r.skipped = append(r.skipped, Unjudged{recordPath("todos", id) + "." + field + " of arm " + r.Name, "its spelling is not the plain one, which is all this reader knows"})
 	}
 	row.id = id
 	r.rows = append(r.rows, row)
-	r.view.todos[id] = carried(record)
+	r.view.todos[id] = markdownFields(record)
 	if !row.archived {
 		r.view.active[id] = true
 		r.view.order[role] = append(r.view.order[role], id)
@@ -178,16 +178,16 @@ func (r *FilesReading) take(row *todoRow) error {
 	return nil
 }
 
-// takeLeases puts those of active Todos into the view: others stay outside of any head.
-func (r *FilesReading) takeLeases() error {
+// addLeases puts those of active Todos into the view: others stay outside of any head.
+func (r *FilesReading) addLeases() error {
 	for name, text := range r.files.Leases {
 		id := strings.TrimSuffix(name, ".json")
 		lease, err := parse(string(text))
 		if err != nil {
-			return fileDefect("format", place("leases", id), err.Error())
+			return fileDefect("format", recordPath("leases", id), err.Error())
 		}
-		if lease.string("todo_id") != id || lease.string("goal_id") != r.files.Goal {
-			return fileDefect("identity", place("leases", id), "the lease is of another Todo or Goal than its place")
+		if lease.stringMember("todo_id") != id || lease.stringMember("goal_id") != r.files.Goal {
+			return fileDefect("identity", recordPath("leases", id), "the lease is of another Todo or Goal than its place")
 		}
 		if r.view.active[id] {
 			r.view.leases[id] = lease
@@ -200,4 +200,4 @@ func fileDefect(check, field, detail string) error {
 	return &Defect{Check: check, Field: field, Detail: detail}
 }
 
-func place(kind, id string) string { return kind + "[" + id + "]" }
+func recordPath(kind, id string) string { return kind + "[" + id + "]" }

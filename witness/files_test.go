@@ -24,12 +24,12 @@ func TestMetadataIsReadAsLoopXDoes(t *testing.T) {
 	}](t, "legacy-2.1.1", "metadata.jsonl")
 	open := 0
 	for _, a := range lines {
-		values, unsure := metadata(a.Line)
+		values, unsure := parseMetadata(a.Line)
 		if len(unsure) > 0 {
 			open++
 			continue
 		}
-		want := must(t, string(a.Values))
+		want := mustParse(t, string(a.Values))
 		if want.kind == null {
 			want = newObject(nil)
 		}
@@ -50,7 +50,7 @@ func TestDocumentsAreReadAsLoopXDoes(t *testing.T) {
 		Rows  [][]any `json:"rows"`
 		Error string  `json:"error"`
 	}](t, "legacy-2.1.1", "documents.jsonl") {
-		rows, err := newMarkdown(a.Text).todoRows()
+		rows, err := newMarkdown(a.Text).parseTodos()
 		var beyond *Beyond
 		if a.Error != "" || errors.As(err, &beyond) {
 			continue // LoopX refuses it, or this reader says that it is beyond it
@@ -129,19 +129,19 @@ func parsedFile(t *testing.T, elem ...string) *value {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return must(t, string(text))
+	return mustParse(t, string(text))
 }
 
 // What LoopX 0.5.1 listed of its own Goals, Todo by Todo and field by field.
 func TestFilesSayWhatLoopXListed(t *testing.T) {
 	for _, name := range []string{"bootstrapped", "complex", "crlf", "crlf-after-write", "empty", "small", "soft"} {
 		r := readFiles(t, filesOf(t, name))
-		if mode := parsedFile(t, "legacy", name, "expected", "handoff-mode.json").string("handoff_mode"); r.view.mode != mode {
+		if mode := parsedFile(t, "legacy", name, "expected", "handoff-mode.json").stringMember("handoff_mode"); r.view.mode != mode {
 			t.Errorf("%s: handoff mode %q, LoopX's %q", name, r.view.mode, mode)
 		}
 		compared := 0
-		for _, listed := range parsedFile(t, "legacy", name, "expected", "todo-list.json").elements("todos") {
-			id := listed.string("todo_id")
+		for _, listed := range parsedFile(t, "legacy", name, "expected", "todo-list.json").listMember("todos") {
+			id := listed.stringMember("todo_id")
 			ours := r.view.todos[id]
 			if ours == nil {
 				t.Errorf("%s: %s is not read", name, id)
@@ -149,7 +149,7 @@ func TestFilesSayWhatLoopXListed(t *testing.T) {
 			}
 			compared++
 			if got, want := asListed(ours, r.rowOf(id)), asListed(listed, r.rowOf(id)); got.canonical() != want.canonical() {
-				path, x, y := apart(got, want)
+				path, x, y := firstDifference(got, want)
 				t.Errorf("%s: %s%s: %v, LoopX's %v", name, id, path, x, y)
 			}
 		}
@@ -161,7 +161,7 @@ func TestFilesSayWhatLoopXListed(t *testing.T) {
 
 func archivedIn(r *FilesReading) (n int) {
 	for id := range r.view.active {
-		if r.view.todos[id].string("archive_state") == "archive" {
+		if r.view.todos[id].stringMember("archive_state") == "archive" {
 			n++
 		}
 	}
@@ -176,18 +176,18 @@ func (r *FilesReading) rowOf(id string) *todoRow {
 // asListed leaves out what docs/legacy-format.md declares to differ from a listing of
 // 0.5.1: a guessed class, the cut text, labels like [P12], linked files and digests.
 func asListed(record *value, row *todoRow) *value {
-	record = carried(record)
+	record = markdownFields(record)
 	for _, name := range []string{"review_materials", "content_revision", "completion_validation_sha256"} {
-		record = record.with(name, nil)
+		record = record.withMember(name, nil)
 	}
 	if row.fields["task_class"] == nil {
-		record = record.with("task_class", nil)
+		record = record.withMember("task_class", nil)
 	}
 	if len([]rune(row.text)) > 500 {
-		record = record.with("text", nil).with("title", nil)
+		record = record.withMember("text", nil).withMember("title", nil)
 	}
 	if strings.HasPrefix(row.text, "[P12]") {
-		record = record.with("priority", nil).with("title", nil)
+		record = record.withMember("priority", nil).withMember("title", nil)
 	}
 	return record
 }
@@ -210,10 +210,10 @@ func TestFilesSayWhatLoopXImported(t *testing.T) {
 			}
 		}
 		r := readFiles(t, f)
-		head := viewOf(parsedFile(t, "legacy-2.1.1", name, "imported.json"))
+		head := viewOfHead(parsedFile(t, "legacy-2.1.1", name, "imported.json"))
 		for id, todo := range head.todos {
 			if row := r.view.todos[id]; row != nil && row.member("task_class") == nil {
-				head.todos[id] = todo.with("task_class", nil)
+				head.todos[id] = todo.withMember("task_class", nil)
 			}
 		}
 		for _, check := range compareViews(r.view, head, 0) {
@@ -238,7 +238,7 @@ func TestFindsWhatItPlantsInFiles(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if !proof.holds() || len(proof.Planted)+len(proof.Unplanted) != len(filePlantings)+1 {
+		if !proof.holds() || len(proof.Planted)+len(proof.Unplanted) != len(fileCorruptions)+1 {
 			t.Errorf("%s: %+v", name, proof)
 		}
 		if name == "complex" && len(proof.Unplanted) > 0 {
@@ -251,16 +251,16 @@ func TestFindsWhatItPlantsInFiles(t *testing.T) {
 // planted difference counts as found.
 func TestABlindVerifierOfFilesProvesNothing(t *testing.T) {
 	r := readFiles(t, filesOf(t, "complex"))
-	p := &filesPlanter{r: r, against: r.view}
-	for _, planting := range filePlantings {
+	p := &filesSelfTest{r: r, expected: r.view}
+	for _, planting := range fileCorruptions {
 		spoilt := Files{Goal: r.files.Goal, State: r.files.State, Leases: maps.Clone(r.files.Leases)}
-		field := planting.spoil(&spoilt, p)
-		found, err := p.look(spoilt)
+		field := planting.corrupt(&spoilt, p)
+		found, err := p.checkCopy(spoilt)
 		if err != nil || field == "" {
 			t.Fatalf("%s: %q, %v", planting.name, field, err)
 		}
 		blind := slices.DeleteFunc(found, func(f Finding) bool { return f.Check == planting.check })
-		if p.judged(planting.name, planting.check, field, blind).Found {
+		if p.matchFinding(planting.name, planting.check, field, blind).Found {
 			t.Errorf("%s counts as found without the check %s", planting.name, planting.check)
 		}
 	}
@@ -305,14 +305,14 @@ func TestWhatIsBeyondTheReaderIsNamed(t *testing.T) {
 	if want := []string{"todos[todo_one].reason of arm legacy", "todos[todo_one].task_repository of arm legacy", "archived row at line 5 of arm legacy", "task_class of 1 Todos of arm legacy"}; !slices.Equal(what, want) {
 		t.Errorf("%q, want %q", what, want)
 	}
-	head := viewOf(must(t, `{"goal_id":"g","handoff_mode":"legacy","leases":[],"todos":[{"archive_state":"active","done":false,"index":1,"role":"agent","status":"open",`+
+	head := viewOfHead(mustParse(t, `{"goal_id":"g","handoff_mode":"legacy","leases":[],"todos":[{"archive_state":"active","done":false,"index":1,"role":"agent","status":"open",`+
 		`"task_repository":"git:example.com/a/b","text":"One","todo_id":"todo_one"}]}`))
 	for _, check := range compareViews(r.view, head, 7) {
 		if check.Total > 0 {
 			t.Errorf("%+v", check)
 		}
 	}
-	head.todos["todo_one"] = head.todos["todo_one"].with("claimed_by", newText("bob"))
+	head.todos["todo_one"] = head.todos["todo_one"].withMember("claimed_by", newText("bob"))
 	if found := compareViews(r.view, head, 7)[1].Findings; len(found) != 1 || found[0].Field != "todos[todo_one].claimed_by" || found[0].Cursor != 7 || found[0].Left != "absent" {
 		t.Errorf("%+v", found)
 	}

@@ -44,7 +44,7 @@ type row struct {
 	projection *value
 }
 
-func (r *row) defect(check, field, format string, args ...any) error {
+func (r *row) newDefect(check, field, format string, args ...any) error {
 	return &Defect{Check: check, Cursor: authority.Cursor(r.cursor), OperationID: r.operation, Field: field, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -54,9 +54,9 @@ type History struct {
 	Name string // of the arm, in what is reported
 	// read walks all rows in cursor order and proves each by the format's own chain.
 	read func(ctx context.Context, h *header, visit func(*row) error) error
-	// plant gives a history in the same format, a disposable copy, that holds these
+	// makeCopy gives a history in the same format, a disposable copy, that holds these
 	// rows, and a digest that was edited where that is asked for.
-	plant func(ctx context.Context, h header, rows []*row, edited uint64) (*History, error)
+	makeCopy func(ctx context.Context, h header, rows []*row, edited uint64) (*History, error)
 	// close gives up what a copy holds; nil where there is nothing.
 	close func() error
 }
@@ -71,14 +71,14 @@ type header struct {
 	head     *value
 }
 
-// trace is what is kept of a row: digests, by which it is compared.
-type trace struct {
+// rowDigests is what is kept of a row: digests, by which it is compared.
+type rowDigests struct {
 	cursor                       uint64
 	operation                    string
 	events, receipts, projection string
 }
 
-func (t trace) finding(field, left, right string) Finding {
+func (t rowDigests) newFinding(field, left, right string) Finding {
 	return Finding{Cursor: authority.Cursor(t.cursor), OperationID: t.operation, Field: field, Left: left, Right: right}
 }
 
@@ -86,7 +86,7 @@ func (t trace) finding(field, left, right string) Finding {
 type Reading struct {
 	history *History
 	header  header
-	rows    []trace
+	rows    []rowDigests
 	// Logical is the logical digest of package authority, worked out a second time.
 	Logical string
 }
@@ -100,21 +100,21 @@ var errStop = errors.New("enough was read")
 func Read(ctx context.Context, h *History) (*Reading, error) {
 	r := &Reading{history: h}
 	ids := map[string]uint64{}
-	logical := logical{sha256.New()}
+	logical := logicalHasher{sha256.New()}
 	var last *row
 	err := h.read(ctx, &r.header, func(t *row) error {
 		if t.cursor != uint64(len(r.rows))+1 {
-			return t.defect("order", "cursor", "it should be %d", len(r.rows)+1)
+			return t.newDefect("order", "cursor", "it should be %d", len(r.rows)+1)
 		}
 		if before, twice := ids[t.operation]; twice {
-			return t.defect("identity", "operation_id", "it stands at cursor %d as well", before)
+			return t.newDefect("identity", "operation_id", "it stands at cursor %d as well", before)
 		}
 		ids[t.operation] = t.cursor
-		if err := t.shaped(); err != nil {
+		if err := t.checkShape(); err != nil {
 			return err
 		}
-		r.rows = append(r.rows, traced(t))
-		logical.add(t, r.rows[len(r.rows)-1].projection)
+		r.rows = append(r.rows, digestRow(t))
+		logical.addRow(t, r.rows[len(r.rows)-1].projection)
 		last = t
 		return ctx.Err()
 	})
@@ -125,30 +125,30 @@ func Read(ctx context.Context, h *History) (*Reading, error) {
 		return nil, &Defect{Check: "format", Detail: "there is no transaction"}
 	}
 	r.Logical = logical.digest()
-	return r, r.header.closes(last)
+	return r, r.header.checkAgainstLastRow(last)
 }
 
-func traced(t *row) trace {
-	return trace{cursor: t.cursor, operation: t.operation, events: digest(t.events.canonical()),
+func digestRow(t *row) rowDigests {
+	return rowDigests{cursor: t.cursor, operation: t.operation, events: digest(t.events.canonical()),
 		receipts: digest(t.receipts.canonical()), projection: digest(t.projection.canonical())}
 }
 
-// shaped refuses a row whose parts are not of the kind they must be.
-func (r *row) shaped() error {
+// checkShape refuses a row whose parts are not of the kind they must be.
+func (r *row) checkShape() error {
 	for _, part := range []struct {
 		name string
 		v    *value
 		kind byte
 	}{{"events", r.events, list}, {"receipts", r.receipts, list}, {"projection", r.projection, object}} {
 		if part.v == nil || part.v.kind != part.kind {
-			return r.defect("format", part.name, "it has another shape")
+			return r.newDefect("format", part.name, "it has another shape")
 		}
 		if slices.ContainsFunc(part.v.list, func(element *value) bool { return element.kind != object }) {
-			return r.defect("format", part.name, "it holds what is no object")
+			return r.newDefect("format", part.name, "it holds what is no object")
 		}
 	}
 	if !isID(r.operation) || !isID(r.revision) {
-		return r.defect("format", "operation_id", "it or the revision is empty, or begins or ends with a blank")
+		return r.newDefect("format", "operation_id", "it or the revision is empty, or begins or ends with a blank")
 	}
 	return nil
 }
@@ -159,21 +159,21 @@ func isID(s string) bool {
 	return s != "" && strings.Trim(s, blanks) == s
 }
 
-// closes holds the header against the last row.
-func (h *header) closes(last *row) error {
+// checkAgainstLastRow holds the header against the last row.
+func (h *header) checkAgainstLastRow(last *row) error {
 	switch {
 	case h.cursor != last.cursor:
-		return last.defect("head", "cursor", "the head is at %d", h.cursor)
+		return last.newDefect("head", "cursor", "the head is at %d", h.cursor)
 	case h.revision != last.revision:
-		return last.defect("head", "provider_revision", "the head has another")
+		return last.newDefect("head", "provider_revision", "the head has another")
 	case h.head == nil || h.head.canonical() != last.projection.canonical():
-		return last.defect("head", "projection", "the head is not the last row's")
+		return last.newDefect("head", "projection", "the head is not the last row's")
 	}
 	return nil
 }
 
-// until reads rows again, whole, until one of them is enough.
-func (r *Reading) until(ctx context.Context, enough func(*row) bool) error {
+// rereadUntil reads rows again, whole, until one of them is enough.
+func (r *Reading) rereadUntil(ctx context.Context, enough func(*row) bool) error {
 	err := r.history.read(ctx, new(header), func(t *row) error {
 		if enough(t) {
 			return errStop
@@ -187,7 +187,7 @@ func (r *Reading) until(ctx context.Context, enough func(*row) bool) error {
 }
 
 func (r *Reading) rowAt(ctx context.Context, cursor uint64) (found *row, err error) {
-	err = r.until(ctx, func(t *row) bool {
+	err = r.rereadUntil(ctx, func(t *row) bool {
 		if t.cursor == cursor {
 			found = t
 		}
@@ -196,8 +196,8 @@ func (r *Reading) rowAt(ctx context.Context, cursor uint64) (found *row, err err
 	return found, err
 }
 
-// cursorText reads a cursor: decimal, from 1, no leading zero.
-func cursorText(s string) (uint64, error) {
+// parseCursor reads a cursor: decimal, from 1, no leading zero.
+func parseCursor(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil || n == 0 || strconv.FormatUint(n, 10) != s {
 		return 0, fmt.Errorf("%q is no cursor", s)
@@ -205,13 +205,13 @@ func cursorText(s string) (uint64, error) {
 	return n, nil
 }
 
-// logical is the logical digest: SHA-256 over a line a row,
+// logicalHasher is the logical digest: SHA-256 over a line a row,
 // [cursor, events, operation_id, receipts, state_digest].
-type logical struct{ sum hash.Hash }
+type logicalHasher struct{ sum hash.Hash }
 
-func (l logical) add(t *row, state string) {
+func (l logicalHasher) addRow(t *row, state string) {
 	line := newList([]*value{newText(strconv.FormatUint(t.cursor, 10)), t.events, newText(t.operation), t.receipts, newText(state)})
 	l.sum.Write([]byte(line.canonical() + "\n"))
 }
 
-func (l logical) digest() string { return hex.EncodeToString(l.sum.Sum(nil)) }
+func (l logicalHasher) digest() string { return hex.EncodeToString(l.sum.Sum(nil)) }

@@ -32,23 +32,23 @@ func FileJournal(name, document, identityFile string) (*History, error) {
 	if err != nil {
 		return nil, err
 	}
-	return journal{string(content), string(identity)}.history(name), nil
+	return journal{string(content), string(identity)}.asHistory(name), nil
 }
 
-func (j journal) history(name string) *History {
-	return &History{Name: name, read: j.read, plant: plantJournal}
+func (j journal) asHistory(name string) *History {
+	return &History{Name: name, read: j.read, makeCopy: copyToJournal}
 }
 
 func (j journal) read(ctx context.Context, h *header, visit func(*row) error) error {
-	v1, err := j.top(h)
+	v1, err := j.readHeader(h)
 	if err != nil {
 		return err
 	}
-	p := &parser{in: j.document, known: map[string]*value{}, met: map[string]*value{}}
-	w := journalWalk{header: h, v1: v1}
-	return p.committed(func(entry *value) error {
-		p.known, p.met = p.met, map[string]*value{}
-		t, err := w.next(entry)
+	p := &parser{in: j.document, cached: map[string]*value{}, seen: map[string]*value{}}
+	w := journalVerifier{header: h, v1: v1}
+	return p.visitCommits(func(entry *value) error {
+		p.cached, p.seen = p.seen, map[string]*value{}
+		t, err := w.verifyNextRow(entry)
 		if err != nil {
 			return err
 		}
@@ -59,24 +59,24 @@ func (j journal) read(ctx context.Context, h *header, visit func(*row) error) er
 	})
 }
 
-// top reads the document without keeping its rows.
-func (j journal) top(h *header) (v1 bool, err error) {
+// readHeader reads the document without keeping its rows.
+func (j journal) readHeader(h *header) (v1 bool, err error) {
 	members := map[string]*value{}
 	p := &parser{in: j.document}
-	if err := p.topMembers(members, nil); err != nil {
+	if err := p.parseTopLevel(members, nil); err != nil {
 		return false, &Defect{Check: "format", Detail: err.Error()}
 	}
 	doc := newObject(members)
-	schema := doc.string("schema_version")
-	if !doc.only("schema_version", "goal_id", "store_identity", "provider_revision", "cursor", "head", "committed") || schema != journalV0 && schema != journalV1 {
+	schema := doc.stringMember("schema_version")
+	if !doc.hasExactMembers("schema_version", "goal_id", "store_identity", "provider_revision", "cursor", "head", "committed") || schema != journalV0 && schema != journalV1 {
 		return false, &Defect{Check: "format", Field: "schema_version", Detail: "it is no journal of format v0 or v1"}
 	}
 	h.format = "file-v0"
 	if schema == journalV1 {
 		h.format = "file-v1"
 	}
-	h.goal, h.identity, h.revision, h.head = doc.string("goal_id"), doc.string("store_identity"), doc.string("provider_revision"), doc.member("head")
-	if h.cursor, err = cursorText(doc.string("cursor")); err != nil {
+	h.goal, h.identity, h.revision, h.head = doc.stringMember("goal_id"), doc.stringMember("store_identity"), doc.stringMember("provider_revision"), doc.member("head")
+	if h.cursor, err = parseCursor(doc.stringMember("cursor")); err != nil {
 		return false, &Defect{Check: "format", Field: "cursor", Detail: err.Error()}
 	}
 	if h.identity != j.identity {
@@ -85,49 +85,49 @@ func (j journal) top(h *header) (v1 bool, err error) {
 	return schema == journalV1, nil
 }
 
-// committed visits the rows of the document, one in memory at a time.
-func (p *parser) committed(visit func(*value) error) error {
-	return p.topMembers(map[string]*value{}, visit)
+// visitCommits visits the rows of the document, one in memory at a time.
+func (p *parser) visitCommits(visit func(*value) error) error {
+	return p.parseTopLevel(map[string]*value{}, visit)
 }
 
-// topMembers reads an object and hands out the elements of its list "committed", or
+// parseTopLevel reads an object and hands out the elements of its list "committed", or
 // goes over them.
-func (p *parser) topMembers(members map[string]*value, visit func(*value) error) (err error) {
-	defer p.caught(&err)
-	p.must(p.take('{'), "no object")
-	for first := true; !p.take('}'); first = false {
-		p.must(first || p.take(','), "no comma")
-		p.must(p.take('"'), "no key")
-		key := p.text()
-		p.must(p.take(':'), "no colon")
+func (p *parser) parseTopLevel(members map[string]*value, visit func(*value) error) (err error) {
+	defer p.recoverSyntaxError(&err)
+	p.require(p.consume('{'), "no object")
+	for first := true; !p.consume('}'); first = false {
+		p.require(first || p.consume(','), "no comma")
+		p.require(p.consume('"'), "no key")
+		key := p.parseString()
+		p.require(p.consume(':'), "no colon")
 		if key != "committed" {
-			members[key] = p.value()
+			members[key] = p.parseValue()
 			continue
 		}
 		members[key] = newList(nil)
-		if err := p.entries(visit); err != nil {
+		if err := p.parseCommitList(visit); err != nil {
 			return err
 		}
 	}
-	p.blanks()
-	p.must(p.pos == len(p.in), "text behind the document")
+	p.skipWhitespace()
+	p.require(p.pos == len(p.in), "text behind the document")
 	return nil
 }
 
-func (p *parser) entries(visit func(*value) error) error {
-	p.must(p.take('['), "no list")
-	for n := 0; !p.take(']'); n++ {
-		p.must(n == 0 || p.take(','), "no comma")
+func (p *parser) parseCommitList(visit func(*value) error) error {
+	p.require(p.consume('['), "no list")
+	for n := 0; !p.consume(']'); n++ {
+		p.require(n == 0 || p.consume(','), "no comma")
 		if visit == nil {
-			p.skip()
-		} else if err := visit(p.value()); err != nil {
+			p.skipContainer()
+		} else if err := visit(p.parseValue()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-type journalWalk struct {
+type journalVerifier struct {
 	header   *header
 	v1       bool
 	count    uint64
@@ -135,49 +135,49 @@ type journalWalk struct {
 	state    *value
 }
 
-func (w *journalWalk) next(entry *value) (*row, error) {
+func (w *journalVerifier) verifyNextRow(entry *value) (*row, error) {
 	w.count++
-	t := &row{cursor: w.count, revision: entry.string("provider_revision"), operation: entry.string("operation_id"),
+	t := &row{cursor: w.count, revision: entry.stringMember("provider_revision"), operation: entry.stringMember("operation_id"),
 		events: entry.member("events"), receipts: entry.member("receipts")}
-	if entry.string("cursor") != strconv.FormatUint(w.count, 10) {
-		return nil, t.defect("order", "cursor", "it is %q", entry.string("cursor"))
+	if entry.stringMember("cursor") != strconv.FormatUint(w.count, 10) {
+		return nil, t.newDefect("order", "cursor", "it is %q", entry.stringMember("cursor"))
 	}
 	var err error
-	if t.projection, err = w.stateOf(entry, t); err != nil {
+	if t.projection, err = w.projectionOf(entry, t); err != nil {
 		return nil, err
 	}
-	if err := t.shaped(); err != nil {
+	if err := t.checkShape(); err != nil {
 		return nil, err
 	}
 	if want := journalRevision(w.header, w.previous, t); t.revision != want {
-		return nil, t.defect("chain", "provider_revision", "it is not the one that follows from the row and the one before")
+		return nil, t.newDefect("chain", "provider_revision", "it is not the one that follows from the row and the one before")
 	}
 	w.previous, w.state = t.revision, t.projection
 	return t, nil
 }
 
-// stateOf is the projection: given whole, or by a delta from the one before.
-func (w *journalWalk) stateOf(entry *value, t *row) (*value, error) {
+// projectionOf is the projection: given whole, or by a delta from the one before.
+func (w *journalVerifier) projectionOf(entry *value, t *row) (*value, error) {
 	if !w.v1 {
-		if !entry.only("cursor", "provider_revision", "operation_id", "events", "receipts", "projection") {
-			return nil, t.defect("format", "", "the row has other members")
+		if !entry.hasExactMembers("cursor", "provider_revision", "operation_id", "events", "receipts", "projection") {
+			return nil, t.newDefect("format", "", "the row has other members")
 		}
 		return entry.member("projection"), nil
 	}
 	state := entry.member("state")
-	if !entry.only("cursor", "provider_revision", "operation_id", "events", "receipts", "state") {
-		return nil, t.defect("format", "", "the row has other members")
+	if !entry.hasExactMembers("cursor", "provider_revision", "operation_id", "events", "receipts", "state") {
+		return nil, t.newDefect("format", "", "the row has other members")
 	}
 	whole := (t.cursor-1)%checkpointEvery == 0
-	if whole && state.only("kind", "projection") && state.string("kind") == "checkpoint" {
+	if whole && state.hasExactMembers("kind", "projection") && state.stringMember("kind") == "checkpoint" {
 		return state.member("projection"), nil
 	}
-	if whole || !state.only("kind", "delta") || state.string("kind") != "delta" {
-		return nil, t.defect("format", "state", "it is not of the kind that belongs here")
+	if whole || !state.hasExactMembers("kind", "delta") || state.stringMember("kind") != "delta" {
+		return nil, t.newDefect("format", "state", "it is not of the kind that belongs here")
 	}
-	next, err := apply(w.state, state.member("delta"))
+	next, err := applyDelta(w.state, state.member("delta"))
 	if err != nil {
-		return nil, t.defect("chain", "state.delta", "%v", err)
+		return nil, t.newDefect("chain", "state.delta", "%v", err)
 	}
 	return next, nil
 }
@@ -185,27 +185,27 @@ func (w *journalWalk) stateOf(entry *value, t *row) (*value, error) {
 // journalRevision is file:CURSOR:DIGEST over the row, the revision before and the lineage.
 func journalRevision(h *header, previous string, t *row) string {
 	cursor := strconv.FormatUint(t.cursor, 10)
-	over := pairs("goal_id", newText(h.goal), "previous_provider_revision", textOrNull(previous), "store_identity", newText(h.identity),
-		"transaction", pairs("cursor", newText(cursor), "events", t.events, "operation_id", newText(t.operation),
+	over := objectOf("goal_id", newText(h.goal), "previous_provider_revision", textOrNull(previous), "store_identity", newText(h.identity),
+		"transaction", objectOf("cursor", newText(cursor), "events", t.events, "operation_id", newText(t.operation),
 			"projection", t.projection, "receipts", t.receipts))
 	return fmt.Sprintf("file:%s:%s", cursor, digest(over.canonical())[:24])
 }
 
-// plantJournal writes the rows as a journal of the same format, in memory. The digest
+// copyToJournal writes the rows as a journal of the same format, in memory. The digest
 // of row edited is changed afterwards.
-func plantJournal(_ context.Context, h header, rows []*row, edited uint64) (*History, error) {
+func copyToJournal(_ context.Context, h header, rows []*row, edited uint64) (*History, error) {
 	var entries []string
 	previous, state := "", newObject(nil)
 	for i, t := range rows {
 		copied := *t
 		copied.cursor = uint64(i) + 1
 		revision := journalRevision(&h, previous, &copied)
-		entry := pairs("cursor", newText(strconv.Itoa(i+1)), "provider_revision", newText(revision), "operation_id", newText(t.operation),
+		entry := objectOf("cursor", newText(strconv.Itoa(i+1)), "provider_revision", newText(revision), "operation_id", newText(t.operation),
 			"events", t.events, "receipts", t.receipts)
-		entries = append(entries, journalState(h, entry, i, state, t.projection).canonical())
+		entries = append(entries, withStoredState(h, entry, i, state, t.projection).canonical())
 		previous, state = revision, t.projection
 	}
-	document := pairs("cursor", newText(strconv.Itoa(len(rows))), "goal_id", newText(h.goal), "head", state,
+	document := objectOf("cursor", newText(strconv.Itoa(len(rows))), "goal_id", newText(h.goal), "head", state,
 		"provider_revision", newText(previous), "schema_version", newText(journalV0), "store_identity", newText(h.identity)).canonical()
 	if h.format == "file-v1" {
 		document = strings.Replace(document, journalV0, journalV1, 1)
@@ -214,17 +214,17 @@ func plantJournal(_ context.Context, h header, rows []*row, edited uint64) (*His
 		entries[edited-1] = editRevision(entries[edited-1])
 	}
 	document = `{"committed":[` + strings.Join(entries, ",") + `],` + document[1:]
-	return journal{document, h.identity}.history("copy of " + h.identity), nil
+	return journal{document, h.identity}.asHistory("copy of " + h.identity), nil
 }
 
-func journalState(h header, entry *value, i int, before, now *value) *value {
+func withStoredState(h header, entry *value, i int, before, now *value) *value {
 	switch {
 	case h.format == "file-v0":
-		return entry.with("projection", now)
+		return entry.withMember("projection", now)
 	case i%checkpointEvery == 0:
-		return entry.with("state", pairs("kind", newText("checkpoint"), "projection", now))
+		return entry.withMember("state", objectOf("kind", newText("checkpoint"), "projection", now))
 	}
-	return entry.with("state", pairs("kind", newText("delta"), "delta", difference(before, now)))
+	return entry.withMember("state", objectOf("kind", newText("delta"), "delta", buildDelta(before, now)))
 }
 
 // editRevision changes the last digit of the row's revision.
@@ -232,10 +232,10 @@ func editRevision(entry string) string {
 	key := `"provider_revision":"`
 	from := strings.LastIndex(entry, key) + len(key)
 	end := from + strings.IndexByte(entry[from:], '"')
-	return entry[:end-1] + string(flipped(entry[end-1])) + entry[end:]
+	return entry[:end-1] + string(otherDigit(entry[end-1])) + entry[end:]
 }
 
-func flipped(digit byte) byte {
+func otherDigit(digit byte) byte {
 	if digit == '0' {
 		return '1'
 	}

@@ -8,26 +8,26 @@ import (
 	"sync"
 )
 
-// blank is Python's white space, as a class of a regular expression.
-const blank = `[\t-\r\x1c-\x20\x{85}\x{a0}\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}]`
+// whitespaceClass is Python's white space, as a class of a regular expression.
+const whitespaceClass = `[\t-\r\x1c-\x20\x{85}\x{a0}\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}]`
 
-func expression(text string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(strings.ReplaceAll(text, `_B_`, blank)) })
+func lazyRegexp(text string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(strings.ReplaceAll(text, `_B_`, whitespaceClass)) })
 }
 
 var (
-	lineEnd     = expression("\r\n|[\n-\r\x1c-\x1e\u0085\u2028\u2029]")
-	blanks      = expression(`_B_+`)
-	taskLine    = expression(`^_B_*[-*]_B_+\[([ xX-])\]_B_+(.+?)_B_*$`)
-	fenceOpen   = expression("^ {0,3}(```+|~~~+)")
-	commentOpen = expression(`^_B_*<!--`)
-	marker      = expression(`^<!-- loopx:todo-region-v0 role=(user|agent|archive) (begin|end) -->$`)
+	lineEnd     = lazyRegexp("\r\n|[\n-\r\x1c-\x1e\u0085\u2028\u2029]")
+	blanks      = lazyRegexp(`_B_+`)
+	taskLine    = lazyRegexp(`^_B_*[-*]_B_+\[([ xX-])\]_B_+(.+?)_B_*$`)
+	fenceOpen   = lazyRegexp("^ {0,3}(```+|~~~+)")
+	commentOpen = lazyRegexp(`^_B_*<!--`)
+	marker      = lazyRegexp(`^<!-- loopx:todo-region-v0 role=(user|agent|archive) (begin|end) -->$`)
 )
 
 const anyMarker = "<!-- loopx:todo-region-v0 "
 
-// squeezed is " ".join(s.split()) of Python.
-func squeezed(s string) string {
+// collapseSpaces is " ".join(s.split()) of Python.
+func collapseSpaces(s string) string {
 	return strings.Trim(blanks().ReplaceAllString(s, " "), " ")
 }
 
@@ -49,7 +49,7 @@ func newMarkdown(text string) *markdown {
 		m.lines, m.ends = append(m.lines, text[:at[0]]), append(m.ends, text[at[0]:at[1]])
 		text = text[at[1]:]
 	}
-	m.hide()
+	m.markHiddenLines()
 	return m
 }
 
@@ -62,8 +62,8 @@ func (m *markdown) String() string {
 	return b.String()
 }
 
-// hide marks what LoopX does not look at for Todos.
-func (m *markdown) hide() {
+// markHiddenLines marks what LoopX does not look at for Todos.
+func (m *markdown) markHiddenLines() {
 	m.hidden = make([]bool, len(m.lines))
 	var until func(string) bool
 	for i, line := range m.lines {
@@ -74,19 +74,19 @@ func (m *markdown) hide() {
 			}
 			continue
 		}
-		if until = opens(i, line); until != nil {
+		if until = hiddenBlockEnd(i, line); until != nil {
 			m.hidden[i] = true
 		}
 	}
 }
 
-// opens gives the test for the last line of what begins here, nil where nothing does.
-func opens(i int, line string) func(string) bool {
-	if i == 0 && squeezed(line) == "---" {
-		return func(s string) bool { return squeezed(s) == "---" || squeezed(s) == "..." }
+// hiddenBlockEnd gives the test for the last line of what begins here, nil where nothing does.
+func hiddenBlockEnd(i int, line string) func(string) bool {
+	if i == 0 && collapseSpaces(line) == "---" {
+		return func(s string) bool { return collapseSpaces(s) == "---" || collapseSpaces(s) == "..." }
 	}
 	if mark := fenceOpen().FindStringSubmatch(line); mark != nil {
-		closing := regexp.MustCompile("^ {0,3}" + mark[1] + mark[1][:1] + "*" + blank + "*$")
+		closing := regexp.MustCompile("^ {0,3}" + mark[1] + mark[1][:1] + "*" + whitespaceClass + "*$")
 		return closing.MatchString
 	}
 	if commentOpen().MatchString(line) && !strings.Contains(line, "-->") {
@@ -108,7 +108,7 @@ func (m *markdown) handoffMode() (string, error) {
 	}
 	for _, line := range parts[1 : end+1] {
 		key, said, found := strings.Cut(line, ":")
-		if !found || squeezed(key) != "handoff_mode" {
+		if !found || collapseSpaces(key) != "handoff_mode" {
 			continue
 		}
 		mode = strings.Trim(said, " \t")
@@ -168,9 +168,9 @@ type Beyond struct{ What string }
 // Error says what it is.
 func (b *Beyond) Error() string { return "beyond the witness: " + b.What }
 
-// sections says for each line in which Todo section it stands; "" is none. A file with
+// sectionRoles says for each line in which Todo section it stands; "" is none. A file with
 // marked regions has its Todos in those alone.
-func (m *markdown) sections() ([]string, error) {
+func (m *markdown) sectionRoles() ([]string, error) {
 	roles, role, marked := make([]string, len(m.lines)), "", false
 	for i, line := range m.lines {
 		marked = marked || !m.hidden[i] && strings.Contains(line, anyMarker)
@@ -207,8 +207,8 @@ func (m *markdown) sections() ([]string, error) {
 	return roles, nil
 }
 
-func (m *markdown) todoRows() ([]*todoRow, error) {
-	roles, err := m.sections()
+func (m *markdown) parseTodos() ([]*todoRow, error) {
+	roles, err := m.sectionRoles()
 	if err != nil {
 		return nil, err
 	}
@@ -221,24 +221,24 @@ func (m *markdown) todoRows() ([]*todoRow, error) {
 		}
 		if t := taskLine().FindStringSubmatch(line); t != nil {
 			status := map[string]string{" ": "open", "x": "done", "X": "done", "-": "deferred"}[t[1]]
-			open = &todoRow{from: i, to: i + 1, role: roles[i], archived: roles[i] == "archive", status: status, text: squeezed(t[2]),
+			open = &todoRow{from: i, to: i + 1, role: roles[i], archived: roles[i] == "archive", status: status, text: collapseSpaces(t[2]),
 				fields: map[string]*value{}, unsure: map[string]bool{}}
 			rows = append(rows, open)
 			continue
 		}
-		if open != nil && (strings.HasPrefix(line, " ") || strings.HasPrefix(line, "\t")) && squeezed(line) != "" {
+		if open != nil && (strings.HasPrefix(line, " ") || strings.HasPrefix(line, "\t")) && collapseSpaces(line) != "" {
 			open.to = i + 1
-			open.add(line)
+			open.addContinuationLine(line)
 		}
 	}
 	return rows, nil
 }
 
-// add takes an indented line: metadata where a key of it has a value, else more text.
-func (t *todoRow) add(line string) {
-	values, unsure := metadata(line)
+// addContinuationLine takes an indented line: metadata where a key of it has a value, else more text.
+func (t *todoRow) addContinuationLine(line string) {
+	values, unsure := parseMetadata(line)
 	if len(values)+len(unsure) == 0 {
-		t.text = squeezed(t.text + " " + line)
+		t.text = collapseSpaces(t.text + " " + line)
 		return
 	}
 	for key, v := range values {
@@ -248,13 +248,13 @@ func (t *todoRow) add(line string) {
 	for _, key := range unsure {
 		t.unsure[key] = true
 	}
-	if status := t.fields["status"].string0(); status != "" {
+	if status := t.fields["status"].stringOrEmpty(); status != "" {
 		t.status = status
 	}
 }
 
-// string0 is the text of a value, empty for none.
-func (v *value) string0() string {
+// stringOrEmpty is the text of a value, empty for none.
+func (v *value) stringOrEmpty() string {
 	if v == nil || v.kind != text {
 		return ""
 	}

@@ -4,14 +4,14 @@ import "testing"
 
 // What stood in the text before is not read again, and what did not is.
 func TestMemorySharesWhatStoodBefore(t *testing.T) {
-	m := memory{}
+	m := cachingParser{}
 	var lists [3][]*value
 	for i, text := range []string{`{"todos":[{"a": 1},{"b":"x"}]}`, `{"todos": [{"b":"x"}, {"a": 1},{"b":"y"}]}`, `{"todos":[{"a":1}]}`} {
 		v, err := m.parse(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		lists[i] = v.elements("todos")
+		lists[i] = v.listMember("todos")
 	}
 	if lists[1][1] != lists[0][0] || lists[1][0] != lists[0][1] {
 		t.Error("an element with the same spelling was read again")

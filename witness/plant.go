@@ -39,23 +39,23 @@ type Proof struct {
 	Unplanted []Unplanted
 }
 
-// planting is a way to spoil a copy. spoil changes the rows, which it may, and returns
+// corruption is a way to spoil a copy. spoil changes the rows, which it may, and returns
 // the cursor it touched, or 0 where there is nothing to spoil.
-type planting struct {
-	name  string
-	check string // which check has to find it
-	field string // how the field they name has to begin
-	spoil func(rows []*row) ([]*row, uint64)
+type corruption struct {
+	name    string
+	check   string // which check has to find it
+	field   string // how the field they name has to begin
+	corrupt func(rows []*row) ([]*row, uint64)
 }
 
-var plantings = []planting{
-	{"dropped_transaction", CheckOrder, "", dropOne},
-	{"swapped_transactions", CheckOrder, "", swapTwo},
+var corruptions = []corruption{
+	{"dropped_transaction", CheckOrder, "", dropMiddleRow},
+	{"swapped_transactions", CheckOrder, "", swapMiddleRows},
 	{"altered_receipt", CheckReceipts, "receipts[0].", alterReceipt},
-	{"repeated_operation_id", "identity", "", repeatID},
-	{"stale_projection", CheckHead, "projection", staleProjection},
+	{"repeated_operation_id", "identity", "", repeatOperationID},
+	{"stale_projection", CheckHead, "projection", endWithStaleProjection},
 	{"missing_lease", CheckHead, "projection.leases", dropLease},
-	{"reordered_list", CheckHead, "projection.todos", reorder},
+	{"reordered_list", CheckHead, "projection.todos", swapLastTodos},
 	{"edited_digest", "chain", "", nil},
 }
 
@@ -69,32 +69,32 @@ const (
 // and looks for each as for any other. The history itself is only read.
 func Prove(ctx context.Context, r *Reading) (Proof, error) {
 	proof := Proof{Arm: r.Name()}
-	if r.history.plant == nil {
+	if r.history.makeCopy == nil {
 		return proof, errors.New("this history cannot be copied")
 	}
-	rows, err := r.beginning(ctx)
+	rows, err := r.firstRows(ctx)
 	if err != nil {
 		return proof, err
 	}
 	proof.Through = authority.Cursor(len(rows))
-	found, err := r.look(ctx, rows, rows, 0)
+	found, err := r.checkCopy(ctx, rows, rows, 0)
 	if err != nil {
 		return proof, err
 	}
 	proof.Clean = len(found) == 0
-	for _, p := range plantings {
-		if err := r.try(ctx, p, rows, &proof); err != nil {
+	for _, p := range corruptions {
+		if err := r.testCorruption(ctx, p, rows, &proof); err != nil {
 			return proof, fmt.Errorf("planting %s: %w", p.name, err)
 		}
 	}
 	return proof, nil
 }
 
-// beginning are the first rows, as many as a copy holds.
-func (r *Reading) beginning(ctx context.Context) ([]*row, error) {
+// firstRows are the first rows, as many as a copy holds.
+func (r *Reading) firstRows(ctx context.Context) ([]*row, error) {
 	var rows []*row
 	size := 0
-	err := r.until(ctx, func(t *row) bool {
+	err := r.rereadUntil(ctx, func(t *row) bool {
 		rows = append(rows, t)
 		size += len(t.projection.canonical())
 		return len(rows) == copiedRows || size > copiedBytes && len(rows) > 4
@@ -102,8 +102,8 @@ func (r *Reading) beginning(ctx context.Context) ([]*row, error) {
 	return rows, err
 }
 
-func (r *Reading) try(ctx context.Context, p planting, rows []*row, proof *Proof) error {
-	found, at, err := r.spoil(ctx, p, rows)
+func (r *Reading) testCorruption(ctx context.Context, p corruption, rows []*row, proof *Proof) error {
+	found, at, err := r.checkCorruptedCopy(ctx, p, rows)
 	switch {
 	case errors.Is(err, errNoDigest):
 		proof.Unplanted = append(proof.Unplanted, Unplanted{p.name, err.Error()})
@@ -112,20 +112,20 @@ func (r *Reading) try(ctx context.Context, p planting, rows []*row, proof *Proof
 	case at == 0:
 		proof.Unplanted = append(proof.Unplanted, Unplanted{p.name, "the copied rows have nothing to spoil that way"})
 	default:
-		proof.Planted = append(proof.Planted, p.judged(authority.Cursor(at), found))
+		proof.Planted = append(proof.Planted, p.matchFinding(authority.Cursor(at), found))
 	}
 	return nil
 }
 
-// spoil makes a spoilt copy and returns what is found of it, and the cursor it was
+// checkCorruptedCopy makes a spoilt copy and returns what is found of it, and the cursor it was
 // spoilt at, 0 where there was nothing to spoil.
-func (r *Reading) spoil(ctx context.Context, p planting, rows []*row) (found []Finding, at uint64, err error) {
-	if p.spoil == nil {
-		at = uint64(middle(rows)) + 1
-		found, err = r.look(ctx, rows, rows, at)
+func (r *Reading) checkCorruptedCopy(ctx context.Context, p corruption, rows []*row) (found []Finding, at uint64, err error) {
+	if p.corrupt == nil {
+		at = uint64(middleIndex(rows)) + 1
+		found, err = r.checkCopy(ctx, rows, rows, at)
 		return found, at, err
 	}
-	spoilt, at := p.spoil(duplicate(rows))
+	spoilt, at := p.corrupt(cloneRows(rows))
 	if at == 0 {
 		return nil, 0, nil
 	}
@@ -133,28 +133,28 @@ func (r *Reading) spoil(ctx context.Context, p planting, rows []*row) (found []F
 	if p.check == CheckHead {
 		through = rows[:at] // the spoilt row is the copy's head
 	}
-	found, err = r.look(ctx, through, spoilt, 0)
+	found, err = r.checkCopy(ctx, through, spoilt, 0)
 	return found, at, err
 }
 
-// judged looks for the finding that names what was planted.
-func (p planting) judged(at authority.Cursor, found []Finding) Planted {
-	return Planted{Name: p.name, Cursor: at}.among(found, func(f Finding) bool {
+// matchFinding looks for the finding that names what was planted.
+func (p corruption) matchFinding(at authority.Cursor, found []Finding) Planted {
+	return Planted{Name: p.name, Cursor: at}.markFound(found, func(f Finding) bool {
 		return f.Cursor == at && f.Check == p.check && strings.HasPrefix(f.Field, p.field)
 	})
 }
 
-// among says by which of the findings it was found, if by any.
-func (p Planted) among(found []Finding, names func(Finding) bool) Planted {
+// markFound says by which of the findings it was found, if by any.
+func (p Planted) markFound(found []Finding, names func(Finding) bool) Planted {
 	if i := slices.IndexFunc(found, names); i >= 0 {
 		p.Found, p.FoundBy, p.FoundAt, p.Field = true, found[i].Check, found[i].Cursor, found[i].Field
 	}
 	return p
 }
 
-// look makes a copy, reads it, and returns all that is wrong with it beside the first rows.
-func (r *Reading) look(ctx context.Context, through, spoilt []*row, edited uint64) (_ []Finding, err error) {
-	copied, err := r.history.plant(ctx, r.header, spoilt, edited)
+// checkCopy makes a copy, reads it, and returns all that is wrong with it beside the first rows.
+func (r *Reading) checkCopy(ctx context.Context, through, copyRows []*row, edited uint64) (_ []Finding, err error) {
+	copied, err := r.history.makeCopy(ctx, r.header, copyRows, edited)
 	if err != nil {
 		return nil, err
 	}
@@ -163,14 +163,14 @@ func (r *Reading) look(ctx context.Context, through, spoilt []*row, edited uint6
 	}
 	reading, err := Read(ctx, copied)
 	if err != nil {
-		return defective(err)
+		return defectAsFindings(err)
 	}
 	comparison, err := Compare(ctx, r, reading, uint64(len(through)))
-	return findings(comparison.Checks), err
+	return allFindings(comparison.Checks), err
 }
 
-// defective is what was found of a copy that does not even read.
-func defective(err error) ([]Finding, error) {
+// defectAsFindings is what was found of a copy that does not even read.
+func defectAsFindings(err error) ([]Finding, error) {
 	d, is := errors.AsType[*Defect](err)
 	if !is {
 		return nil, err
@@ -178,14 +178,14 @@ func defective(err error) ([]Finding, error) {
 	return []Finding{{Check: d.Check, Cursor: d.Cursor, OperationID: d.OperationID, Field: d.Field}}, nil
 }
 
-func findings(checks []Check) (all []Finding) {
+func allFindings(checks []Check) (all []Finding) {
 	for _, check := range checks {
 		all = append(all, check.Findings...)
 	}
 	return all
 }
 
-func duplicate(rows []*row) []*row {
+func cloneRows(rows []*row) []*row {
 	copies := make([]*row, len(rows))
 	for i, t := range rows {
 		c := *t
@@ -194,21 +194,21 @@ func duplicate(rows []*row) []*row {
 	return copies
 }
 
-func middle(rows []*row) int { return len(rows) / 2 }
+func middleIndex(rows []*row) int { return len(rows) / 2 }
 
-func dropOne(rows []*row) ([]*row, uint64) {
+func dropMiddleRow(rows []*row) ([]*row, uint64) {
 	if len(rows) < 2 {
 		return rows, 0
 	}
-	i := middle(rows)
+	i := middleIndex(rows)
 	return append(rows[:i:i], rows[i+1:]...), uint64(i) + 1
 }
 
-func swapTwo(rows []*row) ([]*row, uint64) {
+func swapMiddleRows(rows []*row) ([]*row, uint64) {
 	if len(rows) < 2 {
 		return rows, 0
 	}
-	i := middle(rows)
+	i := middleIndex(rows)
 	rows[i-1], rows[i] = rows[i], rows[i-1]
 	return rows, uint64(i)
 }
@@ -216,7 +216,7 @@ func swapTwo(rows []*row) ([]*row, uint64) {
 // alterReceipt changes the last member of the first receipt that has one.
 func alterReceipt(rows []*row) ([]*row, uint64) {
 	for n := range rows {
-		t := rows[(middle(rows)+n)%len(rows)]
+		t := rows[(middleIndex(rows)+n)%len(rows)]
 		if len(t.receipts.list) == 0 {
 			continue
 		}
@@ -225,24 +225,24 @@ func alterReceipt(rows []*row) ([]*row, uint64) {
 		if len(keys) == 0 {
 			continue
 		}
-		altered := first.with(keys[len(keys)-1], newText("altered"))
+		altered := first.withMember(keys[len(keys)-1], newText("altered"))
 		t.receipts = newList(append([]*value{altered}, t.receipts.list[1:]...))
 		return rows, t.cursor
 	}
 	return rows, 0
 }
 
-func repeatID(rows []*row) ([]*row, uint64) {
+func repeatOperationID(rows []*row) ([]*row, uint64) {
 	if len(rows) < 2 {
 		return rows, 0
 	}
-	i := middle(rows)
+	i := middleIndex(rows)
 	rows[i].operation = rows[i-1].operation
 	return rows, uint64(i) + 1
 }
 
-// staleProjection ends the copy at a row whose state is that of the row before.
-func staleProjection(rows []*row) ([]*row, uint64) {
+// endWithStaleProjection ends the copy at a row whose state is that of the row before.
+func endWithStaleProjection(rows []*row) ([]*row, uint64) {
 	for i := len(rows) - 1; i > 0; i-- {
 		if rows[i].projection.canonical() != rows[i-1].projection.canonical() {
 			rows[i].projection = rows[i-1].projection
@@ -255,24 +255,24 @@ func staleProjection(rows []*row) ([]*row, uint64) {
 // dropLease ends the copy at a row that has leases, and takes the first of them away.
 func dropLease(rows []*row) ([]*row, uint64) {
 	for i := len(rows) - 1; i >= 0; i-- {
-		if leases := rows[i].projection.elements("leases"); len(leases) > 0 {
-			rows[i].projection = rows[i].projection.with("leases", newList(leases[1:]))
+		if leases := rows[i].projection.listMember("leases"); len(leases) > 0 {
+			rows[i].projection = rows[i].projection.withMember("leases", newList(leases[1:]))
 			return rows[:i+1], uint64(i) + 1
 		}
 	}
 	return rows, 0
 }
 
-// reorder ends the copy at a row with two Todos, and swaps the last two of them.
-func reorder(rows []*row) ([]*row, uint64) {
+// swapLastTodos ends the copy at a row with two Todos, and swaps the last two of them.
+func swapLastTodos(rows []*row) ([]*row, uint64) {
 	for i := len(rows) - 1; i >= 0; i-- {
-		todos := rows[i].projection.elements("todos")
+		todos := rows[i].projection.listMember("todos")
 		n := len(todos)
 		if n < 2 || todos[n-1].canonical() == todos[n-2].canonical() {
 			continue
 		}
 		swapped := slices.Concat(todos[:n-2], []*value{todos[n-1], todos[n-2]})
-		rows[i].projection = rows[i].projection.with("todos", newList(swapped))
+		rows[i].projection = rows[i].projection.withMember("todos", newList(swapped))
 		return rows[:i+1], uint64(i) + 1
 	}
 	return rows, 0

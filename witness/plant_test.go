@@ -13,7 +13,7 @@ var everyPlanting = []string{"dropped_transaction", "swapped_transactions", "alt
 
 // In every format each difference that is planted is found where it was made.
 func TestFindsWhatItPlants_Slow(t *testing.T) {
-	sqliteCopy, err := SQLite("", nil, inMemory).plant(context.Background(), goalHeader(t), goalRows(t), 0)
+	sqliteCopy, err := SQLite("", nil, inMemory).makeCopy(context.Background(), goalHeader(t), goalRows(t), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,9 +22,9 @@ func TestFindsWhatItPlants_Slow(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	for _, h := range []*History{stored(t, "goal-file-v0", "runtime", "authority", "file-v0"),
-		stored(t, "goal-file-v1", "runtime", "authority", "file-v0"), stored(t, "archive-goal-file-v1"), sqliteCopy} {
-		proof, err := Prove(context.Background(), reading(t, h))
+	for _, h := range []*History{fixtureHistory(t, "goal-file-v0", "runtime", "authority", "file-v0"),
+		fixtureHistory(t, "goal-file-v1", "runtime", "authority", "file-v0"), fixtureHistory(t, "archive-goal-file-v1"), sqliteCopy} {
+		proof, err := Prove(context.Background(), mustRead(t, h))
 		if err != nil {
 			t.Fatalf("%s: %v", h.Name, err)
 		}
@@ -49,7 +49,7 @@ func (p Proof) holds() bool {
 
 func goalRows(t *testing.T) []*row {
 	t.Helper()
-	rows, err := reading(t, stored(t, "goal-file-v1", "runtime", "authority", "file-v0")).beginning(context.Background())
+	rows, err := mustRead(t, fixtureHistory(t, "goal-file-v1", "runtime", "authority", "file-v0")).firstRows(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func goalRows(t *testing.T) []*row {
 
 func goalHeader(t *testing.T) header {
 	t.Helper()
-	h := reading(t, stored(t, "goal-file-v1", "runtime", "authority", "file-v0")).header
+	h := mustRead(t, fixtureHistory(t, "goal-file-v1", "runtime", "authority", "file-v0")).header
 	h.identity = "sqlite:0123456789abcdef0123456789abcdef"
 	return h
 }
@@ -66,21 +66,21 @@ func goalHeader(t *testing.T) header {
 // A verifier that looks away is caught: with each check blinded, the plantings that
 // belong to it are not found.
 func TestABlindVerifierProvesNothing(t *testing.T) {
-	r := reading(t, stored(t, "goal-file-v1", "runtime", "authority", "file-v0"))
-	rows, err := r.beginning(context.Background())
+	r := mustRead(t, fixtureHistory(t, "goal-file-v1", "runtime", "authority", "file-v0"))
+	rows, err := r.firstRows(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range plantings {
-		found, at, err := r.spoil(context.Background(), p, rows)
+	for _, p := range corruptions {
+		found, at, err := r.checkCorruptedCopy(context.Background(), p, rows)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if seen := p.judged(authority.Cursor(at), found); !seen.Found {
+		if seen := p.matchFinding(authority.Cursor(at), found); !seen.Found {
 			t.Errorf("%s is not found: %v", p.name, found)
 		}
 		blind := slices.DeleteFunc(found, func(f Finding) bool { return f.Check == p.check })
-		if judged := p.judged(authority.Cursor(at), blind); judged.Found {
+		if judged := p.matchFinding(authority.Cursor(at), blind); judged.Found {
 			t.Errorf("%s counts as found without the check %s", p.name, p.check)
 		}
 	}
@@ -96,7 +96,7 @@ func TestNamesTheField(t *testing.T) {
 		{`{"Text of a person":1}`, `{}`, ".#" + digest("Text of a person")[:8], "1", ""},
 		{`{"a":[]}`, `{"a":{}}`, ".a", "[]", "{}"},
 	} {
-		path, x, y := apart(must(t, c.left), must(t, c.right))
+		path, x, y := firstDifference(mustParse(t, c.left), mustParse(t, c.right))
 		printed := func(v *value) string {
 			if v == nil {
 				return ""

@@ -9,32 +9,32 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// filePlanting is a way to spoil a copy of legacy files. spoil changes the copy, which it
+// fileCorruption is a way to spoil a copy of legacy files. spoil changes the copy, which it
 // may, and returns how the field of the finding has to begin; "" where there is nothing
 // to spoil that way.
-type filePlanting struct {
-	name  string
-	check string
-	spoil func(f *Files, p *filesPlanter) (field string)
+type fileCorruption struct {
+	name    string
+	check   string
+	corrupt func(f *Files, p *filesSelfTest) (field string)
 }
 
-var filePlantings = []filePlanting{
-	{"todo_dropped", CheckTodos, onTodo(func(*todoRow, string) (string, string) { return "", "" })},
+var fileCorruptions = []fileCorruption{
+	{"todo_dropped", CheckTodos, corruptTodo(func(*todoRow, string) (string, string) { return "", "" })},
 	{"todos_swapped", CheckPlaces, swapTodos},
-	{"todo_field_altered", CheckTodos, onTodo(alterField)},
-	{"todo_text_altered", CheckTodos, onTodo(func(_ *todoRow, lines string) (string, string) {
+	{"todo_field_altered", CheckTodos, corruptTodo(alterField)},
+	{"todo_text_altered", CheckTodos, corruptTodo(func(_ *todoRow, lines string) (string, string) {
 		return lines + "  planted\n", ".text"
 	})},
-	{"todo_written_twice", "identity", onTodo(func(_ *todoRow, lines string) (string, string) { return lines + lines, "" })},
-	{"lease_file_missing", CheckLeases, loseLease},
+	{"todo_written_twice", "identity", corruptTodo(func(_ *todoRow, lines string) (string, string) { return lines + lines, "" })},
+	{"lease_file_missing", CheckLeases, deleteLeaseFile},
 	{"lease_field_altered", CheckLeases, alterLease},
 }
 
-// filesPlanter spoils copies of legacy files and looks for what was spoilt.
-type filesPlanter struct {
-	r       *FilesReading
-	against view
-	cursor  uint64
+// filesSelfTest spoils copies of legacy files and looks for what was spoilt.
+type filesSelfTest struct {
+	r        *FilesReading
+	expected view
+	cursor   uint64
 }
 
 // ProveFiles plants known differences on copies of legacy files and looks for each by
@@ -42,56 +42,56 @@ type filesPlanter struct {
 // store says the same as they do. stale are the files as they were before the last
 // operation, nil where nobody kept them.
 func ProveFiles(r *FilesReading, stale *Files, store *Reading) (Proof, error) {
-	p := filesPlanter{r: r, against: r.view}
+	p := filesSelfTest{r: r, expected: r.view}
 	if store != nil && CompareFiles(r, store).Alike() {
-		p.against, p.cursor = viewOf(store.header.head), store.header.cursor
+		p.expected, p.cursor = viewOfHead(store.header.head), store.header.cursor
 	}
 	proof := Proof{Arm: r.Name, Through: authority.Cursor(p.cursor)}
-	found, err := p.look(r.files)
+	found, err := p.checkCopy(r.files)
 	if err != nil {
 		return proof, err
 	}
 	proof.Clean = len(found) == 0
-	for _, planting := range filePlantings {
+	for _, planting := range fileCorruptions {
 		spoilt := Files{Goal: r.files.Goal, State: r.files.State, Leases: maps.Clone(r.files.Leases)}
-		field := planting.spoil(&spoilt, &p)
+		field := planting.corrupt(&spoilt, &p)
 		if field == "" {
 			proof.Unplanted = append(proof.Unplanted, Unplanted{planting.name, "the files have nothing to spoil that way"})
 			continue
 		}
-		found, err := p.look(spoilt)
+		found, err := p.checkCopy(spoilt)
 		if err != nil {
 			return proof, err
 		}
-		proof.Planted = append(proof.Planted, p.judged(planting.name, planting.check, field, found))
+		proof.Planted = append(proof.Planted, p.matchFinding(planting.name, planting.check, field, found))
 	}
 	if stale == nil || stale.Same(r.files) {
 		proof.Unplanted = append(proof.Unplanted, Unplanted{"stale_files", "no earlier files were kept"})
 		return proof, nil
 	}
-	found, err = p.look(*stale)
-	proof.Planted = append(proof.Planted, p.judged("stale_files", "", "", found))
+	found, err = p.checkCopy(*stale)
+	proof.Planted = append(proof.Planted, p.matchFinding("stale_files", "", "", found))
 	return proof, err
 }
 
-// look reads copies and returns all by which they differ.
-func (p *filesPlanter) look(f Files) ([]Finding, error) {
+// checkCopy reads copies and returns all by which they differ.
+func (p *filesSelfTest) checkCopy(f Files) ([]Finding, error) {
 	r, err := ReadFiles(p.r.Name, f)
 	if err != nil {
-		return defective(err)
+		return defectAsFindings(err)
 	}
-	return findings(compareViews(r.view, p.against, p.cursor)), nil
+	return allFindings(compareViews(r.view, p.expected, p.cursor)), nil
 }
 
-// judged looks for the finding that names what was planted; no check is any.
-func (p *filesPlanter) judged(name, check, field string, found []Finding) Planted {
-	return Planted{Name: name, Cursor: authority.Cursor(p.cursor)}.among(found, func(f Finding) bool {
+// matchFinding looks for the finding that names what was planted; no check is any.
+func (p *filesSelfTest) matchFinding(name, check, field string, found []Finding) Planted {
+	return Planted{Name: name, Cursor: authority.Cursor(p.cursor)}.markFound(found, func(f Finding) bool {
 		return (check == "" || f.Check == check) && strings.HasPrefix(f.Field, field)
 	})
 }
 
-// target is a Todo to be spoilt: in the middle of those that are active.
-func (p *filesPlanter) target() *todoRow {
+// pickTodo is a Todo to be spoilt: in the middle of those that are active.
+func (p *filesSelfTest) pickTodo() *todoRow {
 	var active []*todoRow
 	for _, row := range p.r.rows {
 		if !row.archived {
@@ -104,8 +104,8 @@ func (p *filesPlanter) target() *todoRow {
 	return active[len(active)/2]
 }
 
-// cut gives the lines of a file before, of and behind a Todo.
-func (p *filesPlanter) cut(row *todoRow) (before, of, behind string) {
+// splitAround gives the lines of a file before, of and behind a Todo.
+func (p *filesSelfTest) splitAround(row *todoRow) (before, of, behind string) {
 	span := func(from, to int) string {
 		part := markdown{lines: p.r.doc.lines[from:to], ends: p.r.doc.ends[from:to]}
 		return part.String()
@@ -113,23 +113,23 @@ func (p *filesPlanter) cut(row *todoRow) (before, of, behind string) {
 	return span(0, row.from), span(row.from, row.to), span(row.to, len(p.r.doc.lines))
 }
 
-// onTodo spoils one Todo: spoil gives the lines that stand in place of its own, and which
+// corruptTodo spoils one Todo: spoil gives the lines that stand in place of its own, and which
 // field of the Todo they alter.
-func onTodo(spoil func(row *todoRow, lines string) (spoilt, field string)) func(*Files, *filesPlanter) string {
-	return func(f *Files, p *filesPlanter) string {
-		row := p.target()
+func corruptTodo(rewrite func(row *todoRow, lines string) (spoilt, field string)) func(*Files, *filesSelfTest) string {
+	return func(f *Files, p *filesSelfTest) string {
+		row := p.pickTodo()
 		if row == nil {
 			return ""
 		}
-		before, lines, behind := p.cut(row)
-		spoilt, field := spoil(row, ended(lines))
+		before, lines, behind := p.splitAround(row)
+		spoilt, field := rewrite(row, withNewline(lines))
 		f.State = []byte(before + spoilt + behind)
-		return place("todos", row.id) + field
+		return recordPath("todos", row.id) + field
 	}
 }
 
-// ended is a text with a line end.
-func ended(s string) string {
+// withNewline is a text with a line end.
+func withNewline(s string) string {
 	if strings.HasSuffix(s, "\n") {
 		return s
 	}
@@ -137,11 +137,11 @@ func ended(s string) string {
 }
 
 // swapTodos lets two Todos of one section, whose places both sides know, change places.
-func swapTodos(f *Files, p *filesPlanter) string {
+func swapTodos(f *Files, p *filesSelfTest) string {
 	for _, role := range []string{"agent", "user"} {
 		var both []*todoRow
 		for _, row := range p.r.rows {
-			if !row.archived && row.role == role && slices.Contains(p.against.order[role], row.id) {
+			if !row.archived && row.role == role && slices.Contains(p.expected.order[role], row.id) {
 				both = append(both, row)
 			}
 		}
@@ -149,10 +149,10 @@ func swapTodos(f *Files, p *filesPlanter) string {
 			continue
 		}
 		first, second := both[len(both)-2], both[len(both)-1]
-		before, a, _ := p.cut(first)
-		_, b, behind := p.cut(second)
+		before, a, _ := p.splitAround(first)
+		_, b, behind := p.splitAround(second)
 		part := markdown{lines: p.r.doc.lines[first.to:second.from], ends: p.r.doc.ends[first.to:second.from]}
-		f.State = []byte(before + ended(b) + part.String() + a + behind)
+		f.State = []byte(before + withNewline(b) + part.String() + a + behind)
 		return "places." + role
 	}
 	return ""
@@ -167,8 +167,8 @@ func alterField(row *todoRow, lines string) (spoilt, field string) {
 	return lines + "  <!-- loopx:todo " + field + "=planted -->\n", "." + field
 }
 
-// leased is the Todo whose lease is to be spoilt.
-func (p *filesPlanter) leased() string {
+// pickLease is the Todo whose lease is to be spoilt.
+func (p *filesSelfTest) pickLease() string {
 	ids := slices.Sorted(maps.Keys(p.r.view.leases))
 	if len(ids) == 0 {
 		return ""
@@ -176,26 +176,26 @@ func (p *filesPlanter) leased() string {
 	return ids[len(ids)/2]
 }
 
-func loseLease(f *Files, p *filesPlanter) string {
-	id := p.leased()
+func deleteLeaseFile(f *Files, p *filesSelfTest) string {
+	id := p.pickLease()
 	if id == "" {
 		return ""
 	}
 	delete(f.Leases, id+".json")
-	return place("leases", id)
+	return recordPath("leases", id)
 }
 
-func alterLease(f *Files, p *filesPlanter) string {
-	id := p.leased()
+func alterLease(f *Files, p *filesSelfTest) string {
+	id := p.pickLease()
 	if id == "" {
 		return ""
 	}
-	owner := []byte(quote(p.r.view.leases[id].string("owner")))
+	owner := []byte(quote(p.r.view.leases[id].stringMember("owner")))
 	name := id + ".json"
 	spoilt := bytes.Replace(f.Leases[name], append([]byte(`"owner": `), owner...), []byte(`"owner": "planted"`), 1)
 	if bytes.Equal(spoilt, f.Leases[name]) {
-		spoilt = []byte(p.r.view.leases[id].with("owner", newText("planted")).canonical())
+		spoilt = []byte(p.r.view.leases[id].withMember("owner", newText("planted")).canonical())
 	}
 	f.Leases[name] = spoilt
-	return place("leases", id) + ".owner"
+	return recordPath("leases", id) + ".owner"
 }

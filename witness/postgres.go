@@ -23,7 +23,7 @@ type postgres struct {
 // proves its rows is their order, their numbers and the head, and the comparison.
 func PostgreSQL(name string, db *sql.DB, tenant, goal string) *History {
 	p := postgres{db, tenant, goal}
-	return &History{Name: name, read: p.read, plant: p.plant}
+	return &History{Name: name, read: p.read, makeCopy: p.makeCopy}
 }
 
 // read reads in one transaction that sees one state and can change nothing.
@@ -46,36 +46,36 @@ type postgresTables struct {
 	schema, tenant, goal string
 }
 
-// chunk is how many rows are asked for at a time: who has seen enough waits for no more.
-const chunk = 16
+// rowsPerQuery is how many rows are asked for at a time: who has seen enough waits for no more.
+const rowsPerQuery = 16
 
 func (p postgresTables) read(ctx context.Context, h *header, visit func(*row) error) error {
-	if err := p.top(ctx, h); err != nil {
+	if err := p.readHeader(ctx, h); err != nil {
 		return err
 	}
-	states, count := memory{}, uint64(0)
+	states, count := cachingParser{}, uint64(0)
 	for {
 		before := count
-		err := p.rows(ctx, h, before, &states, func(t *row) error {
+		err := p.readChunk(ctx, h, before, &states, func(t *row) error {
 			if count++; t.cursor != count {
-				return t.defect("order", "cursor", "it should be %d", count)
+				return t.newDefect("order", "cursor", "it should be %d", count)
 			}
-			if t.revision != p.token(h, count) {
-				return t.defect("chain", "provider_revision", "it does not go with the cursor")
+			if t.revision != p.revisionString(h, count) {
+				return t.newDefect("chain", "provider_revision", "it does not go with the cursor")
 			}
 			return visit(t)
 		})
 		if err != nil {
 			return err
 		}
-		if count-before < chunk {
-			return p.noMore(ctx, count)
+		if count-before < rowsPerQuery {
+			return p.checkRowCount(ctx, count)
 		}
 	}
 }
 
-// noMore demands that there is no other row than those that were read.
-func (p postgresTables) noMore(ctx context.Context, read uint64) error {
+// checkRowCount demands that there is no other row than those that were read.
+func (p postgresTables) checkRowCount(ctx context.Context, read uint64) error {
 	var there uint64
 	err := p.db.QueryRowContext(ctx, "select count(*) from "+p.schema+".authority_commits where tenant_id = $1 and goal_id = $2", p.tenant, p.goal).Scan(&there)
 	if err == nil && there != read {
@@ -84,10 +84,10 @@ func (p postgresTables) noMore(ctx context.Context, read uint64) error {
 	return err
 }
 
-// rows reads the next chunk behind a cursor.
-func (p postgresTables) rows(ctx context.Context, h *header, after uint64, states *memory, visit func(*row) error) error {
-	return each(ctx, p.db, func(rows *sql.Rows) error {
-		t, err := p.scan(rows, h, states)
+// readChunk reads the next chunk behind a cursor.
+func (p postgresTables) readChunk(ctx context.Context, h *header, after uint64, states *cachingParser, visit func(*row) error) error {
+	return forEachRow(ctx, p.db, func(rows *sql.Rows) error {
+		t, err := p.scanRow(rows, h, states)
 		if err != nil {
 			return err
 		}
@@ -98,33 +98,33 @@ func (p postgresTables) rows(ctx context.Context, h *header, after uint64, state
 	  (select coalesce(json_agg(r.receipt order by r.receipt_index), '[]')::text from %[1]s.authority_receipts r
 	    where r.tenant_id = c.tenant_id and r.goal_id = c.goal_id and r.cursor = c.cursor)
 	  from %[1]s.authority_commits c where c.tenant_id = $1 and c.goal_id = $2 and c.cursor > $3
-	  order by c.cursor, c.provider_revision limit $4`, p.schema), p.tenant, p.goal, after, chunk)
+	  order by c.cursor, c.provider_revision limit $4`, p.schema), p.tenant, p.goal, after, rowsPerQuery)
 }
 
-func (p postgresTables) token(h *header, n uint64) string {
+func (p postgresTables) revisionString(h *header, n uint64) string {
 	return h.identity + ":" + strconv.FormatUint(n, 10)
 }
 
-func (p postgresTables) scan(rows *sql.Rows, h *header, states *memory) (*row, error) {
+func (p postgresTables) scanRow(rows *sql.Rows, h *header, states *cachingParser) (*row, error) {
 	var revision uint64
 	var projection, events, receipts string
 	t := &row{}
 	if err := rows.Scan(&t.cursor, &revision, &t.operation, &projection, &events, &receipts); err != nil {
 		return nil, err
 	}
-	t.revision = p.token(h, revision)
+	t.revision = p.revisionString(h, revision)
 	var errs [3]error
 	t.projection, errs[0] = states.parse(projection)
 	t.events, errs[1] = parse(events)
 	t.receipts, errs[2] = parse(receipts)
 	if err := errors.Join(errs[:]...); err != nil {
-		return nil, t.defect("format", "", "%v", err)
+		return nil, t.newDefect("format", "", "%v", err)
 	}
 	return t, nil
 }
 
-// top reads metadata and head.
-func (p postgresTables) top(ctx context.Context, h *header) error {
+// readHeader reads metadata and head.
+func (p postgresTables) readHeader(ctx context.Context, h *header) error {
 	var schema, projection string
 	var revision uint64
 	err := p.db.QueryRowContext(ctx, fmt.Sprintf(`select m.schema_version, m.store_identity, h.cursor, h.provider_revision, coalesce(h.head::text, 'null')
@@ -139,15 +139,15 @@ func (p postgresTables) top(ctx context.Context, h *header) error {
 	if schema != postgresV0 {
 		return &Defect{Check: "format", Field: "schema_version", Detail: "it is " + schema}
 	}
-	h.format, h.goal, h.revision = "postgresql-v0", p.goal, p.token(h, revision)
+	h.format, h.goal, h.revision = "postgresql-v0", p.goal, p.revisionString(h, revision)
 	if h.head, err = parse(projection); err != nil {
 		return &Defect{Check: "format", Field: "head", Detail: err.Error()}
 	}
 	return nil
 }
 
-// plant writes the rows into temporary tables, which only this connection sees.
-func (p postgres) plant(ctx context.Context, h header, rows []*row, edited uint64) (*History, error) {
+// makeCopy writes the rows into temporary tables, which only this connection sees.
+func (p postgres) makeCopy(ctx context.Context, h header, rows []*row, edited uint64) (*History, error) {
 	if edited > 0 {
 		return nil, errNoDigest
 	}
@@ -157,7 +157,7 @@ func (p postgres) plant(ctx context.Context, h header, rows []*row, edited uint6
 	}
 	t := postgresTables{conn, "pg_temp", p.tenant, p.goal}
 	close := func() error { return errors.Join(dropCopies(conn), conn.Close()) }
-	if err := t.fill(ctx, h, rows); err != nil {
+	if err := t.createAndFill(ctx, h, rows); err != nil {
 		return nil, errors.Join(err, close())
 	}
 	return &History{Name: "copy of " + h.identity, read: t.read, close: close}, nil
@@ -175,7 +175,7 @@ func dropCopies(conn *sql.Conn) error {
 	return nil
 }
 
-func (p postgresTables) fill(ctx context.Context, h header, rows []*row) error {
+func (p postgresTables) createAndFill(ctx context.Context, h header, rows []*row) error {
 	put := func(statement string, args ...any) error {
 		_, err := p.db.ExecContext(ctx, statement, args...)
 		return err

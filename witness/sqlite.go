@@ -23,18 +23,18 @@ const sqliteV2 = "loopx_sqlite_authority_store_v2"
 
 type sqlite struct {
 	db Database
-	// memory opens an empty database that vanishes when it is closed, for planted copies.
-	memory func() (*sql.DB, error)
+	// openMemory opens an empty database that vanishes when it is closed, for planted copies.
+	openMemory func() (*sql.DB, error)
 }
 
 // SQLite is a SQLite store of format v2. memory must open an empty private database.
 func SQLite(name string, db Database, memory func() (*sql.DB, error)) *History {
 	s := sqlite{db, memory}
-	return &History{Name: name, read: s.read, plant: s.plant}
+	return &History{Name: name, read: s.read, makeCopy: s.makeCopy}
 }
 
-// each runs a query and hands out its rows.
-func each(ctx context.Context, db Database, row func(*sql.Rows) error, query string, args ...any) (err error) {
+// forEachRow runs a query and hands out its rows.
+func forEachRow(ctx context.Context, db Database, row func(*sql.Rows) error, query string, args ...any) (err error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
@@ -49,21 +49,21 @@ func each(ctx context.Context, db Database, row func(*sql.Rows) error, query str
 }
 
 func (s sqlite) read(ctx context.Context, h *header, visit func(*row) error) error {
-	if err := s.top(ctx, h); err != nil {
+	if err := s.readHeader(ctx, h); err != nil {
 		return err
 	}
-	checkpoints, err := s.checkpoints(ctx)
+	checkpoints, err := s.readCheckpoints(ctx)
 	if err != nil {
 		return err
 	}
-	w := sqliteWalk{header: h, state: newObject(nil), checkpoints: checkpoints}
-	return each(ctx, s.db, func(rows *sql.Rows) error {
+	w := sqliteVerifier{header: h, state: newObject(nil), checkpoints: checkpoints}
+	return forEachRow(ctx, s.db, func(rows *sql.Rows) error {
 		var c commit
-		err := rows.Scan(&c.cursor, &c.operation, &c.digest, &c.state, &c.parent, &c.delta, &c.events, &c.receipts, &c.stored)
+		err := rows.Scan(&c.cursor, &c.operation, &c.digest, &c.state, &c.parent, &c.delta, &c.events, &c.receipts, &c.columnTypes)
 		if err != nil {
 			return err
 		}
-		t, err := w.next(c)
+		t, err := w.verifyNextRow(c)
 		if err != nil {
 			return err
 		}
@@ -72,8 +72,8 @@ func (s sqlite) read(ctx context.Context, h *header, visit func(*row) error) err
 	  typeof(delta) || typeof(events) || typeof(receipts) from commits order by cursor`)
 }
 
-// top reads metadata and head.
-func (s sqlite) top(ctx context.Context, h *header) error {
+// readHeader reads metadata and head.
+func (s sqlite) readHeader(ctx context.Context, h *header) error {
 	var schema, projection, state, stored string
 	var version int
 	if err := s.db.QueryRowContext(ctx, "pragma user_version").Scan(&version); err != nil {
@@ -103,11 +103,11 @@ func (s sqlite) top(ctx context.Context, h *header) error {
 	return nil
 }
 
-// checkpoints are the digests that the database claims for its whole states, by cursor,
+// readCheckpoints are the digests that the database claims for its whole states, by cursor,
 // each recomputed.
-func (s sqlite) checkpoints(ctx context.Context) (map[uint64]string, error) {
+func (s sqlite) readCheckpoints(ctx context.Context) (map[uint64]string, error) {
 	found := map[uint64]string{}
-	return found, each(ctx, s.db, func(rows *sql.Rows) error {
+	return found, forEachRow(ctx, s.db, func(rows *sql.Rows) error {
 		var cursor uint64
 		var projection, claimed string
 		if err := rows.Scan(&cursor, &projection, &claimed); err != nil {
@@ -129,10 +129,10 @@ type commit struct {
 	operation               string
 	digest, state, parent   string
 	delta, events, receipts string
-	stored                  string // the types of these three columns
+	columnTypes             string // the types of these three columns
 }
 
-type sqliteWalk struct {
+type sqliteVerifier struct {
 	header      *header
 	state       *value
 	parent      string
@@ -140,14 +140,14 @@ type sqliteWalk struct {
 	checkpoints map[uint64]string
 }
 
-func (w *sqliteWalk) next(c commit) (*row, error) {
+func (w *sqliteVerifier) verifyNextRow(c commit) (*row, error) {
 	w.count++
 	t := &row{cursor: c.cursor, operation: c.operation, revision: w.header.identity + ":" + strconv.FormatUint(c.cursor, 10)}
 	if c.cursor != w.count {
-		return nil, t.defect("order", "cursor", "it should be %d", w.count)
+		return nil, t.newDefect("order", "cursor", "it should be %d", w.count)
 	}
-	if c.stored != "texttexttext" {
-		return nil, t.defect("format", "delta", "it, events or receipts are not stored as text")
+	if c.columnTypes != "texttexttext" {
+		return nil, t.newDefect("format", "delta", "it, events or receipts are not stored as text")
 	}
 	for _, column := range []struct {
 		name, in string
@@ -155,31 +155,31 @@ func (w *sqliteWalk) next(c commit) (*row, error) {
 	}{{"events", c.events, &t.events}, {"receipts", c.receipts, &t.receipts}, {"delta", c.delta, &t.projection}} {
 		v, err := parse(column.in)
 		if err != nil {
-			return nil, t.defect("format", column.name, "%v", err)
+			return nil, t.newDefect("format", column.name, "%v", err)
 		}
 		*column.to = v
 	}
-	next, err := apply(w.state, t.projection)
+	next, err := applyDelta(w.state, t.projection)
 	if err != nil {
-		return nil, t.defect("chain", "delta", "%v", err)
+		return nil, t.newDefect("chain", "delta", "%v", err)
 	}
 	t.projection = next
-	return t, w.proved(c, t)
+	return t, w.verifyDigests(c, t)
 }
 
-// proved recomputes the three digests of a row and looks for its checkpoint.
-func (w *sqliteWalk) proved(c commit, t *row) error {
+// verifyDigests recomputes the three digests of a row and looks for its checkpoint.
+func (w *sqliteVerifier) verifyDigests(c commit, t *row) error {
 	state := digest(t.projection.canonical())
 	checkpoint, there := w.checkpoints[c.cursor]
 	switch {
 	case c.parent != w.parent:
-		return t.defect("chain", "parent_state_digest", "it is not the state digest of the row before")
+		return t.newDefect("chain", "parent_state_digest", "it is not the state digest of the row before")
 	case c.state != state:
-		return t.defect("chain", "state_digest", "it is not that of the replayed state")
+		return t.newDefect("chain", "state_digest", "it is not that of the replayed state")
 	case c.digest != commitDigest(w.header.identity, t):
-		return t.defect("chain", "commit_digest", "it is not that of the row")
+		return t.newDefect("chain", "commit_digest", "it is not that of the row")
 	case (c.cursor-1)%checkpointEvery == 0 && (!there || checkpoint != state):
-		return t.defect("chain", "checkpoint", "it is missing or of another state")
+		return t.newDefect("chain", "checkpoint", "it is missing or of another state")
 	}
 	w.state, w.parent = t.projection, state
 	return nil
@@ -190,7 +190,7 @@ func commitDigest(identity string, t *row) string {
 	if t.cursor > 1 {
 		expected = identity + ":" + strconv.FormatUint(t.cursor-1, 10)
 	}
-	return digest(pairs("events", t.events, "expected_provider_revision", textOrNull(expected), "next_projection", t.projection,
+	return digest(objectOf("events", t.events, "expected_provider_revision", textOrNull(expected), "next_projection", t.projection,
 		"operation_id", newText(t.operation), "receipts", t.receipts).canonical())
 }
 
@@ -204,9 +204,9 @@ var copyTables = []string{
 	"pragma user_version = 2",
 }
 
-// plant writes the rows into a private database, every digest right but one.
-func (s sqlite) plant(ctx context.Context, h header, rows []*row, edited uint64) (_ *History, err error) {
-	db, err := s.memory()
+// makeCopy writes the rows into a private database, every digest right but one.
+func (s sqlite) makeCopy(ctx context.Context, h header, rows []*row, edited uint64) (_ *History, err error) {
+	db, err := s.openMemory()
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +214,7 @@ func (s sqlite) plant(ctx context.Context, h header, rows []*row, edited uint64)
 	if err := fillSQLite(ctx, db, h, rows, edited); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	copied := SQLite("copy of "+h.identity, db, s.memory)
+	copied := SQLite("copy of "+h.identity, db, s.openMemory)
 	copied.close = db.Close
 	return copied, nil
 }
@@ -230,7 +230,7 @@ func fillSQLite(ctx context.Context, db Database, h header, rows []*row, edited 
 		placed := *t
 		placed.cursor = uint64(i) + 1
 		now := sql.NullString{String: digest(t.projection.canonical()), Valid: true}
-		if err := putCommit(ctx, db, h, &placed, difference(state, t.projection), now, parent); err != nil {
+		if err := insertCommit(ctx, db, h, &placed, buildDelta(state, t.projection), now, parent); err != nil {
 			return err
 		}
 		state, parent = t.projection, now
@@ -244,7 +244,7 @@ func fillSQLite(ctx context.Context, db Database, h header, rows []*row, edited 
 	return errors.Join(err, err2)
 }
 
-func putCommit(ctx context.Context, db Database, h header, t *row, delta *value, state, parent sql.NullString) error {
+func insertCommit(ctx context.Context, db Database, h header, t *row, delta *value, state, parent sql.NullString) error {
 	if (t.cursor-1)%checkpointEvery == 0 {
 		if _, err := db.ExecContext(ctx, "insert into checkpoints values (?, ?, ?)", t.cursor, t.projection.canonical(), state.String); err != nil {
 			return err

@@ -27,7 +27,7 @@ func TestStoresAnswerWhatTheyHold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := reading(t, stored(t, "file-v1-small", "store"))
+	r := mustRead(t, fixtureHistory(t, "file-v1-small", "store"))
 	check, err := Ask(context.Background(), r, store)
 	if err != nil || check.Total != 0 || check.Compared < 100 {
 		t.Errorf("%v, %d of %d differ: %v", err, check.Total, check.Compared, check.Findings)
@@ -60,13 +60,13 @@ func TestPostgreSQL_Slow(t *testing.T) {
 	}
 	defer pool.Close()
 	history := PostgreSQL("postgresql", pool, "tenant-a", "goal-small")
-	r := reading(t, history)
+	r := mustRead(t, history)
 	before := db.Text(t, "select string_agg(c::text, '|' order by cursor) from loopx_control_plane.authority_commits c")
 	want := fixture.Expected(t, "postgresql-v0-small")
 	if r.header.revision != want.Load.ProviderRevision || len(r.rows) != len(want.CommitResults) {
 		t.Errorf("head %s after %d rows, LoopX %s", r.header.revision, len(r.rows), want.Load.ProviderRevision)
 	}
-	c, err := Compare(context.Background(), reading(t, stored(t, "file-v1-small", "store")), r, 0)
+	c, err := Compare(context.Background(), mustRead(t, fixtureHistory(t, "file-v1-small", "store")), r, 0)
 	if err != nil || !c.Alike() {
 		t.Errorf("the same history in a file journal: %v %+v", err, c)
 	}

@@ -14,12 +14,12 @@ import (
 
 // Value kinds.
 const (
-	null   = 'n'
-	truth  = 'b'
-	number = '0'
-	text   = 's'
-	list   = 'a'
-	object = 'o'
+	null    = 'n'
+	boolean = 'b'
+	number  = '0'
+	text    = 's'
+	list    = 'a'
+	object  = 'o'
 )
 
 // value is a JSON value that is never changed once made: states share what they have in
@@ -38,8 +38,8 @@ func newObject(members map[string]*value) *value {
 	return &value{kind: object, members: members}
 }
 
-// pairs makes an object of names and values.
-func pairs(namesAndValues ...any) *value {
+// objectOf makes an object of names and values.
+func objectOf(namesAndValues ...any) *value {
 	members := map[string]*value{}
 	for i := 0; i < len(namesAndValues); i += 2 {
 		members[namesAndValues[i].(string)] = namesAndValues[i+1].(*value)
@@ -61,18 +61,18 @@ func (v *value) canonical() string {
 		return v.printed
 	}
 	var b strings.Builder
-	b.Grow(v.length())
+	b.Grow(v.sizeHint())
 	if v.kind == list {
 		b.WriteByte('[')
 		for i, element := range v.list {
-			comma(&b, i)
+			writeComma(&b, i)
 			b.WriteString(element.canonical())
 		}
 		b.WriteByte(']')
 	} else {
 		b.WriteByte('{')
 		for i, key := range v.keys() {
-			comma(&b, i)
+			writeComma(&b, i)
 			b.WriteString(quote(key))
 			b.WriteByte(':')
 			b.WriteString(v.members[key].canonical())
@@ -83,8 +83,8 @@ func (v *value) canonical() string {
 	return v.printed
 }
 
-// length is at least that of the parts' printed forms.
-func (v *value) length() int {
+// sizeHint is at least that of the parts' printed forms.
+func (v *value) sizeHint() int {
 	n := len("[]")
 	for _, element := range v.list {
 		n += len(element.canonical()) + len(",")
@@ -95,7 +95,7 @@ func (v *value) length() int {
 	return n
 }
 
-func comma(b *strings.Builder, i int) {
+func writeComma(b *strings.Builder, i int) {
 	if i > 0 {
 		b.WriteByte(',')
 	}
@@ -103,16 +103,18 @@ func comma(b *strings.Builder, i int) {
 
 // keys are in code-point order, but keys that look like array indexes come first, by number.
 func (v *value) keys() []string {
-	return slices.SortedFunc(maps.Keys(v.members), inOrder)
+	return slices.SortedFunc(maps.Keys(v.members), compareKeys)
 }
 
-func inOrder(a, b string) int { return cmp.Or(cmp.Compare(index(a), index(b)), cmp.Compare(a, b)) }
+func compareKeys(a, b string) int {
+	return cmp.Or(cmp.Compare(arrayIndex(a), arrayIndex(b)), cmp.Compare(a, b))
+}
 
 // notIndex is more than every index key.
 const notIndex = 1<<32 - 1
 
-// index is the number of a key that JavaScript takes for an array index.
-func index(key string) uint64 {
+// arrayIndex is the number of a key that JavaScript takes for an array index.
+func arrayIndex(key string) uint64 {
 	if key == "" || key[0] < '0' || key[0] > '9' {
 		return notIndex
 	}
@@ -131,7 +133,7 @@ func quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')
 	for len(s) > 0 {
-		if unit := surrogate(s); unit != 0 {
+		if unit := leadingSurrogate(s); unit != 0 {
 			b.WriteString(`\u` + strconv.FormatUint(uint64(unit), 16))
 			s = s[3:]
 			continue
@@ -150,8 +152,8 @@ func quote(s string) string {
 	return b.String()
 }
 
-// surrogate is the lone surrogate that a string begins with in its three-byte form, or 0.
-func surrogate(s string) uint16 {
+// leadingSurrogate is the lone surrogate that a string begins with in its three-byte form, or 0.
+func leadingSurrogate(s string) uint16 {
 	if len(s) < 3 || s[0] != 0xed || s[1] < 0xa0 {
 		return 0
 	}
@@ -182,8 +184,8 @@ func (v *value) member(name string) *value {
 	return v.members[name]
 }
 
-// string is the text of a member, or empty.
-func (v *value) string(name string) string {
+// stringMember is the text of a member, or empty.
+func (v *value) stringMember(name string) string {
 	m := v.member(name)
 	if m == nil || m.kind != text {
 		return ""
@@ -191,8 +193,8 @@ func (v *value) string(name string) string {
 	return m.str
 }
 
-// elements are those of a member that is a list.
-func (v *value) elements(name string) []*value {
+// listMember are those of a member that is a list.
+func (v *value) listMember(name string) []*value {
 	m := v.member(name)
 	if m == nil || m.kind != list {
 		return nil
@@ -200,14 +202,14 @@ func (v *value) elements(name string) []*value {
 	return m.list
 }
 
-// only reports whether an object has exactly these members.
-func (v *value) only(names ...string) bool {
+// hasExactMembers reports whether an object has exactly these members.
+func (v *value) hasExactMembers(names ...string) bool {
 	return v != nil && v.kind == object && len(v.members) == len(names) &&
 		!slices.ContainsFunc(names, func(name string) bool { return v.members[name] == nil })
 }
 
-// with is the object with one member replaced; nil removes it.
-func (v *value) with(name string, member *value) *value {
+// withMember is the object with one member replaced; nil removes it.
+func (v *value) withMember(name string, member *value) *value {
 	members := map[string]*value{}
 	maps.Copy(members, v.members)
 	members[name] = member

@@ -19,8 +19,8 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
 func inMemory() (*sql.DB, error) { return sql.Open("sqlite", ":memory:") }
 
-// stored is the history in a fixture's folder.
-func stored(t *testing.T, elem ...string) *History {
+// fixtureHistory is the history in a fixture's folder.
+func fixtureHistory(t *testing.T, elem ...string) *History {
 	t.Helper()
 	dir := fixture.Path(t, elem...)
 	entries, err := os.ReadDir(dir)
@@ -31,7 +31,7 @@ func stored(t *testing.T, elem ...string) *History {
 		path := filepath.Join(dir, e.Name())
 		switch {
 		case strings.HasSuffix(path, ".sqlite"):
-			return SQLite(elem[0], opened(t, path), inMemory)
+			return SQLite(elem[0], openFixtureDB(t, path), inMemory)
 		case strings.HasPrefix(e.Name(), "authority-store-"):
 			h, err := FileJournal(elem[0], path, filepath.Join(dir, "store-identity"))
 			if err != nil {
@@ -50,7 +50,7 @@ func stored(t *testing.T, elem ...string) *History {
 	return nil
 }
 
-func opened(t *testing.T, path string) *sql.DB {
+func openFixtureDB(t *testing.T, path string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+path+"?mode=ro&immutable=1")
 	if err != nil {
@@ -64,7 +64,7 @@ func opened(t *testing.T, path string) *sql.DB {
 	return db
 }
 
-func reading(t *testing.T, h *History) *Reading {
+func mustRead(t *testing.T, h *History) *Reading {
 	t.Helper()
 	r, err := Read(context.Background(), h)
 	if err != nil {
@@ -111,21 +111,21 @@ func TestDeltasLeadWhereLoopXSays(t *testing.T) {
 		State    string `json:"state_digest"`
 	}
 	for i, c := range fixture.Lines[step](t, "canonical", "deltas.jsonl") {
-		before, delta, after := must(t, c.Previous), must(t, c.Delta), must(t, c.Next)
+		before, delta, after := mustParse(t, c.Previous), mustParse(t, c.Delta), mustParse(t, c.Next)
 		text := before.canonical()
-		for _, d := range []*value{delta, difference(before, after)} {
-			got, err := apply(before, d)
+		for _, d := range []*value{delta, buildDelta(before, after)} {
+			got, err := applyDelta(before, d)
 			if err != nil || digest(got.canonical()) != c.State {
 				t.Errorf("line %d: %v", i+1, err)
 			}
 		}
-		if again := must(t, c.Previous); again.canonical() != text {
+		if again := mustParse(t, c.Previous); again.canonical() != text {
 			t.Errorf("line %d: the state before was changed", i+1)
 		}
 	}
 }
 
-func must(t *testing.T, text string) *value {
+func mustParse(t *testing.T, text string) *value {
 	t.Helper()
 	v, err := parse(text)
 	if err != nil {
@@ -138,19 +138,19 @@ func must(t *testing.T, text string) *value {
 func TestReadsWhatLoopXWrote(t *testing.T) {
 	for _, name := range []string{"file-v0-small", "file-v0-traps", "file-v0-mixed", "file-v1-small", "file-v1-traps", "sqlite-v2-small", "sqlite-v2-traps",
 		"migrated-file-v0-to-v1-small", "migrated-sqlite-v1-to-v2-small"} {
-		r := reading(t, stored(t, name, "store"))
+		r := mustRead(t, fixtureHistory(t, name, "store"))
 		want := fixture.Expected(t, name)
 		if r.header.revision != want.Load.ProviderRevision || r.header.identity != want.Identity.StoreIdentity {
 			t.Errorf("%s: head %s of %s, LoopX %s of %s", name, r.header.revision, r.header.identity, want.Load.ProviderRevision, want.Identity.StoreIdentity)
 		}
-		if head := must(t, string(want.Load.Head)); head.canonical() != r.header.head.canonical() {
+		if head := mustParse(t, string(want.Load.Head)); head.canonical() != r.header.head.canonical() {
 			t.Errorf("%s: another head", name)
 		}
 		for i, receipt := range want.Receipts {
 			if receipt.Result.Status != "found" {
 				continue
 			}
-			if got := r.receiptOf(string(receipt.OperationID)); got != digest(must(t, string(receipt.Result.Receipts)).canonical()) {
+			if got := r.receiptOf(string(receipt.OperationID)); got != digest(mustParse(t, string(receipt.Result.Receipts)).canonical()) {
 				t.Errorf("%s: receipt %d differs from LoopX's", name, i)
 			}
 		}
@@ -169,9 +169,9 @@ func (r *Reading) receiptOf(operation string) string {
 
 // One history in five formats is one history: the same rows, the same logical digest.
 func TestFormatsOfOneHistoryAreAlike(t *testing.T) {
-	left := reading(t, stored(t, "goal-file-v0", "runtime", "authority", "file-v0"))
-	for _, other := range []*History{stored(t, "goal-file-v1", "runtime", "authority", "file-v0"), stored(t, "archive-goal-file-v1")} {
-		right := reading(t, other)
+	left := mustRead(t, fixtureHistory(t, "goal-file-v0", "runtime", "authority", "file-v0"))
+	for _, other := range []*History{fixtureHistory(t, "goal-file-v1", "runtime", "authority", "file-v0"), fixtureHistory(t, "archive-goal-file-v1")} {
+		right := mustRead(t, other)
 		c, err := Compare(context.Background(), left, right, 0)
 		if err != nil || !c.Alike() || left.Logical != right.Logical {
 			t.Errorf("%s: %v %+v", other.Name, err, c)
@@ -220,7 +220,7 @@ func readDefect(t *testing.T, d fixture.Defect) error {
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		if strings.HasSuffix(path, ".sqlite") {
-			h, err = SQLite(d.Name, opened(t, path), inMemory), nil
+			h, err = SQLite(d.Name, openFixtureDB(t, path), inMemory), nil
 		} else if strings.HasPrefix(e.Name(), "authority-store-") {
 			h, err = FileJournal(d.Name, path, filepath.Join(dir, "store-identity"))
 		}
@@ -240,7 +240,7 @@ func TestFindsEveryChangedArchive(t *testing.T) {
 	}
 	refused := 0
 	for _, c := range fixture.Lines[changed](t, "archive-tampered", "cases.jsonl") {
-		_, err := Read(context.Background(), archive{c.Archive}.history(c.Case))
+		_, err := Read(context.Background(), archive{c.Archive}.asHistory(c.Case))
 		if c.Exit != 0 && err == nil {
 			t.Errorf("%s was accepted", c.Case)
 		}
