@@ -7,13 +7,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// CheckAnswers: what a store answers is what the witness read by itself.
+// CheckAnswers is the check that a store's driver returns the same data that this package read independently.
 const CheckAnswers = "answers"
 
-// Ask puts the questions of the store contract to a store and holds the answers
-// against what was read without it: the head, the receipts of every operation, an
-// operation that never was, and pages of several sizes from the start, the middle and
-// the end.
+// Ask queries a store through its driver and compares the results with the independent reading r. It requests the
+// head, the receipts of every operation, an operation that does not exist, and pages of several sizes from the
+// start, the middle and the end.
 func Ask(ctx context.Context, r *Reading, store authority.Reader) (Check, error) {
 	a := driverChecker{r: r, check: Check{Name: CheckAnswers}}
 	head, err := store.Load(ctx)
@@ -53,7 +52,7 @@ func (a *driverChecker) recordResult(t rowDigests, field string, alike bool) {
 	}
 }
 
-// checkPages reads windows of the history, page by page.
+// checkPages reads pages of several sizes at several offsets and checks each one.
 func (a *driverChecker) checkPages(ctx context.Context, store authority.Reader) error {
 	n := len(a.r.rows)
 	for _, size := range []int{1, 7, 64} {

@@ -19,10 +19,10 @@ var (
 	archiveSeal   = []string{"kind", "cursor", "projection_sha256", "previous_sha256", "sha256"}
 )
 
-// archive is LoopX's portable archive in memory: one JSON object a line.
+// archive is LoopX's portable archive in memory: one JSON object per line.
 type archive struct{ lines string }
 
-// Archive is LoopX's portable archive. Its kind is that of the store it came from.
+// Archive returns the history in a portable archive of LoopX. Its kind is that of the store it came from.
 func Archive(name, path string) (*History, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -35,7 +35,7 @@ func (a archive) asHistory(name string) *History {
 	return &History{Name: name, read: a.read, makeCopy: copyToArchive}
 }
 
-// archiveVerifier goes from line to line.
+// archiveVerifier holds the state that is needed to verify an archive line by line.
 type archiveVerifier struct {
 	header     *header
 	previous   string // sha256 of the line before
@@ -76,7 +76,7 @@ func (a archive) read(ctx context.Context, h *header, visit func(*row) error) er
 	return nil
 }
 
-// verifyLine proves a line by its own digest and the link to the one before.
+// verifyLine parses a line and verifies its own digest and its link to the previous line.
 func (w *archiveVerifier) verifyLine(s string) (*value, error) {
 	at := authority.Cursor(w.count + 1)
 	v, err := parse(s)
@@ -96,7 +96,7 @@ func (w *archiveVerifier) verifyLine(s string) (*value, error) {
 	return v, nil
 }
 
-// decodeLine returns the transaction of a line, nil for header and seal.
+// decodeLine returns the transaction in a line, or nil for the header and the seal.
 func (w *archiveVerifier) decodeLine(v *value) (*row, error) {
 	h := w.header
 	switch kind := v.stringMember("kind"); {
@@ -139,7 +139,7 @@ func (w *archiveVerifier) decodeTransaction(v *value) (*row, error) {
 	return t, nil
 }
 
-// copyToArchive writes the rows as an archive, in memory, every digest right but one.
+// copyToArchive writes the rows as an in-memory archive. If edited is not 0, it corrupts the digest of that row.
 func copyToArchive(_ context.Context, h header, rows []*row, edited uint64) (*History, error) {
 	last := rows[len(rows)-1]
 	count := newText(strconv.Itoa(len(rows)))

@@ -11,8 +11,8 @@ import (
 // Checks of a comparison, in the order of a report.
 const (
 	CheckHead     = "head"     // the newest state
-	CheckReceipts = "receipts" // of every operation id of either side
-	CheckOrder    = "order"    // which operation stands at which cursor
+	CheckReceipts = "receipts" // the receipts of every operation id on either side
+	CheckOrder    = "order"    // which operation is at which cursor
 	CheckScans    = "scans"    // events and projection of every row
 )
 
@@ -21,10 +21,10 @@ type Finding struct {
 	Check       string
 	Cursor      authority.Cursor
 	OperationID string
-	// Field is the JSON path of the first difference there. Keys that are no plain
-	// names are shown by the start of their SHA-256.
+	// Field is the JSON path of the first difference. A key that is not a plain identifier is shown as the start
+	// of its SHA-256.
 	Field string
-	// Left and Right are SHA-256 of what stands there, or "absent".
+	// Left and Right are the SHA-256 of each side's value, or "absent".
 	Left, Right string
 }
 
@@ -32,11 +32,11 @@ type Finding struct {
 type Check struct {
 	Name     string
 	Compared uint64
-	Total    uint64    // of all findings
-	Findings []Finding // the first of them
+	Total    uint64    // number of findings
+	Findings []Finding // the first few findings
 }
 
-// addFinding counts a finding and lists it if it is one of the first.
+// addFinding counts a finding, and lists it unless maxListedFindings are already listed.
 func (c *Check) addFinding(f Finding) {
 	f.Check = c.Name
 	if c.Total++; len(c.Findings) < maxListedFindings {
@@ -44,13 +44,13 @@ func (c *Check) addFinding(f Finding) {
 	}
 }
 
-// Comparison is two histories held against each other.
+// Comparison is the result of comparing two histories.
 type Comparison struct {
 	Left, Right string // names of the arms
 	Checks      []Check
 }
 
-// Alike reports whether no check found anything and something was compared.
+// Alike reports whether every check compared something and found no difference.
 func (c Comparison) Alike() bool {
 	for _, check := range c.Checks {
 		if check.Total > 0 || check.Compared == 0 {
@@ -63,9 +63,8 @@ func (c Comparison) Alike() bool {
 // maxListedFindings is how many findings of a check are listed; all are counted.
 const maxListedFindings = 20
 
-// Compare holds two histories against each other, rows 1 to through of the left one
-// against all of the right one; through 0 is all of both. Provider revisions belong to
-// one store and are not compared.
+// Compare compares rows 1 to through of the left history with all rows of the right one. If through is 0, it
+// compares both in full. Provider revisions are specific to a store and are not compared.
 func Compare(ctx context.Context, left, right *Reading, through uint64) (Comparison, error) {
 	rows := left.rows
 	if through > 0 && through < uint64(len(rows)) {
@@ -96,7 +95,7 @@ func (p *historyComparer) compareHeads() {
 	p.compareDigests(CheckHead, "projection", l, r, l.projection, r.projection, func(t *row) *value { return t.projection })
 }
 
-// compareReceipts asks both sides for every operation id that either has.
+// compareReceipts compares the receipts of every operation id that either side has.
 func (p *historyComparer) compareReceipts() {
 	byID := func(rows []rowDigests) map[string]rowDigests {
 		of := map[string]rowDigests{}
@@ -121,7 +120,7 @@ func (p *historyComparer) compareReceipts() {
 	}
 }
 
-// compareRows goes through both in step.
+// compareRows compares the two histories cursor by cursor.
 func (p *historyComparer) compareRows() {
 	for i := range max(len(p.l), len(p.r)) {
 		p.checks[CheckOrder].Compared++
@@ -146,7 +145,7 @@ func presentOrAbsent(rows []rowDigests, i int) string {
 	return "absent"
 }
 
-// compareDigests compares two digests and names the first field where they differ.
+// compareDigests compares two digests. For a check's first mismatch it also finds the field that differs.
 func (p *historyComparer) compareDigests(check, part string, l, r rowDigests, a, b string, of func(*row) *value) {
 	p.checks[check].Compared++
 	if a == b {
@@ -159,7 +158,7 @@ func (p *historyComparer) compareDigests(check, part string, l, r rowDigests, a,
 	p.checks[check].addFinding(f)
 }
 
-// locateDifference reads both rows again, whole.
+// locateDifference rereads both rows in full and sets the first differing field in f.
 func (p *historyComparer) locateDifference(f *Finding, l, r uint64, of func(*row) *value) error {
 	a, err := p.left.rowAt(p.ctx, l)
 	if err != nil || a == nil {
@@ -181,7 +180,7 @@ func digestOrAbsent(v *value) string {
 	return digest(v.canonical())
 }
 
-// firstDifference is the path to the first difference of two values, and what stands there.
+// firstDifference returns the path to the first difference between two values, and each side's value there.
 func firstDifference(a, b *value) (path string, x, y *value) {
 	switch {
 	case a.kind == object && b.kind == object:
@@ -218,7 +217,8 @@ func elementOrNil(elements []*value, i int) *value {
 	return nil
 }
 
-// redactKey is a key, or the start of its digest where it could be somebody's text.
+// redactKey returns a key that is a plain identifier unchanged. Any other key may be a user's text, and is
+// replaced by the start of its digest.
 func redactKey(key string) string {
 	for _, r := range key {
 		if !(r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z') {

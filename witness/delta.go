@@ -7,10 +7,10 @@ import (
 	"strconv"
 )
 
-// deltaSchema of a state delta, in a file journal of format v1, a SQLite store and an archive.
+// deltaSchema is the schema of a state delta in a v1 journal, a SQLite store and an archive.
 const deltaSchema = "authority_state_delta_v0"
 
-// applyDelta replays a delta on a state, which stays as it is.
+// applyDelta returns the state that results from a delta. It does not modify state.
 func applyDelta(state, delta *value) (*value, error) {
 	if !delta.hasExactMembers("schema_version", "operations") || delta.stringMember("schema_version") != deltaSchema || delta.member("operations").kind != list {
 		return nil, errors.New("it is no " + deltaSchema)
@@ -25,7 +25,7 @@ func applyDelta(state, delta *value) (*value, error) {
 	return state, nil
 }
 
-// applyAtPath goes down the path and makes each object on it anew.
+// applyAtPath applies one operation at the end of path, copying each object along the path.
 func applyAtPath(at, operation *value, path []*value) (*value, error) {
 	if len(path) == 0 || path[0].kind != text {
 		return nil, errors.New("it has no path of strings")
@@ -67,8 +67,8 @@ func applyToMember(at, operation *value, key string) (*value, error) {
 	return nil, errors.New("it is none of set, remove and splice that fit")
 }
 
-// buildDelta is a delta from one state to the next that enters no member: longer than
-// LoopX's, and as valid.
+// buildDelta returns a delta between two states that changes only top-level members. It is longer than LoopX's,
+// but equally valid.
 func buildDelta(before, after *value) *value {
 	var operations []*value
 	for _, key := range after.keys() {
@@ -85,7 +85,8 @@ func buildDelta(before, after *value) *value {
 	return objectOf("schema_version", newText(deltaSchema), "operations", newList(operations))
 }
 
-// buildOperation is one step: of two lists, what lies between what they have in common.
+// buildOperation returns the operation that turns old into now. For two lists it is a splice of the part between
+// their common prefix and suffix; otherwise it sets the new value.
 func buildOperation(path, old, now *value) *value {
 	if old == nil || old.kind != list || now.kind != list {
 		return objectOf("op", newText("set"), "path", path, "value", now)

@@ -1,13 +1,12 @@
-// Package witness reads histories a second time, to contradict the rest of this
-// program where it is wrong. It has a parser and printer of LoopX's canonical JSON, and
-// readers of the file journal (v0 and v1), the SQLite and the PostgreSQL store, the
-// portable archive and the legacy files that are its own: plain, slow, from the
-// description in docs/formats.md, and without one line of the code that imports. From
-// package authority it takes type names alone, which a test holds it to.
+// Package witness is a second, independent reader of a Goal's stores, used to detect mistakes in the rest of this
+// program. It has its own parser and printer of LoopX's canonical JSON, and its own readers of the JSON journal
+// (v0 and v1), SQLite, PostgreSQL, the portable archive and the Markdown files. They are simple and slow, follow
+// the description in docs/formats.md, and share no code with the importer. From package authority it uses only
+// types and constants, which a test enforces.
 //
-// [Read] proves one history by its own chain. [Compare] holds two against each other.
-// [Prove] then plants known differences on a copy and demands that each is found: a
-// verifier that finds nothing in a spoilt copy proves nothing about a good one.
-// [ReadFiles], [CompareFiles] and [ProveFiles] do the same for legacy files, which have
-// no history: what this naive reader of their grammar does not know it names and leaves out.
+// [Read] verifies one history against its own chain of digests. [Compare] compares two histories. [Prove] is a
+// self-test: it plants known differences in copies and checks that each is found, because a comparison that misses
+// a corrupted copy says nothing about a good one. [ReadFiles], [CompareFiles] and [ProveFiles] do the same for
+// Markdown files, which have no history. Syntax that this simple reader does not know is reported and left out of
+// the comparison.
 package witness

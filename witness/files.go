@@ -13,16 +13,16 @@ import (
 	"strings"
 )
 
-// Files are the legacy files of a Goal as they lie: its state file with the archive in
-// it, and its lease files by name.
+// Files is the raw content of a Goal's Markdown files: the state file, including its archive section, and the
+// lease files by name.
 type Files struct {
 	Goal   string
 	State  []byte
 	Leases map[string][]byte
 }
 
-// LoadFiles reads the legacy files of a Goal. Nobody may write to them meanwhile. What is
-// no lease record by its name (locks, residue, folders) is left out.
+// LoadFiles reads a Goal's Markdown files, which must not be written meanwhile. It skips folders and files that
+// are not named like a lease, such as locks and temporary files.
 func LoadFiles(goal, stateFile, leaseDir string) (Files, error) {
 	f := Files{Goal: goal, Leases: map[string][]byte{}}
 	var err error
@@ -47,30 +47,30 @@ func LoadFiles(goal, stateFile, leaseDir string) (Files, error) {
 	return f, nil
 }
 
-// Same reports whether both say the same, byte for byte.
+// Same reports whether both sets of files are identical, byte for byte.
 func (f Files) Same(other Files) bool {
 	return bytes.Equal(f.State, other.State) && maps.EqualFunc(f.Leases, other.Leases, bytes.Equal)
 }
 
-// FilesReading is what legacy files say.
+// FilesReading is the parsed content of a Goal's Markdown files.
 type FilesReading struct {
-	Name      string // of the arm, in what is reported
+	Name      string // the arm's name in reports
 	files     Files
 	doc       *markdown
-	rows      []*todoRow // those that a head can have
+	rows      []*todoRow // the Todos that belong in a head
 	view      view
 	skipped   []Unjudged
 	classless int // Todos whose lines name no task class
 }
 
-// Unjudged is what this reader cannot judge of legacy files, and why: it is left out on
-// both sides of a comparison.
+// Unjudged is a part of the Markdown files that this reader cannot interpret, and why. It is left out on both
+// sides of a comparison.
 type Unjudged struct{ What, Why string }
 
-// NotJudged lists what was left out.
+// NotJudged lists the parts of the files that are left out of comparisons.
 func (r *FilesReading) NotJudged() []Unjudged { return r.skipped }
 
-// ReadFiles reads legacy files. What stands against them by themselves is a *Defect.
+// ReadFiles parses Markdown files. It reports an inconsistency within them as a *Defect.
 func ReadFiles(name string, f Files) (*FilesReading, error) {
 	r := &FilesReading{Name: name, files: f, doc: newMarkdown(string(f.State)), view: newView(f.Goal)}
 	var err error
@@ -95,8 +95,8 @@ func ReadFiles(name string, f Files) (*FilesReading, error) {
 
 var derivedIDPattern = lazyRegexp(`^todo_[0-9a-f]{12}$`)
 
-// roleFromDerivedID finds the role that LoopX made a Todo's id of: it is a SHA-1 of role, heading, place and text. It
-// is empty for an id that was made of something else.
+// roleFromDerivedID recovers a Todo's role from an id that LoopX derived as the SHA-1 of role, heading, position
+// and text. It returns "" for any other id.
 func (m *markdown) roleFromDerivedID(id, body string) string {
 	if !derivedIDPattern().MatchString(id) {
 		return ""
@@ -128,7 +128,7 @@ func derivedID(role, heading string, place int, body string) string {
 	return "todo_" + hex.EncodeToString(sum[:6])
 }
 
-// addTodo puts a row into the view, unless it is an archived one that enters no head.
+// addTodo adds a Todo to the view. It skips an archived one without an id or a role, which no head contains.
 func (r *FilesReading) addTodo(row *todoRow) error {
 	id := row.fields["todo_id"].stringOrEmpty()
 	role := row.role
@@ -178,7 +178,7 @@ func (r *FilesReading) addTodo(row *todoRow) error {
 	return nil
 }
 
-// addLeases puts those of active Todos into the view: others stay outside of any head.
+// addLeases checks all lease files and adds those of active Todos to the view. A head contains no other leases.
 func (r *FilesReading) addLeases() error {
 	for name, text := range r.files.Leases {
 		id := strings.TrimSuffix(name, ".json")

@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Defect is what stands against one history by itself.
+// Defect is an inconsistency within one history, found without comparing it with another.
 type Defect struct {
 	Check       string // chain, order, identity, head or format
 	Cursor      authority.Cursor
@@ -48,20 +48,20 @@ func (r *row) newDefect(check, field, format string, args ...any) error {
 	return &Defect{Check: check, Cursor: authority.Cursor(r.cursor), OperationID: r.operation, Field: field, Detail: fmt.Sprintf(format, args...)}
 }
 
-// History is a place where a history is kept, and how it is read there. It is made by
-// [FileJournal], [SQLite], [PostgreSQL] or [Archive] and read by [Read].
+// History is a stored history together with the reader for its format. It is created by [FileJournal], [SQLite],
+// [PostgreSQL] or [Archive] and read by [Read].
 type History struct {
-	Name string // of the arm, in what is reported
-	// read walks all rows in cursor order and proves each by the format's own chain.
+	Name string // the arm's name in reports
+	// read visits all rows in cursor order and verifies each against the format's own chain of digests.
 	read func(ctx context.Context, h *header, visit func(*row) error) error
-	// makeCopy gives a history in the same format, a disposable copy, that holds these
-	// rows, and a digest that was edited where that is asked for.
+	// makeCopy writes rows to a disposable history of the same format. If edited is not 0, it corrupts the digest
+	// of that row.
 	makeCopy func(ctx context.Context, h header, rows []*row, edited uint64) (*History, error)
-	// close gives up what a copy holds; nil where there is nothing.
+	// close releases a copy's resources; nil if it has none.
 	close func() error
 }
 
-// header is what stands beside the rows.
+// header is a store's metadata and head.
 type header struct {
 	format   authority.Format
 	goal     string
@@ -71,7 +71,7 @@ type header struct {
 	head     *value
 }
 
-// rowDigests is what is kept of a row: digests, by which it is compared.
+// rowDigests is the part of a row that is kept in memory for comparisons.
 type rowDigests struct {
 	cursor                       uint64
 	operation                    string
@@ -82,21 +82,21 @@ func (t rowDigests) newFinding(field, left, right string) Finding {
 	return Finding{Cursor: authority.Cursor(t.cursor), OperationID: t.operation, Field: field, Left: left, Right: right}
 }
 
-// Reading is a history that was read to its end and proved by its own chain.
+// Reading is a history that was read to its end and verified against its own chain of digests.
 type Reading struct {
 	history *History
 	header  header
 	rows    []rowDigests
-	// Logical is the logical digest of package authority, worked out a second time.
+	// Logical is the logical digest that package authority defines, computed independently.
 	Logical string
 }
 
-// Name is that of the arm.
+// Name returns the name of the arm.
 func (r *Reading) Name() string { return r.history.Name }
 
 var errStop = errors.New("enough was read")
 
-// Read reads a history to its end. What stands against it is a *Defect.
+// Read reads and verifies a whole history. It reports an inconsistency as a *Defect.
 func Read(ctx context.Context, h *History) (*Reading, error) {
 	r := &Reading{history: h}
 	ids := map[string]uint64{}
@@ -133,7 +133,7 @@ func digestRow(t *row) rowDigests {
 		receipts: digest(t.receipts.canonical()), projection: digest(t.projection.canonical())}
 }
 
-// checkShape refuses a row whose parts are not of the kind they must be.
+// checkShape rejects a row whose parts have the wrong JSON types, or whose ids are invalid.
 func (r *row) checkShape() error {
 	for _, part := range []struct {
 		name string
@@ -153,13 +153,13 @@ func (r *row) checkShape() error {
 	return nil
 }
 
-// isID reports whether a text is an id: not empty, and what JavaScript's trim leaves as it is.
+// isID reports whether s is a valid id: not empty, and unchanged by JavaScript's trim.
 func isID(s string) bool {
 	const blanks = "\t\n\v\f\r \u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f\u205f\u3000\ufeff"
 	return s != "" && strings.Trim(s, blanks) == s
 }
 
-// checkAgainstLastRow holds the header against the last row.
+// checkAgainstLastRow checks that the head has the cursor, revision and state of the last row.
 func (h *header) checkAgainstLastRow(last *row) error {
 	switch {
 	case h.cursor != last.cursor:
@@ -172,7 +172,7 @@ func (h *header) checkAgainstLastRow(last *row) error {
 	return nil
 }
 
-// rereadUntil reads rows again, whole, until one of them is enough.
+// rereadUntil reads the full rows again from the start, until enough returns true.
 func (r *Reading) rereadUntil(ctx context.Context, enough func(*row) bool) error {
 	err := r.history.read(ctx, new(header), func(t *row) error {
 		if enough(t) {
@@ -196,7 +196,7 @@ func (r *Reading) rowAt(ctx context.Context, cursor uint64) (found *row, err err
 	return found, err
 }
 
-// parseCursor reads a cursor: decimal, from 1, no leading zero.
+// parseCursor parses a cursor: a decimal number from 1, without a leading zero.
 func parseCursor(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil || n == 0 || strconv.FormatUint(n, 10) != s {
@@ -205,8 +205,8 @@ func parseCursor(s string) (uint64, error) {
 	return n, nil
 }
 
-// logicalHasher is the logical digest: SHA-256 over a line a row,
-// [cursor, events, operation_id, receipts, state_digest].
+// logicalHasher computes the logical digest: a SHA-256 over one line for each row, [cursor, events, operation_id,
+// receipts, state_digest].
 type logicalHasher struct{ sum hash.Hash }
 
 func (l logicalHasher) addRow(t *row, state string) {

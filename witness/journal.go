@@ -12,17 +12,17 @@ import (
 const (
 	journalV0 = "loopx_file_authority_store_v0"
 	journalV1 = "loopx_file_authority_store_v1"
-	// checkpointEvery is the distance of checkpoints: rows 1, 65, 129 ...
+	// checkpointEvery is the interval between checkpoints, which are rows 1, 65, 129 and so on.
 	checkpointEvery = 64
 )
 
 type journal struct {
 	document string
-	identity string // of the file beside it
+	identity string // content of the identity file
 }
 
-// FileJournal is a file store's document and the identity file beside it. It must not
-// change while it is read.
+// FileJournal returns the history in a JSON journal, given its document and its identity file. They must not
+// change while they are read.
 func FileJournal(name, document, identityFile string) (*History, error) {
 	content, err := os.ReadFile(document)
 	if err != nil {
@@ -59,7 +59,7 @@ func (j journal) read(ctx context.Context, h *header, visit func(*row) error) er
 	})
 }
 
-// readHeader reads the document without keeping its rows.
+// readHeader parses the document's top-level members into h, skipping its rows.
 func (j journal) readHeader(h *header) (v1 bool, err error) {
 	members := map[string]*value{}
 	p := &parser{in: j.document}
@@ -85,13 +85,13 @@ func (j journal) readHeader(h *header) (v1 bool, err error) {
 	return schema == journalV1, nil
 }
 
-// visitCommits visits the rows of the document, one in memory at a time.
+// visitCommits visits the rows of the document, keeping only one in memory at a time.
 func (p *parser) visitCommits(visit func(*value) error) error {
 	return p.parseTopLevel(map[string]*value{}, visit)
 }
 
-// parseTopLevel reads an object and hands out the elements of its list "committed", or
-// goes over them.
+// parseTopLevel parses the document's object into members. The elements of its list "committed" are passed to
+// visit, or skipped if visit is nil.
 func (p *parser) parseTopLevel(members map[string]*value, visit func(*value) error) (err error) {
 	defer p.recoverSyntaxError(&err)
 	p.require(p.consume('{'), "no object")
@@ -131,7 +131,7 @@ type journalVerifier struct {
 	header   *header
 	v1       bool
 	count    uint64
-	previous string // revision
+	previous string // revision of the previous row
 	state    *value
 }
 
@@ -156,7 +156,7 @@ func (w *journalVerifier) verifyNextRow(entry *value) (*row, error) {
 	return t, nil
 }
 
-// projectionOf is the projection: given whole, or by a delta from the one before.
+// projectionOf returns a row's state, which is stored either in full or as a delta from the previous state.
 func (w *journalVerifier) projectionOf(entry *value, t *row) (*value, error) {
 	if !w.v1 {
 		if !entry.hasExactMembers("cursor", "provider_revision", "operation_id", "events", "receipts", "projection") {
@@ -182,7 +182,8 @@ func (w *journalVerifier) projectionOf(entry *value, t *row) (*value, error) {
 	return next, nil
 }
 
-// journalRevision is file:CURSOR:DIGEST over the row, the revision before and the lineage.
+// journalRevision computes a row's revision, file:CURSOR:DIGEST. The digest covers the row, the previous revision,
+// the Goal's id and the store identity.
 func journalRevision(h *header, previous string, t *row) string {
 	cursor := strconv.FormatUint(t.cursor, 10)
 	over := objectOf("goal_id", newText(h.goal), "previous_provider_revision", textOrNull(previous), "store_identity", newText(h.identity),
@@ -191,8 +192,8 @@ func journalRevision(h *header, previous string, t *row) string {
 	return fmt.Sprintf("file:%s:%s", cursor, digest(over.canonical())[:24])
 }
 
-// copyToJournal writes the rows as a journal of the same format, in memory. The digest
-// of row edited is changed afterwards.
+// copyToJournal writes the rows as an in-memory journal of the same format. If edited is not 0, it then corrupts
+// the digest of that row.
 func copyToJournal(_ context.Context, h header, rows []*row, edited uint64) (*History, error) {
 	var entries []string
 	previous, state := "", newObject(nil)

@@ -8,9 +8,10 @@ import (
 	"sync"
 )
 
-// whitespaceClass is Python's white space, as a class of a regular expression.
+// whitespaceClass is Python's whitespace as a character class of a regular expression.
 const whitespaceClass = `[\t-\r\x1c-\x20\x{85}\x{a0}\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}]`
 
+// lazyRegexp returns a function that compiles text on first use. In text, _B_ stands for whitespaceClass.
 func lazyRegexp(text string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(strings.ReplaceAll(text, `_B_`, whitespaceClass)) })
 }
@@ -26,7 +27,7 @@ var (
 
 const anyMarker = "<!-- loopx:todo-region-v0 "
 
-// collapseSpaces is " ".join(s.split()) of Python.
+// collapseSpaces is Python's " ".join(s.split()).
 func collapseSpaces(s string) string {
 	return strings.Trim(blanks().ReplaceAllString(s, " "), " ")
 }
@@ -34,9 +35,9 @@ func collapseSpaces(s string) string {
 func itoa(n int) string { return strconv.Itoa(n) }
 
 type markdown struct {
-	lines  []string // without their ends
+	lines  []string // without their line endings
 	ends   []string
-	hidden []bool // in front matter, a fence, or a comment of several lines
+	hidden []bool // whether a line is in front matter, a fenced code block or a multi-line comment
 }
 
 func newMarkdown(text string) *markdown {
@@ -53,7 +54,7 @@ func newMarkdown(text string) *markdown {
 	return m
 }
 
-// String is the file again.
+// String reassembles the file from its lines.
 func (m *markdown) String() string {
 	var b strings.Builder
 	for i, line := range m.lines {
@@ -62,7 +63,7 @@ func (m *markdown) String() string {
 	return b.String()
 }
 
-// markHiddenLines marks what LoopX does not look at for Todos.
+// markHiddenLines marks the lines in which LoopX does not look for Todos.
 func (m *markdown) markHiddenLines() {
 	m.hidden = make([]bool, len(m.lines))
 	var until func(string) bool
@@ -80,7 +81,8 @@ func (m *markdown) markHiddenLines() {
 	}
 }
 
-// hiddenBlockEnd gives the test for the last line of what begins here, nil where nothing does.
+// hiddenBlockEnd checks whether line opens front matter, a fenced code block or a multi-line comment. If so, it
+// returns a function that recognizes the block's last line; otherwise nil.
 func hiddenBlockEnd(i int, line string) func(string) bool {
 	if i == 0 && collapseSpaces(line) == "---" {
 		return func(s string) bool { return collapseSpaces(s) == "---" || collapseSpaces(s) == "..." }
@@ -95,7 +97,7 @@ func hiddenBlockEnd(i int, line string) func(string) bool {
 	return nil
 }
 
-// handoffMode is what the front matter says, between lines "---".
+// handoffMode returns the handoff mode in the front matter, or "legacy" if there is none.
 func (m *markdown) handoffMode() (string, error) {
 	mode := ""
 	parts := strings.Split(strings.ReplaceAll(m.String(), "\r\n", "\n"), "\n")
@@ -126,7 +128,7 @@ func (m *markdown) handoffMode() (string, error) {
 	return "", fileDefect("format", "handoff_mode", "it is none that LoopX knows")
 }
 
-// todoRow is one Todo with the lines it stands on: from is the first, to is behind the last.
+// todoRow is one Todo in the state file. It occupies the lines from from up to, but not including, to.
 type todoRow struct {
 	from, to int
 	role     string // of its section
@@ -138,7 +140,7 @@ type todoRow struct {
 	id       string
 }
 
-// headings are what LoopX looks for in the heading of a section, in this order.
+// headings lists the phrases by which LoopX recognizes a section's role, in the order in which it tries them.
 var headings = []struct {
 	role  string
 	marks []string
@@ -148,7 +150,7 @@ var headings = []struct {
 	{"agent", []string{"agent todo", "codex todo", "project agent todo"}},
 }
 
-// sectionRole looks for LoopX's marks in a heading; an archive is looked for first.
+// sectionRole returns the role of the section with this heading, or "" if it is not a Todo section.
 func sectionRole(heading string) string {
 	heading = strings.ToLower(heading)
 	for _, h := range headings {
@@ -161,15 +163,15 @@ func sectionRole(heading string) string {
 	return ""
 }
 
-// Beyond is what this reader of legacy files does not know to read: nothing is said
-// about such files.
+// Beyond is the error for Markdown files with a structure that this reader does not support. Such files are not
+// checked at all.
 type Beyond struct{ What string }
 
-// Error says what it is.
+// Error names the unsupported structure.
 func (b *Beyond) Error() string { return "beyond the witness: " + b.What }
 
-// sectionRoles says for each line in which Todo section it stands; "" is none. A file with
-// marked regions has its Todos in those alone.
+// sectionRoles returns the role of each line's Todo section, or "" for a line outside of one. In a file with
+// region markers, only the marked regions contain Todos.
 func (m *markdown) sectionRoles() ([]string, error) {
 	roles, role, marked := make([]string, len(m.lines)), "", false
 	for i, line := range m.lines {
@@ -234,7 +236,8 @@ func (m *markdown) parseTodos() ([]*todoRow, error) {
 	return rows, nil
 }
 
-// addContinuationLine takes an indented line: metadata where a key of it has a value, else more text.
+// addContinuationLine adds an indented line to the Todo: as metadata if it sets any known key, and otherwise as
+// more text.
 func (t *todoRow) addContinuationLine(line string) {
 	values, unsure := parseMetadata(line)
 	if len(values)+len(unsure) == 0 {
@@ -253,7 +256,7 @@ func (t *todoRow) addContinuationLine(line string) {
 	}
 }
 
-// stringOrEmpty is the text of a value, empty for none.
+// stringOrEmpty returns the content of a JSON string, and "" for nil or any other kind of value.
 func (v *value) stringOrEmpty() string {
 	if v == nil || v.kind != text {
 		return ""

@@ -15,8 +15,8 @@ var (
 	badEscape = lazyRegexp(`%(?:[^0-9A-Fa-f]|[0-9A-Fa-f][^0-9A-Fa-f]|.?$)`)
 )
 
-// parseMetadata reads a metadata line: the values it gives, and the keys whose value this
-// reader is not sure of.
+// parseMetadata parses a metadata line. It returns the values, and the keys whose values this reader cannot parse
+// with certainty.
 func parseMetadata(line string) (values map[string]*value, unsure []string) {
 	body := metaLine().FindStringSubmatch(line)
 	if body == nil {
@@ -45,7 +45,8 @@ func parseMetadata(line string) (values map[string]*value, unsure []string) {
 	return values, unsure
 }
 
-// Kinds of values beside words, which are regular expressions of lower-case text.
+// Named kinds of metadata values. A kind that begins with ^ is instead a regular expression that the lower-cased
+// value must match.
 const (
 	kText   = "text"
 	kAgent  = "agent"
@@ -61,7 +62,7 @@ const (
 	scopeWord = `^(private_read|write_scope|resource|production|public_claim|direction|other):(action|lane|goal|project|global):(\*|[a-z0-9][a-z0-9_.:@*/-]{0,95})$`
 )
 
-// metadataKinds are LoopX's metadata keys and how their values are read.
+// metadataKinds maps each of LoopX's metadata keys to the kind of its value.
 var metadataKinds = map[string]string{
 	"todo_id": idWord, "status": `^(open|done|blocked|deferred)$`, "role": `^(user|agent)$`,
 	"task_class":  `^(advancement_task|continuous_monitor|user_gate|user_action|blocker)$`,
@@ -85,7 +86,7 @@ var metadataKinds = map[string]string{
 	"validation_command":    kText, "validation_command_argv": kText, "validation_label": kText, "validation_timeout_seconds": kText,
 }
 
-// kindPatterns are the expressions among the kinds, compiled when they are first asked.
+// kindPatterns holds the kinds that are regular expressions, each compiled on first use.
 var kindPatterns = sync.OnceValue(func() map[string]func() *regexp.Regexp {
 	compiled := map[string]func() *regexp.Regexp{}
 	for _, kind := range metadataKinds {
@@ -96,11 +97,11 @@ var kindPatterns = sync.OnceValue(func() map[string]func() *regexp.Regexp {
 	return compiled
 })
 
-// parseMetadataValue is the value that a key gets. No value: LoopX ignores the token. The key is
-// another where a removed policy keeps its value.
+// parseMetadataValue parses the value of one key. v is nil if LoopX ignores the token. name differs from key only
+// for a continuation policy that LoopX has removed, whose value is kept under another key.
 func parseMetadataValue(key, kind, token string) (name string, v *value, sure bool) {
 	word := strings.ToLower(token)
-	unsure := strings.Contains(token, "\u0130") // Python and Go disagree about it in lower case
+	unsure := strings.Contains(token, "\u0130") // Python and Go lower-case this letter differently
 	if token == "" {
 		return key, nil, true
 	}
@@ -160,7 +161,7 @@ func parseAgentName(s string) *value {
 	return textIfValid(s, agentShape().MatchString(s))
 }
 
-// parseBoolean reads yes and no; a gate may also be said by its own name.
+// parseBoolean parses the usual spellings of yes and no. Some flags also accept a flag's name as yes.
 func parseBoolean(word, own string) *value {
 	itself := own == "global_gate" || own == "bound"
 	switch {
@@ -185,8 +186,7 @@ func parseScope(token string) *value {
 	return objectOf("schema_version", newText("decision_scope_v0"), "kind", newText(m[1]), "granularity", newText(m[2]), "scope_key", newText(m[3]))
 }
 
-// parseList reads a value of several parts. Parts that are nothing fall out, and so do
-// repeated ones; a list of nothing is no value.
+// parseList parses a list of values, dropping invalid and duplicate parts. It returns nil for an empty list.
 func parseList(kind, token string) (*value, bool) {
 	separators := ",;|"
 	if kind == "agents" || kind == "outcomes" {
@@ -217,7 +217,7 @@ func parseList(kind, token string) (*value, bool) {
 	return newList(found), true
 }
 
-// deduplicationKey is what makes two parts of a list the same.
+// deduplicationKey returns the key by which duplicate parts of a list are recognized.
 func deduplicationKey(kind string, v *value) string {
 	if kind == "outcomes" {
 		return v.member("decision_scope").canonical()

@@ -9,14 +9,14 @@ import (
 	"unicode/utf8"
 )
 
-// parser is JSON.parse. Where it meets something else it panics with a syntaxError,
-// which parse turns into an error.
+// parser implements JavaScript's JSON.parse. On invalid input it panics with a syntaxError, which parse turns into
+// an error.
 type parser struct {
 	in    string
 	pos   int
 	depth int
-	// cached are elements of lists by their spelling, so that a state that repeats most
-	// of the one before is not made anew; met are those of this text.
+	// cached holds the list elements of the previous text, keyed by their source text, so that a state that
+	// repeats most of the previous one is not parsed again. seen collects the elements of this text.
 	cached, seen map[string]*value
 }
 
@@ -25,14 +25,14 @@ type syntaxError struct {
 	what string
 }
 
-// maxDepth is how deep values may stand in each other; LoopX's own limit is lower.
+// maxDepth is the deepest nesting of values that is accepted; LoopX's own limit is lower.
 const maxDepth = 10000
 
 var errNotUTF8 = errors.New("it is not UTF-8")
 
 func parse(in string) (*value, error) { return (&parser{in: in}).parseDocument() }
 
-// cachingParser remembers the elements of the text before.
+// cachingParser parses a series of texts, reusing the list elements of the previous one.
 type cachingParser struct{ cached map[string]*value }
 
 func (m *cachingParser) parse(in string) (*value, error) {
@@ -77,7 +77,7 @@ func (p *parser) skipWhitespace() {
 	}
 }
 
-// consume goes over a character if it is next.
+// consume skips whitespace and then c, and reports whether c was there.
 func (p *parser) consume(c byte) bool {
 	p.skipWhitespace()
 	if p.pos < len(p.in) && p.in[p.pos] == c {
@@ -108,7 +108,7 @@ func (p *parser) parseValue() *value {
 		return &value{kind: boolean, printed: word}
 	}
 	if whole, rest := splitLeadingDigits(word); rest == "" && whole != "" && len(word) < 16 && word[0] != '0' {
-		return &value{kind: number, printed: word} // a double holds it exactly and prints it so
+		return &value{kind: number, printed: word} // a float64 holds it exactly and prints it unchanged
 	}
 	p.require(isNumber(word), "no value")
 	f, _ := strconv.ParseFloat(word, 64)
@@ -116,8 +116,7 @@ func (p *parser) parseValue() *value {
 	return &value{kind: number, printed: printNumber(f)}
 }
 
-// isNumber is the grammar of RFC 8259: an optional minus, no leading zero, digits on
-// both sides of a point.
+// isNumber checks the number grammar of RFC 8259: an optional minus, no leading zero, digits on both sides of a point.
 func isNumber(word string) bool {
 	word = strings.TrimPrefix(word, "-")
 	whole, rest := splitLeadingDigits(word)
@@ -166,7 +165,7 @@ func (p *parser) parseList() *value {
 	return newList(elements)
 }
 
-// parseElement is a value of a list. A spelling that was met before is not read again.
+// parseElement parses one element of a list. An object whose source text is cached is not parsed again.
 func (p *parser) parseElement() *value {
 	p.skipWhitespace()
 	end := p.endOfCacheableObject()
@@ -182,14 +181,14 @@ func (p *parser) parseElement() *value {
 	} else {
 		p.pos = end
 	}
-	if p.depth <= 3 { // of a state's lists; what is deeper stands in one of these
+	if p.depth <= 3 { // cache only the elements of a state's own lists, which contain all deeper ones
 		p.seen[spelling] = v
 	}
 	return v
 }
 
-// endOfCacheableObject is where the object that begins here ends, or -1: only where it is
-// remembered by its spelling.
+// endOfCacheableObject returns the end of the object that begins at the current position. It returns -1 if no
+// object begins there, or if caching is off.
 func (p *parser) endOfCacheableObject() int {
 	if p.seen == nil || p.pos >= len(p.in) || p.in[p.pos] != '{' {
 		return -1
@@ -197,7 +196,7 @@ func (p *parser) endOfCacheableObject() int {
 	return p.endOfContainer()
 }
 
-// endOfContainer is where the object or list that begins here ends, or -1.
+// endOfContainer returns the end of the object or list that begins at the current position, or -1.
 func (p *parser) endOfContainer() int {
 	open, quoted := 0, false
 	for i := p.pos; i < len(p.in); i++ {
@@ -226,13 +225,14 @@ func (p *parser) parseObject() *value {
 		p.require(p.consume('"'), "no key")
 		key := p.parseString()
 		p.require(p.consume(':'), "no colon")
-		members[key] = p.parseValue() // a key that stands twice: the last one counts
+		members[key] = p.parseValue() // of duplicate keys, the last one wins
 	}
 	p.depth--
 	return newObject(members)
 }
 
-// parseStringValue reads the rest of a string. One without escapes is printed as it stands.
+// parseStringValue parses a string after its opening quote. One without escapes keeps its source text as its
+// printed form.
 func (p *parser) parseStringValue() *value {
 	start := p.pos
 	s := p.parseString()
@@ -247,7 +247,7 @@ func (p *parser) parseString() string {
 		return s
 	}
 	var b []byte
-	high := uint16(0) // a surrogate that waits for its other half
+	high := uint16(0) // a high surrogate that waits for its low one
 	for {
 		p.require(p.pos < len(p.in), "a string without an end")
 		c := p.in[p.pos]
@@ -266,7 +266,7 @@ func (p *parser) parseString() string {
 	}
 }
 
-// parseUnescapedString is a string without escapes, if this is one.
+// parseUnescapedString is the fast path for a string without escapes. It consumes nothing if the string has any.
 func (p *parser) parseUnescapedString() (s string, whole bool) {
 	for i := p.pos; i < len(p.in); i++ {
 		switch c := p.in[i]; {
@@ -281,7 +281,7 @@ func (p *parser) parseUnescapedString() (s string, whole bool) {
 	return "", false
 }
 
-// skipContainer goes over an object or list without reading it.
+// skipContainer skips an object or a list without parsing it.
 func (p *parser) skipContainer() {
 	p.skipWhitespace()
 	end := p.endOfContainer()
@@ -289,7 +289,7 @@ func (p *parser) skipContainer() {
 	p.pos = end
 }
 
-// appendCodeUnit appends one escaped UTF-16 unit; two surrogates that fit make one character.
+// appendCodeUnit appends one escaped UTF-16 code unit, combining a surrogate pair into one character.
 func (p *parser) appendCodeUnit(b []byte, high, unit uint16) (after []byte, waits uint16) {
 	if high != 0 && unit >= 0xdc00 && unit < 0xe000 {
 		return utf8.AppendRune(b, 0x10000+rune(high-0xd800)<<10+rune(unit-0xdc00)), 0
@@ -304,7 +304,7 @@ func (p *parser) appendCodeUnit(b []byte, high, unit uint16) (after []byte, wait
 	return utf8.AppendRune(b, rune(unit)), 0
 }
 
-// appendLoneSurrogate appends a surrogate that stayed alone, in its three-byte form.
+// appendLoneSurrogate appends an unpaired surrogate in its three-byte form, or nothing if unit is 0.
 func appendLoneSurrogate(b []byte, unit uint16) []byte {
 	if unit == 0 {
 		return b

@@ -10,10 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// errNoDigest: the format keeps no digest that could be edited.
+// errNoDigest means that the format stores no digest that the self-test could corrupt.
 var errNoDigest = errors.New("the format keeps no digest")
 
-// Planted is a difference that was made on purpose on a copy, and what was found of it.
+// Planted is a difference that the self-test made on purpose in a copy, and whether it was found.
 type Planted struct {
 	Name   string
 	Cursor authority.Cursor // where it was made
@@ -24,27 +24,27 @@ type Planted struct {
 	Field   string
 }
 
-// Unplanted is a difference that could not be made, and why: it proves nothing.
+// Unplanted is a difference that could not be made, and why. It does not count for or against the self-test.
 type Unplanted struct{ Name, Why string }
 
-// Proof is what the verifier showed of itself.
+// Proof is the result of the self-test.
 type Proof struct {
 	Arm string
 	// Through is how many rows the copies hold.
 	Through authority.Cursor
-	// Clean: a copy in which nothing was planted is alike. Without that, finding
-	// something in the others would prove nothing.
+	// Clean says that an unmodified copy matched the original. Otherwise the findings in the corrupted copies
+	// would mean nothing.
 	Clean     bool
 	Planted   []Planted
 	Unplanted []Unplanted
 }
 
-// corruption is a way to spoil a copy. spoil changes the rows, which it may, and returns
-// the cursor it touched, or 0 where there is nothing to spoil.
+// corruption is one way to corrupt a copy. corrupt may modify the rows. It returns them with the cursor that it
+// changed, or 0 if they contain nothing to corrupt in this way.
 type corruption struct {
 	name    string
-	check   string // which check has to find it
-	field   string // how the field they name has to begin
+	check   string // the check that must find it
+	field   string // the prefix that the finding's field must have
 	corrupt func(rows []*row) ([]*row, uint64)
 }
 
@@ -59,14 +59,14 @@ var corruptions = []corruption{
 	{"edited_digest", "chain", "", nil},
 }
 
-// Limits of a copy: enough rows to cross checkpoints, little enough to be held.
+// Limits of a copy: enough rows to cross checkpoints, and few enough bytes to fit in memory.
 const (
 	copiedRows  = 130
 	copiedBytes = 24 << 20
 )
 
-// Prove plants known differences on copies of the history's beginning, in its own format,
-// and looks for each as for any other. The history itself is only read.
+// Prove runs the self-test. It copies the start of the history in its own format, plants a known difference in
+// each copy, and checks that the normal comparison finds it. The history itself is only read.
 func Prove(ctx context.Context, r *Reading) (Proof, error) {
 	proof := Proof{Arm: r.Name()}
 	if r.history.makeCopy == nil {
@@ -90,7 +90,7 @@ func Prove(ctx context.Context, r *Reading) (Proof, error) {
 	return proof, nil
 }
 
-// firstRows are the first rows, as many as a copy holds.
+// firstRows returns the first rows of the history, within the limits of a copy.
 func (r *Reading) firstRows(ctx context.Context) ([]*row, error) {
 	var rows []*row
 	size := 0
@@ -117,8 +117,8 @@ func (r *Reading) testCorruption(ctx context.Context, p corruption, rows []*row,
 	return nil
 }
 
-// checkCorruptedCopy makes a spoilt copy and returns what is found of it, and the cursor it was
-// spoilt at, 0 where there was nothing to spoil.
+// checkCorruptedCopy corrupts a copy and returns its findings, with the cursor that was corrupted. The cursor is 0
+// if there was nothing to corrupt.
 func (r *Reading) checkCorruptedCopy(ctx context.Context, p corruption, rows []*row) (found []Finding, at uint64, err error) {
 	if p.corrupt == nil {
 		at = uint64(middleIndex(rows)) + 1
@@ -131,20 +131,20 @@ func (r *Reading) checkCorruptedCopy(ctx context.Context, p corruption, rows []*
 	}
 	through := rows
 	if p.check == CheckHead {
-		through = rows[:at] // the spoilt row is the copy's head
+		through = rows[:at] // the corrupted row is the copy's head
 	}
 	found, err = r.checkCopy(ctx, through, spoilt, 0)
 	return found, at, err
 }
 
-// matchFinding looks for the finding that names what was planted.
+// matchFinding looks for the finding that reports this corruption at the given cursor.
 func (p corruption) matchFinding(at authority.Cursor, found []Finding) Planted {
 	return Planted{Name: p.name, Cursor: at}.markFound(found, func(f Finding) bool {
 		return f.Cursor == at && f.Check == p.check && strings.HasPrefix(f.Field, p.field)
 	})
 }
 
-// markFound says by which of the findings it was found, if by any.
+// markFound returns p marked as found by the first finding that matches, or unchanged if none does.
 func (p Planted) markFound(found []Finding, names func(Finding) bool) Planted {
 	if i := slices.IndexFunc(found, names); i >= 0 {
 		p.Found, p.FoundBy, p.FoundAt, p.Field = true, found[i].Check, found[i].Cursor, found[i].Field
@@ -152,7 +152,8 @@ func (p Planted) markFound(found []Finding, names func(Finding) bool) Planted {
 	return p
 }
 
-// checkCopy makes a copy, reads it, and returns all that is wrong with it beside the first rows.
+// checkCopy writes copyRows to a copy and reads it back. It returns the copy's defect, or its differences from the
+// first len(through) rows of the original.
 func (r *Reading) checkCopy(ctx context.Context, through, copyRows []*row, edited uint64) (_ []Finding, err error) {
 	copied, err := r.history.makeCopy(ctx, r.header, copyRows, edited)
 	if err != nil {
@@ -169,7 +170,7 @@ func (r *Reading) checkCopy(ctx context.Context, through, copyRows []*row, edite
 	return allFindings(comparison.Checks), err
 }
 
-// defectAsFindings is what was found of a copy that does not even read.
+// defectAsFindings converts the *Defect of an unreadable copy to a finding. It returns any other error unchanged.
 func defectAsFindings(err error) ([]Finding, error) {
 	d, is := errors.AsType[*Defect](err)
 	if !is {
@@ -241,7 +242,7 @@ func repeatOperationID(rows []*row) ([]*row, uint64) {
 	return rows, uint64(i) + 1
 }
 
-// endWithStaleProjection ends the copy at a row whose state is that of the row before.
+// endWithStaleProjection ends the copy at a row whose state is replaced by that of the previous row.
 func endWithStaleProjection(rows []*row) ([]*row, uint64) {
 	for i := len(rows) - 1; i > 0; i-- {
 		if rows[i].projection.canonical() != rows[i-1].projection.canonical() {

@@ -9,9 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// fileCorruption is a way to spoil a copy of legacy files. spoil changes the copy, which it
-// may, and returns how the field of the finding has to begin; "" where there is nothing
-// to spoil that way.
+// fileCorruption is one way to corrupt a copy of Markdown files. corrupt modifies the copy. It returns the prefix
+// that the finding's field must have, or "" if the files contain nothing to corrupt in this way.
 type fileCorruption struct {
 	name    string
 	check   string
@@ -30,17 +29,16 @@ var fileCorruptions = []fileCorruption{
 	{"lease_field_altered", CheckLeases, alterLease},
 }
 
-// filesSelfTest spoils copies of legacy files and looks for what was spoilt.
+// filesSelfTest corrupts copies of Markdown files and checks that each change is found.
 type filesSelfTest struct {
 	r        *FilesReading
 	expected view
 	cursor   uint64
 }
 
-// ProveFiles plants known differences on copies of legacy files and looks for each by
-// the same comparison with the head of a store, or with the files themselves where no
-// store says the same as they do. stale are the files as they were before the last
-// operation, nil where nobody kept them.
+// ProveFiles runs the self-test for Markdown files. It plants known differences in copies, and compares each copy
+// with the head of store, or with the original files if store is nil or differs from them. stale holds the files
+// as they were before the last operation, or is nil if they were not kept.
 func ProveFiles(r *FilesReading, stale *Files, store *Reading) (Proof, error) {
 	p := filesSelfTest{r: r, expected: r.view}
 	if store != nil && CompareFiles(r, store).Alike() {
@@ -74,7 +72,7 @@ func ProveFiles(r *FilesReading, stale *Files, store *Reading) (Proof, error) {
 	return proof, err
 }
 
-// checkCopy reads copies and returns all by which they differ.
+// checkCopy parses a copy of the files and returns its defect, or its differences from the expected view.
 func (p *filesSelfTest) checkCopy(f Files) ([]Finding, error) {
 	r, err := ReadFiles(p.r.Name, f)
 	if err != nil {
@@ -83,14 +81,14 @@ func (p *filesSelfTest) checkCopy(f Files) ([]Finding, error) {
 	return allFindings(compareViews(r.view, p.expected, p.cursor)), nil
 }
 
-// matchFinding looks for the finding that names what was planted; no check is any.
+// matchFinding looks for the finding that reports a planted difference. An empty check matches every check.
 func (p *filesSelfTest) matchFinding(name, check, field string, found []Finding) Planted {
 	return Planted{Name: name, Cursor: authority.Cursor(p.cursor)}.markFound(found, func(f Finding) bool {
 		return (check == "" || f.Check == check) && strings.HasPrefix(f.Field, field)
 	})
 }
 
-// pickTodo is a Todo to be spoilt: in the middle of those that are active.
+// pickTodo returns the Todo to corrupt: the middle one of those that are active.
 func (p *filesSelfTest) pickTodo() *todoRow {
 	var active []*todoRow
 	for _, row := range p.r.rows {
@@ -104,7 +102,7 @@ func (p *filesSelfTest) pickTodo() *todoRow {
 	return active[len(active)/2]
 }
 
-// splitAround gives the lines of a file before, of and behind a Todo.
+// splitAround splits the state file into the text before a Todo, its own lines, and the text after it.
 func (p *filesSelfTest) splitAround(row *todoRow) (before, of, behind string) {
 	span := func(from, to int) string {
 		part := markdown{lines: p.r.doc.lines[from:to], ends: p.r.doc.ends[from:to]}
@@ -113,8 +111,8 @@ func (p *filesSelfTest) splitAround(row *todoRow) (before, of, behind string) {
 	return span(0, row.from), span(row.from, row.to), span(row.to, len(p.r.doc.lines))
 }
 
-// corruptTodo spoils one Todo: spoil gives the lines that stand in place of its own, and which
-// field of the Todo they alter.
+// corruptTodo returns a corruption that rewrites one Todo. rewrite returns the Todo's new lines and the field that
+// they change.
 func corruptTodo(rewrite func(row *todoRow, lines string) (spoilt, field string)) func(*Files, *filesSelfTest) string {
 	return func(f *Files, p *filesSelfTest) string {
 		row := p.pickTodo()
@@ -128,7 +126,7 @@ func corruptTodo(rewrite func(row *todoRow, lines string) (spoilt, field string)
 	}
 }
 
-// withNewline is a text with a line end.
+// withNewline returns s with a final newline.
 func withNewline(s string) string {
 	if strings.HasSuffix(s, "\n") {
 		return s
@@ -136,7 +134,7 @@ func withNewline(s string) string {
 	return s + "\n"
 }
 
-// swapTodos lets two Todos of one section, whose places both sides know, change places.
+// swapTodos swaps two Todos of one section whose positions are known on both sides.
 func swapTodos(f *Files, p *filesSelfTest) string {
 	for _, role := range []string{"agent", "user"} {
 		var both []*todoRow
@@ -167,7 +165,7 @@ func alterField(row *todoRow, lines string) (spoilt, field string) {
 	return lines + "  <!-- loopx:todo " + field + "=planted -->\n", "." + field
 }
 
-// pickLease is the Todo whose lease is to be spoilt.
+// pickLease returns the id of the Todo whose lease is to be corrupted.
 func (p *filesSelfTest) pickLease() string {
 	ids := slices.Sorted(maps.Keys(p.r.view.leases))
 	if len(ids) == 0 {

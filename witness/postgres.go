@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// postgresV0 is LoopX's one PostgreSQL format, and its schema.
+// LoopX's only PostgreSQL format, and the schema that holds its tables.
 const (
 	postgresV0     = "loopx_postgresql_authority_store_v0"
 	postgresSchema = "loopx_control_plane"
@@ -19,14 +19,14 @@ type postgres struct {
 	tenant, goal string
 }
 
-// PostgreSQL is one Goal of one tenant in a database. The format keeps no digests: what
-// proves its rows is their order, their numbers and the head, and the comparison.
+// PostgreSQL returns the history of one Goal of one tenant. The format stores no digests, so its rows are verified
+// only by their order, their numbering, the head, and the comparison with another store.
 func PostgreSQL(name string, db *sql.DB, tenant, goal string) *History {
 	p := postgres{db, tenant, goal}
 	return &History{Name: name, read: p.read, makeCopy: p.makeCopy}
 }
 
-// read reads in one transaction that sees one state and can change nothing.
+// read reads the history in one read-only snapshot transaction.
 func (p postgres) read(ctx context.Context, h *header, visit func(*row) error) error {
 	tx, err := p.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
 	if err != nil {
@@ -46,7 +46,8 @@ type postgresTables struct {
 	schema, tenant, goal string
 }
 
-// rowsPerQuery is how many rows are asked for at a time: who has seen enough waits for no more.
+// rowsPerQuery is how many rows one query fetches. It is small so that a caller that stops early does not wait for
+// the rest.
 const rowsPerQuery = 16
 
 func (p postgresTables) read(ctx context.Context, h *header, visit func(*row) error) error {
@@ -74,7 +75,7 @@ func (p postgresTables) read(ctx context.Context, h *header, visit func(*row) er
 	}
 }
 
-// checkRowCount demands that there is no other row than those that were read.
+// checkRowCount checks that the Goal has no rows other than those that were read.
 func (p postgresTables) checkRowCount(ctx context.Context, read uint64) error {
 	var there uint64
 	err := p.db.QueryRowContext(ctx, "select count(*) from "+p.schema+".authority_commits where tenant_id = $1 and goal_id = $2", p.tenant, p.goal).Scan(&there)
@@ -84,7 +85,7 @@ func (p postgresTables) checkRowCount(ctx context.Context, read uint64) error {
 	return err
 }
 
-// readChunk reads the next chunk behind a cursor.
+// readChunk visits the next rowsPerQuery rows after a cursor.
 func (p postgresTables) readChunk(ctx context.Context, h *header, after uint64, states *cachingParser, visit func(*row) error) error {
 	return forEachRow(ctx, p.db, func(rows *sql.Rows) error {
 		t, err := p.scanRow(rows, h, states)
@@ -123,7 +124,7 @@ func (p postgresTables) scanRow(rows *sql.Rows, h *header, states *cachingParser
 	return t, nil
 }
 
-// readHeader reads metadata and head.
+// readHeader reads the store's metadata and the Goal's head.
 func (p postgresTables) readHeader(ctx context.Context, h *header) error {
 	var schema, projection string
 	var revision uint64
@@ -165,7 +166,7 @@ func (p postgres) makeCopy(ctx context.Context, h header, rows []*row, edited ui
 
 var postgresCopies = []string{"authority_store_metadata", "authority_heads", "authority_commits", "authority_events", "authority_receipts"}
 
-// dropCopies also where the context has ended: the connection goes back to its pool.
+// dropCopies drops the temporary tables. It ignores cancellation, because the connection returns to its pool.
 func dropCopies(conn *sql.Conn) error {
 	for _, table := range postgresCopies {
 		if _, err := conn.ExecContext(context.Background(), "drop table if exists pg_temp."+table); err != nil {

@@ -9,9 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Database is what a reader needs of a database: a *sql.DB, *sql.Conn or *sql.Tx that
-// shows one state as long as it is read. Who opens it knows the driver; this package
-// does not.
+// Database is a *sql.DB, *sql.Conn or *sql.Tx whose content does not change while it is read. The caller opens it,
+// so that this package depends on no driver.
 type Database interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
@@ -23,7 +22,7 @@ const sqliteV2 = "loopx_sqlite_authority_store_v2"
 
 type sqlite struct {
 	db Database
-	// openMemory opens an empty database that vanishes when it is closed, for planted copies.
+	// openMemory opens an empty in-memory database, for the copies of the self-test.
 	openMemory func() (*sql.DB, error)
 }
 
@@ -33,7 +32,7 @@ func SQLite(name string, db Database, memory func() (*sql.DB, error)) *History {
 	return &History{Name: name, read: s.read, makeCopy: s.makeCopy}
 }
 
-// forEachRow runs a query and hands out its rows.
+// forEachRow runs a query and calls row for each result row.
 func forEachRow(ctx context.Context, db Database, row func(*sql.Rows) error, query string, args ...any) (err error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
@@ -72,7 +71,7 @@ func (s sqlite) read(ctx context.Context, h *header, visit func(*row) error) err
 	  typeof(delta) || typeof(events) || typeof(receipts) from commits order by cursor`)
 }
 
-// readHeader reads metadata and head.
+// readHeader reads the store's metadata and the Goal's head.
 func (s sqlite) readHeader(ctx context.Context, h *header) error {
 	var schema, projection, state, stored string
 	var version int
@@ -103,8 +102,8 @@ func (s sqlite) readHeader(ctx context.Context, h *header) error {
 	return nil
 }
 
-// readCheckpoints are the digests that the database claims for its whole states, by cursor,
-// each recomputed.
+// readCheckpoints returns the stored digest of each checkpoint, by cursor. It verifies the digests of those at the
+// cursors where the format requires a checkpoint.
 func (s sqlite) readCheckpoints(ctx context.Context) (map[uint64]string, error) {
 	found := map[uint64]string{}
 	return found, forEachRow(ctx, s.db, func(rows *sql.Rows) error {
@@ -167,7 +166,7 @@ func (w *sqliteVerifier) verifyNextRow(c commit) (*row, error) {
 	return t, w.verifyDigests(c, t)
 }
 
-// verifyDigests recomputes the three digests of a row and looks for its checkpoint.
+// verifyDigests recomputes the three digests of a row and checks its checkpoint, if one is due.
 func (w *sqliteVerifier) verifyDigests(c commit, t *row) error {
 	state := digest(t.projection.canonical())
 	checkpoint, there := w.checkpoints[c.cursor]
@@ -194,8 +193,7 @@ func commitDigest(identity string, t *row) string {
 		"operation_id", newText(t.operation), "receipts", t.receipts).canonical())
 }
 
-// copyTables are the tables of format v2 without the constraints that would refuse what
-// is planted.
+// copyTables are the tables of format v2, without the constraints that would reject a planted difference.
 var copyTables = []string{
 	"create table metadata (singleton integer, schema_version text, goal_id text, store_identity text)",
 	"create table commits (cursor integer, operation_id text, commit_digest text, state_digest text, parent_state_digest text, delta text, events text, receipts text)",
@@ -204,7 +202,7 @@ var copyTables = []string{
 	"pragma user_version = 2",
 }
 
-// makeCopy writes the rows into a private database, every digest right but one.
+// makeCopy writes the rows into a private database. If edited is not 0, it corrupts the digest of that row.
 func (s sqlite) makeCopy(ctx context.Context, h header, rows []*row, edited uint64) (_ *History, err error) {
 	db, err := s.openMemory()
 	if err != nil {

@@ -22,12 +22,12 @@ const (
 	object  = 'o'
 )
 
-// value is a JSON value that is never changed once made: states share what they have in
-// common, and each prints itself once.
+// value is an immutable JSON value. States share the values that they have in common, and each value caches its
+// printed form.
 type value struct {
 	kind    byte
 	printed string
-	str     string // of a text, lone surrogates in their three-byte form
+	str     string // a string's content; lone surrogates are in their three-byte form
 	list    []*value
 	members map[string]*value
 }
@@ -38,7 +38,7 @@ func newObject(members map[string]*value) *value {
 	return &value{kind: object, members: members}
 }
 
-// objectOf makes an object of names and values.
+// objectOf builds an object from alternating names and values.
 func objectOf(namesAndValues ...any) *value {
 	members := map[string]*value{}
 	for i := 0; i < len(namesAndValues); i += 2 {
@@ -47,7 +47,7 @@ func objectOf(namesAndValues ...any) *value {
 	return newObject(members)
 }
 
-// textOrNull is how LoopX writes "none".
+// textOrNull returns s as a JSON string, or null if s is empty, as LoopX writes a missing value.
 func textOrNull(s string) *value {
 	if s == "" {
 		return &value{kind: null, printed: "null"}
@@ -83,7 +83,7 @@ func (v *value) canonical() string {
 	return v.printed
 }
 
-// sizeHint is at least that of the parts' printed forms.
+// sizeHint estimates the length of the printed list or object, to size the buffer.
 func (v *value) sizeHint() int {
 	n := len("[]")
 	for _, element := range v.list {
@@ -101,7 +101,7 @@ func writeComma(b *strings.Builder, i int) {
 	}
 }
 
-// keys are in code-point order, but keys that look like array indexes come first, by number.
+// keys returns an object's keys in code-point order, except that array indexes come first, in numeric order.
 func (v *value) keys() []string {
 	return slices.SortedFunc(maps.Keys(v.members), compareKeys)
 }
@@ -110,10 +110,10 @@ func compareKeys(a, b string) int {
 	return cmp.Or(cmp.Compare(arrayIndex(a), arrayIndex(b)), cmp.Compare(a, b))
 }
 
-// notIndex is more than every index key.
+// notIndex sorts after every array index.
 const notIndex = 1<<32 - 1
 
-// arrayIndex is the number of a key that JavaScript takes for an array index.
+// arrayIndex returns the number of a key that JavaScript treats as an array index, or notIndex.
 func arrayIndex(key string) uint64 {
 	if key == "" || key[0] < '0' || key[0] > '9' {
 		return notIndex
@@ -125,7 +125,7 @@ func arrayIndex(key string) uint64 {
 	return n
 }
 
-// quote prints a string: few escapes, lone surrogates in lower-case hexadecimal.
+// quote prints a JSON string with minimal escapes, and lone surrogates in lower-case hexadecimal.
 func quote(s string) string {
 	if strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == '"' || r == '\\' || r >= 0x7f }) < 0 {
 		return `"` + s + `"`
@@ -152,7 +152,7 @@ func quote(s string) string {
 	return b.String()
 }
 
-// leadingSurrogate is the lone surrogate that a string begins with in its three-byte form, or 0.
+// leadingSurrogate returns the lone surrogate whose three-byte form begins s, or 0.
 func leadingSurrogate(s string) uint16 {
 	if len(s) < 3 || s[0] != 0xed || s[1] < 0xa0 {
 		return 0
@@ -167,7 +167,7 @@ func printNumber(f float64) string {
 	}
 	printed, err := json.Marshal(f)
 	if err != nil {
-		return "" // infinite: the parser has refused it
+		return "" // infinity, which the parser has already rejected
 	}
 	return string(printed)
 }
@@ -184,7 +184,7 @@ func (v *value) member(name string) *value {
 	return v.members[name]
 }
 
-// stringMember is the text of a member, or empty.
+// stringMember returns the named member if it is a string, and "" otherwise.
 func (v *value) stringMember(name string) string {
 	m := v.member(name)
 	if m == nil || m.kind != text {
@@ -193,7 +193,7 @@ func (v *value) stringMember(name string) string {
 	return m.str
 }
 
-// listMember are those of a member that is a list.
+// listMember returns the elements of the named member if it is a list, and nil otherwise.
 func (v *value) listMember(name string) []*value {
 	m := v.member(name)
 	if m == nil || m.kind != list {
@@ -208,7 +208,7 @@ func (v *value) hasExactMembers(names ...string) bool {
 		!slices.ContainsFunc(names, func(name string) bool { return v.members[name] == nil })
 }
 
-// withMember is the object with one member replaced; nil removes it.
+// withMember returns a copy of the object with one member replaced; nil removes the member.
 func (v *value) withMember(name string, member *value) *value {
 	members := map[string]*value{}
 	maps.Copy(members, v.members)

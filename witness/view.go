@@ -10,24 +10,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Checks of legacy files against the head of a store.
+// Names of the checks that compare Markdown files with the head of a store.
 const (
 	CheckTodos  = "files_todos"
 	CheckLeases = "files_leases"
-	CheckPlaces = "files_places" // the order in which active Todos stand in their section
+	CheckPlaces = "files_places" // the order of the active Todos within their section
 	CheckMode   = "files_mode"
 )
 
-// FilesProjection names what of a head legacy files can show: docs/legacy-format.md.
+// FilesProjection names the part of a head that Markdown files can represent; see docs/legacy-format.md.
 const FilesProjection = "loopx_migrate_legacy_v1"
 
-// view is a head in the projection FilesProjection.
+// view is a head reduced to the fields that Markdown files can represent (FilesProjection).
 type view struct {
 	goal, mode    string
 	todos, leases map[string]*value
 	active        map[string]bool
-	order         map[string][]string // of active Todos, by role
-	ignored       map[string]bool     // fields of Todos that nobody judges
+	order         map[string][]string // ids of the active Todos in order, by role
+	ignored       map[string]bool     // Todo fields that are not compared, as "ID FIELD"
 }
 
 func newView(goal string) view {
@@ -36,7 +36,8 @@ func newView(goal string) view {
 
 func (v view) ignoreField(id, field string) { v.ignored[id+" "+field] = true }
 
-// toRecord is a Todo as its lines have it, and the fields this reader is not sure of.
+// toRecord converts a Todo's lines to a record. It also returns the fields that this reader could not parse with
+// certainty.
 func (t *todoRow) toRecord(role string) (_ *value, unsure []string) {
 	state := "active"
 	if t.archived {
@@ -60,7 +61,7 @@ func (t *todoRow) toRecord(role string) (_ *value, unsure []string) {
 	return newObject(members), unsure
 }
 
-// validationDigest is the digest of a private declaration, which stands for it in a record.
+// validationDigest returns the digest that replaces a Todo's private validation command in its record.
 func (t *todoRow) validationDigest() (sum string, sure bool) {
 	members, any := map[string]*value{}, false
 	sure = true
@@ -85,14 +86,14 @@ func (t *todoRow) validationDigest() (sum string, sure bool) {
 	return digest(newObject(members).canonical()), sure
 }
 
-// storeOnlyFields are the members of a record that legacy files do not carry.
+// storeOnlyFields are the fields of a Todo record that Markdown files do not contain.
 var storeOnlyFields = []string{"index", "source_section", "schema_version", "resume_condition", "resume_ready", "created_by", "completion_result", "handoff_note",
 	"completion_validation_revision", "completion_validation_revision_history"}
 
 var priorityLabel = lazyRegexp(`^_B_*\[([Pp][0-4](?:(?:-|_B_)[^\]]*)?)\](.+)$`)
 
-// markdownFields is a record without what files do not carry. A priority label in the text
-// counts where the record has none of its own.
+// markdownFields returns a record without its empty fields and storeOnlyFields. A missing priority or title is
+// taken from the priority label in the text, such as "[P1]".
 func markdownFields(record *value) *value {
 	members := map[string]*value{}
 	for key, v := range record.members {
@@ -114,7 +115,7 @@ func markdownFields(record *value) *value {
 	return newObject(members)
 }
 
-// viewOfHead is the view of a store's head.
+// viewOfHead reduces a store's head to the fields that Markdown files can represent.
 func viewOfHead(head *value) view {
 	v := newView(head.stringMember("goal_id"))
 	v.mode = head.stringMember("handoff_mode")
@@ -140,15 +141,14 @@ func viewOfHead(head *value) view {
 	return v
 }
 
-// CompareFiles holds legacy files against the head of a store, through the projection
-// FilesProjection. The order of the Todos is compared as far as the records of the head
-// know their place; without two that do, the check CheckPlaces is missing.
+// CompareFiles compares Markdown files with the head of a store, reduced to FilesProjection. The order of Todos is
+// compared only for records that have an index; with fewer than two of those, CheckPlaces is omitted.
 func CompareFiles(files *FilesReading, store *Reading) Comparison {
 	return Comparison{Left: files.Name, Right: store.Name(), Checks: compareViews(files.view, viewOfHead(store.header.head), store.header.cursor)}
 }
 
-// AskFiles holds the head that the rest of this program made of legacy files against
-// what was read here: one check, of all that CompareFiles looks at.
+// AskFiles compares the head that the rest of this program built from Markdown files with this package's reading
+// of the same files. It makes the comparisons of CompareFiles, and reports them as one check.
 func AskFiles(files *FilesReading, head authority.Canonical) (Check, error) {
 	all := Check{Name: CheckAnswers}
 	made, err := parse(string(head))
@@ -185,7 +185,7 @@ type viewComparer struct {
 
 func (c *viewComparer) beginCheck(name string) { c.checks = append(c.checks, Check{Name: name}) }
 
-// compareValues compares two values and names the first member where they part.
+// compareValues compares two values and reports the first member in which they differ.
 func (c *viewComparer) compareValues(at string, a, b *value) {
 	check := &c.checks[len(c.checks)-1]
 	check.Compared++
@@ -200,7 +200,7 @@ func (c *viewComparer) compareValues(at string, a, b *value) {
 	check.addFinding(Finding{Cursor: c.cursor, Field: at, Left: digestOrAbsent(a), Right: digestOrAbsent(b)})
 }
 
-// compareRecords compares the records of both sides by id, and how many there are.
+// compareRecords compares the records of both sides by id, and their number.
 func (c *viewComparer) compareRecords(kind string, a, b map[string]*value, ignored map[string]bool) {
 	count := func(records map[string]*value) *value { return newText(strconv.Itoa(len(records))) }
 	ids := slices.Concat(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b)))
@@ -217,7 +217,7 @@ func (c *viewComparer) compareRecords(kind string, a, b map[string]*value, ignor
 	c.compareValues(kind, count(a), count(b))
 }
 
-// compareOrder compares the order of those Todos that both sides know a place of.
+// compareOrder compares the order of the Todos whose position is known on both sides.
 func (c *viewComparer) compareOrder(role string, a, b []string) {
 	only := func(ids, in []string) *value {
 		there := map[string]bool{}
