@@ -38,9 +38,9 @@ type Scope struct {
 	OperationID string `json:"operation_id,omitempty"`
 }
 
-// acceptable are the checks whose differences can be answered for: what a state says.
+// acceptableChecks are the checks whose differences can be answered for: what a state says.
 // A receipt, an order, a lineage or a changed source cannot.
-var acceptable = []string{string(parity.CheckHead), string(parity.CheckConsumers), string(parity.CheckScans)}
+var acceptableChecks = []string{string(parity.CheckHead), string(parity.CheckConsumers), string(parity.CheckScans)}
 
 // Reasons of an AcceptanceError.
 const (
@@ -80,20 +80,20 @@ func ReadAcceptance(text []byte, now time.Time) (*Acceptance, error) {
 			return nil, &AcceptanceError{entry.ID, AcceptanceMalformed, "its id stands twice"}
 		}
 		ids[entry.ID] = true
-		if err := entry.check(now); err != nil {
+		if err := entry.validate(now); err != nil {
 			return nil, err
 		}
 	}
 	return &a, nil
 }
 
-func (d AcceptedDifference) check(now time.Time) error {
+func (d AcceptedDifference) validate(now time.Time) error {
 	for name, value := range map[string]string{"id": d.ID, "owner": d.Owner, "reason": d.Reason, "scope.check": d.Scope.Check, "scope.arm": d.Scope.Arm, "scope.field": d.Scope.Field} {
 		if value == "" {
 			return &AcceptanceError{d.ID, AcceptanceMalformed, name + " is missing"}
 		}
 	}
-	if !slices.Contains(acceptable, d.Scope.Check) {
+	if !slices.Contains(acceptableChecks, d.Scope.Check) {
 		return &AcceptanceError{d.ID, AcceptanceMalformed, fmt.Sprintf("a difference of the check %q cannot be accepted", d.Scope.Check)}
 	}
 	if d.ExpiresAt.IsZero() {
@@ -118,7 +118,7 @@ func (a *Acceptance) Apply(verdicts []CheckVerdict) ([]CheckVerdict, []AcceptedU
 			continue
 		}
 		for _, d := range v.Differences {
-			if entry := a.covering(*v, d); entry != nil {
+			if entry := a.findCoveringEntry(*v, d); entry != nil {
 				v.Accepted++
 				used[entry.ID]++
 			}
@@ -135,19 +135,19 @@ func (a *Acceptance) Apply(verdicts []CheckVerdict) ([]CheckVerdict, []AcceptedU
 	return applied, uses, errors.Join(errs...)
 }
 
-func (a *Acceptance) covering(v CheckVerdict, d parity.Difference) *AcceptedDifference {
+func (a *Acceptance) findCoveringEntry(v CheckVerdict, d parity.Difference) *AcceptedDifference {
 	for i, entry := range a.Entries {
 		s := entry.Scope
-		if s.Check == v.Check && s.Field == d.Field && s.TodoID == d.TodoID && s.OperationID == d.OperationID && concerns(s.Arm, v, d) {
+		if s.Check == v.Check && s.Field == d.Field && s.TodoID == d.TodoID && s.OperationID == d.OperationID && concernsArm(s.Arm, v, d) {
 			return &a.Entries[i]
 		}
 	}
 	return nil
 }
 
-// concerns reports whether a difference is one of that arm: the arm at fault, or, where
+// concernsArm reports whether a difference is one of that arm: the arm at fault, or, where
 // nothing says which is right, one of those that differ.
-func concerns(arm string, v CheckVerdict, d parity.Difference) bool {
+func concernsArm(arm string, v CheckVerdict, d parity.Difference) bool {
 	if d.Arm != "" {
 		return d.Arm == arm
 	}

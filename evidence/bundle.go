@@ -40,7 +40,7 @@ func Write(dir, goal string, at time.Time, files []File, private Private) (Index
 			return Index{}, err
 		}
 	}
-	if err := vacant(dir); err != nil {
+	if err := checkFolderEmpty(dir); err != nil {
 		return Index{}, err
 	}
 	files = slices.SortedFunc(slices.Values(files), func(a, b File) int { return strings.Compare(a.Name, b.Name) })
@@ -65,7 +65,7 @@ func Write(dir, goal string, at time.Time, files []File, private Private) (Index
 	return checked.Index, err
 }
 
-func vacant(dir string) error {
+func checkFolderEmpty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -94,12 +94,12 @@ func Verify(dir string) (Checked, error) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real // a link to a bundle is that bundle; what is not there shows below
 	}
-	text, index, err := indexIn(dir)
+	text, index, err := loadIndex(dir)
 	if err != nil {
 		return Checked{}, err
 	}
 	checked := Checked{Index: index}
-	there, err := walk(dir)
+	there, err := listFiles(dir)
 	if err != nil {
 		return checked, err
 	}
@@ -129,10 +129,10 @@ func Verify(dir string) (Checked, error) {
 			return checked, err
 		}
 	}
-	return checked, checked.means(files)
+	return checked, checked.verifyContents(files)
 }
 
-func indexIn(dir string) (text []byte, index Index, err error) {
+func loadIndex(dir string) (text []byte, index Index, err error) {
 	text, err = system.ReadFile(filepath.Join(dir, indexName))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -141,14 +141,14 @@ func indexIn(dir string) (text []byte, index Index, err error) {
 		err = &BundleError{indexName, "it is missing: a file was named where a bundle is a folder"}
 	}
 	if err == nil {
-		index, err = readIndex(text)
+		index, err = parseIndex(text)
 	}
 	return text, index, err
 }
 
-// walk lists the files below a folder, without the index, and the folders, with a slash at
+// listFiles lists the files below a folder, without the index, and the folders, with a slash at
 // the end. What is no plain file is refused.
-func walk(dir string) (map[string]bool, error) {
+func listFiles(dir string) (map[string]bool, error) {
 	found := map[string]bool{}
 	err := filepath.WalkDir(dir, func(at string, entry fs.DirEntry, err error) error {
 		if err != nil || at == dir {

@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// contents are a migration of two steps and a rehearsal.
-func contents(t *testing.T) Contents {
+// sampleContents are a migration of two steps and a rehearsal.
+func sampleContents(t *testing.T) Contents {
 	t.Helper()
 	m := &manifest.Manifest{SchemaVersion: manifest.SchemaVersion, MigrationID: "mig-1", GoalID: "harbour-crane", Phase: manifest.PhasePromoted,
 		Source: manifest.Binding{Kind: authority.KindFile, Identity: "file:00", Cursor: 231}, Target: manifest.Binding{Kind: authority.KindSQLite, Cursor: 231},
@@ -31,14 +31,14 @@ func contents(t *testing.T) Contents {
 	}
 	earlier := *m
 	earlier.MigrationID = "mig-0"
-	return Contents{GoalID: "harbour-crane", MadeAt: began, Manifest: m, Earlier: []*manifest.Manifest{&earlier}, Rehearsal: passed(), Observed: &Observed{At: began, Authority: authority.KindSQLite},
+	return Contents{GoalID: "harbour-crane", MadeAt: began, Manifest: m, Earlier: []*manifest.Manifest{&earlier}, Rehearsal: passedRehearsal(), Observed: &Observed{At: began, Authority: authority.KindSQLite},
 		Outcomes:    []manifest.Outcome{{SchemaVersion: manifest.OutcomeSchema, Command: "freeze", OperationID: "op-freeze", Sentence: "freeze is done", At: began}},
 		Environment: Environment{Program: "loopx-migrate (devel)", Go: "go1.26", Platform: "linux/amd64", CPUs: 2}}
 }
 
-func written(t *testing.T) string {
+func writeSampleBundle(t *testing.T) string {
 	t.Helper()
-	c := contents(t)
+	c := sampleContents(t)
 	files, err := c.Files()
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func written(t *testing.T) string {
 }
 
 func TestABundleChecksAsWritten(t *testing.T) {
-	dir := written(t)
+	dir := writeSampleBundle(t)
 	checked, err := Verify(dir)
 	if err != nil || checked.Steps != 4 || checked.Rehearsal != Passed || len(checked.Index.Entries) != 11 {
 		t.Errorf("%v %+v", err, checked)
@@ -65,7 +65,7 @@ func TestABundleChecksAsWritten(t *testing.T) {
 
 // Every byte of every file: one that changed is refused and the file is named.
 func TestAnyAlteredByteIsRefused(t *testing.T) {
-	dir := written(t)
+	dir := writeSampleBundle(t)
 	tried := 0
 	for _, name := range append(names(t, dir), indexName) {
 		path := filepath.Join(dir, name)
@@ -136,7 +136,7 @@ func TestFilesAreThoseOfTheIndex(t *testing.T) {
 			return errors.Join(os.Rename(path, filepath.Join(filepath.Dir(dir), "p")), os.Symlink(filepath.Join(filepath.Dir(dir), "p"), path))
 		}},
 	} {
-		dir := written(t)
+		dir := writeSampleBundle(t)
 		if err := c.do(dir); err != nil {
 			t.Fatal(err)
 		}
@@ -159,7 +159,7 @@ func TestMeaningIsChecked(t *testing.T) {
 		"a look's more":     {"observed.json", `{"at"`, `{"a":1,"at"`},
 		"a manifest's more": {"manifest.json", `{"fence"`, `{"a":1,"fence"`},
 	} {
-		dir := written(t)
+		dir := writeSampleBundle(t)
 		var files []File
 		for _, n := range names(t, dir) {
 			content, err := os.ReadFile(filepath.Join(dir, n))

@@ -61,8 +61,8 @@ func (c Contents) Files() ([]File, error) {
 	}
 	if c.Manifest != nil {
 		m := withoutPayload(c.Manifest)
-		documents[fileManifest], documents[fileOutcomes] = m, listOf("outcomes", c.Outcomes)
-		for name, drawn := range drawnFrom(m) {
+		documents[fileManifest], documents[fileOutcomes] = m, listDocument("outcomes", c.Outcomes)
+		for name, drawn := range derivedDocuments(m) {
 			documents[name] = drawn
 		}
 	}
@@ -118,7 +118,7 @@ func withoutPayload(m *manifest.Manifest) *manifest.Manifest {
 	return &shared
 }
 
-func listOf[T any](name string, list []T) map[string]any {
+func listDocument[T any](name string, list []T) map[string]any {
 	if list == nil {
 		list = []T{}
 	}
@@ -143,9 +143,9 @@ type timing struct {
 	OutageMillis   string    `json:"outage_ms,omitempty"`
 }
 
-// drawnFrom are the documents that follow from a manifest, so that each can be read alone
+// derivedDocuments are the documents that follow from a manifest, so that each can be read alone
 // and still be held against it.
-func drawnFrom(m *manifest.Manifest) map[string]any {
+func derivedDocuments(m *manifest.Manifest) map[string]any {
 	plans, timings := []plan{}, []timing{}
 	for _, s := range m.Steps {
 		plans = append(plans, plan{s.Seq, s.Command, s.OperationID, s.Fingerprint, s.Evidence["plan"]})
@@ -156,13 +156,13 @@ func drawnFrom(m *manifest.Manifest) map[string]any {
 		probes = m.Fence.Probes
 	}
 	return map[string]any{
-		filePlans: listOf("plans", plans), fileTimings: listOf("timings", timings),
-		fileVerdicts: listOf("verdicts", m.Verdicts), fileProbes: listOf("probes", probes),
+		filePlans: listDocument("plans", plans), fileTimings: listDocument("timings", timings),
+		fileVerdicts: listDocument("verdicts", m.Verdicts), fileProbes: listDocument("probes", probes),
 	}
 }
 
-// means checks what the files say, now that their bytes are those that were written.
-func (c *Checked) means(files []File) error {
+// verifyContents checks what the files say, now that their bytes are those that were written.
+func (c *Checked) verifyContents(files []File) error {
 	byName := map[string][]byte{}
 	for _, f := range files {
 		byName[f.Name] = f.Content
@@ -190,7 +190,7 @@ func (c *Checked) means(files []File) error {
 				return err
 			}
 		case f.Name == fileManifest || strings.HasPrefix(f.Name, earlierDir):
-			if err := c.manifest(f, byName); err != nil {
+			if err := c.verifyManifest(f, byName); err != nil {
 				return err
 			}
 		}
@@ -198,8 +198,8 @@ func (c *Checked) means(files []File) error {
 	return nil
 }
 
-// manifest recomputes the chain of steps and what was drawn from it.
-func (c *Checked) manifest(f File, files map[string][]byte) error {
+// verifyManifest recomputes the chain of steps and what was drawn from it.
+func (c *Checked) verifyManifest(f File, files map[string][]byte) error {
 	schemas := manifest.Schemas()
 	if err := manifest.CheckFormat(f.Name, f.Content, schemas[len(schemas)-1]); err != nil {
 		return err
@@ -218,7 +218,7 @@ func (c *Checked) manifest(f File, files map[string][]byte) error {
 	if f.Name != fileManifest {
 		return nil
 	}
-	for name, drawn := range drawnFrom(&m) {
+	for name, drawn := range derivedDocuments(&m) {
 		want, err := manifest.Encode(drawn)
 		if err != nil {
 			return err

@@ -68,8 +68,8 @@ func (x Index) encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// readIndex proves an index by itself: its spelling, its chain, its seal.
-func readIndex(text []byte) (Index, error) {
+// parseIndex proves an index by itself: its spelling, its chain, its seal.
+func parseIndex(text []byte) (Index, error) {
 	refuse := func(detail string) (Index, error) { return Index{}, &BundleError{indexName, detail} }
 	if err := manifest.CheckFormat(indexName, text, BundleSchema); err != nil {
 		return Index{}, err

@@ -12,7 +12,7 @@ import (
 
 // The chain and the seal are what docs/formats.md says, worked out with encoding/json.
 func TestIndexIsAsDocumented(t *testing.T) {
-	dir := written(t)
+	dir := writeSampleBundle(t)
 	text, err := os.ReadFile(filepath.Join(dir, indexName))
 	if err != nil {
 		t.Fatal(err)

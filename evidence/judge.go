@@ -12,7 +12,7 @@ import (
 // Judge works out the result from what the rehearsal holds, and says what stands
 // against Passed. Whoever fills a Rehearsal stores this; whoever checks one asks again.
 func (r *Rehearsal) Judge() (Result, []string) {
-	failed := r.differing()
+	failed := r.failedChecks()
 	if !r.Source.LeftAlone() {
 		failed = append(failed, "the source changed while it was rehearsed")
 	}
@@ -26,7 +26,7 @@ func (r *Rehearsal) Judge() (Result, []string) {
 			failed = append(failed, "the way back of arm "+w.Arm+" was not proved")
 		}
 	}
-	missing := r.missing()
+	missing := r.incompleteParts()
 	switch {
 	case len(failed) > 0:
 		return Failed, append(failed, missing...)
@@ -36,9 +36,9 @@ func (r *Rehearsal) Judge() (Result, []string) {
 	return Passed, nil
 }
 
-// differing lists checks and phases with differences that nobody accepted, and writers
+// failedChecks lists checks and phases with differences that nobody accepted, and writers
 // that the fence let through.
-func (r *Rehearsal) differing() []string {
+func (r *Rehearsal) failedChecks() []string {
 	var found []string
 	for _, v := range r.Verdicts {
 		bad := v.Outcome == parity.Failed || v.Outcome == parity.Differs && (v.Total == 0 || v.Accepted < v.Total)
@@ -59,8 +59,8 @@ func (r *Rehearsal) differing() []string {
 	return found
 }
 
-// missing lists what keeps a rehearsal from its end.
-func (r *Rehearsal) missing() []string {
+// incompleteParts lists what keeps a rehearsal from its end.
+func (r *Rehearsal) incompleteParts() []string {
 	var missing []string
 	for _, p := range r.Phases {
 		if p.Failed && !p.Differs {

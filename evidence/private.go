@@ -54,63 +54,63 @@ type privateRule struct {
 // svgNamespace is the one address that may stand in a page: the name of a language.
 const svgNamespace = `xmlns="http://www.w3.org/2000/svg"`
 
-// shortestText is how long a record's text must be to be looked for: shorter ones are
+// minTextLength is how long a record's text must be to be looked for: shorter ones are
 // words that may stand anywhere.
-const shortestText = 8
+const minTextLength = 8
 
 // Scan searches a file, as it is written and as a reader decodes it. No flag of any
 // command leaves it out.
 func (p Private) Scan(name string, content []byte) error {
-	for _, form := range forms(name, content) {
+	for _, form := range searchableForms(name, content) {
 		form = strings.ReplaceAll(form, svgNamespace, "")
 		for _, rule := range privateRules() {
 			if found := rule.pattern.FindString(form); found != "" {
-				return private(name, rule.what, found)
+				return newPrivateError(name, rule.what, found)
 			}
 		}
-		if err := p.known(name, form); err != nil {
+		if err := p.scanListed(name, form); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// known looks for the texts and paths that were given.
-func (p Private) known(name, form string) error {
+// scanListed looks for the texts and paths that were given.
+func (p Private) scanListed(name, form string) error {
 	for _, path := range p.Paths {
 		if len(path) > 1 && strings.Contains(form, path) {
-			return private(name, "a path of this host", path)
+			return newPrivateError(name, "a path of this host", path)
 		}
 	}
-	squeezed := squeeze(form)
+	squeezed := collapseSpaces(form)
 	for _, text := range p.Texts {
-		if text = squeeze(text); len(text) >= shortestText && strings.Contains(squeezed, text) {
-			return private(name, "text of a record", text)
+		if text = collapseSpaces(text); len(text) >= minTextLength && strings.Contains(squeezed, text) {
+			return newPrivateError(name, "text of a record", text)
 		}
 	}
 	return nil
 }
 
-func private(name, what, found string) error {
+func newPrivateError(name, what, found string) error {
 	return &PrivateError{name, what, authority.DigestOf([]byte(found)).String()[:8]}
 }
 
-// forms are the file as it stands and as its reader sees it.
-func forms(name string, content []byte) []string {
+// searchableForms are the file as it stands and as its reader sees it.
+func searchableForms(name string, content []byte) []string {
 	all := []string{string(content)}
 	switch {
 	case strings.HasSuffix(name, ".html"):
-		all = append(all, html.UnescapeString(tags().ReplaceAllString(string(content), "\n")))
+		all = append(all, html.UnescapeString(htmlTag().ReplaceAllString(string(content), "\n")))
 	case strings.HasSuffix(name, ".json"):
-		all = append(all, strings.Join(decoded(content), "\n"))
+		all = append(all, strings.Join(jsonStrings(content), "\n"))
 	}
 	return all
 }
 
-var tags = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`<[^>]*>`) })
+var htmlTag = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`<[^>]*>`) })
 
-// decoded are all strings of a JSON document, keys among them.
-func decoded(content []byte) (all []string) {
+// jsonStrings are all strings of a JSON document, keys among them.
+func jsonStrings(content []byte) (all []string) {
 	dec := json.NewDecoder(bytes.NewReader(content))
 	for {
 		token, err := dec.Token()
@@ -123,12 +123,12 @@ func decoded(content []byte) (all []string) {
 	}
 }
 
-func squeeze(text string) string { return strings.Join(strings.Fields(text), " ") }
+func collapseSpaces(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // TextsOf are the strings of a Goal's state that a person or an agent may have written:
 // all that are no plain word, whatever the field.
 func TextsOf(projection authority.Canonical) []string {
-	return slices.DeleteFunc(decoded(projection), plainWord().MatchString)
+	return slices.DeleteFunc(jsonStrings(projection), plainWord().MatchString)
 }
 
 // plainWord is an id, a digest, a time or a code: what a bundle is made of.

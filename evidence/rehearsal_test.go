@@ -13,8 +13,8 @@ import (
 
 var began = time.Date(2026, 11, 3, 9, 30, 0, 0, time.UTC)
 
-// passed is a rehearsal of two arms against which nothing stands.
-func passed() *Rehearsal {
+// passedRehearsal is a rehearsal of two arms against which nothing stands.
+func passedRehearsal() *Rehearsal {
 	tree := authority.DigestOf([]byte("tree"))
 	return &Rehearsal{
 		SchemaVersion: RehearsalSchema, RehearsalID: "reh-1", GoalID: "harbour-crane", StartedAt: began, FinishedAt: began.Add(4 * time.Second), Result: Passed,
@@ -37,7 +37,7 @@ func passed() *Rehearsal {
 
 // Each thing that may stand against a rehearsal is made to, alone, and must be named.
 func TestJudge(t *testing.T) {
-	if result, reasons := passed().Judge(); result != Passed || reasons != nil {
+	if result, reasons := passedRehearsal().Judge(); result != Passed || reasons != nil {
 		t.Fatalf("the sample: %s %v", result, reasons)
 	}
 	for name, c := range map[string]struct {
@@ -62,14 +62,14 @@ func TestJudge(t *testing.T) {
 		"no check":             {func(r *Rehearsal) { r.Verdicts = nil }, Incomplete, "no check"},
 		"no end":               {func(r *Rehearsal) { r.FinishedAt = time.Time{} }, Incomplete, "did not finish"},
 	} {
-		r := passed()
+		r := passedRehearsal()
 		c.spoil(r)
 		result, reasons := r.Judge()
 		if result != c.result || len(reasons) != 1 || !strings.Contains(reasons[0], c.says) {
 			t.Errorf("%s: %s %q, want %s and a reason with %q", name, result, reasons, c.result, c.says)
 		}
 	}
-	all := passed()
+	all := passedRehearsal()
 	all.Verdicts[0].Outcome, all.Verdicts[0].Total, all.Verdicts[0].Accepted = parity.Differs, 2, 2
 	if result, reasons := all.Judge(); result != Passed {
 		t.Errorf("two differences, both accepted: %s %v", result, reasons)
@@ -77,7 +77,7 @@ func TestJudge(t *testing.T) {
 }
 
 func TestRehearsalIsReadBackStrictly(t *testing.T) {
-	text, err := passed().Encode()
+	text, err := passedRehearsal().Encode()
 	if err != nil {
 		t.Fatal(err)
 	}

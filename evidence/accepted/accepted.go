@@ -45,7 +45,7 @@ func (e *AcceptanceError) Error() string { return (*evidence.AcceptanceError)(e)
 // ReadAcceptance calls [evidence.ReadAcceptance].
 func ReadAcceptance(text []byte, now time.Time) (*Acceptance, error) {
 	if _, err := evidence.ReadAcceptance(text, now); err != nil {
-		return nil, convert(err)
+		return nil, convertError(err)
 	}
 	a := new(Acceptance)
 	return a, json.Unmarshal(text, a)
@@ -58,14 +58,14 @@ func (a *Acceptance) Apply(verdicts []evidence.CheckVerdict) ([]evidence.CheckVe
 		same.Entries = append(same.Entries, evidence.AcceptedDifference{ID: d.ID, Owner: d.Owner, Reason: d.Reason, ExpiresAt: d.ExpiresAt, Scope: evidence.Scope(d.Scope)})
 	}
 	verdicts, uses, err := same.Apply(verdicts)
-	return verdicts, uses, convert(err)
+	return verdicts, uses, convertError(err)
 }
 
-func convert(err error) error {
+func convertError(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var all []error
 		for _, one := range joined.Unwrap() {
-			all = append(all, convert(one))
+			all = append(all, convertError(one))
 		}
 		return errors.Join(all...)
 	}

@@ -40,9 +40,9 @@ func TestInChromium_Slow(t *testing.T) {
 		flags []string
 	}{
 		{"moved", moved(), 390, nil}, {"hostile", hostile(strings.Repeat("W", 10_000)), 390, nil}, {"hostile", hostile(strings.Repeat("W", 10_000)), 1200, nil},
-		{"failed in the dark", spoilt(), 1200, []string{"--blink-settings=preferredColorScheme=0"}},
+		{"failed in the dark", failedSample(), 1200, []string{"--blink-settings=preferredColorScheme=0"}},
 	} {
-		m, resources := measure(t, program, rendered(t, strings.ReplaceAll(c.name, " ", "-"), c.of), c.width, c.flags...)
+		m, resources := measure(t, program, mustRender(t, strings.ReplaceAll(c.name, " ", "-"), c.of), c.width, c.flags...)
 		m.Check(t, c.name, c.width)
 		if resources != 0 || m.Texts < 100 {
 			t.Errorf("%s at %d: %d other files were asked for, and there are %d texts", c.name, c.width, resources, m.Texts)
@@ -71,7 +71,7 @@ func TestScreenshots_Slow(t *testing.T) {
 	if *keep != "" {
 		dir = *keep
 	}
-	text := []byte(rendered(t, "pictured", sample()))
+	text := []byte(mustRender(t, "pictured", sample()))
 	if *pictured != "" {
 		var err error
 		if text, err = os.ReadFile(*pictured); err != nil {

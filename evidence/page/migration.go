@@ -16,11 +16,11 @@ type migrationDetails struct {
 	*manifest.Manifest
 	From, To string
 	Retired  string // what the last look at the retired store found
-	Earlier  []earlier
+	Earlier  []earlierMigration
 }
 
-// earlier is a migration before this one, in a line.
-type earlier struct {
+// earlierMigration is a migration before this one, in a line.
+type earlierMigration struct {
 	ID, Way, Ended, At, Stall string
 	Problems                  int
 }
@@ -34,8 +34,8 @@ type stall struct {
 
 func (s stall) millis() int64 { return s.To.Sub(s.From).Milliseconds() }
 
-// record is a migration with what stands beside it in the bundle.
-type record struct {
+// migrationData is a migration with what stands beside it in the bundle.
+type migrationData struct {
 	*manifest.Manifest
 	outcomes []manifest.Outcome
 	observed *evidence.Observed
@@ -43,27 +43,27 @@ type record struct {
 	health   *evidence.Health
 }
 
-func migration(c evidence.Contents) part {
-	r := record{c.Manifest, since(c), c.Observed, c.MadeAt, c.Health}
-	p := r.part()
+func migrationPart(c evidence.Contents) part {
+	r := migrationData{c.Manifest, currentOutcomes(c), c.Observed, c.MadeAt, c.Health}
+	p := r.buildPart()
 	p.Title = "Migration of " + c.GoalID
 	p.Migration = &migrationDetails{Manifest: c.Manifest, From: storeName(r.Source.Kind), To: storeName(r.Target.Kind)}
-	p.Migration.Retired = r.retired()
+	p.Migration.Retired = r.retiredStoreNote()
 	before := slices.Clone(c.Earlier)
-	slices.SortStableFunc(before, func(a, b *manifest.Manifest) int { return lastOf(b).Compare(lastOf(a)) })
+	slices.SortStableFunc(before, func(a, b *manifest.Manifest) int { return lastStepTime(b).Compare(lastStepTime(a)) })
 	for _, m := range before {
-		old := record{Manifest: m, at: c.MadeAt}.part()
-		line := earlier{ID: m.MigrationID, Way: storeName(m.Source.Kind) + " to " + storeName(m.Target.Kind), Ended: old.Badge, Stall: old.Facts[0].Value, Problems: len(old.Problems)}
-		if last := lastOf(m); !last.IsZero() {
-			line.At = clock(last)
+		old := migrationData{Manifest: m, at: c.MadeAt}.buildPart()
+		line := earlierMigration{ID: m.MigrationID, Way: storeName(m.Source.Kind) + " to " + storeName(m.Target.Kind), Ended: old.Badge, Stall: old.Facts[0].Value, Problems: len(old.Problems)}
+		if last := lastStepTime(m); !last.IsZero() {
+			line.At = formatTime(last)
 		}
 		p.Migration.Earlier = append(p.Migration.Earlier, line)
 	}
 	return p
 }
 
-// retired is what the last look at the retired store has shown, empty where nobody could look.
-func (r record) retired() string {
+// retiredStoreNote is what the last look at the retired store has shown, empty where nobody could look.
+func (r migrationData) retiredStoreNote() string {
 	looked := r.observed != nil && r.observed.Unread == "" && r.Phase == manifest.PhasePromoted && r.Intent == nil && len(r.Tripwires) > 0
 	switch {
 	case !looked || len(r.observed.Trips) > 0:
@@ -74,11 +74,11 @@ func (r record) retired() string {
 	return "Nobody had written to the retired store when this page was made."
 }
 
-// since are the outcomes from the last migration on that ended before this one: a refusal names none.
-func since(c evidence.Contents) (outcomes []manifest.Outcome) {
+// currentOutcomes are the outcomes from the last migration on that ended before this one: a refusal names none.
+func currentOutcomes(c evidence.Contents) (outcomes []manifest.Outcome) {
 	var from time.Time
 	for _, m := range c.Earlier {
-		if last := lastOf(m); last.After(from) && (len(c.Manifest.Steps) == 0 || last.Before(c.Manifest.Steps[0].StartedAt)) {
+		if last := lastStepTime(m); last.After(from) && (len(c.Manifest.Steps) == 0 || last.Before(c.Manifest.Steps[0].StartedAt)) {
 			from = last
 		}
 	}
@@ -90,52 +90,52 @@ func since(c evidence.Contents) (outcomes []manifest.Outcome) {
 	return outcomes
 }
 
-func (r record) part() part {
+func (r migrationData) buildPart() part {
 	p := part{ID: "migration", Problems: r.problems()}
-	r.unchecked(&p)
+	r.listUnchecked(&p)
 	p.Badge, p.Kind, p.Summary = r.result()
 	p.About = r.MigrationID
 	if slices.ContainsFunc(p.Problems, func(p problem) bool { return p.Kind == bad }) {
 		p.Kind = bad
 	}
 	for _, a := range r.Manifest.Accepted {
-		p.accept(accepted{What: a.Hold, By: a.Owner, Why: a.Reason, Details: a.Detail}, a.Record)
+		p.addAccepted(accepted{What: a.Hold, By: a.Owner, Why: a.Reason, Details: a.Detail}, a.Record)
 	}
 	stalls := r.stalls()
-	p.Pictures = r.pictures(stalls)
-	p.decisions(r.longest(stalls))
+	p.Pictures = r.timelines(stalls)
+	p.setKeyFigures(r.longestStall(stalls))
 	return p
 }
 
 // result says where the migration ended.
-func (r record) result() (badge string, kind kind, summary string) {
-	from, to := theStore(r.Source.Kind), theStore(r.Target.Kind)
+func (r migrationData) result() (badge string, kind severity, summary string) {
+	from, to := storeNameWithArticle(r.Source.Kind), storeNameWithArticle(r.Target.Kind)
 	switch {
 	case r.Phase == manifest.PhasePromoted && r.Promotion != nil:
 		badge, kind = "moved", good
-		summary = fmt.Sprintf("The Goal moved from %s to %s at %s UTC.", from, to, clock(r.Promotion.PublishedAt))
+		summary = fmt.Sprintf("The Goal moved from %s to %s at %s UTC.", from, to, formatTime(r.Promotion.PublishedAt))
 	case r.Phase == manifest.PhaseRolledBack && r.Rollback != nil:
-		badge, kind = "moved back", open
+		badge, kind = "moved back", needsReview
 		summary = fmt.Sprintf("The Goal went to %s and came back to %s at %s UTC, with %s from there.", to, from,
-			clock(r.Rollback.RestoredAt), counted(r.Rollback.Exported, "new transaction"))
+			formatTime(r.Rollback.RestoredAt), pluralize(r.Rollback.Exported, "new transaction"))
 	case r.Phase == manifest.PhaseAborted:
-		badge, kind = "given up", open
-		summary = fmt.Sprintf("The move from %s to %s was given up at %s UTC.", from, to, clock(lastOf(r.Manifest)))
+		badge, kind = "given up", needsReview
+		summary = fmt.Sprintf("The move from %s to %s was given up at %s UTC.", from, to, formatTime(lastStepTime(r.Manifest)))
 	case r.Phase == manifest.PhasePlanned || r.Phase == manifest.PhaseNone:
-		badge, kind = "not moved", open
+		badge, kind = "not moved", needsReview
 		summary = fmt.Sprintf("The Goal is still in %s. It has not moved to %s.", from, to)
 	default:
 		badge, kind = "frozen", bad
 		summary = fmt.Sprintf("The move between %s and %s is not finished.", from, to)
 	}
 	if h := r.health; h != nil {
-		if summary += " " + verdict(*h); h.Answer == "no" {
+		if summary += " " + healthSummary(*h); h.Answer == "no" {
 			kind = bad
 		}
 	} else if o := r.observed; o != nil { // a bundle of an earlier release renders as it did
-		now := fmt.Sprintf(" When this page was made, %s took the writes.", theStore(o.Authority))
+		now := fmt.Sprintf(" When this page was made, %s took the writes.", storeNameWithArticle(o.Authority))
 		if o.Authority == "" {
-			kind, now = bad, fmt.Sprintf(" When this page was made, nobody could write (%s).", words(o.Blocked))
+			kind, now = bad, fmt.Sprintf(" When this page was made, nobody could write (%s).", codeToWords(o.Blocked))
 		}
 		summary += now
 	}
@@ -143,7 +143,7 @@ func (r record) result() (badge string, kind kind, summary string) {
 }
 
 // stalls are all times in which nobody could write, as far as the record goes.
-func (r record) stalls() (all []stall) {
+func (r migrationData) stalls() (all []stall) {
 	add := func(during, operation string, from, to time.Time) {
 		s := stall{During: during, OperationID: operation, From: from, To: to, Lasts: to.IsZero()}
 		if s.Lasts {
@@ -155,48 +155,48 @@ func (r record) stalls() (all []stall) {
 	}
 	for _, u := range r.Undone {
 		if !u.FrozenAt.IsZero() {
-			add(undone(u), u.OperationID, u.FrozenAt, u.At)
+			add(describeUndo(u), u.OperationID, u.FrozenAt, u.At)
 		}
 	}
 	switch f := r.Fence; {
 	case f == nil:
 	case r.Promotion != nil:
-		add("move to "+theStore(r.Target.Kind), r.Promotion.OperationID, f.FrozenAt, r.Promotion.PublishedAt)
+		add("move to "+storeNameWithArticle(r.Target.Kind), r.Promotion.OperationID, f.FrozenAt, r.Promotion.PublishedAt)
 	case r.Phase == manifest.PhaseAborted:
-		add("move that was given up", "", f.FrozenAt, lastOf(r.Manifest))
+		add("move that was given up", "", f.FrozenAt, lastStepTime(r.Manifest))
 	default:
 		add("move that is not finished", "", f.FrozenAt, time.Time{})
 	}
 	if back := r.Rollback; back != nil {
-		add("way back to "+theStore(r.Source.Kind), back.OperationID, back.FrozenAt, back.RestoredAt)
+		add("way back to "+storeNameWithArticle(r.Source.Kind), back.OperationID, back.FrozenAt, back.RestoredAt)
 	}
 	return all
 }
 
-// longest is the stall that readers ask for first.
-func (r record) longest(stalls []stall) fact {
+// longestStall is the stall that readers ask for first.
+func (r migrationData) longestStall(stalls []stall) fact {
 	if len(stalls) == 0 {
 		return fact{Value: "none", Note: "on record", Kind: good}
 	}
 	longest := slices.MaxFunc(stalls, func(a, b stall) int { return cmp.Compare(a.millis(), b.millis()) })
-	f := fact{Value: millis(longest.millis()), Note: joined("; ", longest.During, r.limit(longest)), Kind: calm}
+	f := fact{Value: formatMillis(longest.millis()), Note: joinNonEmpty("; ", longest.During, r.stallLimit(longest)), Kind: neutral}
 	if longest.Lasts {
 		f.Kind, f.Note = bad, "and it goes on"
 	}
 	return f
 }
 
-// limit is how long a command might keep writers waiting, if that is on record.
-func (r record) limit(s stall) string {
+// stallLimit is how long a command might keep writers waiting, if that is on record.
+func (r migrationData) stallLimit(s stall) string {
 	for _, step := range r.Steps {
 		if step.OperationID == s.OperationID && step.MaxStall > 0 {
-			return millis(step.MaxStall) + " allowed"
+			return formatMillis(step.MaxStall) + " allowed"
 		}
 	}
 	return ""
 }
 
-func (r record) pictures(stalls []stall) []picture {
+func (r migrationData) timelines(stalls []stall) []timeline {
 	began := r.at
 	for _, step := range r.Steps {
 		began = earliest(began, step.StartedAt)
@@ -212,9 +212,9 @@ func (r record) pictures(stalls []stall) []picture {
 		add(step.Command, "", step.StartedAt, step.FinishedAt, false)
 	}
 	for _, s := range stalls {
-		add("nobody can write", joined("; ", s.During, r.limit(s)), s.From, s.To, true)
+		add("nobody can write", joinNonEmpty("; ", s.During, r.stallLimit(s)), s.From, s.To, true)
 	}
-	return pictures(spans, began)
+	return buildTimelines(spans, began)
 }
 
 func earliest(a, b time.Time) time.Time {
@@ -224,11 +224,11 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// unchecked is what the record does not prove of the real stores.
-func (r record) unchecked(p *part) {
+// listUnchecked is what the record does not prove of the real stores.
+func (r migrationData) listUnchecked(p *part) {
 	leave := func(missing bool, what, why string) {
 		if missing {
-			p.leave(what, why)
+			p.addUnchecked(what, why)
 		}
 	}
 	var compared authority.Cursor
@@ -241,7 +241,7 @@ func (r record) unchecked(p *part) {
 	copied := r.Target.Cursor != 0
 	leave(copied && compared == 0, "Whether both stores say the same", "no comparison that passed is on record")
 	if end := r.Source.Cursor; moved && compared != 0 && end > compared {
-		leave(true, "The last "+counted(uint64(end-compared), "transaction")+", field by field", "they were committed after the comparison; their digests agree")
+		leave(true, "The last "+pluralize(uint64(end-compared), "transaction")+", field by field", "they were committed after the comparison; their digests agree")
 	}
 	leave(moved && !r.Promotion.FullReread, "Both histories, from the first row to the last, after the move", "the command has not got that far")
 	if r.Fence != nil {
@@ -253,6 +253,6 @@ func (r record) unchecked(p *part) {
 	leave(moved && !rehearsed, "The move and the way back, on copies", "no rehearsal was given to the command that moved the Goal")
 	leave(copied, "Both stores, by a second reader with code of its own", "the record keeps no result of one")
 	if o := r.observed; o != nil {
-		leave(o.Unread != "", "Whether somebody wrote to the retired store", "it could not be read: "+words(o.Unread))
+		leave(o.Unread != "", "Whether somebody wrote to the retired store", "it could not be read: "+codeToWords(o.Unread))
 	}
 }

@@ -56,8 +56,8 @@ func moved() evidence.Contents {
 }
 
 func TestMovedPage(t *testing.T) {
-	page := rendered(t, "moved", moved())
-	says(t, "moved", page, "<h1>Migration of harbour-crane</h1>", `<span class="badge good">moved</span> The Goal moved from the file journal to SQLite at 2026-11-03 10:30:03 UTC.`,
+	page := mustRender(t, "moved", moved())
+	assertContains(t, "moved", page, "<h1>Migration of harbour-crane</h1>", `<span class="badge good">moved</span> The Goal moved from the file journal to SQLite at 2026-11-03 10:30:03 UTC.`,
 		`<dd class="value">2.5 s</dd><dd class="note">move to SQLite; 5 s allowed</dd>`,
 		`<dd class="value">2</dd><dd class="note">1 refused command</dd>`,
 		"cutover was undone: stall exceeded", "nobody could write for 900 ms", "the stall grew past 900 ms",
@@ -110,8 +110,8 @@ func TestMigrationPages(t *testing.T) {
 			"A write went through while the Goal was frozen", "Both stores were compared and differ", "it could not be read: store unreachable", "the command has not got that far"},
 			[]string{"Nobody had written", "LoopX itself"}},
 	} {
-		page := rendered(t, c.name, c.of)
-		says(t, c.name, page, c.says...)
+		page := mustRender(t, c.name, c.of)
+		assertContains(t, c.name, page, c.says...)
 		for _, claim := range c.silent {
 			if strings.Contains(page, claim) {
 				t.Errorf("%s: the page says %q", c.name, claim)
@@ -132,7 +132,7 @@ func TestRetiredStore(t *testing.T) {
 	} {
 		c := moved()
 		change(&c)
-		said := migration(c).Migration.Retired
+		said := migrationPart(c).Migration.Retired
 		if claims := want[0] < 'a'; claims != (said != "") || claims && !strings.HasPrefix(said, want) {
 			t.Errorf("%s: %q", want, said)
 		}
@@ -144,7 +144,7 @@ func TestNewestFirst(t *testing.T) {
 	c := moved()
 	c.Rehearsal.StartedAt = after(5000)
 	c.Outcomes = append(c.Outcomes, manifest.Outcome{Command: "import", Exit: 3, ReasonCode: "of_an_earlier_migration", At: after(-85)})
-	v, err := viewOf(c)
+	v, err := buildView(c)
 	if err != nil || len(v.Parts) != 2 || v.Parts[0].ID != "rehearsal" {
 		t.Fatalf("%v %+v", err, v.Parts)
 	}

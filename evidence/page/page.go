@@ -19,17 +19,17 @@ var (
 	pageStyle string
 )
 
-// functions are what the templates call.
-var functions = template.FuncMap{"ms": millis, "short": short, "bytes": byteText, "count": grouped, "clock": clock,
-	"store": storeName[string], "stores": stores, "words": words, "writer": writer, "listed": listed, "met": met}
+// templateFuncs are what the templates call.
+var templateFuncs = template.FuncMap{"ms": formatMillis, "short": abbreviate, "bytes": formatBytes, "count": formatCount, "clock": formatTime,
+	"store": storeName[string], "stores": joinStoreNames, "words": codeToWords, "writer": writerName, "listed": formatList, "met": formatCoverage}
 
 // Render makes the page of a bundle's contents. It depends on them alone.
 func Render(c evidence.Contents) ([]byte, error) {
-	v, err := viewOf(c)
+	v, err := buildView(c)
 	if err != nil {
 		return nil, err
 	}
-	t, err := template.New("page").Funcs(functions).Parse(pageText)
+	t, err := template.New("page").Funcs(templateFuncs).Parse(pageText)
 	if err != nil {
 		return nil, err
 	}
@@ -38,8 +38,8 @@ func Render(c evidence.Contents) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// millis prints a duration as a person says it.
-func millis(ms int64) string {
+// formatMillis prints a duration as a person says it.
+func formatMillis(ms int64) string {
 	switch {
 	case ms < 1000:
 		return strconv.FormatInt(ms, 10) + " ms"
@@ -56,15 +56,15 @@ func millis(ms int64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%d days %d h", ms/day, ms%day/hour), " 0 h")
 }
 
-func micros(us int64) string {
+func formatMicros(us int64) string {
 	if us < 1000 {
 		return strconv.FormatInt(us, 10) + " µs"
 	}
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", float64(us)/1000), ".0") + " ms"
 }
 
-// byteText prints a size in powers of ten.
-func byteText(n int64) string {
+// formatBytes prints a size in powers of ten.
+func formatBytes(n int64) string {
 	switch {
 	case n < 1000:
 		return strconv.FormatInt(n, 10) + " B"
@@ -74,16 +74,16 @@ func byteText(n int64) string {
 	return fmt.Sprintf("%.1f\u00a0MB", float64(n)/1_000_000)
 }
 
-// at names a place in a history, nothing without one.
-func at(cursor authority.Cursor) string {
+// formatCursor names a place in a history, nothing without one.
+func formatCursor(cursor authority.Cursor) string {
 	if cursor == 0 {
 		return ""
 	}
 	return "cursor " + cursor.String()
 }
 
-// short is the beginning of a digest or identity.
-func short(text fmt.Stringer) string {
+// abbreviate is the beginning of a digest or identity.
+func abbreviate(text fmt.Stringer) string {
 	s := text.String()
 	if strings.Trim(s, "0") == "" {
 		return "–"
@@ -91,11 +91,11 @@ func short(text fmt.Stringer) string {
 	return s[:min(12, len(s))]
 }
 
-// met is how many of something the checks met, and of how many. They meet some of it more than once.
-func met(n, of uint64) string { return grouped(min(n, of)) + " of " + grouped(of) }
+// formatCoverage is how many of something the checks met, and of how many. They meet some of it more than once.
+func formatCoverage(n, of uint64) string { return formatCount(min(n, of)) + " of " + formatCount(of) }
 
-// grouped prints a count with thin spaces between thousands.
-func grouped(n uint64) string {
+// formatCount prints a count with thin spaces between thousands.
+func formatCount(n uint64) string {
 	s := strconv.FormatUint(n, 10)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "\u202f" + s[i:]

@@ -20,7 +20,7 @@ var (
 	pictured = flag.String("page", "", "a page to take pictures of, instead of one of made-up numbers")
 )
 
-func rendered(t *testing.T, name string, c evidence.Contents) string {
+func mustRender(t *testing.T, name string, c evidence.Contents) string {
 	t.Helper()
 	text, err := Render(c)
 	if err != nil {
@@ -34,8 +34,8 @@ func rendered(t *testing.T, name string, c evidence.Contents) string {
 	return string(text)
 }
 
-// says fails unless a page holds every text, with its markup.
-func says(t *testing.T, name, page string, texts ...string) {
+// assertContains fails unless a page holds every text, with its markup.
+func assertContains(t *testing.T, name, page string, texts ...string) {
 	t.Helper()
 	for _, want := range texts {
 		if !strings.Contains(page, want) {
@@ -46,7 +46,7 @@ func says(t *testing.T, name, page string, texts ...string) {
 
 // Everything that is wrong stands before everything that is not.
 func TestProblemsComeFirst(t *testing.T) {
-	page := rendered(t, "failed", spoilt())
+	page := mustRender(t, "failed", failedSample())
 	checks := strings.Index(page, `id="checks"`)
 	for _, wrong := range []string{"arm postgresql failed check receipts", "receipt differs", "commit: 2917, operation op-2917", "receipts[0].targets",
 		"check lineage, run with loopx-migrate", "planted repeated operation id was not found", "Failed: rollback of arm", "A write went through while the Goal was frozen",
@@ -59,15 +59,15 @@ func TestProblemsComeFirst(t *testing.T) {
 	if row := page[checks+first:]; !strings.HasPrefix(row, `<th scope="row">lineage`) {
 		t.Errorf("the first check is %.60s", row)
 	}
-	says(t, "failed", page, `<span class="badge bad">failed</span>`, ">failed</span>", "NOT proved", "too long", ">MISSED<", "NOT refused")
+	assertContains(t, "failed", page, `<span class="badge bad">failed</span>`, ">failed</span>", "NOT proved", "too long", ">MISSED<", "NOT refused")
 	if strings.Contains(page, "was not touched") {
 		t.Error("the page says that a source which changed was not touched")
 	}
 }
 
 func TestPassedPageSaysSo(t *testing.T) {
-	page := rendered(t, "passed", sample())
-	says(t, "passed", page, `<span class="badge good">passed</span>`, "from the file journal to SQLite and PostgreSQL was tried on copies", "The real Goal was not touched",
+	page := mustRender(t, "passed", sample())
+	assertContains(t, "passed", page, `<span class="badge good">passed</span>`, "from the file journal to SQLite and PostgreSQL was tried on copies", "The real Goal was not touched",
 		`<dt>Problems</dt><dd class="value">none</dd>`, `<dd class="value">4.3 s</dd><dd class="note">PostgreSQL, cutover; 5 s allowed</dd>`,
 		"3\u202f420 of 3\u202f420", "1 (1 accepted)", "maria", "not planted", "they stay with their own ledgers")
 	if strings.Contains(page, `class="no"`) {
@@ -79,14 +79,14 @@ func TestPassedPageSaysSo(t *testing.T) {
 func TestIncompleteRehearsal(t *testing.T) {
 	c := sample()
 	c.Rehearsal.WayBack, c.Rehearsal.Stalls = nil, nil
-	says(t, "incomplete", rendered(t, "incomplete", c), `<span class="badge open">incomplete</span>`, "<strong>the way back was not rehearsed</strong>", "no copy came so far")
+	assertContains(t, "incomplete", mustRender(t, "incomplete", c), `<span class="badge open">incomplete</span>`, "<strong>the way back was not rehearsed</strong>", "no copy came so far")
 }
 
 // A phase that failed is among the problems, with the reason on record, and not among what was not checked.
 func TestAFailedPhaseSaysWhy(t *testing.T) {
 	r := &evidence.Rehearsal{Phases: []evidence.Phase{{Arm: "sqlite", Name: "cutover", Failed: true}},
 		NotChecked: []evidence.NotChecked{{What: "arm file from cutover on", Why: "another"}, {What: "arm sqlite from cutover on", Why: "lease_active: a hold stands"}}}
-	p, err := rehearsal(r)
+	p, err := rehearsalPart(r)
 	if err != nil || len(p.Problems) == 0 || p.Problems[0] != (problem{"Failed: cutover of arm sqlite", "", "lease_active: a hold stands", bad}) {
 		t.Errorf("%v %+v", err, p.Problems)
 	}
@@ -97,7 +97,7 @@ func TestAFailedPhaseSaysWhy(t *testing.T) {
 
 // The page asks for nothing: no script, no address, no file; and it is the same each time.
 func TestPageIsSelfContained(t *testing.T) {
-	page := rendered(t, "moved", moved())
+	page := mustRender(t, "moved", moved())
 	for _, loads := range []string{"<script", "<link", "<img", "<iframe", "src=", "@import", "http://", "https://", "url(", "xlink"} {
 		text := strings.ReplaceAll(page, `xmlns="http://www.w3.org/2000/svg"`, "")
 		if strings.Contains(text, loads) {
@@ -107,7 +107,7 @@ func TestPageIsSelfContained(t *testing.T) {
 	if err := (evidence.Private{}).Scan(evidence.FilePage, []byte(page)); err != nil {
 		t.Error(err)
 	}
-	if again := rendered(t, "moved", moved()); again != page {
+	if again := mustRender(t, "moved", moved()); again != page {
 		t.Error("two pages of the same contents differ")
 	}
 	if len(page) > 200_000 {
@@ -149,19 +149,19 @@ func spoil(v reflect.Value, text string) {
 // so long that the rest cannot be found.
 func TestHostileTexts(t *testing.T) {
 	const markup = `</td><b onload="x">&amp;<script>`
-	page := rendered(t, "markup", hostile(markup))
+	page := mustRender(t, "markup", hostile(markup))
 	if strings.Contains(page, "<b onload") || strings.Contains(page, "<script") || !strings.Contains(page, "&lt;b onload=") {
 		t.Error("a text became markup, or is not shown")
 	}
-	page = rendered(t, "invisible", hostile("a\x00\x1b[31m\x7f\u0085\u200b\u202e\u2066\u2028\ufeff\U000e0041\xffb\n\tc"))
+	page = mustRender(t, "invisible", hostile("a\x00\x1b[31m\x7f\u0085\u200b\u202e\u2066\u2028\ufeff\U000e0041\xffb\n\tc"))
 	for _, r := range page {
 		if r != '\n' && r != '\u202f' && r != '\u00a0' && !unicode.IsPrint(r) {
 			t.Fatalf("the page holds %U", r)
 		}
 	}
-	says(t, "invisible", page, `a\x00\x1b[31m\x7f \u200b\u202e`)
-	long := rendered(t, "long", hostile(strings.Repeat("n", 10_000)))
-	says(t, "long", long, "n… (10\u202f013 characters)") // with harbour-crane
+	assertContains(t, "invisible", page, `a\x00\x1b[31m\x7f \u200b\u202e`)
+	long := mustRender(t, "long", hostile(strings.Repeat("n", 10_000)))
+	assertContains(t, "long", long, "n… (10\u202f013 characters)") // with harbour-crane
 	if len(long) > 500_000 {
 		t.Errorf("the page has %d bytes", len(long))
 	}
@@ -176,7 +176,7 @@ func TestLegible(t *testing.T) {
 		"a\u202eb":                         `a\u202eb`,
 		"'":                                "'",
 	} {
-		if got := legible(text); got != want {
+		if got := sanitizeText(text); got != want {
 			t.Errorf("%q is shown as %q, want %q", text, got, want)
 		}
 	}
@@ -184,7 +184,7 @@ func TestLegible(t *testing.T) {
 
 // Every drawing is well-formed XML, has a text alternative and a table of its numbers.
 func TestPlots(t *testing.T) {
-	p, err := rehearsal(sample().Rehearsal)
+	p, err := rehearsalPart(sample().Rehearsal)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,11 +205,11 @@ func TestPlots(t *testing.T) {
 	}
 	points := [][2]float64{{0, 10}, {10, 20}, {10, 30}}
 	for x, want := range map[float64]float64{0: 10, 5: 15, 10: 20} {
-		if got := between(points, x); got != want {
+		if got := interpolate(points, x); got != want {
 			t.Errorf("at %v: %v, want %v", x, got, want)
 		}
 	}
-	if between(points, 11) != between(points, -1) || between(points, 11) < 1e300 {
+	if interpolate(points, 11) != interpolate(points, -1) || interpolate(points, 11) < 1e300 {
 		t.Error("a curve goes on outside of its points")
 	}
 }
@@ -217,7 +217,7 @@ func TestPlots(t *testing.T) {
 // A pause of hours gets no room: what comes after it has a picture of its own.
 func TestTimeline(t *testing.T) {
 	hour := time.Hour.Milliseconds()
-	all := pictures([]span{{Name: "rollback", Start: 5 * hour, Took: 4000}, {Name: "cutover", Took: 2000}, {Name: "nobody can write", Start: 500, Took: 1000, Frozen: true}}, began)
+	all := buildTimelines([]span{{Name: "rollback", Start: 5 * hour, Took: 4000}, {Name: "cutover", Took: 2000}, {Name: "nobody can write", Start: 500, Took: 1000, Frozen: true}}, began)
 	if len(all) != 2 || len(all[0].Rows) != 2 || len(all[1].Rows) != 1 {
 		t.Fatalf("%+v", all)
 	}
@@ -234,7 +234,7 @@ func TestTimeline(t *testing.T) {
 func TestMillis(t *testing.T) {
 	for ms, want := range map[int64]string{0: "0 ms", 999: "999 ms", 1500: "1.5 s", 59_960: "1 min", 60_000: "1 min", 61_000: "1 min 1 s", 3_600_000: "1 h", 7_260_000: "2 h 1 min",
 		49 * 3_600_000: "2 days 1 h"} {
-		if got := millis(ms); got != want {
+		if got := formatMillis(ms); got != want {
 			t.Errorf("%d: %q, want %q", ms, got, want)
 		}
 	}

@@ -29,27 +29,27 @@ type legend struct {
 	Tone int
 }
 
-// inks are the colours of the curves, each readable on white; page.css has them again.
-var inks = []charts.Color{{R: 0x1f, G: 0x5f, B: 0xbf, A: 255}, {R: 0xb3, G: 0x59, B: 0x00, A: 255}, {R: 0x1b, G: 0x7a, B: 0x43, A: 255}, {R: 0x7a, G: 0x3f, B: 0xb0, A: 255}}
+// seriesColors are the colours of the curves, each readable on white; page.css has them again.
+var seriesColors = []charts.Color{{R: 0x1f, G: 0x5f, B: 0xbf, A: 255}, {R: 0xb3, G: 0x59, B: 0x00, A: 255}, {R: 0x1b, G: 0x7a, B: 0x43, A: 255}, {R: 0x7a, G: 0x3f, B: 0xb0, A: 255}}
 
 // Size of a drawing in its own units, large type, since a phone shows it at half the size.
 const (
 	plotWidth, plotHeight = 640, 340
-	plotType              = 17
+	plotFontSize          = 17
 	// plotSteps is how many places of the x axis a curve is drawn at.
 	plotSteps = 48
 	// listedPoints is how many points of a curve the table beside it shows.
 	listedPoints = 12
 )
 
-func (d *rehearsalDetails) plots(r *evidence.Rehearsal) error {
-	d.Unrated = len(byAxes(r.Rates)) == 0
+func (d *rehearsalDetails) addPlots(r *evidence.Rehearsal) error {
+	d.Unrated = len(groupByAxes(r.Rates)) == 0
 	for _, group := range []struct {
 		title  string
 		series []evidence.Series
 	}{{"Import rate", r.Rates}, {"History growth", r.Growth}} {
-		for _, alike := range byAxes(group.series) {
-			p, err := curves(group.title, alike)
+		for _, alike := range groupByAxes(group.series) {
+			p, err := plotCurves(group.title, alike)
 			if err != nil {
 				return err
 			}
@@ -57,7 +57,7 @@ func (d *rehearsalDetails) plots(r *evidence.Rehearsal) error {
 		}
 	}
 	if len(r.Latencies) > 0 {
-		p, err := latencies(r.Latencies)
+		p, err := plotLatencies(r.Latencies)
 		if err != nil {
 			return err
 		}
@@ -66,8 +66,8 @@ func (d *rehearsalDetails) plots(r *evidence.Rehearsal) error {
 	return nil
 }
 
-// byAxes groups the curves that can share a drawing.
-func byAxes(all []evidence.Series) [][]evidence.Series {
+// groupByAxes groups the curves that can share a drawing.
+func groupByAxes(all []evidence.Series) [][]evidence.Series {
 	var groups [][]evidence.Series
 	for _, s := range all {
 		if len(s.Points) < 2 {
@@ -83,46 +83,46 @@ func byAxes(all []evidence.Series) [][]evidence.Series {
 	return groups
 }
 
-func curves(title string, series []evidence.Series) (plot, error) {
+func plotCurves(title string, series []evidence.Series) (plot, error) {
 	p := plot{Title: title, Unit: series[0].Y + " over " + series[0].X, Head: []string{"store", series[0].X, series[0].Y}}
-	from, to := extent(series)
+	from, to := xRange(series)
 	step := (to - from) / plotSteps
 	lines := make([][]float64, len(series))
 	labels := make([]string, plotSteps+1)
 	for i := range labels {
-		labels[i] = number(from + float64(i)*step)
+		labels[i] = formatNumber(from + float64(i)*step)
 		for n, s := range series {
-			lines[n] = append(lines[n], between(s.Points, from+float64(i)*step))
+			lines[n] = append(lines[n], interpolate(s.Points, from+float64(i)*step))
 		}
 	}
 	for i, s := range series {
-		p.Legend = append(p.Legend, legend{storeName(s.Arm), i % len(inks)})
+		p.Legend = append(p.Legend, legend{storeName(s.Arm), i % len(seriesColors)})
 		first, last := s.Points[0], s.Points[len(s.Points)-1]
-		p.Description += fmt.Sprintf("%s: from %s at %s to %s at %s. ", s.Arm, number(first[1]), number(first[0]), number(last[1]), number(last[0]))
-		for _, point := range thinned(s.Points) {
-			p.Rows = append(p.Rows, []string{storeName(s.Arm), number(point[0]), number(point[1])})
+		p.Description += fmt.Sprintf("%s: from %s at %s to %s at %s. ", s.Arm, formatNumber(first[1]), formatNumber(first[0]), formatNumber(last[1]), formatNumber(last[0]))
+		for _, point := range samplePoints(s.Points) {
+			p.Rows = append(p.Rows, []string{storeName(s.Arm), formatNumber(point[0]), formatNumber(point[1])})
 		}
 	}
 	option := charts.NewLineChartOptionWithData(lines)
-	option.Theme, option.Legend.Show, option.ValueFormatter = theme(), charts.Ptr(false), number
+	option.Theme, option.Legend.Show, option.ValueFormatter = chartTheme(), charts.Ptr(false), formatNumber
 	option.XAxis.Labels, option.XAxis.LabelCount = labels, 5
-	option.XAxis.LabelFontStyle.FontSize, option.LineStrokeWidth = plotType, 3
+	option.XAxis.LabelFontStyle.FontSize, option.LineStrokeWidth = plotFontSize, 3
 	option.XAxis.BoundaryGap = charts.Ptr(false)
-	option.YAxis[0].LabelFontStyle.FontSize, option.YAxis[0].Min, option.YAxis[0].LabelCount = plotType, charts.Ptr(0.0), 5
+	option.YAxis[0].LabelFontStyle.FontSize, option.YAxis[0].Min, option.YAxis[0].LabelCount = plotFontSize, charts.Ptr(0.0), 5
 	option.Symbol = charts.Symbol{Shape: charts.SymbolNone}
 	painter := newPainter(plotHeight)
 	if err := painter.LineChart(option); err != nil {
 		return p, fmt.Errorf("plot %s: %w", title, err)
 	}
-	return p, p.drawn(painter)
+	return p, p.setDrawing(painter)
 }
 
-// apartFromAxis keeps a label off the axis where the reader's type is wider than the
+// labelPadding keeps a label off the axis where the reader's type is wider than the
 // library's: blanks that are not collapsed.
-const apartFromAxis = "\u00a0\u00a0\u00a0\u00a0"
+const labelPadding = "\u00a0\u00a0\u00a0\u00a0"
 
-// label is a name as an axis has room for it. The table beside it has the whole.
-func label(name string) string {
+// truncateLabel is a name as an axis has room for it. The table beside it has the whole.
+func truncateLabel(name string) string {
 	const room = 24
 	if letters := []rune(name); len(letters) > room {
 		return string(letters[:room-1]) + "…"
@@ -130,56 +130,56 @@ func label(name string) string {
 	return name
 }
 
-// latencies are bars: a group an operation, a bar an arm. The table has every percentile.
-func latencies(all []evidence.Latency) (plot, error) {
+// plotLatencies are bars: a group an operation, a bar an arm. The table has every percentile.
+func plotLatencies(all []evidence.Latency) (plot, error) {
 	p := plot{Title: "Commit latency", Unit: "milliseconds; 95 of 100 were no longer", Head: []string{"operation and store", "count", "50 %", "95 %", "99 %", "longest"}}
 	var arms, operations []string
 	for _, l := range all {
 		if !slices.Contains(arms, l.Arm) {
-			p.Legend = append(p.Legend, legend{storeName(l.Arm), len(arms) % len(inks)})
+			p.Legend = append(p.Legend, legend{storeName(l.Arm), len(arms) % len(seriesColors)})
 			arms = append(arms, l.Arm)
 		}
 		if !slices.Contains(operations, l.Operation) {
 			operations = append(operations, l.Operation)
 		}
-		p.Rows = append(p.Rows, []string{words(l.Operation) + " " + storeName(l.Arm), grouped(l.Count), micros(l.P50Micros), micros(l.P95Micros), micros(l.P99Micros), micros(l.MaxMicros)})
-		p.Description += fmt.Sprintf("%s on %s: half within %s, 99 of 100 within %s. ", l.Operation, l.Arm, micros(l.P50Micros), micros(l.P99Micros))
+		p.Rows = append(p.Rows, []string{codeToWords(l.Operation) + " " + storeName(l.Arm), formatCount(l.Count), formatMicros(l.P50Micros), formatMicros(l.P95Micros), formatMicros(l.P99Micros), formatMicros(l.MaxMicros)})
+		p.Description += fmt.Sprintf("%s on %s: half within %s, 99 of 100 within %s. ", l.Operation, l.Arm, formatMicros(l.P50Micros), formatMicros(l.P99Micros))
 	}
 	values, labels := make([][]float64, len(arms)), make([]string, len(operations))
 	for i := range arms {
 		values[i] = make([]float64, len(operations))
 	}
 	for i, operation := range operations {
-		labels[i] = label(words(operation)) + apartFromAxis
+		labels[i] = truncateLabel(codeToWords(operation)) + labelPadding
 	}
 	for _, l := range all {
 		values[slices.Index(arms, l.Arm)][slices.Index(operations, l.Operation)] = float64(l.P95Micros) / 1000
 	}
 	option := charts.NewBarChartOptionWithData(values)
-	option.Theme, option.Legend.Show, option.ValueFormatter, option.Horizontal = theme(), charts.Ptr(false), number, true
+	option.Theme, option.Legend.Show, option.ValueFormatter, option.Horizontal = chartTheme(), charts.Ptr(false), formatNumber, true
 	option.CategoryAxis.Labels, option.CategoryAxis.LabelCount = labels, len(labels)
-	option.CategoryAxis.LabelFontStyle.FontSize = plotType - 3
-	option.ValueAxis[0].LabelFontStyle.FontSize, option.ValueAxis[0].LabelCount = plotType, 5
+	option.CategoryAxis.LabelFontStyle.FontSize = plotFontSize - 3
+	option.ValueAxis[0].LabelFontStyle.FontSize, option.ValueAxis[0].LabelCount = plotFontSize, 5
 	painter := newPainter(max(plotHeight, 60+len(operations)*(20+9*len(arms))))
 	if err := painter.BarChart(option); err != nil {
 		return p, fmt.Errorf("plot of latencies: %w", err)
 	}
-	return p, p.drawn(painter)
+	return p, p.setDrawing(painter)
 }
 
 func newPainter(height int) *charts.Painter {
 	return charts.NewPainter(charts.PainterOptions{OutputFormat: charts.ChartOutputSVG, Width: plotWidth, Height: height})
 }
 
-func theme() charts.ColorPalette {
+func chartTheme() charts.ColorPalette {
 	ink := charts.Color{R: 0x33, G: 0x3b, B: 0x47, A: 255}
 	return charts.MakeTheme(charts.ThemeOption{AxisStrokeColor: ink, TextColor: ink, TextColorXAxis: ink, TextColorYAxis: ink,
-		AxisSplitLineColor: charts.Color{R: 0xd8, G: 0xdd, B: 0xe6, A: 255}, BackgroundColor: charts.Color{R: 255, G: 255, B: 255, A: 255}, SeriesColors: inks})
+		AxisSplitLineColor: charts.Color{R: 0xd8, G: 0xdd, B: 0xe6, A: 255}, BackgroundColor: charts.Color{R: 255, G: 255, B: 255, A: 255}, SeriesColors: seriesColors})
 }
 
-// drawn takes the SVG. The description beside it says what it shows, so that it is hidden
+// setDrawing takes the SVG. The description beside it says what it shows, so that it is hidden
 // from whoever reads aloud.
-func (p *plot) drawn(painter *charts.Painter) error {
+func (p *plot) setDrawing(painter *charts.Painter) error {
 	text, err := painter.Bytes()
 	if err != nil {
 		return fmt.Errorf("plot %s: %w", p.Title, err)
@@ -189,7 +189,7 @@ func (p *plot) drawn(painter *charts.Painter) error {
 	return nil
 }
 
-func extent(series []evidence.Series) (from, to float64) {
+func xRange(series []evidence.Series) (from, to float64) {
 	from, to = series[0].Points[0][0], series[0].Points[0][0]
 	for _, s := range series {
 		for _, p := range s.Points {
@@ -202,8 +202,8 @@ func extent(series []evidence.Series) (from, to float64) {
 	return from, to
 }
 
-// between is the curve's value between its points, nothing outside of them.
-func between(points [][2]float64, x float64) float64 {
+// interpolate is the curve's value between its points, nothing outside of them.
+func interpolate(points [][2]float64, x float64) float64 {
 	points = slices.SortedStableFunc(slices.Values(points), func(a, b [2]float64) int { return cmp.Compare(a[0], b[0]) })
 	const slack = 1e-9
 	for i := 1; i < len(points); i++ {
@@ -219,8 +219,8 @@ func between(points [][2]float64, x float64) float64 {
 	return charts.GetNullValue()
 }
 
-// thinned are some of the points, the first and the last among them.
-func thinned(points [][2]float64) [][2]float64 {
+// samplePoints are some of the points, the first and the last among them.
+func samplePoints(points [][2]float64) [][2]float64 {
 	if len(points) <= listedPoints {
 		return points
 	}
@@ -231,8 +231,8 @@ func thinned(points [][2]float64) [][2]float64 {
 	return some
 }
 
-// number prints a value short: 1.2k, 3.4M.
-func number(f float64) string {
+// formatNumber prints a value short: 1.2k, 3.4M.
+func formatNumber(f float64) string {
 	for _, unit := range []struct {
 		of   float64
 		name string

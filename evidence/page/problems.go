@@ -10,39 +10,39 @@ import (
 
 // problems are the incidents of a migration, the worst first: what must not happen, then commands that did
 // not finish at once, then refusals, which changed nothing.
-func (r record) problems() []problem {
-	all := append(r.incidents(), r.unhealthy()...)
+func (r migrationData) problems() []problem {
+	all := append(r.incidents(), r.healthProblems()...)
 	if i := r.Intent; i != nil {
-		all = append(all, problem{i.Command + " has not finished", "begun " + clock(i.At) + " UTC", i.OperationID, bad})
+		all = append(all, problem{i.Command + " has not finished", "begun " + formatTime(i.At) + " UTC", i.OperationID, bad})
 	}
 	for _, u := range r.Undone {
-		p := problem{What: undone(u), Where: clock(u.At) + " UTC", Kind: open}
+		p := problem{What: describeUndo(u), Where: formatTime(u.At) + " UTC", Kind: needsReview}
 		if !u.FrozenAt.IsZero() {
-			p.Where += ", nobody could write for " + millis(u.At.Sub(u.FrozenAt).Milliseconds())
+			p.Where += ", nobody could write for " + formatMillis(u.At.Sub(u.FrozenAt).Milliseconds())
 		}
-		if o := r.refusal(u.OperationID); o != nil {
+		if o := r.findRefusal(u.OperationID); o != nil {
 			p.Note = o.Sentence
 		}
 		all = append(all, p)
 	}
 	for _, s := range r.Steps {
 		if !s.ResumedAt.IsZero() {
-			all = append(all, problem{s.Command + " stopped before its end and was resumed", "begun " + clock(s.StartedAt) + " UTC, resumed " + clock(s.ResumedAt) + " UTC",
-				"by " + cmp.Or(s.FinishedBy, s.Principal), open})
+			all = append(all, problem{s.Command + " stopped before its end and was resumed", "begun " + formatTime(s.StartedAt) + " UTC, resumed " + formatTime(s.ResumedAt) + " UTC",
+				"by " + cmp.Or(s.FinishedBy, s.Principal), needsReview})
 		}
 	}
 	for _, o := range r.outcomes {
 		undone := slices.ContainsFunc(r.Undone, func(u manifest.Undone) bool { return u.OperationID == o.OperationID })
 		if o.Exit != 0 && !undone {
-			all = append(all, problem{o.Command + " was refused: " + words(o.ReasonCode), clock(o.At) + " UTC, " + o.Principal, o.Sentence, calm})
+			all = append(all, problem{o.Command + " was refused: " + codeToWords(o.ReasonCode), formatTime(o.At) + " UTC, " + o.Principal, o.Sentence, neutral})
 		}
 	}
 	return all
 }
 
-// undone says what was taken back. An abort and a resume are not undone: they take back what another
+// describeUndo says what was taken back. An abort and a resume are not undone: they take back what another
 // command left.
-func undone(u manifest.Undone) string {
+func describeUndo(u manifest.Undone) string {
 	switch {
 	case u.Command == "abort":
 		return "the way back was given up"
@@ -51,11 +51,11 @@ func undone(u manifest.Undone) string {
 	case u.Why == manifest.GivenUp:
 		return u.Command + " did not finish and was given up"
 	}
-	return u.Command + " was undone: " + words(u.Why)
+	return u.Command + " was undone: " + codeToWords(u.Why)
 }
 
-// refusal is the stored refusal of an operation, nil without one.
-func (r record) refusal(operation string) *manifest.Outcome {
+// findRefusal is the stored refusal of an operation, nil without one.
+func (r migrationData) findRefusal(operation string) *manifest.Outcome {
 	for i, o := range r.outcomes {
 		if o.OperationID == operation && o.Exit != 0 {
 			return &r.outcomes[i]
@@ -65,25 +65,25 @@ func (r record) refusal(operation string) *manifest.Outcome {
 }
 
 // incidents are what must not happen.
-func (r record) incidents() (all []problem) {
+func (r migrationData) incidents() (all []problem) {
 	for _, i := range r.Incidents {
-		all = append(all, problem{i.Detail, joined(", ", clock(i.At)+" UTC", at(i.Cursor)), words(i.Code), bad})
+		all = append(all, problem{i.Detail, joinNonEmpty(", ", formatTime(i.At)+" UTC", formatCursor(i.Cursor)), codeToWords(i.Code), bad})
 	}
 	if r.observed != nil {
 		for _, t := range r.observed.Trips {
-			all = append(all, problem{t.Detail, joined(", ", t.Where, at(t.Cursor), t.OperationID), "seen " + clock(r.observed.At) + " UTC", bad})
+			all = append(all, problem{t.Detail, joinNonEmpty(", ", t.Where, formatCursor(t.Cursor), t.OperationID), "seen " + formatTime(r.observed.At) + " UTC", bad})
 		}
 	}
 	if r.Fence != nil {
 		var probes []evidence.NamedProbe
 		for _, p := range r.Fence.Probes {
-			probes = append(probes, evidence.NamedProbe{Phase: clock(p.At) + " UTC", Probe: p})
+			probes = append(probes, evidence.NamedProbe{Phase: formatTime(p.At) + " UTC", Probe: p})
 		}
-		all = append(all, tries(probes)...)
+		all = append(all, unrefusedWrites(probes)...)
 	}
 	for _, v := range r.Verdicts {
 		if !v.Passed {
-			all = append(all, problem{"Both stores were compared and differ", joined(", ", clock(v.At)+" UTC", at(v.Cursor)), "", bad})
+			all = append(all, problem{"Both stores were compared and differ", joinNonEmpty(", ", formatTime(v.At)+" UTC", formatCursor(v.Cursor)), "", bad})
 		}
 	}
 	return all

@@ -15,31 +15,31 @@ import (
 type rehearsalDetails struct {
 	*evidence.Rehearsal
 	Checks    []evidence.CheckVerdict // the worst first
-	Plantings plantings
+	Plantings plantedTable
 	Plots     []plot
 	// Unrated: no import took so long that a rate was measured.
 	Unrated bool
 }
 
-// plantings is a table: a row a difference, a column a store.
-type plantings struct {
+// plantedTable is a table: a row a difference, a column a store.
+type plantedTable struct {
 	Arms []string
-	Rows []plantingRow
+	Rows []plantedRow
 }
 
-type plantingRow struct {
+type plantedRow struct {
 	Name  string
-	Cells []plantingCell
+	Cells []plantedCell
 }
 
-type plantingCell struct {
+type plantedCell struct {
 	Arm, Text string
 	Missed    bool
 }
 
-func rehearsal(r *evidence.Rehearsal) (part, error) {
+func rehearsalPart(r *evidence.Rehearsal) (part, error) {
 	result, _ := r.Judge()
-	p := part{ID: "rehearsal", Title: "Rehearsal for " + r.GoalID, Badge: string(result), Kind: open}
+	p := part{ID: "rehearsal", Title: "Rehearsal for " + r.GoalID, Badge: string(result), Kind: needsReview}
 	switch result {
 	case evidence.Passed:
 		p.Kind = good
@@ -48,39 +48,39 @@ func rehearsal(r *evidence.Rehearsal) (part, error) {
 	}
 	var targets []string
 	for _, kind := range r.Plan.Targets {
-		targets = append(targets, theStore(kind))
+		targets = append(targets, storeNameWithArticle(kind))
 	}
-	p.Summary = fmt.Sprintf("The move from %s to %s was tried on copies.", theStore(r.Plan.SourceKind), listed(targets))
+	p.Summary = fmt.Sprintf("The move from %s to %s was tried on copies.", storeNameWithArticle(r.Plan.SourceKind), formatList(targets))
 	switch {
 	case r.Source.Meanwhile > 0:
 		p.Summary += fmt.Sprintf(" Agents made %d commits to the real Goal meanwhile. Nothing else changed it.", r.Source.Meanwhile)
 	case r.Source.LeftAlone():
 		p.Summary += " The real Goal was not touched."
 	}
-	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, clock(r.StartedAt), r.Plan.Cursor)
-	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: planted(r)}
-	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(rank(a), rank(b)) })
+	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)
+	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedTable(r)}
+	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(verdictSortOrder(a), verdictSortOrder(b)) })
 	p.Rehearsal = d
-	p.Problems = problemsOf(r)
+	p.Problems = rehearsalProblems(r)
 	for _, a := range r.Accepted {
-		p.accept(accepted{What: a.ID, By: a.Owner}, counted(a.Used, "difference"))
+		p.addAccepted(accepted{What: a.ID, By: a.Owner}, pluralize(a.Used, "difference"))
 	}
 	for _, n := range r.NotChecked {
 		if held, is := strings.CutPrefix(n.What, "hold "); is {
 			code, about, _ := strings.Cut(held, ":")
-			p.accept(accepted{What: code, By: "the rehearsal", Why: n.Why}, about)
+			p.addAccepted(accepted{What: code, By: "the rehearsal", Why: n.Why}, about)
 			continue
 		}
 		if !slices.ContainsFunc(r.Phases, func(p evidence.Phase) bool { return p.Failed && n.What == failures.After(p.Arm, p.Name) }) {
-			p.leave(n.What, n.Why)
+			p.addUnchecked(n.What, n.Why)
 		}
 	}
-	p.Pictures = rehearsed(r)
-	p.decisions(longest(r))
-	return p, d.plots(r)
+	p.Pictures = rehearsalTimelines(r)
+	p.setKeyFigures(longestRehearsedStall(r))
+	return p, d.addPlots(r)
 }
 
-func rank(c evidence.CheckVerdict) int {
+func verdictSortOrder(c evidence.CheckVerdict) int {
 	switch {
 	case c.Outcome == parity.Failed:
 		return 0
@@ -94,7 +94,7 @@ func rank(c evidence.CheckVerdict) int {
 	return 4
 }
 
-func rehearsed(r *evidence.Rehearsal) []picture {
+func rehearsalTimelines(r *evidence.Rehearsal) []timeline {
 	var spans []span
 	for _, p := range r.Phases {
 		spans = append(spans, span{Lane: p.Arm, Name: p.Name, Start: p.StartMillis, Took: p.DurationMillis, Failed: p.Failed})
@@ -102,36 +102,38 @@ func rehearsed(r *evidence.Rehearsal) []picture {
 	for _, s := range r.Stalls {
 		note := s.Phase
 		if s.PredictedMillis > 0 {
-			note += "; " + millis(s.PredictedMillis) + " expected"
+			note += "; " + formatMillis(s.PredictedMillis) + " expected"
 		}
 		if s.BudgetMillis > 0 {
-			note += "; " + millis(s.BudgetMillis) + " allowed"
+			note += "; " + formatMillis(s.BudgetMillis) + " allowed"
 		}
-		spans = append(spans, span{Lane: s.Arm, Name: "nobody can write", Note: note, Start: s.StartMillis, Took: s.DurationMillis, Frozen: true, Failed: exceeded(s)})
+		spans = append(spans, span{Lane: s.Arm, Name: "nobody can write", Note: note, Start: s.StartMillis, Took: s.DurationMillis, Frozen: true, Failed: exceedsLimit(s)})
 	}
-	return pictures(spans, r.StartedAt)
+	return buildTimelines(spans, r.StartedAt)
 }
 
-// exceeded reports whether writers waited for longer than was allowed.
-func exceeded(s evidence.Stall) bool { return s.BudgetMillis > 0 && s.DurationMillis > s.BudgetMillis }
+// exceedsLimit reports whether writers waited for longer than was allowed.
+func exceedsLimit(s evidence.Stall) bool {
+	return s.BudgetMillis > 0 && s.DurationMillis > s.BudgetMillis
+}
 
-func longest(r *evidence.Rehearsal) fact {
+func longestRehearsedStall(r *evidence.Rehearsal) fact {
 	if len(r.Stalls) == 0 {
-		return fact{Value: "none", Note: "no copy came so far", Kind: open}
+		return fact{Value: "none", Note: "no copy came so far", Kind: needsReview}
 	}
 	s := slices.MaxFunc(r.Stalls, func(a, b evidence.Stall) int { return cmp.Compare(a.DurationMillis, b.DurationMillis) })
-	f := fact{Value: millis(s.DurationMillis), Note: storeName(s.Arm) + ", " + s.Phase, Kind: calm}
+	f := fact{Value: formatMillis(s.DurationMillis), Note: storeName(s.Arm) + ", " + s.Phase, Kind: neutral}
 	if s.BudgetMillis > 0 {
-		f.Note += "; " + millis(s.BudgetMillis) + " allowed"
+		f.Note += "; " + formatMillis(s.BudgetMillis) + " allowed"
 	}
-	if exceeded(s) {
+	if exceedsLimit(s) {
 		f.Kind = bad
 	}
 	return f
 }
 
-// problemsOf are what keeps a rehearsal from having passed.
-func problemsOf(r *evidence.Rehearsal) (all []problem) {
+// rehearsalProblems are what keeps a rehearsal from having passed.
+func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 	for _, c := range failures.Causes(r) {
 		var lines []string
 		for _, line := range c.Lines {
@@ -141,7 +143,7 @@ func problemsOf(r *evidence.Rehearsal) (all []problem) {
 	}
 	for _, p := range r.Planted {
 		if !p.Found {
-			all = append(all, problem{"planted " + words(p.Name) + " was not found", joined(", ", storeName(p.Arm), at(p.Cursor)), "the checks prove nothing for this store", bad})
+			all = append(all, problem{"planted " + codeToWords(p.Name) + " was not found", joinNonEmpty(", ", storeName(p.Arm), formatCursor(p.Cursor)), "the checks prove nothing for this store", bad})
 		}
 	}
 	for _, p := range r.Phases {
@@ -150,8 +152,8 @@ func problemsOf(r *evidence.Rehearsal) (all []problem) {
 		}
 	}
 	for _, s := range r.Stalls {
-		if exceeded(s) {
-			all = append(all, problem{"nobody could write for longer than allowed", storeName(s.Arm) + ", " + s.Phase, millis(s.DurationMillis) + " instead of " + millis(s.BudgetMillis), open})
+		if exceedsLimit(s) {
+			all = append(all, problem{"nobody could write for longer than allowed", storeName(s.Arm) + ", " + s.Phase, formatMillis(s.DurationMillis) + " instead of " + formatMillis(s.BudgetMillis), needsReview})
 		}
 	}
 	for _, w := range r.WayBack {
@@ -159,17 +161,17 @@ func problemsOf(r *evidence.Rehearsal) (all []problem) {
 			all = append(all, problem{"the way back was not proved", storeName(w.Arm), "", bad})
 		}
 	}
-	all = append(all, tries(r.Probes)...)
+	all = append(all, unrefusedWrites(r.Probes)...)
 	if !r.Source.LeftAlone() {
-		all = append(all, problem{"the real Goal changed while it was rehearsed", "", "digest " + short(r.Source.TreeBefore) + " before, " + short(r.Source.TreeAfter) + " after", bad})
+		all = append(all, problem{"the real Goal changed while it was rehearsed", "", "digest " + abbreviate(r.Source.TreeBefore) + " before, " + abbreviate(r.Source.TreeAfter) + " after", bad})
 	}
 	for _, lacks := range r.Lacks() {
-		all = append(all, problem{lacks, "", "", open})
+		all = append(all, problem{lacks, "", "", needsReview})
 	}
 	return all
 }
 
-func stores(arms []string) string {
+func joinStoreNames(arms []string) string {
 	names := make([]string, len(arms))
 	for i, arm := range arms {
 		names[i] = storeName(arm)
@@ -177,18 +179,18 @@ func stores(arms []string) string {
 	return strings.Join(names, ", ")
 }
 
-func planted(r *evidence.Rehearsal) (table plantings) {
-	cells := map[string]map[string]plantingCell{}
+func buildPlantedTable(r *evidence.Rehearsal) (table plantedTable) {
+	cells := map[string]map[string]plantedCell{}
 	var names []string
 	for _, p := range r.Planted {
 		if !slices.Contains(table.Arms, p.Arm) {
 			table.Arms = append(table.Arms, p.Arm)
 		}
 		if cells[p.Name] == nil {
-			cells[p.Name] = map[string]plantingCell{}
+			cells[p.Name] = map[string]plantedCell{}
 			names = append(names, p.Name)
 		}
-		cell := plantingCell{Arm: p.Arm, Text: "found"}
+		cell := plantedCell{Arm: p.Arm, Text: "found"}
 		if p.Name == "nothing" {
 			cell.Text = "no difference"
 		}
@@ -198,11 +200,11 @@ func planted(r *evidence.Rehearsal) (table plantings) {
 		cells[p.Name][p.Arm] = cell
 	}
 	for _, name := range names {
-		row := plantingRow{Name: words(name)}
+		row := plantedRow{Name: codeToWords(name)}
 		for _, arm := range table.Arms {
 			cell, there := cells[name][arm]
 			if !there {
-				cell = plantingCell{Arm: arm, Text: unplanted(r, name, arm)}
+				cell = plantedCell{Arm: arm, Text: unplantedCellText(r, name, arm)}
 			}
 			row.Cells = append(row.Cells, cell)
 		}
@@ -211,8 +213,8 @@ func planted(r *evidence.Rehearsal) (table plantings) {
 	return table
 }
 
-// unplanted tells a difference that could not be planted from one that a store cannot have.
-func unplanted(r *evidence.Rehearsal, name, arm string) string {
+// unplantedCellText tells a difference that could not be planted from one that a store cannot have.
+func unplantedCellText(r *evidence.Rehearsal, name, arm string) string {
 	if slices.ContainsFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == "planted difference "+name+" on arm "+arm }) {
 		return "not planted"
 	}

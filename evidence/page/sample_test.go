@@ -98,8 +98,8 @@ func curvesOf(r *evidence.Rehearsal) {
 	r.Latencies = append(r.Latencies, evidence.Latency{Arm: "file", Operation: "commit", Count: 420, P50Micros: 9100, P95Micros: 16400, P99Micros: 23100, MaxMicros: 40100})
 }
 
-// spoilt is the sample with everything wrong that can be.
-func spoilt() evidence.Contents {
+// failedSample is the sample with everything wrong that can be.
+func failedSample() evidence.Contents {
 	c := sample()
 	r := c.Rehearsal
 	r.Verdicts[1].Outcome, r.Verdicts[1].Total = parity.Differs, 2

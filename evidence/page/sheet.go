@@ -42,10 +42,10 @@ type Bars struct {
 func (s Sheet) Render() ([]byte, error) {
 	v := struct {
 		Sheet
-		Kind  kind
+		Kind  severity
 		Style style
 		Plots []plot
-	}{Sheet: readable(s), Kind: open, Style: style(pageStyle)}
+	}{Sheet: sanitize(s), Kind: needsReview, Style: style(pageStyle)}
 	switch {
 	case s.Good:
 		v.Kind = good
@@ -53,14 +53,14 @@ func (s Sheet) Render() ([]byte, error) {
 		v.Kind = bad
 	}
 	for _, b := range v.Bars {
-		p, err := latencies(b.Latencies)
+		p, err := plotLatencies(b.Latencies)
 		if err != nil {
 			return nil, err
 		}
 		p.Title = b.Title
 		v.Plots = append(v.Plots, p)
 	}
-	t, err := template.New("bundle").Funcs(functions).Parse(pageText)
+	t, err := template.New("bundle").Funcs(templateFuncs).Parse(pageText)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ func TestSheet(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := string(text)
-	says(t, "sheet", page, `<h1>Qualification of &lt;SQLite&gt;</h1>`, `<span class="badge bad">failed</span>`, `<th scope="row">commit</th><td class="no" data-label="outcome">failed</td>`,
+	assertContains(t, "sheet", page, `<h1>Qualification of &lt;SQLite&gt;</h1>`, `<span class="badge bad">failed</span>`, `<th scope="row">commit</th><td class="no" data-label="outcome">failed</td>`,
 		`<td class="" data-label="outcome">passed</td>`, `<h3>Length</h3>`, "<svg ")
 	for _, loads := range []string{"<script", "<link", "<img", "src=", "url(", "https://"} {
 		if strings.Contains(page, loads) {

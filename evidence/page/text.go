@@ -12,25 +12,25 @@ import (
 
 // Limits of one text on the page. The whole of it stands in the files beside it.
 const (
-	longestText  = 240 // characters
-	highestStack = 3   // marks on one letter
+	maxTextLength     = 240 // characters
+	maxCombiningMarks = 3   // marks on one letter
 )
 
-// legible makes a text safe to read: it is on one line, no character in it is invisible or changes the
+// sanitizeText makes a text safe to read: it is on one line, no character in it is invisible or changes the
 // direction of what follows, and it is not endless. Markup is the template's business.
-func legible(text string) string {
+func sanitizeText(text string) string {
 	var b strings.Builder
 	length, marks := 0, 0
 	for _, r := range text {
 		if marks++; !unicode.Is(unicode.M, r) {
 			marks = 0
 		}
-		if length++; length > longestText {
-			fmt.Fprintf(&b, "… (%s characters)", grouped(uint64(len([]rune(text)))))
+		if length++; length > maxTextLength {
+			fmt.Fprintf(&b, "… (%s characters)", formatCount(uint64(len([]rune(text)))))
 			break
 		}
 		switch {
-		case marks > highestStack:
+		case marks > maxCombiningMarks:
 		case unicode.IsPrint(r) && r != unicode.ReplacementChar, r == '\u00a0':
 			b.WriteRune(r)
 		case unicode.IsSpace(r):
@@ -42,41 +42,41 @@ func legible(text string) string {
 	return b.String()
 }
 
-// readable is a copy of a value in which every text is legible, keys of maps too. Nothing that comes from
+// sanitize is a copy of a value in which every text is legible, keys of maps too. Nothing that comes from
 // a bundle reaches the page by another way.
-func readable[T any](value T) T {
-	return readableValue(reflect.ValueOf(value)).Interface().(T)
+func sanitize[T any](value T) T {
+	return sanitizeValue(reflect.ValueOf(value)).Interface().(T)
 }
 
-func readableValue(from reflect.Value) reflect.Value {
+func sanitizeValue(from reflect.Value) reflect.Value {
 	to := reflect.New(from.Type()).Elem()
 	to.Set(from)
 	switch from.Kind() {
 	case reflect.String:
-		to.SetString(legible(from.String()))
+		to.SetString(sanitizeText(from.String()))
 	case reflect.Pointer:
 		if !from.IsNil() {
 			to.Set(reflect.New(from.Type().Elem()))
-			to.Elem().Set(readableValue(from.Elem()))
+			to.Elem().Set(sanitizeValue(from.Elem()))
 		}
 	case reflect.Struct:
 		for i := range from.NumField() {
 			if to.Field(i).CanSet() { // the inside of a time.Time stays
-				to.Field(i).Set(readableValue(from.Field(i)))
+				to.Field(i).Set(sanitizeValue(from.Field(i)))
 			}
 		}
 	case reflect.Slice:
 		if from.Type().Elem().Kind() != reflect.Uint8 && !from.IsNil() {
 			to.Set(reflect.MakeSlice(from.Type(), from.Len(), from.Len()))
 			for i := range from.Len() {
-				to.Index(i).Set(readableValue(from.Index(i)))
+				to.Index(i).Set(sanitizeValue(from.Index(i)))
 			}
 		}
 	case reflect.Map:
 		if !from.IsNil() {
 			to.Set(reflect.MakeMapWithSize(from.Type(), from.Len()))
 			for entries := from.MapRange(); entries.Next(); {
-				to.SetMapIndex(readableValue(entries.Key()), readableValue(entries.Value()))
+				to.SetMapIndex(sanitizeValue(entries.Key()), sanitizeValue(entries.Value()))
 			}
 		}
 	default: // numbers, digests
@@ -95,8 +95,8 @@ func storeName[T ~string](kind T) string {
 	return string(kind)
 }
 
-// theStore is the name in a sentence: products go without an article.
-func theStore(kind authority.Kind) string {
+// storeNameWithArticle is the name in a sentence: products go without an article.
+func storeNameWithArticle(kind authority.Kind) string {
 	name := storeName(kind)
 	if strings.IndexFunc(name, unicode.IsLower) == 0 {
 		return "the " + name
@@ -104,11 +104,11 @@ func theStore(kind authority.Kind) string {
 	return name
 }
 
-// words makes a code readable: stall_exceeded is "stall exceeded".
-func words(code string) string { return strings.ReplaceAll(code, "_", " ") }
+// codeToWords makes a code readable: stall_exceeded is "stall exceeded".
+func codeToWords(code string) string { return strings.ReplaceAll(code, "_", " ") }
 
-// writer is who tried to write behind a freeze.
-func writer(by string) string {
+// writerName is who tried to write behind a freeze.
+func writerName(by string) string {
 	switch by {
 	case "loopx":
 		return "LoopX"

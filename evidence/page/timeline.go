@@ -22,8 +22,8 @@ type span struct {
 
 func (s span) end() int64 { return s.Start + s.Took }
 
-// picture is a timeline: rows of a table, each with its numbers and a drawing.
-type picture struct {
+// timeline is a timeline: rows of a table, each with its numbers and a drawing.
+type timeline struct {
 	Caption string
 	Rows    []row
 }
@@ -43,30 +43,30 @@ type stripe struct{ X, Width string }
 // pause of days no step could be seen.
 const longestIdle = int64(time.Minute / time.Millisecond)
 
-// pictures draws spans. A migration has a clock time for its beginning; a rehearsal has none and counts
+// buildTimelines draws spans. A migration has a clock time for its beginning; a rehearsal has none and counts
 // from there.
-func pictures(spans []span, began time.Time) []picture {
+func buildTimelines(spans []span, began time.Time) []timeline {
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.Start, b.Start) })
-	var all []picture
+	var all []timeline
 	for len(spans) > 0 {
 		n, end := 1, spans[0].end()
 		for n < len(spans) && spans[n].Start <= end+max(longestIdle, end-spans[0].Start) {
 			end = max(end, spans[n].end())
 			n++
 		}
-		all = append(all, pictureOf(spans[:n], end, began))
+		all = append(all, buildTimeline(spans[:n], end, began))
 		spans = spans[n:]
 	}
 	return all
 }
 
-func pictureOf(spans []span, end int64, began time.Time) picture {
+func buildTimeline(spans []span, end int64, began time.Time) timeline {
 	start := spans[0].Start
 	whole := max(1, end-start)
 	at := func(ms int64) time.Time { return began.Add(time.Duration(ms) * time.Millisecond) }
-	p := picture{Caption: fmt.Sprintf("%s in all.", millis(whole))}
+	p := timeline{Caption: fmt.Sprintf("%s in all.", formatMillis(whole))}
 	if !began.IsZero() {
-		p.Caption = fmt.Sprintf("From %s UTC on, %s in all.", clock(at(start)), millis(whole))
+		p.Caption = fmt.Sprintf("From %s UTC on, %s in all.", formatTime(at(start)), formatMillis(whole))
 	}
 	lanes := map[string]int{} // those of one store stay together
 	for _, s := range spans {
@@ -76,7 +76,7 @@ func pictureOf(spans []span, end int64, began time.Time) picture {
 	}
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(lanes[a.Lane], lanes[b.Lane]) })
 	for _, s := range spans {
-		r := row{span: s, Began: "+" + millis(s.Start), Bar: stripeOf(s, start, whole)}
+		r := row{span: s, Began: "+" + formatMillis(s.Start), Bar: stripeOf(s, start, whole)}
 		if !began.IsZero() {
 			r.Began = at(s.Start).UTC().Format("15:04:05")
 		}

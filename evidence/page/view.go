@@ -22,7 +22,7 @@ type part struct {
 	ID    string // begins the ids of its elements
 	Title string
 	Badge string
-	Kind  kind // of the badge
+	Kind  severity // of the badge
 	// Summary is one sentence; About are the facts that identify the part.
 	Summary, About string
 
@@ -30,33 +30,33 @@ type part struct {
 	Problems  []problem
 	Accepted  []accepted
 	Unchecked []unchecked
-	Pictures  []picture
+	Pictures  []timeline
 
 	// One of them holds the details.
 	Migration *migrationDetails
 	Rehearsal *rehearsalDetails
 }
 
-// kind is how a statement is to be taken. The style sheet has a colour for each.
-type kind string
+// severity is how a statement is to be taken. The style sheet has a colour for each.
+type severity string
 
 const (
-	good kind = "good"
-	bad  kind = "bad"
-	open kind = "open" // to be judged by the reader
-	calm kind = "calm" // for the record
+	good        severity = "good"
+	bad         severity = "bad"
+	needsReview severity = "open" // to be judged by the reader
+	neutral     severity = "calm" // for the record
 )
 
 // fact is one of the figures at the top. Href is the element that says more, if there is one.
 type fact struct {
 	Name, Value, Note, Href string
-	Kind                    kind
+	Kind                    severity
 }
 
 // problem is something that should not have happened.
 type problem struct {
 	What, Where, Note string
-	Kind              kind
+	Kind              severity
 }
 
 // accepted are holds of one kind, or a difference, that somebody answers for.
@@ -71,8 +71,8 @@ type unchecked struct {
 	Why  string
 }
 
-// accept adds a hold to those that the same person accepted for the same reason.
-func (p *part) accept(a accepted, about string) {
+// addAccepted adds a hold to those that the same person accepted for the same reason.
+func (p *part) addAccepted(a accepted, about string) {
 	same := func(b accepted) bool {
 		return b.What == a.What && b.By == a.By && b.Why == a.Why && b.Details == a.Details
 	}
@@ -84,8 +84,8 @@ func (p *part) accept(a accepted, about string) {
 	p.Accepted[i].About = append(p.Accepted[i].About, about)
 }
 
-// leave says what was not checked.
-func (p *part) leave(what, why string) {
+// addUnchecked says what was not checked.
+func (p *part) addUnchecked(what, why string) {
 	i := slices.IndexFunc(p.Unchecked, func(u unchecked) bool { return u.Why == why })
 	if i < 0 {
 		i = len(p.Unchecked)
@@ -94,14 +94,14 @@ func (p *part) leave(what, why string) {
 	p.Unchecked[i].What = append(p.Unchecked[i].What, what)
 }
 
-// listedNames is how many of a long list are named.
-const listedNames = 3
+// maxListedNames is how many of a long list are named.
+const maxListedNames = 3
 
-// listed is a list as a sentence has it.
-func listed(names []string) string {
+// formatList is a list as a sentence has it.
+func formatList(names []string) string {
 	n := len(names)
-	if n > listedNames+1 {
-		return strings.Join(names[:listedNames], ", ") + " and " + grouped(uint64(n-listedNames)) + " more"
+	if n > maxListedNames+1 {
+		return strings.Join(names[:maxListedNames], ", ") + " and " + formatCount(uint64(n-maxListedNames)) + " more"
 	}
 	if n < 2 {
 		return strings.Join(names, "")
@@ -109,50 +109,50 @@ func listed(names []string) string {
 	return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
 }
 
-func viewOf(c evidence.Contents) (view, error) {
-	c = readable(c)
+func buildView(c evidence.Contents) (view, error) {
+	c = sanitize(c)
 	v := view{Contents: c, Style: style(pageStyle)}
 	if c.Manifest != nil {
-		v.Parts = append(v.Parts, migration(c))
+		v.Parts = append(v.Parts, migrationPart(c))
 	}
 	if r := c.Rehearsal; r != nil {
-		p, err := rehearsal(r)
+		p, err := rehearsalPart(r)
 		if err != nil {
 			return v, err
 		}
 		v.Parts = append(v.Parts, p)
-		if c.Manifest != nil && r.StartedAt.After(lastOf(c.Manifest)) {
+		if c.Manifest != nil && r.StartedAt.After(lastStepTime(c.Manifest)) {
 			slices.Reverse(v.Parts)
 		}
 	}
 	return v, nil
 }
 
-// lastOf is when a migration was worked on last, as far as its steps say.
-func lastOf(m *manifest.Manifest) time.Time { return m.LastMove().FinishedAt }
+// lastStepTime is when a migration was worked on last, as far as its steps say.
+func lastStepTime(m *manifest.Manifest) time.Time { return m.LastMove().FinishedAt }
 
-// decisions are the four figures that each part begins with.
-func (p *part) decisions(stall fact) {
+// setKeyFigures are the four figures that each part begins with.
+func (p *part) setKeyFigures(stall fact) {
 	stall.Name = "Longest write stall"
 	if len(p.Pictures) > 0 {
 		stall.Href = "timeline"
 	}
 	calmly := 0
 	for _, problem := range p.Problems {
-		if problem.Kind == calm {
+		if problem.Kind == neutral {
 			calmly++
 		}
 	}
-	problems := fact{Name: "Problems", Value: amount(len(p.Problems) - calmly), Kind: good, Href: "problems"}
+	problems := fact{Name: "Problems", Value: countOrNone(len(p.Problems) - calmly), Kind: good, Href: "problems"}
 	if len(p.Problems) > calmly {
 		problems.Kind = bad
 		if !slices.ContainsFunc(p.Problems, func(p problem) bool { return p.Kind == bad }) {
-			problems.Kind = open
+			problems.Kind = needsReview
 		}
 	}
 	switch {
 	case calmly > 0:
-		problems.Note = counted(uint64(calmly), "refused command")
+		problems.Note = pluralize(uint64(calmly), "refused command")
 	case len(p.Problems) == 0:
 		problems.Note, problems.Href = "on record", ""
 	}
@@ -163,45 +163,45 @@ func (p *part) decisions(stall fact) {
 	for _, u := range p.Unchecked {
 		left += len(u.What)
 	}
-	p.Facts = []fact{stall, problems, figure("Holds accepted", "accepted", holds), figure("Not checked", "unchecked", left)}
+	p.Facts = []fact{stall, problems, countFigure("Holds accepted", "accepted", holds), countFigure("Not checked", "unchecked", left)}
 }
 
-// figure counts what the reader has to judge.
-func figure(name, href string, n int) fact {
+// countFigure counts what the reader has to judge.
+func countFigure(name, href string, n int) fact {
 	if n == 0 {
-		return fact{Name: name, Value: amount(n), Kind: good, Note: "on record"}
+		return fact{Name: name, Value: countOrNone(n), Kind: good, Note: "on record"}
 	}
-	return fact{Name: name, Value: amount(n), Kind: open, Href: href}
+	return fact{Name: name, Value: countOrNone(n), Kind: needsReview, Href: href}
 }
 
-func amount(n int) string {
+func countOrNone(n int) string {
 	if n == 0 {
 		return "none"
 	}
-	return grouped(uint64(n))
+	return formatCount(uint64(n))
 }
 
-func counted(n uint64, what string) string {
+func pluralize(n uint64, what string) string {
 	if n != 1 {
 		what += "s"
 	}
-	return grouped(n) + " " + what
+	return formatCount(n) + " " + what
 }
 
-// clock prints a moment. Every time on the page is UTC.
-func clock(at time.Time) string { return at.UTC().Format("2006-01-02 15:04:05") }
+// formatTime prints a moment. Every time on the page is UTC.
+func formatTime(at time.Time) string { return at.UTC().Format("2006-01-02 15:04:05") }
 
-// joined are those texts that say something.
-func joined(separator string, texts ...string) string {
+// joinNonEmpty are those texts that say something.
+func joinNonEmpty(separator string, texts ...string) string {
 	return strings.Join(slices.DeleteFunc(texts, func(s string) bool { return s == "" }), separator)
 }
 
-// tries are the tries to write behind a freeze that were not refused.
-func tries(probes []evidence.NamedProbe) (went []problem) {
+// unrefusedWrites are the tries to write behind a freeze that were not refused.
+func unrefusedWrites(probes []evidence.NamedProbe) (went []problem) {
 	for _, p := range probes {
 		if !p.Refused {
-			went = append(went, problem{"A write went through while the Goal was frozen", joined(", ", storeName(p.Arm), p.Phase),
-				fmt.Sprintf("tried by %s", writer(p.By)), bad})
+			went = append(went, problem{"A write went through while the Goal was frozen", joinNonEmpty(", ", storeName(p.Arm), p.Phase),
+				fmt.Sprintf("tried by %s", writerName(p.By)), bad})
 		}
 	}
 	return went
