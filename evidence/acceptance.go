@@ -13,23 +13,23 @@ import (
 // AcceptedSchema names the file of accepted differences.
 const AcceptedSchema = "loopx_migrate_accepted_differences_v1"
 
-// Acceptance is the operator's file of differences that are known and answered for.
+// Acceptance is the operator's file of known differences, each with a responsible person.
 type Acceptance struct {
 	SchemaVersion string               `json:"schema_version"`
 	Entries       []AcceptedDifference `json:"entries"`
 }
 
-// AcceptedDifference accepts one difference in one place until one day.
+// AcceptedDifference accepts one difference in one place, until it expires.
 type AcceptedDifference struct {
 	ID        string    `json:"id"`
-	Owner     string    `json:"owner"`  // who answers for it
-	Reason    string    `json:"reason"` // why it may stand
+	Owner     string    `json:"owner"`  // the responsible person
+	Reason    string    `json:"reason"` // why the difference is acceptable
 	ExpiresAt time.Time `json:"expires_at"`
 	Scope     Scope     `json:"scope"`
 }
 
-// Scope is the one place a difference is accepted at. All of it has to fit: there is no
-// wildcard. Of the two ids a scope names those that the difference has.
+// Scope is the one place where a difference is accepted. Every field must match; there are no wildcards. TodoID
+// and OperationID are set exactly if the difference has them.
 type Scope struct {
 	Check       string `json:"check"`
 	Arm         string `json:"arm"`
@@ -38,8 +38,8 @@ type Scope struct {
 	OperationID string `json:"operation_id,omitempty"`
 }
 
-// acceptableChecks are the checks whose differences can be answered for: what a state says.
-// A receipt, an order, a lineage or a changed source cannot.
+// acceptableChecks are the checks whose differences can be accepted: those of a state's content. Differences in
+// receipts, order or lineage, and a changed source, cannot be.
 var acceptableChecks = []string{string(parity.CheckHead), string(parity.CheckConsumers), string(parity.CheckScans)}
 
 // Reasons of an AcceptanceError.
@@ -51,7 +51,7 @@ const (
 
 // AcceptanceError refuses a file of accepted differences, or one entry of it.
 type AcceptanceError struct {
-	Entry  string // id, empty for the file
+	Entry  string // the entry's id; empty if the whole file is rejected
 	Reason string
 	Detail string
 }
@@ -64,8 +64,7 @@ func (e *AcceptanceError) Error() string {
 	return fmt.Sprintf("accepted difference %s: %s", e.Entry, e.Detail)
 }
 
-// ReadAcceptance reads the file and refuses it whole when any entry is malformed or has
-// expired at now.
+// ReadAcceptance parses the file. It rejects the whole file if any entry is malformed or has expired at now.
 func ReadAcceptance(text []byte, now time.Time) (*Acceptance, error) {
 	var a Acceptance
 	if err := canonical.DecodeStrict(text, &a); err != nil {
@@ -105,10 +104,9 @@ func (d AcceptedDifference) validate(now time.Time) error {
 	return nil
 }
 
-// Apply counts in each verdict the differences that an entry covers, and returns how often
-// each entry was needed. An entry that was not needed is an error: what it was made for
-// is gone, and what it would cover next nobody has looked at. A check that could not be
-// made, and a difference that is counted but not listed, are covered by nothing.
+// Apply counts in each verdict the differences that an entry covers, and returns how often each entry was used. An
+// unused entry is an error, because its difference is gone and it might hide a new one that nobody has reviewed.
+// No entry covers a check that could not run, or a difference that is counted but not listed.
 func (a *Acceptance) Apply(verdicts []CheckVerdict) ([]CheckVerdict, []AcceptedUse, error) {
 	applied := slices.Clone(verdicts)
 	used := map[string]uint64{}
@@ -145,8 +143,8 @@ func (a *Acceptance) findCoveringEntry(v CheckVerdict, d parity.Difference) *Acc
 	return nil
 }
 
-// concernsArm reports whether a difference is one of that arm: the arm at fault, or, where
-// nothing says which is right, one of those that differ.
+// concernsArm reports whether a difference belongs to an arm: the arm at fault or, if none is known to be at
+// fault, any of those that differ.
 func concernsArm(arm string, v CheckVerdict, d parity.Difference) bool {
 	if d.Arm != "" {
 		return d.Arm == arm

@@ -23,7 +23,7 @@ type File struct {
 	Content []byte
 }
 
-// NotEmptyError refuses to write into a folder that holds anything.
+// NotEmptyError is returned when the output folder is not empty.
 type NotEmptyError struct{ Found string }
 
 // Error names what was found.
@@ -31,9 +31,8 @@ func (e *NotEmptyError) Error() string {
 	return "the folder is not empty: it holds " + e.Found + "; nothing was written"
 }
 
-// Write writes a bundle into a folder that is empty or not there, and checks it there. No
-// file is written unless none of them holds anything private. The index comes last:
-// what a crash leaves is no bundle.
+// Write writes a bundle into an empty or missing folder, and verifies it there. It writes nothing if any file
+// contains private data. The index is written last, so that a crash never leaves something that verifies.
 func Write(dir, goal string, at time.Time, files []File, private Private) (Index, error) {
 	for _, f := range files {
 		if err := private.Scan(f.Name, f.Content); err != nil {
@@ -76,7 +75,7 @@ func checkFolderEmpty(dir string) error {
 	return err
 }
 
-// Checked is what checking a bundle has shown.
+// Checked is the result of verifying a bundle.
 type Checked struct {
 	Index Index
 	Bytes int64
@@ -86,13 +85,12 @@ type Checked struct {
 	Rehearsal Result
 }
 
-// Verify checks a bundle by nothing but its own files: every byte of every file, what is
-// missing, what is there too much, the chains of steps, that what was drawn from the
-// manifest is what the manifest says, and that nothing private is in it. What stands
-// against it is a *BundleError or a *PrivateError.
+// Verify checks a bundle using only its own files. It checks each file's bytes, missing and extra files, the
+// manifests' chains of steps, that the derived documents match the manifest, and that nothing private is included.
+// It reports an invalid bundle as a *BundleError or a *PrivateError.
 func Verify(dir string) (Checked, error) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
-		dir = real // a link to a bundle is that bundle; what is not there shows below
+		dir = real // follow a link to the bundle; a missing folder is reported below
 	}
 	text, index, err := loadIndex(dir)
 	if err != nil {
@@ -109,7 +107,7 @@ func Verify(dir string) (Checked, error) {
 			return checked, &BundleError{entry.Name, "it is missing"}
 		}
 		for name := entry.Name; name != "./"; name = path.Dir(strings.TrimSuffix(name, "/")) + "/" {
-			delete(there, name) // and the folders that it is in
+			delete(there, name) // also removes the file's parent folders
 		}
 		content, err := system.ReadFile(filepath.Join(dir, filepath.FromSlash(entry.Name)))
 		if err != nil {
@@ -121,7 +119,7 @@ func Verify(dir string) (Checked, error) {
 		files = append(files, File{entry.Name, content})
 		checked.Bytes += entry.Size
 	}
-	if len(there) > 0 { // the deepest of a folder and what is in it tells most
+	if len(there) > 0 { // name a file rather than the folder that contains it
 		return checked, &BundleError{slices.Max(slices.Collect(maps.Keys(there))), "the index does not list it"}
 	}
 	for _, f := range append(files, File{indexName, text}) {
@@ -146,8 +144,8 @@ func loadIndex(dir string) (text []byte, index Index, err error) {
 	return text, index, err
 }
 
-// listFiles lists the files below a folder, without the index, and the folders, with a slash at
-// the end. What is no plain file is refused.
+// listFiles lists the files below dir, except the index, and the folders with a trailing slash. It rejects
+// anything else, such as a symbolic link.
 func listFiles(dir string) (map[string]bool, error) {
 	found := map[string]bool{}
 	err := filepath.WalkDir(dir, func(at string, entry fs.DirEntry, err error) error {

@@ -21,10 +21,10 @@ type Contents struct {
 	Manifest    *manifest.Manifest   // the current migration, or the last one
 	Earlier     []*manifest.Manifest // those before it
 	Outcomes    []manifest.Outcome
-	Observed    *Observed // nil where the Goal has no record
+	Observed    *Observed // nil if the Goal has no manifest
 	Rehearsal   *Rehearsal
 	Environment Environment
-	Health      *Health // nil where Observed is
+	Health      *Health // nil if Observed is nil
 }
 
 // Names of the files of a bundle.
@@ -39,13 +39,12 @@ const (
 	fileHealth      = "health.json"
 	fileRehearsal   = "rehearsal.json"
 	fileEnvironment = "environment.json"
-	// FilePage is the page for people.
+	// FilePage is the name of the bundle's HTML report.
 	FilePage   = "report.html"
 	earlierDir = "earlier/"
 )
 
-// Files are the documents of a bundle, payloads replaced by digests. The page is not
-// among them.
+// Files returns the JSON documents of a bundle, with payloads replaced by digests. It does not render the page.
 func (c Contents) Files() ([]File, error) {
 	documents := map[string]any{fileEnvironment: c.Environment}
 	if c.Rehearsal != nil {
@@ -80,8 +79,8 @@ func (c Contents) Files() ([]File, error) {
 	return files, nil
 }
 
-// Read is what the documents of a checked bundle say, digests in place of payloads. From it the page can be made
-// again. A newer release may have written what this one does not know: that is an error.
+// Read loads the documents of a verified bundle, from which its page can be rendered again. Payloads remain
+// digests. It fails on fields that a newer release added.
 func Read(dir string, index Index) (Contents, error) {
 	c := Contents{GoalID: index.GoalID, MadeAt: index.MadeAt}
 	outcomes := struct {
@@ -95,7 +94,7 @@ func Read(dir string, index Index) (Contents, error) {
 			earlier := &manifest.Manifest{}
 			document, c.Earlier = earlier, append(c.Earlier, earlier)
 		}
-		if document == nil { // drawn from the others
+		if document == nil { // derived from the other documents
 			continue
 		}
 		text, err := system.ReadFile(filepath.Join(dir, filepath.FromSlash(entry.Name)))
@@ -109,7 +108,7 @@ func Read(dir string, index Index) (Contents, error) {
 	return c, nil
 }
 
-// withoutPayload is a manifest whose copy of LoopX's selector is replaced by its digest.
+// withoutPayload returns a copy of a manifest in which the selector's text is replaced by its digest.
 func withoutPayload(m *manifest.Manifest) *manifest.Manifest {
 	shared := *m
 	if text := shared.Selector.Text; text != "" && !strings.HasPrefix(text, "sha256:") {
@@ -125,7 +124,7 @@ func listDocument[T any](name string, list []T) map[string]any {
 	return map[string]any{name: list}
 }
 
-// plan is what a step was asked for and allowed by.
+// plan identifies the request and the plan of one step.
 type plan struct {
 	Seq         int              `json:"seq"`
 	Command     string           `json:"command"`
@@ -143,8 +142,8 @@ type timing struct {
 	OutageMillis   string    `json:"outage_ms,omitempty"`
 }
 
-// derivedDocuments are the documents that follow from a manifest, so that each can be read alone
-// and still be held against it.
+// derivedDocuments returns the documents that are extracted from a manifest. Each can be read on its own, and is
+// verified against the manifest.
 func derivedDocuments(m *manifest.Manifest) map[string]any {
 	plans, timings := []plan{}, []timing{}
 	for _, s := range m.Steps {
@@ -161,7 +160,7 @@ func derivedDocuments(m *manifest.Manifest) map[string]any {
 	}
 }
 
-// verifyContents checks what the files say, now that their bytes are those that were written.
+// verifyContents checks that the documents are valid and consistent. Their digests have already been verified.
 func (c *Checked) verifyContents(files []File) error {
 	byName := map[string][]byte{}
 	for _, f := range files {
@@ -198,7 +197,7 @@ func (c *Checked) verifyContents(files []File) error {
 	return nil
 }
 
-// verifyManifest recomputes the chain of steps and what was drawn from it.
+// verifyManifest verifies a manifest's chain of steps and the documents derived from it.
 func (c *Checked) verifyManifest(f File, files map[string][]byte) error {
 	schemas := manifest.Schemas()
 	if err := manifest.CheckFormat(f.Name, f.Content, schemas[len(schemas)-1]); err != nil {

@@ -1,11 +1,10 @@
-// Package evidence is what a third person checks offline: the result of a rehearsal,
-// and a bundle of files about one migration.
+// Package evidence writes and verifies evidence bundles and rehearsal results, which let an auditor check a
+// migration offline.
 //
-// A bundle is a folder. Its index.json lists every other file with size and SHA-256,
-// each entry chained to the one before, so that a byte that changed in any file, a file
-// that is missing and one that was added are refused with the file named. Checking it
-// needs neither a database nor the Goal.
+// A bundle is a folder. Its index.json lists every other file with its size and SHA-256, and chains each entry to
+// the previous one, so that verification names any file that was changed, removed or added. Verification needs
+// neither a database nor the Goal.
 //
-// Nothing here holds a record's text, an absolute path or a credential: payloads are
-// replaced by digests, and what is about to be written is searched for them once more.
+// Evidence contains no Todo text, absolute path or credential. Payloads are replaced by digests, and every file is
+// scanned for private data before it is written.
 package evidence

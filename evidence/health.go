@@ -7,11 +7,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// healthSchema versions health.json, which bundles of releases up to b1effc32 lack.
+// healthSchema is the schema of health.json. Older bundles lack that file.
 const healthSchema = "loopx_migrate_health_v1"
 
-// Health is whether agents could work when the bundle was made. It has codes and no sentences,
-// which may quote LoopX or name a path.
+// Health records whether agents could work when the bundle was made. It holds only codes, because sentences may
+// quote LoopX or name a path.
 type Health struct {
 	SchemaVersion string   `json:"schema_version"` // set by Contents.Files
 	Answer        string   `json:"agents_can_work"`
@@ -23,7 +23,7 @@ type Health struct {
 	CheckedAt time.Time `json:"loopx_checked_at,omitzero"`
 }
 
-// checkHealth refuses a document that is none.
+// checkHealth rejects a file that is not a valid health.json.
 func checkHealth(f File) error {
 	if err := manifest.CheckFormat(f.Name, f.Content, healthSchema); err != nil {
 		return err

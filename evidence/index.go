@@ -10,14 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// BundleSchema names the shape of a bundle's index.
+// BundleSchema is the schema version of a bundle's index.
 const BundleSchema = "loopx_migrate_evidence_v1"
 
 // indexName is the one file that is not in the index.
 const indexName = "index.json"
 
-// Index lists the files of a bundle. Its seal is SHA-256 over the canonical form of all
-// the rest; kept elsewhere, it tells this bundle from one that was made anew.
+// Index lists the files of a bundle. Seal is the SHA-256 of the canonical form of all other fields. If it is kept
+// elsewhere, it reveals a bundle that was rebuilt as a whole.
 type Index struct {
 	SchemaVersion string           `json:"schema_version"`
 	GoalID        string           `json:"goal_id"`
@@ -26,8 +26,8 @@ type Index struct {
 	Seal          authority.Digest `json:"seal"`
 }
 
-// Entry is one file. Previous is SHA-256 over the canonical form of the entry before, of
-// the index without entries for the first.
+// Entry describes one file. Previous is the SHA-256 of the canonical form of the previous entry; for the first
+// entry, of the index without entries.
 type Entry struct {
 	Name     string           `json:"name"` // relative, with slashes
 	Size     int64            `json:"size"`
@@ -35,7 +35,7 @@ type Entry struct {
 	Previous authority.Digest `json:"previous"`
 }
 
-// BundleError refuses a bundle, and names the file that is the reason.
+// BundleError says why a bundle is invalid, and names the file at fault.
 type BundleError struct {
 	File   string
 	Detail string
@@ -68,7 +68,7 @@ func (x Index) encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// parseIndex proves an index by itself: its spelling, its chain, its seal.
+// parseIndex parses an index and verifies its encoding, its chain of entries and its seal.
 func parseIndex(text []byte) (Index, error) {
 	refuse := func(detail string) (Index, error) { return Index{}, &BundleError{indexName, detail} }
 	if err := manifest.CheckFormat(indexName, text, BundleSchema); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Judge works out the result from what the rehearsal holds, and says what stands
-// against Passed. Whoever fills a Rehearsal stores this; whoever checks one asks again.
+// Judge computes the rehearsal's result from its contents, with the reasons why it is not Passed. The author of a
+// Rehearsal stores this result, and a verifier computes it again.
 func (r *Rehearsal) Judge() (Result, []string) {
 	failed := r.failedChecks()
 	if !r.Source.LeftAlone() {
@@ -36,8 +36,8 @@ func (r *Rehearsal) Judge() (Result, []string) {
 	return Passed, nil
 }
 
-// failedChecks lists checks and phases with differences that nobody accepted, and writers
-// that the fence let through.
+// failedChecks lists the checks and phases with differences that were not accepted, and the test writes that a
+// fence let through.
 func (r *Rehearsal) failedChecks() []string {
 	var found []string
 	for _, v := range r.Verdicts {
@@ -59,7 +59,7 @@ func (r *Rehearsal) failedChecks() []string {
 	return found
 }
 
-// incompleteParts lists what keeps a rehearsal from its end.
+// incompleteParts lists the reasons why a rehearsal is incomplete.
 func (r *Rehearsal) incompleteParts() []string {
 	var missing []string
 	for _, p := range r.Phases {
@@ -70,7 +70,7 @@ func (r *Rehearsal) incompleteParts() []string {
 	return append(missing, r.Lacks()...)
 }
 
-// Lacks lists what a rehearsal needs to be called one, and this one does not have.
+// Lacks lists the required parts of a rehearsal that this one does not have.
 func (r *Rehearsal) Lacks() []string {
 	var missing []string
 	for _, need := range []struct {
@@ -97,8 +97,8 @@ func (r *Rehearsal) Encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// DecodeRehearsal reads what Encode wrote: unknown fields, another schema and a result
-// that does not follow from the rest are refused.
+// DecodeRehearsal reads what Encode wrote. It rejects unknown fields, another schema, and a result that does not
+// follow from the contents.
 func DecodeRehearsal(text []byte) (*Rehearsal, error) {
 	var r Rehearsal
 	if err := canonical.DecodeStrict(text, &r); err != nil {

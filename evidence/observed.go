@@ -7,11 +7,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Observed is what a look at the Goal showed when the bundle was made: the record ends with the last
-// command, and somebody may have written to a retired store since.
+// Observed is the Goal's state when the bundle was made. It is needed because the manifest ends with the last
+// command, and a retired store may have been written to since.
 type Observed struct {
 	At time.Time `json:"at"`
-	// Authority is the store that took writes, empty when none did; Blocked is the reason then.
+	// Authority is the store that took writes. If none did, it is empty and Blocked gives the reason.
 	Authority authority.Kind `json:"authority,omitempty"`
 	Blocked   string         `json:"blocked,omitempty"`
 	Trips     []Trip         `json:"trips,omitempty"`
@@ -19,7 +19,7 @@ type Observed struct {
 	Unread string `json:"unread,omitempty"`
 }
 
-// Trip is a write on a store that nobody may write to.
+// Trip is a write to a fenced or retired store.
 type Trip struct {
 	Where       string           `json:"where"` // relative to the runtime root
 	Cursor      authority.Cursor `json:"cursor,omitempty"`
@@ -27,7 +27,7 @@ type Trip struct {
 	Detail      string           `json:"detail"`
 }
 
-// checkObserved refuses a document that is none.
+// checkObserved rejects a file that is not a valid observed.json.
 func checkObserved(f File) error {
 	var o Observed
 	if err := canonical.DecodeStrict(f.Content, &o); err != nil || o.At.IsZero() {

@@ -13,18 +13,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Private is what must not stand in a bundle, beside what never may: texts of this Goal's
-// records and paths of this host. The rules that need no list are applied with any.
+// Private lists the texts of this Goal's records and the paths of this host, which must not appear in a bundle.
+// The general rules for paths, addresses and credentials apply even if it is empty.
 type Private struct {
 	Texts []string
 	Paths []string
 }
 
-// PrivateError refuses a file that holds something private. It does not repeat it.
+// PrivateError rejects a file that contains private data, without repeating that data.
 type PrivateError struct {
 	File string
 	What string
-	// Digest is the start of the SHA-256 of what was found, so that two finds can be told apart.
+	// Digest is the start of the SHA-256 of the match, so that two matches can be told apart.
 	Digest string
 }
 
@@ -33,7 +33,7 @@ func (e *PrivateError) Error() string {
 	return fmt.Sprintf("%s holds %s (sha256 %s...): evidence is shared, so it was not written", e.File, e.What, e.Digest)
 }
 
-// privateRules need no knowledge of the host.
+// privateRules are the patterns of private data that apply on every host.
 var privateRules = sync.OnceValue(func() []privateRule {
 	rule := func(what, pattern string) privateRule { return privateRule{what, regexp.MustCompile(pattern)} }
 	return []privateRule{
@@ -51,15 +51,14 @@ type privateRule struct {
 	pattern *regexp.Regexp
 }
 
-// svgNamespace is the one address that may stand in a page: the name of a language.
+// svgNamespace is the only URL that a page may contain. It is an XML namespace, not a server's address.
 const svgNamespace = `xmlns="http://www.w3.org/2000/svg"`
 
-// minTextLength is how long a record's text must be to be looked for: shorter ones are
-// words that may stand anywhere.
+// minTextLength is the shortest record text that is searched for. Shorter ones are common words that may appear
+// anywhere.
 const minTextLength = 8
 
-// Scan searches a file, as it is written and as a reader decodes it. No flag of any
-// command leaves it out.
+// Scan searches a file for private data, both in its raw and in its decoded form. No flag can disable it.
 func (p Private) Scan(name string, content []byte) error {
 	for _, form := range searchableForms(name, content) {
 		form = strings.ReplaceAll(form, svgNamespace, "")
@@ -75,7 +74,7 @@ func (p Private) Scan(name string, content []byte) error {
 	return nil
 }
 
-// scanListed looks for the texts and paths that were given.
+// scanListed searches for the texts and paths that p lists.
 func (p Private) scanListed(name, form string) error {
 	for _, path := range p.Paths {
 		if len(path) > 1 && strings.Contains(form, path) {
@@ -95,7 +94,7 @@ func newPrivateError(name, what, found string) error {
 	return &PrivateError{name, what, authority.DigestOf([]byte(found)).String()[:8]}
 }
 
-// searchableForms are the file as it stands and as its reader sees it.
+// searchableForms returns a file's raw text and, for HTML and JSON, its decoded text.
 func searchableForms(name string, content []byte) []string {
 	all := []string{string(content)}
 	switch {
@@ -109,7 +108,7 @@ func searchableForms(name string, content []byte) []string {
 
 var htmlTag = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`<[^>]*>`) })
 
-// jsonStrings are all strings of a JSON document, keys among them.
+// jsonStrings returns all strings of a JSON document, including its keys.
 func jsonStrings(content []byte) (all []string) {
 	dec := json.NewDecoder(bytes.NewReader(content))
 	for {
@@ -125,11 +124,11 @@ func jsonStrings(content []byte) (all []string) {
 
 func collapseSpaces(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// TextsOf are the strings of a Goal's state that a person or an agent may have written:
-// all that are no plain word, whatever the field.
+// TextsOf returns the strings in a Goal's state that a person or an agent may have written: all that are not a
+// plain word, in any field.
 func TextsOf(projection authority.Canonical) []string {
 	return slices.DeleteFunc(jsonStrings(projection), plainWord().MatchString)
 }
 
-// plainWord is an id, a digest, a time or a code: what a bundle is made of.
+// plainWord matches an id, a digest, a time or a code, which a bundle may contain.
 var plainWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9_.:+-]*$`) })

@@ -10,20 +10,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// RehearsalSchema names the shape of a Rehearsal.
+// RehearsalSchema is the schema version of a Rehearsal.
 const RehearsalSchema = "loopx_migrate_rehearsal_v1"
 
-// Result is the answer over a whole rehearsal.
+// Result is the overall result of a rehearsal.
 type Result string
 
 // The results. Only Passed is a success.
 const (
-	// Passed: every check is equal or accepted, every planted difference was found,
-	// the source was left alone and the way back was proved.
+	// Passed means that every check is equal or accepted, every planted difference was found, the source was not
+	// changed and the rollback was verified.
 	Passed Result = "passed"
 	// Failed: something differs, a planted difference was missed, or the source changed.
 	Failed Result = "failed"
-	// Incomplete: nothing differs, but the rehearsal did not come to its end.
+	// Incomplete means that nothing differs, but the rehearsal did not finish.
 	Incomplete Result = "incomplete"
 )
 
@@ -60,8 +60,8 @@ type Rehearsal struct {
 	Environment Environment     `json:"environment"`
 }
 
-// RehearsedPlan is what the rehearsal stands for: a promotion of this source to this
-// kind of target. A plan that binds anything else was not rehearsed.
+// RehearsedPlan is the migration that the rehearsal is valid for: this source to these kinds of target. Any other
+// plan counts as not rehearsed.
 type RehearsedPlan struct {
 	SourceKind     authority.Kind     `json:"source_kind"`
 	SourceIdentity authority.Identity `json:"source_store_identity"`
@@ -69,11 +69,11 @@ type RehearsedPlan struct {
 	Revision       authority.Revision `json:"revision"`
 	LogicalDigest  authority.Digest   `json:"logical_digest"`
 	Targets        []authority.Kind   `json:"target_kinds"`
-	// PlanDigest is the digest of the plan itself, where the flow gave one: sha256:HEX.
+	// PlanDigest is the plan digest as sha256:HEX, if the engine reported one.
 	PlanDigest string `json:"plan_digest,omitempty"`
 }
 
-// RehearsedSource is the source that was copied, and the proof that it was left alone.
+// RehearsedSource describes the source that was copied, with the evidence that the rehearsal did not change it.
 type RehearsedSource struct {
 	Format       authority.Format `json:"format,omitempty"`
 	Transactions uint64           `json:"transactions"`
@@ -82,18 +82,18 @@ type RehearsedSource struct {
 	// below the source's folder.
 	TreeBefore authority.Digest `json:"tree_before"`
 	TreeAfter  authority.Digest `json:"tree_after"`
-	// Meanwhile counts the commits of agents since the source was copied, where it changed by nothing else.
+	// Meanwhile counts the commits that agents made after the source was copied, provided that nothing else changed it.
 	Meanwhile uint64 `json:"commits_meanwhile,omitempty"`
-	// SameHistory: only the files of its store are others, as when somebody closes a database, and hold what they held.
+	// SameHistory says that the store's files changed but its history did not, as when a database is closed.
 	SameHistory bool `json:"same_history,omitempty"`
 }
 
-// LeftAlone reports whether the source is what it was, or what its agents made of it.
+// LeftAlone reports whether the source is unchanged, apart from commits by its agents.
 func (s RehearsedSource) LeftAlone() bool {
 	return s.TreeBefore == s.TreeAfter || s.Meanwhile > 0 || s.SameHistory
 }
 
-// Workload is what was driven through every arm.
+// Workload describes the operations that were run on every arm.
 type Workload struct {
 	Name   string           `json:"name"`
 	Origin string           `json:"origin"` // built_in, recorded or file
@@ -104,12 +104,12 @@ type Workload struct {
 	Leases     uint64            `json:"leases,omitempty"`
 }
 
-// RehearsedArm is one side of the rehearsal, at its end.
+// RehearsedArm is one store of the rehearsal in its final state.
 type RehearsedArm struct {
 	Name string         `json:"arm"`
 	Kind authority.Kind `json:"kind"`
-	// Driver says who made its operations: "model" for package coordination. Earlier releases
-	// had LoopX's own command line drive legacy files: "loopx".
+	// Driver says what ran the arm's operations: "model" for package coordination, or "loopx" in results of
+	// earlier releases, which ran LoopX's command line on Markdown files.
 	Driver        string `json:"driver"`
 	DriverVersion string `json:"driver_version,omitempty"`
 	// Projection names the compatibility projection of an arm without a journal.
@@ -123,12 +123,12 @@ type RehearsedArm struct {
 	Bytes         int64              `json:"bytes,omitempty"`
 	HeadDigest    authority.Digest   `json:"head_sha256"`
 	LogicalDigest authority.Digest   `json:"logical_sha256,omitzero"`
-	// ReceiptsCompared and RowsScanned are how many of them the checks met.
+	// ReceiptsCompared and RowsScanned count the receipts and rows that the checks visited.
 	ReceiptsCompared uint64 `json:"receipts_compared"`
 	RowsScanned      uint64 `json:"rows_scanned"`
 }
 
-// Phase is one step of one arm on the rehearsal's clock.
+// Phase is one timed step of one arm.
 type Phase struct {
 	Arm  string `json:"arm"`
 	Name string `json:"phase"` // inspect, freeze, import, compare, promote, work, rollback ...
@@ -136,14 +136,14 @@ type Phase struct {
 	StartMillis    int64 `json:"start_ms"`
 	DurationMillis int64 `json:"duration_ms"`
 	Failed         bool  `json:"failed,omitempty"`
-	// Differs says of a failed phase that it ended with a difference that it found itself.
+	// Differs says that a failed phase failed because it found a difference.
 	Differs bool `json:"differs,omitempty"`
-	// Error is the whole error of a failed phase. It may name paths and servers, so it is for the terminal
-	// only; NotChecked has what may be shared of it.
+	// Error is the full error of a failed phase. It may name paths and servers, so it is shown only on the
+	// terminal; NotChecked has the part that may be shared.
 	Error string `json:"-"`
 }
 
-// Stall is a time in which nobody could write: from the frozen selector to the published one.
+// Stall is a period in which no store took writes, from freezing the selector to publishing the new one.
 type Stall struct {
 	Arm string `json:"arm"`
 	// Phase is where it happened: cutover, promote or rollback.
@@ -154,7 +154,7 @@ type Stall struct {
 	BudgetMillis    int64  `json:"budget_ms,omitempty"`
 }
 
-// WayBack is one rollback that was timed and proved.
+// WayBack is the result of one rehearsed rollback.
 type WayBack struct {
 	Arm            string `json:"arm"`
 	Proved         bool   `json:"proved"`
@@ -165,7 +165,7 @@ type WayBack struct {
 
 // CheckVerdict is the verdict of one check over some arms.
 type CheckVerdict struct {
-	// By is who checked: "parity", "witness" (naive readers of its own), "rehearsal", "loopx", or
+	// By names the checker: "parity", "witness" (the independent second reader), "rehearsal", "loopx", or
 	// "gateway" in place of LoopX's PostgreSQL adapter.
 	By       string         `json:"by"`
 	Check    string         `json:"check"`
@@ -183,7 +183,7 @@ type CheckVerdict struct {
 // Planted is a difference that was made on purpose, on a copy.
 type Planted struct {
 	Name   string           `json:"planted"` // dropped_transaction, swapped_transactions ...
-	Arm    string           `json:"arm"`     // whose format the copy had
+	Arm    string           `json:"arm"`     // the arm whose format the copy had
 	Cursor authority.Cursor `json:"cursor,omitempty"`
 	Found  bool             `json:"found"`
 	// FoundBy and FoundAt are the check that found it and where.
@@ -192,13 +192,13 @@ type Planted struct {
 	Field   string           `json:"field,omitempty"`
 }
 
-// NamedProbe is a writer's try behind a fence.
+// NamedProbe is a test write against a fence, with the phase in which it was made.
 type NamedProbe struct {
 	Phase string `json:"phase"`
 	manifest.Probe
 }
 
-// Series is a curve: pairs of what X and Y name.
+// Series is a curve for a plot. X and Y name its axes.
 type Series struct {
 	Arm    string       `json:"arm"`
 	Name   string       `json:"name"` // import_rate, history_bytes ...
@@ -218,8 +218,7 @@ type Latency struct {
 	MaxMicros int64  `json:"max_us"`
 }
 
-// LatencyOf sums up how long an operation took, at least once. A percentile is the smallest duration that so many
-// percent of them do not exceed.
+// LatencyOf summarizes the durations of an operation; took must not be empty. Percentiles use the nearest-rank method.
 func LatencyOf(arm, operation string, took []time.Duration) Latency {
 	sorted := slices.Sorted(slices.Values(took))
 	rank := func(percent int) int64 { return sorted[(len(sorted)*percent+99)/100-1].Microseconds() }
@@ -234,13 +233,13 @@ type AcceptedUse struct {
 	Used  uint64 `json:"used"`
 }
 
-// NotChecked is something the rehearsal does not prove, and why.
+// NotChecked is something that the rehearsal did not verify, and why.
 type NotChecked struct {
 	What string `json:"what"`
 	Why  string `json:"why"`
 }
 
-// Environment is where it ran, as far as it bears on numbers and formats.
+// Environment describes the program and machine, as far as they affect timings and formats.
 type Environment struct {
 	Program    string `json:"program"` // loopx-migrate and its version
 	Revision   string `json:"vcs_revision,omitempty"`
@@ -253,10 +252,10 @@ type Environment struct {
 	FileSystem string `json:"file_system,omitempty"`
 }
 
-// Build names the program and what it was built from: a promotion wants a rehearsal by the same build.
+// Build identifies the program and its source revision. A promotion requires a rehearsal by the same build.
 func (e Environment) Build() string {
 	if strings.HasPrefix(e.Program, "loopx-migrate v") && !strings.HasSuffix(e.Program, "+dirty") {
-		return e.Program + " " // a module version names its revision, which a library cannot know otherwise
+		return e.Program + " " // a module version implies the revision, which a library cannot learn otherwise
 	}
 	return e.Program + " " + e.Revision
 }

@@ -5,10 +5,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// ByWitness marks verdicts of the naive readers.
+// ByWitness marks the verdicts of package witness, the independent second reader.
 const ByWitness = "witness"
 
-// Witnessed are the verdicts of a comparison by the witness.
+// Witnessed converts a comparison by package witness to verdicts.
 func Witnessed(c witness.Comparison) []CheckVerdict {
 	var verdicts []CheckVerdict
 	for _, check := range c.Checks {
@@ -17,8 +17,8 @@ func Witnessed(c witness.Comparison) []CheckVerdict {
 	return verdicts
 }
 
-// WitnessedFiles are the verdicts of a comparison of legacy files with the head of a
-// store, and what of it could not be compared.
+// WitnessedFiles converts a comparison of Markdown files with the head of a store to verdicts. It also returns
+// what could not be compared.
 func WitnessedFiles(c witness.Comparison) (verdicts []CheckVerdict, not []NotChecked) {
 	verdicts = Witnessed(c)
 	placed := false
@@ -32,7 +32,7 @@ func WitnessedFiles(c witness.Comparison) (verdicts []CheckVerdict, not []NotChe
 	return verdicts, not
 }
 
-// WitnessedCheck is the verdict of one check. One that compared nothing is a failure.
+// WitnessedCheck converts one check to a verdict. A check that compared nothing counts as failed.
 func WitnessedCheck(check witness.Check, arms ...string) CheckVerdict {
 	v := CheckVerdict{By: ByWitness, Check: check.Name, Arms: arms, Outcome: parity.Equal, Compared: check.Compared, Total: check.Total}
 	if check.Compared == 0 {
@@ -52,9 +52,8 @@ func WitnessedCheck(check witness.Check, arms ...string) CheckVerdict {
 	return v
 }
 
-// PlantedBy are the differences that the witness planted in copies of one arm, and those
-// it could not plant. A copy without a difference that did not read alike is among them:
-// with it no other finding would prove anything.
+// PlantedBy converts the self-test of one arm to the differences that were planted and those that could not be.
+// The first entry is the control, an unmodified copy: unless it matched, the other findings mean nothing.
 func PlantedBy(p witness.Proof) ([]Planted, []NotChecked) {
 	planted := []Planted{{Name: "nothing", Arm: p.Arm, Cursor: p.Through, Found: p.Clean, FoundBy: "a copy without a difference is alike"}}
 	for _, d := range p.Planted {

@@ -1,5 +1,5 @@
-// Package accepted reads a file of differences that somebody answers for, and says which of a
-// rehearsal's verdicts it covers. No command takes such a file yet.
+// Package accepted reads an operator's file of accepted differences and applies it to a rehearsal's verdicts. No
+// command takes such a file yet.
 package accepted
 
 import (
@@ -18,22 +18,22 @@ const (
 	AcceptanceUnused    = evidence.AcceptanceUnused
 )
 
-// Acceptance is the operator's file of differences that are known and answered for.
+// Acceptance is the operator's file of known differences, each with a responsible person.
 type Acceptance struct {
 	SchemaVersion string               `json:"schema_version"`
 	Entries       []AcceptedDifference `json:"entries"`
 }
 
-// AcceptedDifference accepts one difference in one place until one day.
+// AcceptedDifference accepts one difference in one place, until it expires.
 type AcceptedDifference struct {
 	ID        string    `json:"id"`
-	Owner     string    `json:"owner"`  // who answers for it
-	Reason    string    `json:"reason"` // why it may stand
+	Owner     string    `json:"owner"`  // the responsible person
+	Reason    string    `json:"reason"` // why the difference is acceptable
 	ExpiresAt time.Time `json:"expires_at"`
 	Scope     Scope     `json:"scope"`
 }
 
-// These types were released in both packages, so each keeps its own identity.
+// These types were released in both packages, so they are distinct types rather than aliases.
 type (
 	Scope           evidence.Scope
 	AcceptanceError evidence.AcceptanceError

@@ -1,5 +1,5 @@
-// Package page makes the one page that people read of a bundle. It begins with what has to be
-// decided: the longest write stall, problems, accepted holds and what was not checked. Then come a
-// timeline and the details. It is one file that asks for nothing: no script, no font, no network.
-// What it shows stands in the documents beside it; the page proves nothing.
+// Package page renders the HTML report of an evidence bundle. The page begins with what a reader must judge: the
+// longest write stall, problems, accepted holds and what was not checked. A timeline and the details follow. It is
+// one self-contained file, without scripts, fonts or network requests. It only displays the bundle's JSON
+// documents, and is not itself evidence.
 package page

@@ -15,7 +15,7 @@ func healthSummary(h evidence.Health) string {
 	return text + ". The check with LoopX " + h.LoopX + " " + h.Check + " at " + formatTime(h.CheckedAt) + " UTC."
 }
 
-// healthProblems lists what the Goal's health held against it.
+// healthProblems returns the problems and warnings in the Goal's health.
 func (r migrationData) healthProblems() (all []problem) {
 	h := r.health
 	if h == nil {
@@ -26,7 +26,7 @@ func (r migrationData) healthProblems() (all []problem) {
 		all = append(all, problem{"Agents could not work", seen, codeToWords(h.Reason), bad})
 	}
 	for _, code := range h.Warnings {
-		if code != "retired_store_written" { // incidents lists each write
+		if code != "retired_store_written" { // incidents already lists each such write
 			all = append(all, problem{"Warning: " + codeToWords(code), seen, "", needsReview})
 		}
 	}

@@ -11,21 +11,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// migrationDetails is what stands below the decisions.
+// migrationDetails is the data of the tables below a migration's key figures and timeline.
 type migrationDetails struct {
 	*manifest.Manifest
 	From, To string
-	Retired  string // what the last look at the retired store found
+	Retired  string // the result of the last check of the retired store
 	Earlier  []earlierMigration
 }
 
-// earlierMigration is a migration before this one, in a line.
+// earlierMigration is one row in the table of earlier migrations.
 type earlierMigration struct {
 	ID, Way, Ended, At, Stall string
 	Problems                  int
 }
 
-// stall is a time in which nobody could write to the real Goal.
+// stall is a period in which nobody could write to the real Goal.
 type stall struct {
 	During, OperationID string
 	From, To            time.Time
@@ -34,7 +34,7 @@ type stall struct {
 
 func (s stall) millis() int64 { return s.To.Sub(s.From).Milliseconds() }
 
-// migrationData is a migration with what stands beside it in the bundle.
+// migrationData is a manifest with the related documents of its bundle.
 type migrationData struct {
 	*manifest.Manifest
 	outcomes []manifest.Outcome
@@ -62,19 +62,21 @@ func migrationPart(c evidence.Contents) part {
 	return p
 }
 
-// retiredStoreNote is what the last look at the retired store has shown, empty where nobody could look.
+// retiredStoreNote returns a sentence saying that the retired store was unchanged. It returns "" if the store was
+// not checked or has been written to.
 func (r migrationData) retiredStoreNote() string {
 	looked := r.observed != nil && r.observed.Unread == "" && r.Phase == manifest.PhasePromoted && r.Intent == nil && len(r.Tripwires) > 0
 	switch {
 	case !looked || len(r.observed.Trips) > 0:
 		return ""
-	case r.Kept != nil: // LoopX goes on to write the legacy files, which show what the store holds
+	case r.Kept != nil: // LoopX keeps writing the Markdown files, to display the new store
 		return "The copy that was kept of the Markdown files was unchanged when this page was made."
 	}
 	return "Nobody had written to the retired store when this page was made."
 }
 
-// currentOutcomes are the outcomes from the last migration on that ended before this one: a refusal names none.
+// currentOutcomes returns the outcomes stored after the previous migration ended. They are selected by time,
+// because a refusal does not name its migration.
 func currentOutcomes(c evidence.Contents) (outcomes []manifest.Outcome) {
 	var from time.Time
 	for _, m := range c.Earlier {
@@ -107,7 +109,7 @@ func (r migrationData) buildPart() part {
 	return p
 }
 
-// result says where the migration ended.
+// result returns the badge and the summary that say how the migration ended.
 func (r migrationData) result() (badge string, kind severity, summary string) {
 	from, to := storeNameWithArticle(r.Source.Kind), storeNameWithArticle(r.Target.Kind)
 	switch {
@@ -132,7 +134,7 @@ func (r migrationData) result() (badge string, kind severity, summary string) {
 		if summary += " " + healthSummary(*h); h.Answer == "no" {
 			kind = bad
 		}
-	} else if o := r.observed; o != nil { // a bundle of an earlier release renders as it did
+	} else if o := r.observed; o != nil { // bundles without health.json must render unchanged
 		now := fmt.Sprintf(" When this page was made, %s took the writes.", storeNameWithArticle(o.Authority))
 		if o.Authority == "" {
 			kind, now = bad, fmt.Sprintf(" When this page was made, nobody could write (%s).", codeToWords(o.Blocked))
@@ -142,7 +144,7 @@ func (r migrationData) result() (badge string, kind severity, summary string) {
 	return badge, kind, summary
 }
 
-// stalls are all times in which nobody could write, as far as the record goes.
+// stalls returns all periods in which nobody could write, according to the manifest.
 func (r migrationData) stalls() (all []stall) {
 	add := func(during, operation string, from, to time.Time) {
 		s := stall{During: during, OperationID: operation, From: from, To: to, Lasts: to.IsZero()}
@@ -173,7 +175,7 @@ func (r migrationData) stalls() (all []stall) {
 	return all
 }
 
-// longestStall is the stall that readers ask for first.
+// longestStall returns the key figure for the longest of the stalls.
 func (r migrationData) longestStall(stalls []stall) fact {
 	if len(stalls) == 0 {
 		return fact{Value: "none", Note: "on record", Kind: good}
@@ -186,7 +188,7 @@ func (r migrationData) longestStall(stalls []stall) fact {
 	return f
 }
 
-// stallLimit is how long a command might keep writers waiting, if that is on record.
+// stallLimit returns the stall limit of the command that caused s as text, or "" if none is recorded.
 func (r migrationData) stallLimit(s stall) string {
 	for _, step := range r.Steps {
 		if step.OperationID == s.OperationID && step.MaxStall > 0 {
@@ -224,7 +226,7 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// listUnchecked is what the record does not prove of the real stores.
+// listUnchecked adds to p what the manifest does not show to be verified on the real stores.
 func (r migrationData) listUnchecked(p *part) {
 	leave := func(missing bool, what, why string) {
 		if missing {

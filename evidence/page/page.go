@@ -19,11 +19,11 @@ var (
 	pageStyle string
 )
 
-// templateFuncs are what the templates call.
+// templateFuncs are the functions that the templates call.
 var templateFuncs = template.FuncMap{"ms": formatMillis, "short": abbreviate, "bytes": formatBytes, "count": formatCount, "clock": formatTime,
 	"store": storeName[string], "stores": joinStoreNames, "words": codeToWords, "writer": writerName, "listed": formatList, "met": formatCoverage}
 
-// Render makes the page of a bundle's contents. It depends on them alone.
+// Render renders the page of a bundle. The output depends only on c.
 func Render(c evidence.Contents) ([]byte, error) {
 	v, err := buildView(c)
 	if err != nil {
@@ -38,7 +38,7 @@ func Render(c evidence.Contents) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// formatMillis prints a duration as a person says it.
+// formatMillis formats a duration in a unit that suits its length.
 func formatMillis(ms int64) string {
 	switch {
 	case ms < 1000:
@@ -63,7 +63,7 @@ func formatMicros(us int64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", float64(us)/1000), ".0") + " ms"
 }
 
-// formatBytes prints a size in powers of ten.
+// formatBytes formats a size in decimal units.
 func formatBytes(n int64) string {
 	switch {
 	case n < 1000:
@@ -74,7 +74,7 @@ func formatBytes(n int64) string {
 	return fmt.Sprintf("%.1f\u00a0MB", float64(n)/1_000_000)
 }
 
-// formatCursor names a place in a history, nothing without one.
+// formatCursor returns "cursor N", or "" for cursor 0.
 func formatCursor(cursor authority.Cursor) string {
 	if cursor == 0 {
 		return ""
@@ -82,7 +82,7 @@ func formatCursor(cursor authority.Cursor) string {
 	return "cursor " + cursor.String()
 }
 
-// abbreviate is the beginning of a digest or identity.
+// abbreviate returns the first 12 characters of a digest or an identity, or a dash if it is all zeros.
 func abbreviate(text fmt.Stringer) string {
 	s := text.String()
 	if strings.Trim(s, "0") == "" {
@@ -91,10 +91,10 @@ func abbreviate(text fmt.Stringer) string {
 	return s[:min(12, len(s))]
 }
 
-// formatCoverage is how many of something the checks met, and of how many. They meet some of it more than once.
+// formatCoverage formats "N of TOTAL". It caps n at the total, because the checks visit some items more than once.
 func formatCoverage(n, of uint64) string { return formatCount(min(n, of)) + " of " + formatCount(of) }
 
-// formatCount prints a count with thin spaces between thousands.
+// formatCount formats a count with thin spaces between thousands.
 func formatCount(n uint64) string {
 	s := strconv.FormatUint(n, 10)
 	for i := len(s) - 3; i > 0; i -= 3 {

@@ -29,14 +29,14 @@ type legend struct {
 	Tone int
 }
 
-// seriesColors are the colours of the curves, each readable on white; page.css has them again.
+// seriesColors are the colours of the curves, each readable on white. page.css repeats them.
 var seriesColors = []charts.Color{{R: 0x1f, G: 0x5f, B: 0xbf, A: 255}, {R: 0xb3, G: 0x59, B: 0x00, A: 255}, {R: 0x1b, G: 0x7a, B: 0x43, A: 255}, {R: 0x7a, G: 0x3f, B: 0xb0, A: 255}}
 
-// Size of a drawing in its own units, large type, since a phone shows it at half the size.
+// Size of a drawing in SVG units. The font is large because a phone shows the drawing at half size.
 const (
 	plotWidth, plotHeight = 640, 340
 	plotFontSize          = 17
-	// plotSteps is how many places of the x axis a curve is drawn at.
+	// plotSteps is the number of intervals of the x axis at which a curve is sampled.
 	plotSteps = 48
 	// listedPoints is how many points of a curve the table beside it shows.
 	listedPoints = 12
@@ -66,7 +66,7 @@ func (d *rehearsalDetails) addPlots(r *evidence.Rehearsal) error {
 	return nil
 }
 
-// groupByAxes groups the curves that can share a drawing.
+// groupByAxes groups the curves that can share a drawing, and drops those with fewer than two points.
 func groupByAxes(all []evidence.Series) [][]evidence.Series {
 	var groups [][]evidence.Series
 	for _, s := range all {
@@ -117,11 +117,11 @@ func plotCurves(title string, series []evidence.Series) (plot, error) {
 	return p, p.setDrawing(painter)
 }
 
-// labelPadding keeps a label off the axis where the reader's type is wider than the
-// library's: blanks that are not collapsed.
+// labelPadding is non-breaking space that keeps a label off the axis when the browser's font is wider than the
+// chart library assumes.
 const labelPadding = "\u00a0\u00a0\u00a0\u00a0"
 
-// truncateLabel is a name as an axis has room for it. The table beside it has the whole.
+// truncateLabel shortens a name to fit an axis. The table beside the plot has the full name.
 func truncateLabel(name string) string {
 	const room = 24
 	if letters := []rune(name); len(letters) > room {
@@ -130,7 +130,8 @@ func truncateLabel(name string) string {
 	return name
 }
 
-// plotLatencies are bars: a group an operation, a bar an arm. The table has every percentile.
+// plotLatencies draws a bar chart with one group for each operation and one bar for each arm. Its table has every
+// percentile.
 func plotLatencies(all []evidence.Latency) (plot, error) {
 	p := plot{Title: "Commit latency", Unit: "milliseconds; 95 of 100 were no longer", Head: []string{"operation and store", "count", "50 %", "95 %", "99 %", "longest"}}
 	var arms, operations []string
@@ -177,8 +178,8 @@ func chartTheme() charts.ColorPalette {
 		AxisSplitLineColor: charts.Color{R: 0xd8, G: 0xdd, B: 0xe6, A: 255}, BackgroundColor: charts.Color{R: 255, G: 255, B: 255, A: 255}, SeriesColors: seriesColors})
 }
 
-// setDrawing takes the SVG. The description beside it says what it shows, so that it is hidden
-// from whoever reads aloud.
+// setDrawing stores the painter's SVG in the plot. The SVG is hidden from screen readers, which get the plot's
+// description instead.
 func (p *plot) setDrawing(painter *charts.Painter) error {
 	text, err := painter.Bytes()
 	if err != nil {
@@ -202,7 +203,8 @@ func xRange(series []evidence.Series) (from, to float64) {
 	return from, to
 }
 
-// interpolate is the curve's value between its points, nothing outside of them.
+// interpolate returns the curve's value at x by linear interpolation, or the chart library's null value outside
+// its range.
 func interpolate(points [][2]float64, x float64) float64 {
 	points = slices.SortedStableFunc(slices.Values(points), func(a, b [2]float64) int { return cmp.Compare(a[0], b[0]) })
 	const slack = 1e-9
@@ -219,7 +221,7 @@ func interpolate(points [][2]float64, x float64) float64 {
 	return charts.GetNullValue()
 }
 
-// samplePoints are some of the points, the first and the last among them.
+// samplePoints returns at most listedPoints evenly spaced points, including the first and the last.
 func samplePoints(points [][2]float64) [][2]float64 {
 	if len(points) <= listedPoints {
 		return points
@@ -231,7 +233,7 @@ func samplePoints(points [][2]float64) [][2]float64 {
 	return some
 }
 
-// formatNumber prints a value short: 1.2k, 3.4M.
+// formatNumber formats a value briefly, as in 12.3k or 3.4M.
 func formatNumber(f float64) string {
 	for _, unit := range []struct {
 		of   float64

@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// problems are the incidents of a migration, the worst first: what must not happen, then commands that did
-// not finish at once, then refusals, which changed nothing.
+// problems returns a migration's problems, the worst first: incidents, then commands that were interrupted or
+// undone, then refusals, which changed nothing.
 func (r migrationData) problems() []problem {
 	all := append(r.incidents(), r.healthProblems()...)
 	if i := r.Intent; i != nil {
@@ -40,8 +40,8 @@ func (r migrationData) problems() []problem {
 	return all
 }
 
-// describeUndo says what was taken back. An abort and a resume are not undone: they take back what another
-// command left.
+// describeUndo says what was undone. If the command is abort or resume, it undid another command's work rather
+// than its own.
 func describeUndo(u manifest.Undone) string {
 	switch {
 	case u.Command == "abort":
@@ -54,7 +54,7 @@ func describeUndo(u manifest.Undone) string {
 	return u.Command + " was undone: " + codeToWords(u.Why)
 }
 
-// findRefusal is the stored refusal of an operation, nil without one.
+// findRefusal returns the stored refusal of an operation, or nil.
 func (r migrationData) findRefusal(operation string) *manifest.Outcome {
 	for i, o := range r.outcomes {
 		if o.OperationID == operation && o.Exit != 0 {
@@ -64,7 +64,8 @@ func (r migrationData) findRefusal(operation string) *manifest.Outcome {
 	return nil
 }
 
-// incidents are what must not happen.
+// incidents returns the violations of a guarantee: recorded incidents, writes to fenced or retired stores, and
+// failed comparisons.
 func (r migrationData) incidents() (all []problem) {
 	for _, i := range r.Incidents {
 		all = append(all, problem{i.Detail, joinNonEmpty(", ", formatTime(i.At)+" UTC", formatCursor(i.Cursor)), codeToWords(i.Code), bad})

@@ -11,17 +11,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// rehearsalDetails is what stands below the decisions.
+// rehearsalDetails is the data of the tables below a rehearsal's key figures and timeline.
 type rehearsalDetails struct {
 	*evidence.Rehearsal
 	Checks    []evidence.CheckVerdict // the worst first
 	Plantings plantedTable
 	Plots     []plot
-	// Unrated: no import took so long that a rate was measured.
+	// Unrated says that no import took long enough for its rate to be measured.
 	Unrated bool
 }
 
-// plantedTable is a table: a row a difference, a column a store.
+// plantedTable has one row for each planted difference and one column for each store.
 type plantedTable struct {
 	Arms []string
 	Rows []plantedRow
@@ -132,7 +132,7 @@ func longestRehearsedStall(r *evidence.Rehearsal) fact {
 	return f
 }
 
-// rehearsalProblems are what keeps a rehearsal from having passed.
+// rehearsalProblems returns the reasons why a rehearsal did not pass.
 func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 	for _, c := range failures.Causes(r) {
 		var lines []string
@@ -213,7 +213,7 @@ func buildPlantedTable(r *evidence.Rehearsal) (table plantedTable) {
 	return table
 }
 
-// unplantedCellText tells a difference that could not be planted from one that a store cannot have.
+// unplantedCellText distinguishes a difference that could not be planted from one that does not apply to the store.
 func unplantedCellText(r *evidence.Rehearsal, name, arm string) string {
 	if slices.ContainsFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == "planted difference "+name+" on arm "+arm }) {
 		return "not planted"

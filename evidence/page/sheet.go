@@ -11,17 +11,17 @@ import (
 //go:embed sheet.html.tmpl
 var sheetText string
 
-// Sheet is a page of results that belong to no bundle: what came out, tables, and bars behind the first of them. It
-// looks like the page of a bundle, and asks for nothing either.
+// Sheet is a page of results that belong to no bundle: a summary, tables, and bar charts after the first table. It
+// looks like a bundle's page, and is self-contained too.
 type Sheet struct {
 	Title          string
 	Badge          string // the result in a word
-	Good, Bad      bool   // how the badge is to be taken; neither is open
+	Good, Bad      bool   // colour of the badge; if neither is set, the reader must judge
 	Summary, About string
 	Tables         []SheetTable
 	Bars           []Bars
 	Footer         string
-	// Tones has a colour for words in cells: yes is good, no is bad, so is open.
+	// Tones maps the text of a cell to its colour class: "yes" for good, "no" for bad, "so" for undecided.
 	Tones map[string]string
 }
 

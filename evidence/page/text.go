@@ -10,14 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Limits of one text on the page. The whole of it stands in the files beside it.
+// Limits of one text on the page. The bundle's JSON files have the full text.
 const (
 	maxTextLength     = 240 // characters
-	maxCombiningMarks = 3   // marks on one letter
+	maxCombiningMarks = 3   // combining marks on one letter
 )
 
-// sanitizeText makes a text safe to read: it is on one line, no character in it is invisible or changes the
-// direction of what follows, and it is not endless. Markup is the template's business.
+// sanitizeText makes a text safe to display: on one line, of bounded length, and without invisible or
+// direction-changing characters. The template escapes HTML.
 func sanitizeText(text string) string {
 	var b strings.Builder
 	length, marks := 0, 0
@@ -42,8 +42,8 @@ func sanitizeText(text string) string {
 	return b.String()
 }
 
-// sanitize is a copy of a value in which every text is legible, keys of maps too. Nothing that comes from
-// a bundle reaches the page by another way.
+// sanitize returns a deep copy of a value in which sanitizeText is applied to every string, including map keys.
+// All data from a bundle passes through it before it reaches the page.
 func sanitize[T any](value T) T {
 	return sanitizeValue(reflect.ValueOf(value)).Interface().(T)
 }
@@ -61,7 +61,7 @@ func sanitizeValue(from reflect.Value) reflect.Value {
 		}
 	case reflect.Struct:
 		for i := range from.NumField() {
-			if to.Field(i).CanSet() { // the inside of a time.Time stays
+			if to.Field(i).CanSet() { // unexported fields, as in time.Time, are kept
 				to.Field(i).Set(sanitizeValue(from.Field(i)))
 			}
 		}
@@ -84,8 +84,8 @@ func sanitizeValue(from reflect.Value) reflect.Value {
 	return to
 }
 
-// storeName is what people call a kind of store. An arm of a rehearsal is named after its kind, and
-// otherwise by whoever made it.
+// storeName returns the display name of a kind of store. Rehearsal arms are usually named after their kind; any
+// other name is returned unchanged.
 func storeName[T ~string](kind T) string {
 	names := map[authority.Kind]string{authority.KindLegacy: "Markdown files", authority.KindFile: "file journal", authority.KindSQLite: "SQLite",
 		authority.KindPostgreSQL: "PostgreSQL", authority.KindNoKV: "NoKV", "all": "all stores", "source": "the original"}
@@ -95,7 +95,7 @@ func storeName[T ~string](kind T) string {
 	return string(kind)
 }
 
-// storeNameWithArticle is the name in a sentence: products go without an article.
+// storeNameWithArticle returns a store's name for use in a sentence. Product names get no article.
 func storeNameWithArticle(kind authority.Kind) string {
 	name := storeName(kind)
 	if strings.IndexFunc(name, unicode.IsLower) == 0 {
@@ -104,10 +104,10 @@ func storeNameWithArticle(kind authority.Kind) string {
 	return name
 }
 
-// codeToWords makes a code readable: stall_exceeded is "stall exceeded".
+// codeToWords makes a code readable: stall_exceeded becomes "stall exceeded".
 func codeToWords(code string) string { return strings.ReplaceAll(code, "_", " ") }
 
-// writerName is who tried to write behind a freeze.
+// writerName returns the display name of whatever made a test write.
 func writerName(by string) string {
 	switch by {
 	case "loopx":

@@ -11,18 +11,18 @@ import (
 // style is the page's own style sheet, which is trusted.
 type style = template.CSS
 
-// span is something that took time. Milliseconds count from the beginning of its part.
+// span is an interval on a timeline, in milliseconds from the beginning of its part.
 type span struct {
 	Lane        string // the store it belongs to, empty for a migration
 	Name, Note  string
 	Start, Took int64
-	// Frozen is a time in which nobody could write.
+	// Frozen marks a period in which nobody could write.
 	Frozen, Failed bool
 }
 
 func (s span) end() int64 { return s.Start + s.Took }
 
-// timeline is a timeline: rows of a table, each with its numbers and a drawing.
+// timeline is a table of spans, each row with its numbers and a bar.
 type timeline struct {
 	Caption string
 	Rows    []row
@@ -33,18 +33,18 @@ type row struct {
 	span
 	Began string
 	Bar   stripe
-	Bands []stripe // when the Goal was frozen meanwhile
+	Bands []stripe // the periods in which the Goal was frozen
 }
 
-// stripe is a part of the width of a drawing, in thousandths of it.
+// stripe is a horizontal range of a drawing, in thousandths of its width.
 type stripe struct{ X, Width string }
 
-// longestIdle is how long nothing may happen before the next step gets a picture of its own: beside a
-// pause of days no step could be seen.
+// longestIdle is the pause after which the next step may start a new timeline. On a scale that included a pause of
+// days, no step would be visible.
 const longestIdle = int64(time.Minute / time.Millisecond)
 
-// buildTimelines draws spans. A migration has a clock time for its beginning; a rehearsal has none and counts
-// from there.
+// buildTimelines splits spans into timelines at long pauses. Rows show clock times counted from began, or offsets
+// if began is zero.
 func buildTimelines(spans []span, began time.Time) []timeline {
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.Start, b.Start) })
 	var all []timeline
@@ -68,7 +68,7 @@ func buildTimeline(spans []span, end int64, began time.Time) timeline {
 	if !began.IsZero() {
 		p.Caption = fmt.Sprintf("From %s UTC on, %s in all.", formatTime(at(start)), formatMillis(whole))
 	}
-	lanes := map[string]int{} // those of one store stay together
+	lanes := map[string]int{} // keeps the spans of one store together
 	for _, s := range spans {
 		if _, known := lanes[s.Lane]; !known {
 			lanes[s.Lane] = len(lanes)
@@ -91,7 +91,7 @@ func buildTimeline(spans []span, end int64, began time.Time) timeline {
 }
 
 func stripeOf(s span, start, whole int64) stripe {
-	const narrowest = 4 // thousandths: what took no time is still seen
+	const narrowest = 4 // in thousandths, so that an instantaneous step is still visible
 	width := max(narrowest, float64(s.Took)/float64(whole)*1000)
 	return stripe{X: fmt.Sprintf("%.1f", min(float64(s.Start-start)/float64(whole)*1000, 1000-width)), Width: fmt.Sprintf("%.1f", width)}
 }

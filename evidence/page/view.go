@@ -10,16 +10,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// view is the page: what happened last comes first.
+// view is the data of the page template. The most recent part comes first.
 type view struct {
 	evidence.Contents
 	Style style
 	Parts []part
 }
 
-// part is one migration or one rehearsal. It begins with what a reader has to decide on.
+// part is the section on one migration or one rehearsal. It begins with what a reader must judge.
 type part struct {
-	ID    string // begins the ids of its elements
+	ID    string // prefix of the ids of its HTML elements
 	Title string
 	Badge string
 	Kind  severity // of the badge
@@ -32,22 +32,22 @@ type part struct {
 	Unchecked []unchecked
 	Pictures  []timeline
 
-	// One of them holds the details.
+	// Exactly one of these is set.
 	Migration *migrationDetails
 	Rehearsal *rehearsalDetails
 }
 
-// severity is how a statement is to be taken. The style sheet has a colour for each.
+// severity says how serious a statement is. The style sheet has a colour for each.
 type severity string
 
 const (
 	good        severity = "good"
 	bad         severity = "bad"
 	needsReview severity = "open" // to be judged by the reader
-	neutral     severity = "calm" // for the record
+	neutral     severity = "calm" // for information only
 )
 
-// fact is one of the figures at the top. Href is the element that says more, if there is one.
+// fact is one of the key figures at the top. Href names the section with details, if there is one.
 type fact struct {
 	Name, Value, Note, Href string
 	Kind                    severity
@@ -59,19 +59,19 @@ type problem struct {
 	Kind              severity
 }
 
-// accepted are holds of one kind, or a difference, that somebody answers for.
+// accepted is a group of accepted holds of one kind, or an accepted difference.
 type accepted struct {
 	What, By, Why, Details string
 	About                  []string
 }
 
-// unchecked is what was not checked for one reason.
+// unchecked groups the things that were not checked for the same reason.
 type unchecked struct {
 	What []string
 	Why  string
 }
 
-// addAccepted adds a hold to those that the same person accepted for the same reason.
+// addAccepted adds a hold, grouping it with those that the same person accepted for the same reason.
 func (p *part) addAccepted(a accepted, about string) {
 	same := func(b accepted) bool {
 		return b.What == a.What && b.By == a.By && b.Why == a.Why && b.Details == a.Details
@@ -84,7 +84,7 @@ func (p *part) addAccepted(a accepted, about string) {
 	p.Accepted[i].About = append(p.Accepted[i].About, about)
 }
 
-// addUnchecked says what was not checked.
+// addUnchecked adds something that was not checked, grouping it by reason.
 func (p *part) addUnchecked(what, why string) {
 	i := slices.IndexFunc(p.Unchecked, func(u unchecked) bool { return u.Why == why })
 	if i < 0 {
@@ -94,10 +94,10 @@ func (p *part) addUnchecked(what, why string) {
 	p.Unchecked[i].What = append(p.Unchecked[i].What, what)
 }
 
-// maxListedNames is how many of a long list are named.
+// maxListedNames is how many names of a long list are shown.
 const maxListedNames = 3
 
-// formatList is a list as a sentence has it.
+// formatList joins names for a sentence, as in "a, b and c", and shortens a long list.
 func formatList(names []string) string {
 	n := len(names)
 	if n > maxListedNames+1 {
@@ -128,10 +128,10 @@ func buildView(c evidence.Contents) (view, error) {
 	return v, nil
 }
 
-// lastStepTime is when a migration was worked on last, as far as its steps say.
+// lastStepTime returns when a migration's last step finished.
 func lastStepTime(m *manifest.Manifest) time.Time { return m.LastMove().FinishedAt }
 
-// setKeyFigures are the four figures that each part begins with.
+// setKeyFigures sets the four figures that each part begins with.
 func (p *part) setKeyFigures(stall fact) {
 	stall.Name = "Longest write stall"
 	if len(p.Pictures) > 0 {
@@ -166,7 +166,7 @@ func (p *part) setKeyFigures(stall fact) {
 	p.Facts = []fact{stall, problems, countFigure("Holds accepted", "accepted", holds), countFigure("Not checked", "unchecked", left)}
 }
 
-// countFigure counts what the reader has to judge.
+// countFigure returns a key figure for n items that the reader must judge.
 func countFigure(name, href string, n int) fact {
 	if n == 0 {
 		return fact{Name: name, Value: countOrNone(n), Kind: good, Note: "on record"}
@@ -188,15 +188,15 @@ func pluralize(n uint64, what string) string {
 	return formatCount(n) + " " + what
 }
 
-// formatTime prints a moment. Every time on the page is UTC.
+// formatTime formats a time in UTC, like every time on the page.
 func formatTime(at time.Time) string { return at.UTC().Format("2006-01-02 15:04:05") }
 
-// joinNonEmpty are those texts that say something.
+// joinNonEmpty joins the texts that are not empty.
 func joinNonEmpty(separator string, texts ...string) string {
 	return strings.Join(slices.DeleteFunc(texts, func(s string) bool { return s == "" }), separator)
 }
 
-// unrefusedWrites are the tries to write behind a freeze that were not refused.
+// unrefusedWrites returns a problem for each test write that the freeze did not refuse.
 func unrefusedWrites(probes []evidence.NamedProbe) (went []problem) {
 	for _, p := range probes {
 		if !p.Refused {
