@@ -40,11 +40,11 @@ func ParseKey(text string) (Key, error) {
 	return Key{parts[0], parts[1], parts[2]}, nil
 }
 
-var name = regexp.MustCompile(`^[a-z0-9]+([.-][a-z0-9]+)*$`)
+var namePattern = regexp.MustCompile(`^[a-z0-9]+([.-][a-z0-9]+)*$`)
 
 // Name reports whether a text can name a host, a registry or a plan: up to 60 lower-case letters and
 // digits, with single dots and hyphens between them.
-func Name(text string) bool { return len(text) <= 60 && name.MatchString(text) }
+func Name(text string) bool { return len(text) <= 60 && namePattern.MatchString(text) }
 
 // Queue is the queue of a host's jobs. River allows no dots there.
 func Queue(host string) string { return "host_" + strings.ReplaceAll(host, ".", "_") }

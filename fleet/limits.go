@@ -28,18 +28,18 @@ type Limits struct {
 	Rehearse bool `json:"rehearse,omitempty"`
 }
 
-const day = 24 * 60
+const minutesPerDay = 24 * 60
 
 // Opens is how long after now a Goal may begin: 0 when it may now.
 func (l Limits) Opens(now time.Time) time.Duration {
 	now = now.UTC()
 	minute := now.Hour()*60 + now.Minute()
-	if l.From == l.Until || (minute-l.From+day)%day < (l.Until-l.From+day)%day {
+	if l.From == l.Until || (minute-l.From+minutesPerDay)%minutesPerDay < (l.Until-l.From+minutesPerDay)%minutesPerDay {
 		return 0
 	}
 	start := time.Date(now.Year(), now.Month(), now.Day(), 0, l.From, 0, 0, time.UTC)
 	if !start.After(now) {
-		start = start.Add(day * time.Minute)
+		start = start.Add(minutesPerDay * time.Minute)
 	}
 	return start.Sub(now)
 }

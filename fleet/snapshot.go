@@ -37,10 +37,10 @@ var States = []State{Waiting, Ready, Held, Running, Later, Moved, Settled, Retur
 
 // Word is a state or a standing as people read it.
 func Word[T ~string](s T) string {
-	return cmp.Or(words[State(s)], strings.ReplaceAll(string(s), "_", " "))
+	return cmp.Or(displayNames[State(s)], strings.ReplaceAll(string(s), "_", " "))
 }
 
-var words = map[State]string{Later: "retrying", Settled: "complete", Returned: "reverted", TakenBack: "rolled back"}
+var displayNames = map[State]string{Later: "retrying", Settled: "complete", Returned: "reverted", TakenBack: "rolled back"}
 
 // Entry is a Goal of the fleet's list.
 type Entry struct {

@@ -44,22 +44,22 @@ type Settings struct {
 
 type agent struct {
 	Settings
-	program child.Program
-	shelf   shelf
-	ledger  database
-	host    string
-	started time.Time
-	now     func() time.Time
-	pause   func(context.Context, time.Duration)
-	until   context.Context // ends when the agent is asked to end
-	work    context.Context // of commands, which go on for a while then
-	busy    sync.Map        // *sync.Mutex by fleet.Key: one thing at a time happens to a Goal
-	working sync.Map        // the requests that a job works on
-	seen    *inventory
+	program    child.Program
+	requests   requestFolder
+	ledger     database
+	host       string
+	started    time.Time
+	now        func() time.Time
+	pause      func(context.Context, time.Duration)
+	runCtx     context.Context // ends when the agent is asked to end
+	commandCtx context.Context // of commands, which go on for a while then
+	busy       sync.Map        // *sync.Mutex by fleet.Key: one thing at a time happens to a Goal
+	working    sync.Map        // the requests that a job works on
+	inventory  *inventory
 	// downSince is when the checks of a request first found its store unusable.
 	downSince sync.Map
-	// listed are the requests whose Goal LoopX listed at the end of their move, until their first checks.
-	listed sync.Map
+	// listedByLoopX are the requests whose Goal LoopX listed at the end of their move, until their first checks.
+	listedByLoopX sync.Map
 }
 
 // Run works until the context ends, and then lets what runs come to an end. Open connects to the fleet's
@@ -76,8 +76,8 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 		return hold.Unreachable("state_folder", "the state folder cannot be locked", err)
 	}
 	defer func() { _ = lock.Release() }() // its process ends
-	sweep(s.Folder)
-	ctx, endCoprocesses := coprocess.Share(ctx, s.Program, environment(s))
+	removeTemporaryFiles(s.Folder)
+	ctx, endCoprocesses := coprocess.Share(ctx, s.Program, childEnvironment(s))
 	defer endCoprocesses()
 	work, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
@@ -85,19 +85,19 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 		s.Log.Info("stopping after running commands finish", "at_most", s.Grace)
 		time.AfterFunc(s.Grace, end)
 	})()
-	requests := shelf(filepath.Join(s.Folder, "requests"))
-	a := &agent{Settings: s, program: child.Program{Path: s.Program, Env: environment(s)}, shelf: requests, started: time.Now(), now: time.Now, pause: wait,
-		work: work, seen: newInventory(requests.stalls())}
+	requests := requestFolder(filepath.Join(s.Folder, "requests"))
+	a := &agent{Settings: s, program: child.Program{Path: s.Program, Env: childEnvironment(s)}, requests: requests, started: time.Now(), now: time.Now, pause: sleep,
+		commandCtx: work, inventory: newInventory(requests.longestStalls())}
 	if answer := a.program.Run(work, "version"); answer.Exit != 0 { // each Goal would say so later
 		return hold.Refuse(hold.KindUnreachable, answer.Code, "%s is not the loopx-migrate that this release needs: %s", s.Program, answer.Sentence)
 	}
 	return a.run(ctx, open)
 }
 
-// environment is that of this process without its own settings: the address of the fleet's database may hold a
+// childEnvironment is that of this process without its own settings: the address of the fleet's database may hold a
 // password, which is none of the commands' business. PGPASSWORD is theirs only where there is a server for Goals. What
 // names another Goal than their flags do, or its place, would have them refused.
-func environment(s Settings) []string {
+func childEnvironment(s Settings) []string {
 	return slices.DeleteFunc(append(os.Environ(), coprocess.FleetVariable+"=1"), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		switch name {
@@ -113,39 +113,39 @@ func environment(s Settings) []string {
 func (a *agent) run(ctx context.Context, open func(context.Context) (*ledger.Ledger, error)) error {
 	ctx, end := context.WithCancelCause(ctx)
 	cancel := func() { end(nil) }
-	a.until = ctx
+	a.runCtx = ctx
 	var others sync.WaitGroup
 	defer others.Wait()
 	defer cancel()
-	orphans := a.orphans()
+	orphans := a.findOrphanedCommands()
 	// Goals are freed before anything new begins: by the agent that speaks for this host, or while nobody can say
 	// which one does.
 	look := sync.OnceFunc(func() {
 		others.Go(func() { a.guardOrphans(ctx, orphans) })
-		took := a.survey(a.work, true)
-		others.Go(func() { a.watch(ctx, took) })
+		took := a.survey(a.commandCtx, true)
+		others.Go(func() { a.surveyLoop(ctx, took) })
 	})
 	l, err := a.connect(ctx, open, look)
 	if l == nil {
 		return err
 	}
 	defer l.Close()
-	database := newLink(ctx, l, a.Log)
-	database.voice = &voice{ledger: l, log: a.Log, host: a.host, folder: a.Folder, process: word(), end: end, note: database.note}
+	database := newLedgerClient(ctx, l, a.Log)
+	database.hostClaim = &hostClaim{ledger: l, log: a.Log, host: a.host, folder: a.Folder, process: randomID(), end: end, logIfUnreachable: database.logIfUnreachable}
 	a.ledger = database
 	defer database.close()
-	if err := database.speaks(ctx); err != nil {
-		return refusal(ctx)
+	if err := database.ensureClaim(ctx); err != nil {
+		return shutdownRefusal(ctx)
 	}
 	look()
 	var reports sync.WaitGroup
 	defer reports.Wait() // before the database is closed
 	defer cancel()
-	reports.Go(func() { a.report(ctx) })
-	reports.Go(func() { a.read(ctx) })
+	reports.Go(func() { a.reportLoop(ctx) })
+	reports.Go(func() { a.inspectLoop(ctx) })
 	reports.Go(func() {
-		for ; ctx.Err() == nil; wait(ctx, 24*time.Hour) {
-			a.tidy(ctx)
+		for ; ctx.Err() == nil; sleep(ctx, 24*time.Hour) {
+			a.pruneSavedRequests(ctx)
 		}
 	})
 	workers := river.NewWorkers()
@@ -163,11 +163,11 @@ func (a *agent) run(ctx context.Context, open func(context.Context) (*ledger.Led
 	a.Log.Info("ready", "host", a.host, "slots", a.Slots)
 	<-client.Stopped()
 	a.Log.Info("ended", "host", a.host)
-	return refusal(ctx)
+	return shutdownRefusal(ctx)
 }
 
-// refusal is why an agent was ended that nobody asked to end.
-func refusal(ctx context.Context) error {
+// shutdownRefusal is why an agent was ended that nobody asked to end.
+func shutdownRefusal(ctx context.Context) error {
 	if refused, is := errors.AsType[*hold.Refusal](context.Cause(ctx)); is {
 		return refused
 	}
@@ -177,16 +177,16 @@ func refusal(ctx context.Context) error {
 // connect waits for the database, and has something done when it does not answer. It returns nil without an
 // error when the agent is asked to end meanwhile.
 func (a *agent) connect(ctx context.Context, open func(context.Context) (*ledger.Ledger, error), meanwhile func()) (*ledger.Ledger, error) {
-	for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, patient) {
-		l, err := a.try(ctx, open)
+	for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, delayMedium) {
+		l, err := a.tryConnect(ctx, open)
 		if l != nil {
 			return l, nil
 		}
-		if !away(err) {
+		if !isUnreachable(err) {
 			return nil, err
 		}
 		if pause == time.Second {
-			a.Log.Warn("this agent waits for the database", "cause", cause(err))
+			a.Log.Warn("this agent waits for the database", "cause", oneLineError(err))
 		}
 		meanwhile()
 		a.pause(ctx, pause)
@@ -194,7 +194,7 @@ func (a *agent) connect(ctx context.Context, open func(context.Context) (*ledger
 	return nil, nil
 }
 
-func (a *agent) try(ctx context.Context, open func(context.Context) (*ledger.Ledger, error)) (*ledger.Ledger, error) {
+func (a *agent) tryConnect(ctx context.Context, open func(context.Context) (*ledger.Ledger, error)) (*ledger.Ledger, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	l, err := open(ctx)

@@ -168,7 +168,7 @@ func TestAGoalMovesAndComesBack_Slow(t *testing.T) {
 		t.Errorf("%+v, and the Goal is in %s", p, s.authority())
 	}
 	again := s.ask(fleet.Plan{Name: "autumn", Target: "sqlite"})
-	if q := s.await(again, fleet.Ready); q.Expected == nil || *q.Expected != stall || shelf(filepath.Join(s.settings.Folder, "requests")).stalls()["sqlite harbour/"+fixture.HistoryGoal] != stall {
+	if q := s.await(again, fleet.Ready); q.Expected == nil || *q.Expected != stall || requestFolder(filepath.Join(s.settings.Folder, "requests")).longestStalls()["sqlite harbour/"+fixture.HistoryGoal] != stall {
 		t.Errorf("%+v, after a move with a write stall of %d ms", q, stall)
 	}
 	var connections int
@@ -325,17 +325,17 @@ func TestAnUpgradeInTheMiddle_Slow(t *testing.T) {
 func TestAFullDisk(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
-	v := &voice{ledger: ledgertest.New(t, "north").As(t, "north"), host: "north", folder: folder, process: word(), note: func(err error) error { return err },
+	v := &hostClaim{ledger: ledgertest.New(t, "north").As(t, "north"), host: "north", folder: folder, process: randomID(), logIfUnreachable: func(err error) error { return err },
 		end: func(err error) { t.Error("it ends:", err) }}
 	defer v.close()
 	for range 2 {
-		if err := v.speaks(t.Context()); err != nil {
+		if err := v.ensureClaim(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.RemoveAll(folder); err != nil { // no file can be made there any more
 			t.Fatal(err)
 		}
-		v.turned = v.turned.Add(-turnEvery)
+		v.lastTurnAt = v.lastTurnAt.Add(-turnEvery)
 	}
 }
 

@@ -20,11 +20,11 @@ func TestALostConnection(t *testing.T) {
 	t.Parallel()
 	site := ledgertest.New(t, "north")
 	var said lines
-	l := newLink(t.Context(), site.As(t, "north"), slog.New(slog.NewTextHandler(&said, nil)))
+	l := newLedgerClient(t.Context(), site.As(t, "north"), slog.New(slog.NewTextHandler(&said, nil)))
 	gate := pgtest.Database{Cluster: site.DB.Cluster, Name: "postgres"}
 	gate.Exec(t, "ALTER DATABASE "+site.DB.Name+" ALLOW_CONNECTIONS false", "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '"+site.DB.Name+"'")
 	for range 2 {
-		_ = l.note(hold.Unreachable("fleet_unreachable", "away", nil))
+		_ = l.logIfUnreachable(hold.Unreachable("fleet_unreachable", "away", nil))
 		l.log.Error("cannot fetch jobs", "err", "unexpected EOF") // as River does
 	}
 	gate.Exec(t, "ALTER DATABASE "+site.DB.Name+" ALLOW_CONNECTIONS true")
@@ -39,10 +39,10 @@ func TestALostConnection(t *testing.T) {
 // What was stopped while a Goal was previewed holds for it too.
 func TestStoppedDuringThePreview(t *testing.T) {
 	t.Parallel()
-	a, p, script := pretend(t, "cutover 0 preview, status 0 live")
+	a, p, script := newFakeAgent(t, "cutover 0 preview, status 0 live")
 	p.said = func(fleet.Progress) { p.plan.Phase = fleet.Stopped }
-	for _, want := range []time.Duration{soon, never} {
-		if again := a.look(t.Context(), "r1", 1); again != want {
+	for _, want := range []time.Duration{delayShort, delayForever} {
+		if again := a.processRequest(t.Context(), "r1", 1); again != want {
 			t.Fatalf("again after %s, want %s", again, want)
 		}
 	}
@@ -55,13 +55,13 @@ func TestStoppedDuringThePreview(t *testing.T) {
 // plan takes.
 func TestAReadingThatFailed(t *testing.T) {
 	t.Parallel()
-	a, _, _ := pretend(t, "inspect 9 killed")
+	a, _, _ := newFakeAgent(t, "inspect 9 killed")
 	one := fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "crane"}, Authority: "legacy", Live: true}
-	a.seen.set(map[fleet.Key]fleet.Goal{one.Key: one}, "")
+	a.inventory.finishSurvey(map[fleet.Key]fleet.Goal{one.Key: one}, "")
 	a.inspect(t.Context(), one)
-	a.seen.putOff(one.Key, -time.Second) // its pause is over
-	if _, again := a.seen.unread(); !again || a.seen.all()[0].Orphan != "" {
-		t.Errorf("read again: %v; %+v", again, a.seen.all())
+	a.inventory.postponeInspection(one.Key, -time.Second) // its pause is over
+	if _, again := a.inventory.nextToInspect(); !again || a.inventory.allGoals()[0].Orphan != "" {
+		t.Errorf("read again: %v; %+v", again, a.inventory.allGoals())
 	}
 }
 
@@ -69,10 +69,10 @@ func TestAReadingThatFailed(t *testing.T) {
 func TestAFrozenGoalDoesNotWait(t *testing.T) {
 	t.Parallel()
 	const stuck = "resume 6 unproved, status 6 frozen, abort 6 unproved, status 6 frozen, "
-	a, p, script := pretend(t, "cutover 0 preview, cutover! 7 busy, status 6 running, status 6 frozen, cutover! 6 unproved, status 6 frozen, "+stuck+stuck+stuck)
-	a.look(t.Context(), "r1", 1)
+	a, p, script := newFakeAgent(t, "cutover 0 preview, cutover! 7 busy, status 6 running, status 6 frozen, cutover! 6 unproved, status 6 frozen, "+stuck+stuck+stuck)
+	a.processRequest(t.Context(), "r1", 1)
 	p.away = 1
-	g, _ := a.goal("harbour", "crane")
+	g, _ := a.findGoal("harbour", "crane")
 	left := false // to the surveys
 	a.pause = func(context.Context, time.Duration) {
 		if g.busy.TryLock() {
@@ -80,7 +80,7 @@ func TestAFrozenGoalDoesNotWait(t *testing.T) {
 			g.busy.Unlock()
 		}
 	}
-	a.look(t.Context(), "r1", 1)
+	a.processRequest(t.Context(), "r1", 1)
 	if rest, err := os.ReadFile(script); err != nil || len(rest) > 0 || !left || p.item.Progress.State != fleet.Incident {
 		t.Errorf("%s, left to the surveys: %v; the script has left %q, %v", p.item.Progress.State, left, rest, err)
 	}
@@ -97,11 +97,11 @@ func TestWhatCannotBeSeen(t *testing.T) {
 		"no status after it": failed + "status 6 frozen, resume 0 preview, resume! 0 done, status 0 live, status 7 away",
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, p, file := pretend(t, script)
+			a, p, file := newFakeAgent(t, script)
 			ctx, cancel := context.WithCancel(t.Context())
 			a.pause = func(context.Context, time.Duration) { cancel() }
-			again := a.look(ctx, "r1", 1)
-			if left, err := os.ReadFile(file); err != nil || len(left) > 0 || again == never || p.item.Progress.State != fleet.Running {
+			again := a.processRequest(ctx, "r1", 1)
+			if left, err := os.ReadFile(file); err != nil || len(left) > 0 || again == delayForever || p.item.Progress.State != fleet.Running {
 				t.Errorf("%s, again after %s; the script has left %q, %v", p.item.Progress.State, again, left, err)
 			}
 			cancel()
@@ -113,22 +113,22 @@ func TestWhatCannotBeSeen(t *testing.T) {
 // is not done again.
 func TestTheDatabaseIsAway(t *testing.T) {
 	t.Parallel()
-	a, p, script := pretend(t, "cutover 0 preview, status 0 live, cutover! 0 done")
+	a, p, script := newFakeAgent(t, "cutover 0 preview, status 0 live, cutover! 0 done")
 	p.away = 1
-	if again := a.look(t.Context(), "r1", 1); again != soon || !slices.Equal(p.told, []fleet.State{fleet.Running}) {
+	if again := a.processRequest(t.Context(), "r1", 1); again != delayShort || !slices.Equal(p.told, []fleet.State{fleet.Running}) {
 		t.Fatalf("it told %v, again after %s", p.told, again)
 	}
 	p.told = nil
 	ctx, cancel := context.WithCancel(t.Context())
-	a.until = ctx
+	a.runCtx = ctx
 	p.said = func(said fleet.Progress) {
 		if said.State == fleet.Running {
 			p.away = 1000
 		}
 	}
 	a.pause = func(context.Context, time.Duration) { cancel() } // the agent is asked to end while it waits
-	a.look(t.Context(), "r1", 1)
-	a.until = t.Context()
+	a.processRequest(t.Context(), "r1", 1)
+	a.runCtx = t.Context()
 	if left, err := os.ReadFile(script); err != nil || len(left) > 0 || !slices.Equal(p.told, []fleet.State{fleet.Running}) {
 		t.Fatalf("it told %v; the script has left %q, %v", p.told, left, err)
 	}
@@ -136,7 +136,7 @@ func TestTheDatabaseIsAway(t *testing.T) {
 	if err := os.WriteFile(script, []byte("status 0 live\nreport 3 private"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if a.look(t.Context(), "r1", 1); p.item.Progress.State != fleet.Moved || p.item.Progress.Code != "private" || *p.item.Progress.Stall != 58 {
+	if a.processRequest(t.Context(), "r1", 1); p.item.Progress.State != fleet.Moved || p.item.Progress.Code != "private" || *p.item.Progress.Stall != 58 {
 		t.Errorf("%+v", p.item.Progress)
 	}
 }
@@ -144,14 +144,14 @@ func TestTheDatabaseIsAway(t *testing.T) {
 // What was saved of a request goes when that was closed and nobody has needed it for a month.
 func TestTidying(t *testing.T) {
 	t.Parallel()
-	a, p, _ := pretend(t, "")
-	closed, path := a.now(), a.shelf.path("r1")
+	a, p, _ := newFakeAgent(t, "")
+	closed, path := a.now(), a.requests.path("r1")
 	for _, c := range []struct {
 		days   int
 		closed *time.Time
 		left   bool
 	}{{40, nil, true}, {20, &closed, true}, {40, &closed, false}} {
-		if err := a.shelf.keep(&saved{Request: "r1"}); err != nil {
+		if err := a.requests.save(&savedRequest{Request: "r1"}); err != nil {
 			t.Fatal(err)
 		}
 		old := a.now().AddDate(0, 0, -c.days)
@@ -159,7 +159,7 @@ func TestTidying(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.item.Closed = c.closed
-		if a.tidy(t.Context()); there(path) != c.left {
+		if a.pruneSavedRequests(t.Context()); there(path) != c.left {
 			t.Errorf("after %d days, closed: %v, its file is there: %v", c.days, c.closed != nil, !c.left)
 		}
 	}

@@ -37,9 +37,9 @@ func TestWhenAGateStartsLoopX(t *testing.T) {
 		"no verdict":          {true, "", "status-loopx 0 live, status+loopx 0 live, manifest 0 done", fleet.Health{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, p, script := pretend(t, c.script)
+			a, p, script := newFakeAgent(t, c.script)
 			p.item.SkipLoopX, p.item.Health = c.skip, fleet.Health{Pending: true, LoopX: c.listed}
-			a.look(t.Context(), "r1", 1)
+			a.processRequest(t.Context(), "r1", 1)
 			if p.item.Health.Took = 0; p.item.Health != c.want {
 				t.Errorf("%+v", p.item.Health)
 			}
@@ -55,8 +55,8 @@ func TestTheCheckOfACutoverIsNotRepeated(t *testing.T) {
 		"cutover! 0 done, status+loopx 0 checked",
 		"cutover! 6 loopx_check_failed, status+loopx 0 checked",
 	} {
-		a, p, script := pretend(t, "cutover 0 preview, "+after+", report 0 done, manifest 0 done, rollback 0 preview")
-		if a.look(t.Context(), "r1", 1); p.item.Progress.State != fleet.Settled {
+		a, p, script := newFakeAgent(t, "cutover 0 preview, "+after+", report 0 done, manifest 0 done, rollback 0 preview")
+		if a.processRequest(t.Context(), "r1", 1); p.item.Progress.State != fleet.Settled {
 			t.Errorf("%s: %+v", after, p.item.Progress)
 		}
 		spent(t, script)
@@ -74,9 +74,9 @@ func TestWritersStoppedIsPassedWhereItIsNeeded(t *testing.T) {
 		{"legacy", "cutover 2 flag_without_effect, cutover 0 preview", false},
 		{"file", "cutover 3 writers, cutover 0 preview", true},
 	} {
-		a, p, script := pretend(t, c.script)
-		g, _ := a.goal("harbour", "crane")
-		a.seen.set(map[fleet.Key]fleet.Goal{g.key: {Authority: c.surveyed}}, "")
+		a, p, script := newFakeAgent(t, c.script)
+		g, _ := a.findGoal("harbour", "crane")
+		a.inventory.finishSurvey(map[fleet.Key]fleet.Goal{g.key: {Authority: c.surveyed}}, "")
 		p.plan.Limits.Stopped = true
 		if _, line := a.preview(t.Context(), g, p.item, p.plan); line == nil || slices.Contains(line, "--writers-stopped") != c.want {
 			t.Errorf("%s, %s: %v", c.surveyed, c.script, line)

@@ -129,8 +129,8 @@ func kill() error {
 	return self.Kill()
 }
 
-// paper is a database with one request.
-type paper struct {
+// fakeLedger is a database with one request.
+type fakeLedger struct {
 	item  fleet.Item
 	plan  fleet.Plan
 	told  []fleet.State
@@ -142,14 +142,14 @@ type paper struct {
 	bundle []byte
 }
 
-func (p *paper) Item(context.Context, string) (fleet.Item, fleet.Plan, error) {
+func (p *fakeLedger) Item(context.Context, string) (fleet.Item, fleet.Plan, error) {
 	if p.asked != nil {
 		p.asked()
 	}
 	return p.item, p.plan, nil
 }
 
-func (p *paper) Say(_ context.Context, _ string, said fleet.Progress) error {
+func (p *fakeLedger) Say(_ context.Context, _ string, said fleet.Progress) error {
 	if p.away > 0 {
 		p.away--
 		return hold.Unreachable("fleet_unreachable", "away", nil)
@@ -162,30 +162,30 @@ func (p *paper) Say(_ context.Context, _ string, said fleet.Progress) error {
 	return nil
 }
 
-func (p *paper) ReportHealth(_ context.Context, _ string, h fleet.Health) error {
+func (p *fakeLedger) ReportHealth(_ context.Context, _ string, h fleet.Health) error {
 	p.item.Health = h
 	return nil
 }
 
-func (*paper) Unseen(context.Context, string) ([]string, error) { return nil, nil }
+func (*fakeLedger) Unseen(context.Context, string) ([]string, error) { return nil, nil }
 
-func (*paper) Now() time.Time { return noon }
+func (*fakeLedger) Now() time.Time { return noon }
 
-func (*paper) speaks(context.Context) error { return nil }
+func (*fakeLedger) ensureClaim(context.Context) error { return nil }
 
-func (p *paper) Keep(_ context.Context, _, _, _ string, bundle []byte) error {
+func (p *fakeLedger) Keep(_ context.Context, _, _, _ string, bundle []byte) error {
 	p.kept, p.bundle = true, bundle
 	return nil
 }
 
-func (p *paper) Kept(context.Context, string) (bool, error)            { return p.kept, nil }
-func (*paper) Report(context.Context, fleet.Agent, []fleet.Goal) error { return nil }
+func (p *fakeLedger) Kept(context.Context, string) (bool, error)            { return p.kept, nil }
+func (*fakeLedger) Report(context.Context, fleet.Agent, []fleet.Goal) error { return nil }
 
 // noon is by the clock of the database. That of the host is an hour ahead.
 var noon = time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 
-// pretend is an agent with a released request, whose program goes by a script.
-func pretend(t *testing.T, script string) (*agent, *paper, string) {
+// newFakeAgent is an agent with a released request, whose program goes by a script.
+func newFakeAgent(t *testing.T, script string) (*agent, *fakeLedger, string) {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -197,13 +197,13 @@ func pretend(t *testing.T, script string) (*agent, *paper, string) {
 		t.Fatal(err)
 	}
 	now := noon.Add(time.Hour)
-	p := &paper{plan: fleet.Plan{Name: "spring", Target: "sqlite", Phase: fleet.Moving}}
+	p := &fakeLedger{plan: fleet.Plan{Name: "spring", Target: "sqlite", Phase: fleet.Moving}}
 	p.item.Request = fleet.Request{ID: "r1", Plan: "spring", Verb: fleet.Cutover, Key: fleet.Key{Host: "north", Registry: "harbour", Goal: "crane"}, Wave: 1, Released: &now}
 	p.item.Progress.State = fleet.Ready
 	return &agent{
 		Settings: Settings{Registries: map[string]string{"harbour": "registry.json"}, Slots: 1, Folder: dir, Log: slog.New(slog.NewTextHandler(t.Output(), nil))},
-		program:  child.Program{Path: self, Env: []string{fakeScript + "=" + file}}, shelf: shelf(dir), ledger: p, host: "north", seen: newInventory(map[string]int64{}),
-		now: func() time.Time { return now }, until: t.Context(), work: t.Context(), pause: func(context.Context, time.Duration) {},
+		program:  child.Program{Path: self, Env: []string{fakeScript + "=" + file}}, requests: requestFolder(dir), ledger: p, host: "north", inventory: newInventory(map[string]int64{}),
+		now: func() time.Time { return now }, runCtx: t.Context(), commandCtx: t.Context(), pause: func(context.Context, time.Duration) {},
 	}, p, file
 }
 
@@ -239,10 +239,10 @@ func TestEachExitStatus(t *testing.T) {
 			if slices.Equal(c.told[max(len(c.told)-2, 0):], []fleet.State{fleet.Running, fleet.Moved}) { // its evidence is next, which has a test of its own
 				c.script, c.told = c.script+", status 0 live, report 7 away", append(c.told, fleet.Moved)
 			}
-			a, p, script := pretend(t, c.script)
+			a, p, script := newFakeAgent(t, c.script)
 			looks := 0
-			for again := time.Duration(0); again != never && p.item.Progress.State != fleet.Moved && looks < 10; looks++ {
-				again = a.look(t.Context(), "r1", 1)
+			for again := time.Duration(0); again != delayForever && p.item.Progress.State != fleet.Moved && looks < 10; looks++ {
+				again = a.processRequest(t.Context(), "r1", 1)
 			}
 			left, err := os.ReadFile(script)
 			if err != nil || len(left) > 0 || looks != c.looks || !slices.Equal(p.told, c.told) {
@@ -258,30 +258,32 @@ func TestWhenARequestBegins(t *testing.T) {
 	const moves = "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away"
 	for name, c := range map[string]struct {
 		script string
-		change func(*paper)
+		change func(*fakeLedger)
 		again  time.Duration
 		told   []fleet.State
 	}{
-		"not released":            {"cutover 0 preview", func(p *paper) { p.item.Released = nil }, never, []fleet.State{fleet.Ready}},
-		"not released, held":      {"cutover 3 hold", func(p *paper) { p.item.Released = nil }, never, []fleet.State{fleet.Held}},
-		"not released, away":      {"cutover 7 away", func(p *paper) { p.item.Released = nil }, retry, []fleet.State{fleet.Later}},
-		"not released, frozen":    {"cutover 3 wrong_phase, status 6 frozen", func(p *paper) { p.item.Released = nil }, patient, []fleet.State{fleet.Later}},
-		"paused":                  {"", func(p *paper) { p.plan.Phase = fleet.Paused }, patient, nil},
-		"stopped":                 {"", func(p *paper) { p.plan.Phase = fleet.Stopped }, never, nil},
-		"held, stopped":           {"", func(p *paper) { p.plan.Phase, p.item.Progress.State = fleet.Stopped, fleet.Held }, longest, nil},
-		"a way back, stopped":     {"rollback 0 preview, rollback! 0 done", func(p *paper) { p.plan.Phase, p.item.Verb = fleet.Stopped, fleet.Rollback }, soon, []fleet.State{fleet.Running, fleet.Moved}},
-		"a rollback plan, paused": {"", func(p *paper) { p.plan.Phase, p.plan.Reverts, p.item.Verb = fleet.Paused, "winter", fleet.Rollback }, patient, nil},
-		"five minutes too soon":   {"", func(p *paper) { p.plan.Limits.From, p.plan.Limits.Until = 12*60+5, 13*60 }, 5 * time.Minute, nil},
-		"within its hours":        {moves, func(p *paper) { p.plan.Limits.From, p.plan.Limits.Until = 11*60, 13*60 }, soon, []fleet.State{fleet.Running, fleet.Moved, fleet.Moved}},
-		"closed":                  {"", func(p *paper) { p.item.Closed = &noon }, never, nil},
-		"given back before":       {"", func(p *paper) { p.item.Progress.State = fleet.Returned }, never, nil},
-		"no such registry":        {"", func(p *paper) { p.item.Registry = "quay" }, never, []fleet.State{fleet.Held}},
-		"no server for Goals":     {"", func(p *paper) { p.plan.Target = "postgresql" }, never, []fleet.State{fleet.Held}},
+		"not released":         {"cutover 0 preview", func(p *fakeLedger) { p.item.Released = nil }, delayForever, []fleet.State{fleet.Ready}},
+		"not released, held":   {"cutover 3 hold", func(p *fakeLedger) { p.item.Released = nil }, delayForever, []fleet.State{fleet.Held}},
+		"not released, away":   {"cutover 7 away", func(p *fakeLedger) { p.item.Released = nil }, delayBackoff, []fleet.State{fleet.Later}},
+		"not released, frozen": {"cutover 3 wrong_phase, status 6 frozen", func(p *fakeLedger) { p.item.Released = nil }, delayMedium, []fleet.State{fleet.Later}},
+		"paused":               {"", func(p *fakeLedger) { p.plan.Phase = fleet.Paused }, delayMedium, nil},
+		"stopped":              {"", func(p *fakeLedger) { p.plan.Phase = fleet.Stopped }, delayForever, nil},
+		"held, stopped":        {"", func(p *fakeLedger) { p.plan.Phase, p.item.Progress.State = fleet.Stopped, fleet.Held }, delayLong, nil},
+		"a way back, stopped":  {"rollback 0 preview, rollback! 0 done", func(p *fakeLedger) { p.plan.Phase, p.item.Verb = fleet.Stopped, fleet.Rollback }, delayShort, []fleet.State{fleet.Running, fleet.Moved}},
+		"a rollback plan, paused": {"", func(p *fakeLedger) {
+			p.plan.Phase, p.plan.Reverts, p.item.Verb = fleet.Paused, "winter", fleet.Rollback
+		}, delayMedium, nil},
+		"five minutes too soon": {"", func(p *fakeLedger) { p.plan.Limits.From, p.plan.Limits.Until = 12*60+5, 13*60 }, 5 * time.Minute, nil},
+		"within its hours":      {moves, func(p *fakeLedger) { p.plan.Limits.From, p.plan.Limits.Until = 11*60, 13*60 }, delayShort, []fleet.State{fleet.Running, fleet.Moved, fleet.Moved}},
+		"closed":                {"", func(p *fakeLedger) { p.item.Closed = &noon }, delayForever, nil},
+		"given back before":     {"", func(p *fakeLedger) { p.item.Progress.State = fleet.Returned }, delayForever, nil},
+		"no such registry":      {"", func(p *fakeLedger) { p.item.Registry = "quay" }, delayForever, []fleet.State{fleet.Held}},
+		"no server for Goals":   {"", func(p *fakeLedger) { p.plan.Target = "postgresql" }, delayForever, []fleet.State{fleet.Held}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, p, script := pretend(t, c.script)
+			a, p, script := newFakeAgent(t, c.script)
 			c.change(p)
-			again := a.look(t.Context(), "r1", 1)
+			again := a.processRequest(t.Context(), "r1", 1)
 			if left, err := os.ReadFile(script); err != nil || len(left) > 0 || again != c.again || !slices.Equal(p.told, c.told) {
 				t.Errorf("it looks again after %s and told %v; the script has left %q, %v", again, p.told, left, err)
 			}
@@ -293,7 +295,7 @@ func TestWhenARequestBegins(t *testing.T) {
 func TestABusyMachine(t *testing.T) {
 	t.Parallel()
 	const once = "cutover 0 preview, cutover! 3 stall_exceeded, status 0 live, "
-	a, p, script := pretend(t, strings.Repeat(once, 5)+"cutover 3 database_open")
+	a, p, script := newFakeAgent(t, strings.Repeat(once, 5)+"cutover 3 database_open")
 	for attempt := 1; attempt <= 6; attempt++ {
 		err := (&worker{agent: a}).Work(t.Context(), job(attempt))
 		snooze, snoozed := errors.AsType[*river.JobSnoozeError](err)
@@ -309,11 +311,11 @@ func TestABusyMachine(t *testing.T) {
 // A command that ended before it changed anything does not run any more when its plan was stopped.
 func TestStoppedBeforeAnythingHappened(t *testing.T) {
 	t.Parallel()
-	a, p, script := pretend(t, "cutover 0 preview, cutover! 130 interrupted, status 0 live, status 0 live")
-	a.look(t.Context(), "r1", 1)
+	a, p, script := newFakeAgent(t, "cutover 0 preview, cutover! 130 interrupted, status 0 live, status 0 live")
+	a.processRequest(t.Context(), "r1", 1)
 	p.plan.Phase = fleet.Stopped
-	again := a.look(t.Context(), "r1", 1)
-	if left, err := os.ReadFile(script); err != nil || len(left) > 0 || again != never || p.item.Progress.State != fleet.Ready {
+	again := a.processRequest(t.Context(), "r1", 1)
+	if left, err := os.ReadFile(script); err != nil || len(left) > 0 || again != delayForever || p.item.Progress.State != fleet.Ready {
 		t.Errorf("%s, again after %s; the script has left %q, %v", p.item.Progress.State, again, left, err)
 	}
 }
@@ -322,13 +324,13 @@ func TestStoppedBeforeAnythingHappened(t *testing.T) {
 func TestAnIncidentIsNotLeftAlone(t *testing.T) {
 	t.Parallel()
 	const stuck = "resume 6 unproved, status 6 frozen, abort 6 unproved, status 6 frozen, "
-	a, p, script := pretend(t, "cutover 0 preview, cutover! 6 unproved, status 6 frozen, "+stuck+stuck+stuck+
+	a, p, script := newFakeAgent(t, "cutover 0 preview, cutover! 6 unproved, status 6 frozen, "+stuck+stuck+stuck+
 		"status 6 frozen, "+stuck+"resume 6 unproved, status 6 frozen, abort 0 preview, abort! 0 done, status 0 live, status 0 live")
 	for _, want := range []struct {
 		again time.Duration
 		state fleet.State
-	}{{patient, fleet.Incident}, {never, fleet.Returned}} {
-		if again := a.look(t.Context(), "r1", 1); again != want.again || p.item.Progress.State != want.state {
+	}{{delayMedium, fleet.Incident}, {delayForever, fleet.Returned}} {
+		if again := a.processRequest(t.Context(), "r1", 1); again != want.again || p.item.Progress.State != want.state {
 			t.Fatalf("%s, again after %s", p.item.Progress.State, again)
 		}
 	}
@@ -340,15 +342,15 @@ func TestAnIncidentIsNotLeftAlone(t *testing.T) {
 // What was accepted is said to the program, and not where its hold is gone.
 func TestWhatWasAccepted(t *testing.T) {
 	t.Parallel()
-	a, p, script := pretend(t, "cutover 2 acceptance_without_hold, cutover 3 hold, cutover 0 preview, cutover! 0 done, status 0 live, report 7 away")
+	a, p, script := newFakeAgent(t, "cutover 2 acceptance_without_hold, cutover 3 hold, cutover 0 preview, cutover! 0 done, status 0 live, report 7 away")
 	p.item.Accepted = []fleet.Finding{
 		{Code: "text_over_500", Record: "todo_a", Owner: "ada", Reason: "known"}, {Code: "text_over_500", Record: "gone", Owner: "bob", Reason: "known"},
 	}
-	a.look(t.Context(), "r1", 1)
+	a.processRequest(t.Context(), "r1", 1)
 	if left, err := os.ReadFile(script); err != nil || len(left) > 0 {
 		t.Fatalf("the script has left %q, %v", left, err)
 	}
-	s, err := a.shelf.load(p.item)
+	s, err := a.requests.load(p.item)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -356,7 +358,7 @@ func TestWhatWasAccepted(t *testing.T) {
 	if !strings.Contains(line, "--accept text_over_500:todo_a --owner ada --reason known") || strings.Contains(line, "gone") {
 		t.Error(line)
 	}
-	if got := strings.Join(accepting(p.item.Accepted), " "); got != "--accept text_over_500:todo_a --accept text_over_500:gone --owner ada, bob --reason known" {
+	if got := strings.Join(acceptFlags(p.item.Accepted), " "); got != "--accept text_over_500:todo_a --accept text_over_500:gone --owner ada, bob --reason known" {
 		t.Error(got)
 	}
 }
@@ -364,12 +366,12 @@ func TestWhatWasAccepted(t *testing.T) {
 // A moved Goal is settled when every check has passed, and what passed is not looked at again.
 func TestSettling(t *testing.T) {
 	t.Parallel()
-	all := checks(fleet.Cutover)
-	a, p, script := pretend(t, "")
+	all := requiredChecks(fleet.Cutover)
+	a, p, script := newFakeAgent(t, "")
 	ended := a.now().Add(-time.Minute)
 	p.plan.Limits.Soak = time.Hour
 	p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Cursor: "231", Ended: &ended, Missing: all}
-	a.seen.read[fleet.Key{Registry: "harbour", Goal: "crane"}] = reading{journal: os.Args[0]} // it came from there, and nobody writes there now
+	a.inventory.inspections[fleet.Key{Registry: "harbour", Goal: "crane"}] = inspection{journal: os.Args[0]} // it came from there, and nobody writes there now
 	for _, c := range []struct {
 		script string
 		code   string
@@ -388,11 +390,11 @@ func TestSettling(t *testing.T) {
 		if err := os.WriteFile(script, []byte(strings.ReplaceAll(c.script, ", ", "\n")), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		again := a.look(t.Context(), "r1", 1)
+		again := a.processRequest(t.Context(), "r1", 1)
 		left, err := os.ReadFile(script)
 		now := p.item.Progress
 		failed := !slices.Contains([]string{"away", "not_used_yet", "done"}, c.code)
-		if err != nil || len(left) > 0 || now.Code != c.code || !slices.Equal(now.Missing, c.left) || (again == never) != (c.left == nil || failed) || p.item.Health.Failed != failed {
+		if err != nil || len(left) > 0 || now.Code != c.code || !slices.Equal(now.Missing, c.left) || (again == delayForever) != (c.left == nil || failed) || p.item.Health.Failed != failed {
 			t.Fatalf("after %q: %s, missing %v, again after %s; the script has left %q, %v", c.script, now.Code, now.Missing, again, left, err)
 		}
 		p.item.Health = fleet.Health{} // an operator has repaired it
@@ -408,10 +410,10 @@ func TestSettling(t *testing.T) {
 // Evidence that is too large for the database stays on its host, and keeps no Goal from being settled.
 func TestLargeEvidence_Slow(t *testing.T) {
 	t.Parallel()
-	a, p, _ := pretend(t, "status 0 live, report 0 large")
+	a, p, _ := newFakeAgent(t, "status 0 live, report 0 large")
 	ended := a.now()
 	p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Ended: &ended}
-	a.look(t.Context(), "r1", 1)
+	a.processRequest(t.Context(), "r1", 1)
 	if p.item.Progress.State != fleet.Settled || !p.kept || p.bundle != nil || !there(filepath.Join(a.Folder, "r1.evidence.zip")) {
 		t.Errorf("%+v; kept: %v, with %d bytes", p.item.Progress, p.kept, len(p.bundle))
 	}
@@ -424,7 +426,7 @@ func job(attempt int) *river.Job[ledger.Job] {
 // A second job for a request that is being worked on waits, and does not begin it again.
 func TestALongMove(t *testing.T) {
 	t.Parallel()
-	a, p, _ := pretend(t, "")
+	a, p, _ := newFakeAgent(t, "")
 	p.plan.Phase = fleet.Stopped
 	var second error
 	p.asked = func() {
@@ -438,21 +440,21 @@ func TestALongMove(t *testing.T) {
 
 // A move that kept agents waiting for longer than allowed is told. The commands do not see the fleet's password.
 func TestALongStall(t *testing.T) {
-	a, p, _ := pretend(t, "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away")
+	a, p, _ := newFakeAgent(t, "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away")
 	p.plan.Limits.Stall = 50 * time.Millisecond
-	a.look(t.Context(), "r1", 1)
+	a.processRequest(t.Context(), "r1", 1)
 	want := fleet.Finding{Code: "stall_over_limit", Record: "58ms", Detail: "agents could not write for 58ms, and the limit was 50ms"}
 	if found := p.item.Progress.Findings; !slices.Equal(found, []fleet.Finding{want}) {
 		t.Errorf("%+v", found)
 	}
-	if next, saved := a.seen.expected("sqlite harbour/crane"), a.shelf.stalls(); next != nil || len(saved) > 0 { // no later plan could start
+	if next, saved := a.inventory.expectedStall("sqlite harbour/crane"), a.requests.longestStalls(); next != nil || len(saved) > 0 { // no later plan could start
 		t.Error("the next move is expected to take as long, after a restart:", saved)
 	}
 	t.Setenv("PGPASSWORD", "secret")
 	t.Setenv("LOOPX_FLEET_DATABASE", "postgres://agent_north:hidden@db/fleet")
 	t.Setenv("LOOPX_MIGRATE_RUNTIME_ROOT", "/hidden")
 	for server, seen := range map[string]bool{"": false, "postgres://db/goals": true} {
-		given := strings.Join(environment(Settings{Postgres: server}), "\n")
+		given := strings.Join(childEnvironment(Settings{Postgres: server}), "\n")
 		if strings.Contains(given, "PGPASSWORD=secret") != seen || strings.Contains(given, "hidden") {
 			t.Errorf("with %q the commands see a password or a place that is not theirs", server)
 		}

@@ -15,8 +15,8 @@ type span struct {
 	To   time.Time `json:"to"`
 }
 
-// merged joins spans that overlap, and drops those that have no start or no end.
-func merged(spans []span) (all []span) {
+// mergeSpans joins spans that overlap, and drops those that have no start or no end.
+func mergeSpans(spans []span) (all []span) {
 	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b span) int { return a.From.Compare(b.From) }) {
 		switch last := len(all) - 1; {
 		case s.From.IsZero() || !s.To.After(s.From):
@@ -29,38 +29,38 @@ func merged(spans []span) (all []span) {
 	return all
 }
 
-// froze notes a freeze that a guard has seen. Short ones are left to the manifest, which measures more exactly; a
+// recordFreeze notes a freeze that a guard has seen. Short ones are left to the manifest, which measures more exactly; a
 // command that hangs or dies may never write its freeze there.
-func (i *inventory) froze(request string, s span) {
+func (i *inventory) recordFreeze(request string, s span) {
 	i.Lock()
 	defer i.Unlock()
 	if request != "" && s.To.Sub(s.From) > time.Second {
-		i.freezes[request] = merged(append(i.freezes[request], s))
+		i.freezes[request] = mergeSpans(append(i.freezes[request], s))
 	}
 }
 
-// account brings the freezes of a request up to date, from its guards and from the Goal's manifests.
-func (a *agent) account(s *saved) {
-	a.seen.Lock()
-	spans := slices.Concat(s.Freezes, a.seen.freezes[s.Request])
-	delete(a.seen.freezes, s.Request)
-	a.seen.Unlock()
-	if place, err := a.locate(fleet.Key{Registry: s.Registry, Goal: s.Goal}); err == nil {
+// updateFreezes brings the freezes of a request up to date, from its guards and from the Goal's manifests.
+func (a *agent) updateFreezes(s *savedRequest) {
+	a.inventory.Lock()
+	spans := slices.Concat(s.Freezes, a.inventory.freezes[s.Request])
+	delete(a.inventory.freezes, s.Request)
+	a.inventory.Unlock()
+	if place, err := a.locateGoal(fleet.Key{Registry: s.Registry, Goal: s.Goal}); err == nil {
 		// A manifest that cannot be read fails the Goal's health check.
 		folder := manifest.Open(place)
 		current, _ := folder.Load()
-		spans = append(spans, recorded(current.Manifest, s.operations())...)
+		spans = append(spans, freezesInManifest(current.Manifest, s.operationPrefix())...)
 		closed, _ := folder.Closed()
 		for _, id := range closed {
 			earlier, _ := folder.LoadClosed(id)
-			spans = append(spans, recorded(earlier.Manifest, s.operations())...)
+			spans = append(spans, freezesInManifest(earlier.Manifest, s.operationPrefix())...)
 		}
 	}
-	s.Freezes = merged(spans)
+	s.Freezes = mergeSpans(spans)
 }
 
-// recorded are the freezes in a manifest whose operation ids have a prefix.
-func recorded(m *manifest.Manifest, prefix string) (spans []span) {
+// freezesInManifest are the freezes in a manifest whose operation ids have a prefix.
+func freezesInManifest(m *manifest.Manifest, prefix string) (spans []span) {
 	if m == nil {
 		return nil
 	}
@@ -87,7 +87,7 @@ func recorded(m *manifest.Manifest, prefix string) (spans []span) {
 }
 
 // stalls are the lengths of the freezes in milliseconds.
-func (s *saved) stalls() (all []int64) {
+func (s *savedRequest) stalls() (all []int64) {
 	for _, f := range s.Freezes {
 		all = append(all, f.To.Sub(f.From).Milliseconds())
 	}

@@ -18,8 +18,8 @@ type goal struct {
 	busy *sync.Mutex
 }
 
-// goal finds one by the name that the settings give its registry.
-func (a *agent) goal(registry, id string) (goal, bool) {
+// findGoal finds one by the name that the settings give its registry.
+func (a *agent) findGoal(registry, id string) (goal, bool) {
 	file, known := a.Registries[registry]
 	if !known {
 		return goal{}, false
@@ -32,15 +32,15 @@ func (a *agent) goal(registry, id string) (goal, bool) {
 // name is the Goal's in logs.
 func (g goal) name() string { return g.key.Registry + "/" + g.key.Goal }
 
-// free finishes the step that keeps agents out, or else gives the Goal back to the store that had it. It
+// unfreeze finishes the step that keeps agents out, or else gives the Goal back to the store that had it. It
 // reports whether agents can work again. Its commands carry the name of the request, which is "" for a Goal that a
 // person froze: one that is killed must not look like a person's work.
-func (a *agent) free(ctx context.Context, g goal, request string) bool {
-	for round := range tries {
+func (a *agent) unfreeze(ctx context.Context, g goal, request string) bool {
+	for round := range maxTries {
 		for _, command := range []string{"resume", "abort"} {
-			answer, line := g.Preview(ctx, command, "--operation-id", operations+cmp.Or(request, "agent")+"-"+word())
+			answer, line := g.Preview(ctx, command, "--operation-id", operationPrefix+cmp.Or(request, "agent")+"-"+randomID())
 			if line != nil {
-				answer = a.guarded(g, request, recovery<<round).Execute(ctx, line)
+				answer = a.guardedProgram(g, request, defaultStallLimit<<round).Execute(ctx, line)
 			}
 			a.Log.Info("a command ended", "goal", g.name(), "command", command, "exit", answer.Exit, "reason", answer.Code)
 			status := g.Run(ctx, "status")
@@ -50,29 +50,29 @@ func (a *agent) free(ctx context.Context, g goal, request string) bool {
 			if status.Facts.Live && !status.Frozen() {
 				return true
 			}
-			if answer.Exit == child.Killed && round < tries-1 {
+			if answer.Exit == child.Killed && round < maxTries-1 {
 				break // that says nothing against finishing the step
 			}
 		}
-		a.pause(ctx, soon)
+		a.pause(ctx, delayShort)
 	}
 	return false
 }
 
-// interrupted is the request whose command did not finish, "" where it is none of a fleet.
-func interrupted(status child.Answer) string {
+// interruptedRequest is the request whose command did not finish, "" where it is none of a fleet.
+func interruptedRequest(status child.Answer) string {
 	m := status.Facts.Migration
 	if m == nil || m.Intent == nil {
 		return ""
 	}
-	request, is := strings.CutPrefix(m.Intent.Operation, operations)
+	request, is := strings.CutPrefix(m.Intent.Operation, operationPrefix)
 	if end := strings.LastIndexByte(request, '-'); is && end > 0 {
 		return request[:end]
 	}
 	return ""
 }
 
-func wait(ctx context.Context, pause time.Duration) {
+func sleep(ctx context.Context, pause time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(pause):

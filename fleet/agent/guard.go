@@ -23,8 +23,8 @@ import (
 const (
 	// overrun is how long a command may exceed its stall limit, to undo its work, before it is killed.
 	overrun = 5 * time.Second
-	// recovery is the limit of commands that have none of their own: rollback, resume and abort.
-	recovery = 2 * time.Minute
+	// defaultStallLimit is the limit of commands that have none of their own: rollback, resume and abort.
+	defaultStallLimit = 2 * time.Minute
 )
 
 // command is a running child that may freeze a Goal. It is noted in the state folder, because it outlives an agent
@@ -38,20 +38,20 @@ type command struct {
 	Began   time.Time     `json:"began_at"`
 }
 
-func (a *agent) noteOf(c command) string {
+func (a *agent) commandFile(c command) string {
 	return filepath.Join(a.Folder, fmt.Sprintf("command-%d.json", c.PID))
 }
 
-// guarded is the Goal's program, killed if it keeps writers out for longer than a limit. River's timeout cannot do
+// guardedProgram is the Goal's program, killed if it keeps writers out for longer than a limit. River's timeout cannot do
 // that: it runs from the start of the job, and the copy before the freeze can take hours.
-func (a *agent) guarded(g goal, request string, limit time.Duration) child.Program {
-	place, err := a.locate(g.key)
+func (a *agent) guardedProgram(g goal, request string, limit time.Duration) child.Program {
+	place, err := a.locateGoal(g.key)
 	if err != nil {
 		return g.Program // it cannot find the Goal either
 	}
 	g.Started = func(pid int) func() {
 		c := command{stateVersion, pid, g.key, request, limit, time.Now()}
-		if err := writeState(a.noteOf(c), c); err != nil {
+		if err := writeState(a.commandFile(c), c); err != nil {
 			a.Log.Error("the state folder cannot be written", "error", err)
 		}
 		ctx, stop := context.WithCancel(context.Background())
@@ -60,7 +60,7 @@ func (a *agent) guarded(g goal, request string, limit time.Duration) child.Progr
 		return func() {
 			stop()
 			guard.Wait()
-			_ = atomicfile.Remove(a.noteOf(c)) // the next agent tries again
+			_ = atomicfile.Remove(a.commandFile(c)) // the next agent tries again
 		}
 	}
 	return g.Program
@@ -70,26 +70,26 @@ func (a *agent) guarded(g goal, request string, limit time.Duration) child.Progr
 // lock itself, because a command that hangs reports nothing. Same says that the process id is still the command's.
 func (a *agent) guard(ctx context.Context, c command, place authority.Place, same func() bool) {
 	var since time.Time
-	defer a.seen.freezing(c.Goal, time.Time{})
-	for ; ctx.Err() == nil && same(); wait(ctx, 100*time.Millisecond) {
+	defer a.inventory.setFrozenSince(c.Goal, time.Time{})
+	for ; ctx.Err() == nil && same(); sleep(ctx, 100*time.Millisecond) {
 		now := time.Now()
 		selector, err := os.Stat(place.Selector())
 		frozen := fence.ReadSelector(place).State == fence.SelectorFrozen
 		if !frozen && lockfile.Running(place.TodoWriterLock()).PID != c.PID {
 			since = time.Time{}
-			a.seen.freezing(c.Goal, since)
+			a.inventory.setFrozenSince(c.Goal, since)
 			continue
 		}
 		since = cmp.Or(since, now)
-		a.seen.froze(c.Request, span{since, now})
+		a.inventory.recordFreeze(c.Request, span{since, now})
 		if again, gone := os.Stat(place.Selector()); frozen && err == nil && gone == nil && os.SameFile(selector, again) {
-			a.seen.froze(c.Request, span{selector.ModTime(), now}) // an earlier command may have frozen it
+			a.inventory.recordFreeze(c.Request, span{selector.ModTime(), now}) // an earlier command may have frozen it
 			if at := selector.ModTime(); at.After(c.Began) && at.Before(since) {
 				since = at // a restart of the agent does not extend the limit
 			}
 		}
 		if now.Sub(since) > time.Second { // an ordinary move is over before anybody could read it
-			a.seen.freezing(c.Goal, since)
+			a.inventory.setFrozenSince(c.Goal, since)
 		}
 		if now.Sub(since) > c.Limit+overrun && same() {
 			process, err := os.FindProcess(c.PID)
@@ -97,14 +97,14 @@ func (a *agent) guard(ctx context.Context, c command, place authority.Place, sam
 				err = process.Kill()
 			}
 			a.Log.Warn("killed a command that exceeded the stall limit", "goal", c.Goal.Registry+"/"+c.Goal.Goal, "pid", c.PID, "limit", c.Limit, "error", err)
-			signal(a.seen.moved)
+			notify(a.inventory.moved)
 			return
 		}
 	}
 }
 
-// orphans are the commands that the previous agent left running.
-func (a *agent) orphans() (all []command) {
+// findOrphanedCommands are the commands that the previous agent left running.
+func (a *agent) findOrphanedCommands() (all []command) {
 	names, _ := fs.Glob(os.DirFS(a.Folder), "command-*.json") // it fails for a malformed pattern alone
 	for _, name := range names {
 		var c command
@@ -122,19 +122,19 @@ func (a *agent) guardOrphans(ctx context.Context, orphans []command) {
 	defer guards.Wait()
 	for _, c := range orphans {
 		guards.Go(func() {
-			if place, err := a.locate(c.Goal); err == nil {
+			if place, err := a.locateGoal(c.Goal); err == nil {
 				a.guard(ctx, c, place, func() bool { return lockfile.Running(manifest.Open(place).OperatorLock()).PID == c.PID })
 			}
 			if ctx.Err() == nil {
-				_ = atomicfile.Remove(a.noteOf(c)) // the next agent tries again
+				_ = atomicfile.Remove(a.commandFile(c)) // the next agent tries again
 			}
 		})
 	}
 }
 
-// locate finds a Goal's files as loopx-migrate does.
-func (a *agent) locate(key fleet.Key) (authority.Place, error) {
-	set, err := a.register(key.Registry)
+// locateGoal finds a Goal's files as loopx-migrate does.
+func (a *agent) locateGoal(key fleet.Key) (authority.Place, error) {
+	set, err := a.openRegistry(key.Registry)
 	if err != nil {
 		return authority.Place{}, err
 	}
@@ -142,6 +142,6 @@ func (a *agent) locate(key fleet.Key) (authority.Place, error) {
 	return home.Place, err
 }
 
-func (a *agent) register(name string) (*goals.Set, error) {
+func (a *agent) openRegistry(name string) (*goals.Set, error) {
 	return goals.Open(goals.Choice{Registry: a.Registries[name]}, goals.Environment)
 }

@@ -21,7 +21,7 @@ import (
 type hanging struct {
 	*agent
 	g    goal
-	s    *saved
+	s    *savedRequest
 	gate string
 }
 
@@ -30,17 +30,17 @@ func hang(t *testing.T) hanging {
 	a, folder := surveyor(t)
 	self, err := os.Executable()
 	must(t, err)
-	h := hanging{agent: a, gate: t.TempDir(), s: &saved{Request: "r1", Verb: fleet.Cutover, Registry: "harbour", Goal: fixture.HistoryGoal}}
+	h := hanging{agent: a, gate: t.TempDir(), s: &savedRequest{Request: "r1", Verb: fleet.Cutover, Registry: "harbour", Goal: fixture.HistoryGoal}}
 	a.Registries["harbour"] = filepath.Join(folder, "registry.json")
 	a.program = child.Program{Path: self, Env: append(os.Environ(), gateFolder+"="+h.gate, gateProgram+"="+a.program.Path)}
-	h.g, _ = a.goal("harbour", fixture.HistoryGoal)
+	h.g, _ = a.findGoal("harbour", fixture.HistoryGoal)
 	h.preview(t)
 	return h
 }
 
 func (h hanging) preview(t *testing.T) {
 	t.Helper()
-	if p, _ := h.begin(t.Context(), h.g, h.s, h.ledger.(*paper).item, fleet.Plan{Target: "sqlite", Limits: fleet.Limits{Stall: time.Hour}}); p != nil {
+	if p, _ := h.prepareCommand(t.Context(), h.g, h.s, h.ledger.(*fakeLedger).item, fleet.Plan{Target: "sqlite", Limits: fleet.Limits{Stall: time.Hour}}); p != nil {
 		t.Fatalf("%+v", p)
 	}
 }
@@ -49,7 +49,7 @@ func (h hanging) preview(t *testing.T) {
 func (h hanging) frozen(ctx context.Context) <-chan *fleet.Progress {
 	done := make(chan *fleet.Progress, 1)
 	go func() {
-		p, _ := h.conclude(ctx, h.g, h.s)
+		p, _ := h.executeSaved(ctx, h.g, h.s)
 		done <- p
 	}()
 	until(filepath.Join(h.gate, "frozen"))
@@ -61,10 +61,10 @@ func TestAnOverdueCommandIsKilled_Slow(t *testing.T) {
 	h := hang(t)
 	h.s.Limit = time.Millisecond
 	done := h.frozen(t.Context())
-	must(t, syscall.Kill(h.orphans()[0].PID, syscall.SIGSTOP))
+	must(t, syscall.Kill(h.findOrphanedCommands()[0].PID, syscall.SIGSTOP))
 	must(t, os.WriteFile(filepath.Join(h.gate, "go"), nil, 0o600))
 	p := <-done
-	if !h.g.Run(t.Context(), "status").Facts.Live || p.LongestStall() == nil || *p.LongestStall() < 5000 || len(h.orphans()) > 0 {
+	if !h.g.Run(t.Context(), "status").Facts.Live || p.LongestStall() == nil || *p.LongestStall() < 5000 || len(h.findOrphanedCommands()) > 0 {
 		t.Errorf("%+v", p)
 	}
 }
@@ -77,7 +77,7 @@ func TestTheCommandOfADeadAgentIsKilled_Slow(t *testing.T) {
 	input, err := bystander.StdinPipe()
 	must(t, errors.Join(err, orphan.Start(), bystander.Start()))
 	until(filepath.Join(h.gate, "frozen"))
-	place, err := h.locate(h.g.key)
+	place, err := h.locateGoal(h.g.key)
 	must(t, errors.Join(err, os.Chtimes(place.Selector(), time.Time{}, time.Now().Add(-2*time.Hour))))
 	for _, pid := range []int{bystander.Process.Pid, orphan.Process.Pid} { // the first got the id of a command that has ended
 		h.guardOrphans(t.Context(), []command{{PID: pid, Goal: h.g.key, Limit: time.Hour}})

@@ -14,17 +14,17 @@ import (
 // checkLoopX has status ask the installed LoopX to read the Goal.
 const checkLoopX = "--check-loopx"
 
-// observe answers a request for a health check from what the Goal is like now.
-func (a *agent) observe(ctx context.Context, item fleet.Item, plan fleet.Plan) time.Duration {
+// runHealthCheck answers a request for a health check from what the Goal is like now.
+func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.Plan) time.Duration {
 	began := time.Now()
 	status, h := noRegistry, fleet.Health{Round: item.Health.Round}
-	g, known := a.goal(item.Registry, item.Goal)
+	g, known := a.findGoal(item.Registry, item.Goal)
 	if known {
 		if !g.busy.TryLock() { // another request may move it, and then this check is withdrawn
-			return soon
+			return delayShort
 		}
 		defer g.busy.Unlock()
-		status, h.LoopX = a.verdict(ctx, g, item, plan)
+		status, h.LoopX = a.healthStatus(ctx, g, item, plan)
 	}
 	answer := status
 	if answer.Exit == 0 {
@@ -32,60 +32,60 @@ func (a *agent) observe(ctx context.Context, item fleet.Item, plan fleet.Plan) t
 	}
 	h.Took = time.Since(began).Milliseconds()
 	if answer.Exit != 0 {
-		h.Pending, h.Failed, h.Code, h.Sentence = inconclusive(answer), !inconclusive(answer), answer.Code, answer.Sentence
+		h.Pending, h.Failed, h.Code, h.Sentence = isInconclusive(answer), !isInconclusive(answer), answer.Code, answer.Sentence
 	}
-	if a.lasts(item.ID, h.Pending && down(status)) {
+	if a.outageExceeded(item.ID, h.Pending && storeIsDown(status)) {
 		h.Failed = !item.Health.Failed // the database keeps it until a check passes
 	}
 	if a.ledger.ReportHealth(ctx, item.ID, h) != nil || h.Pending {
-		return retry
+		return delayBackoff
 	}
-	return never // the server makes a new job if the request has more to do
+	return delayForever // the server makes a new job if the request has more to do
 }
 
-// verdict is the status for a health check, and the release of LoopX that has listed the Goal. An earlier listing
+// healthStatus is the status for a health check, and the release of LoopX that has listed the Goal. An earlier listing
 // serves only while the same release is installed and nothing is in doubt.
-func (a *agent) verdict(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Answer, string) {
+func (a *agent) healthStatus(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Answer, string) {
 	if item.SkipLoopX {
-		status := a.live(ctx, g, item, plan)
+		status := a.liveStatus(ctx, g, item, plan)
 		if f := status.Facts; status.Exit == 0 && f.Health.Answer == "yes" && f.LoopX.Version == item.Health.LoopX {
 			return status, item.Health.LoopX
 		}
 	}
-	status := a.live(ctx, g, item, plan, checkLoopX)
-	return status, listedBy(status)
+	status := a.liveStatus(ctx, g, item, plan, checkLoopX)
+	return status, listingRelease(status)
 }
 
-// listedBy is the release of LoopX that listed the Goal during a command, "" if none did.
-func listedBy(answer child.Answer) string {
+// listingRelease is the release of LoopX that listed the Goal during a command, "" if none did.
+func listingRelease(answer child.Answer) string {
 	if answer.Facts.LoopX.Status != "checked" {
 		return ""
 	}
 	return answer.Facts.LoopX.Version
 }
 
-// outage is how long a moved Goal's store may be unusable before its check counts as failed. It is still repeated.
-const outage = time.Minute
+// maxOutage is how long a moved Goal's store may be unusable before its check counts as failed. It is still repeated.
+const maxOutage = time.Minute
 
-// down reports whether a status without a result is about the Goal's store, and not about the command.
-func down(status child.Answer) bool {
+// storeIsDown reports whether a status without a result is about the Goal's store, and not about the command.
+func storeIsDown(status child.Answer) bool {
 	return status.Exit != 0 && (status.Facts.Health.Answer != "" || status.Exit == int(hold.KindUnreachable) && status.Code != "goal_running")
 }
 
-// lasts reports whether the checks of a request have found its store down for longer than outage.
-func (a *agent) lasts(request string, down bool) bool {
+// outageExceeded reports whether the checks of a request have found its store down for longer than outage.
+func (a *agent) outageExceeded(request string, down bool) bool {
 	if !down {
 		a.downSince.Delete(request)
 		return false
 	}
 	since, _ := a.downSince.LoadOrStore(request, a.now())
-	return a.now().Sub(since.(time.Time)) >= outage
+	return a.now().Sub(since.(time.Time)) >= maxOutage
 }
 
-// live is the status of a moved Goal. Its exit status is 0 only if agents can work on it in the plan's target.
-func (a *agent) live(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, flags ...string) child.Answer {
-	status := g.With(inTime).Run(ctx, append([]string{"status"}, flags...)...)
-	a.seen.update(g.key, status)
+// liveStatus is the status of a moved Goal. Its exit status is 0 only if agents can work on it in the plan's target.
+func (a *agent) liveStatus(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, flags ...string) child.Answer {
+	status := g.With(timeoutFlag).Run(ctx, append([]string{"status"}, flags...)...)
+	a.inventory.update(g.key, status)
 	switch f := status.Facts; {
 	case f.Running != nil && status.Exit != 0:
 		return child.Answer{Exit: int(hold.KindUnreachable), Code: "goal_running", Sentence: "another command is working on the Goal"}
@@ -95,23 +95,23 @@ func (a *agent) live(ctx context.Context, g goal, item fleet.Item, plan fleet.Pl
 	case item.Verb == fleet.Cutover && f.Authority.Kind != "" && f.Authority.Kind != plan.Target:
 		// As after a rollback by hand, or one that a restored database does not know.
 		return child.Answer{Exit: int(hold.KindRefused), Code: "moved_elsewhere", Sentence: "the Goal is in " + f.Authority.Kind + " now, and not in " + plan.Target}
-	case f.Health.Answer == "no" && !accepted(item, f.Health.Code):
+	case f.Health.Answer == "no" && !isAccepted(item, f.Health.Code):
 		return child.Answer{Exit: int(hold.KindUnproved), Code: f.Health.Code, Sentence: f.Health.Summary}
 	}
 	return status
 }
 
-func accepted(item fleet.Item, code string) bool {
+func isAccepted(item fleet.Item, code string) bool {
 	return slices.ContainsFunc(item.Accepted, func(f fleet.Finding) bool { return f.Code == code })
 }
 
-// inconclusive reports whether a command failed for a reason that says nothing about the Goal. A flag is unknown to a
+// isInconclusive reports whether a command failed for a reason that says nothing about the Goal. A flag is unknown to a
 // loopx-migrate that is older than its agent.
-func inconclusive(answer child.Answer) bool {
+func isInconclusive(answer child.Answer) bool {
 	switch hold.Kind(answer.Exit) {
 	case hold.KindUnreachable, hold.KindConflict, hold.KindInterrupted, child.Killed:
 		return true
 	}
 	return answer.Facts.Health.Answer == "unknown" && answer.Code == answer.Facts.Health.Code || reason.Of(answer.Code).Recheck ||
-		slices.Contains([]string{unused, "state_folder", "fleet_error", "unknown_flag"}, answer.Code)
+		slices.Contains([]string{codeNotUsedYet, "state_folder", "fleet_error", "unknown_flag"}, answer.Code)
 }

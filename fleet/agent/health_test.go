@@ -28,11 +28,11 @@ func TestHealthChecks(t *testing.T) {
 		"status 7 away":                                 {Pending: true, Code: "away"},
 		"status 0 live, manifest 9 killed":              {Pending: true, Code: "killed"},
 	} {
-		a, p, _ := pretend(t, script)
+		a, p, _ := newFakeAgent(t, script)
 		p.item.Closed, p.item.Progress.State, p.item.Health = &noon, fleet.Settled, fleet.Health{Round: 3, Pending: true}
-		again := a.look(t.Context(), "r1", 1)
+		again := a.processRequest(t.Context(), "r1", 1)
 		got := p.item.Health
-		if want.Round, got.Took, got.Sentence = 3, 0, ""; got != want || (again == retry) != want.Pending {
+		if want.Round, got.Took, got.Sentence = 3, 0, ""; got != want || (again == delayBackoff) != want.Pending {
 			t.Errorf("%s: %+v, again after %s", script, got, again)
 		}
 	}
@@ -43,8 +43,8 @@ func TestAGoalKeepsItsHandoffMode(t *testing.T) {
 	for name, want := range map[string]bool{"small": true, "soft": false} {
 		a, _ := surveyor(t)
 		a.Registries["harbour"] = filepath.Join(fixture.Copy(t, "legacy/"+name), "project", ".loopx", "registry.json")
-		g, _ := a.goal("harbour", "demo-"+name)
-		item := a.ledger.(*paper).item
+		g, _ := a.findGoal("harbour", "demo-"+name)
+		item := a.ledger.(*fakeLedger).item
 		item.Accepted = []fleet.Finding{{Code: "loopx_0_5_1_seen", Record: "demo-" + name, Owner: "ops", Reason: "switched off"},
 			{Code: "lease_expired_still_active", Record: "todo_fce99541009e", Owner: "ops", Reason: "switched off"}}
 		answer, words := a.preview(t.Context(), g, item, fleet.Plan{Target: "sqlite", Limits: fleet.Limits{Handoff: "hard_lease", Stopped: true}})
@@ -67,12 +67,12 @@ func TestRehearsals(t *testing.T) {
 		{"cutover 0 preview", true, fleet.Ready},
 		{"cutover 3 outdated, cutover 3 unrehearsed, rehearse 0 done, cutover 0 preview", true, fleet.Ready},
 	} {
-		a, p, script := pretend(t, c.script)
+		a, p, script := newFakeAgent(t, c.script)
 		p.item.Released, p.plan.Limits.Rehearse = nil, true
-		if g, _ := a.goal("harbour", "crane"); c.earlier {
-			must(t, os.WriteFile(a.rehearsal(g), nil, 0o600))
+		if g, _ := a.findGoal("harbour", "crane"); c.earlier {
+			must(t, os.WriteFile(a.rehearsalPath(g), nil, 0o600))
 		}
-		a.look(t.Context(), "r1", 1)
+		a.processRequest(t.Context(), "r1", 1)
 		if left, err := os.ReadFile(script); err != nil || len(left) > 0 || !slices.Equal(p.told, []fleet.State{c.want}) {
 			t.Errorf("%s: told %v; the script has left %q, %v", c.script, p.told, left, err)
 		}
@@ -81,10 +81,10 @@ func TestRehearsals(t *testing.T) {
 
 func TestAnotherGoalsStallIsNoForecast(t *testing.T) {
 	t.Parallel()
-	a, p, _ := pretend(t, "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away, cutover 0 preview")
-	a.look(t.Context(), "r1", 1)
+	a, p, _ := newFakeAgent(t, "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away, cutover 0 preview")
+	a.processRequest(t.Context(), "r1", 1)
 	p.item.ID, p.item.Goal, p.item.Released, p.item.Progress = "r2", "quay", nil, fleet.Progress{}
-	if a.look(t.Context(), "r2", 1); p.item.Progress.State != fleet.Ready || p.item.Progress.Expected != nil {
+	if a.processRequest(t.Context(), "r2", 1); p.item.Progress.State != fleet.Ready || p.item.Progress.Expected != nil {
 		t.Errorf("%+v", p.item.Progress)
 	}
 }
@@ -95,14 +95,14 @@ func TestAMovedGoalIsNoOrphan(t *testing.T) {
 	a, folder := surveyor(t)
 	a.Registries["harbour"] = filepath.Join(folder, "registry.json")
 	one := fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}, Authority: "legacy", Live: true}
-	a.seen.set(map[fleet.Key]fleet.Goal{one.Key: one}, "")
-	if a.inspect(t.Context(), one); a.seen.all()[0].Orphan != "" {
-		t.Errorf("%+v", a.seen.all())
+	a.inventory.finishSurvey(map[fleet.Key]fleet.Goal{one.Key: one}, "")
+	if a.inspect(t.Context(), one); a.inventory.allGoals()[0].Orphan != "" {
+		t.Errorf("%+v", a.inventory.allGoals())
 	}
 }
 
 func TestVersionsOfTheStateFolder(t *testing.T) {
-	folder := shelf(t.TempDir())
+	folder := requestFolder(t.TempDir())
 	for version, want := range map[string]string{``: "", `"version": 1,`: "", `"version": 2, "line": 7,`: "agent_state_newer"} {
 		must(t, os.WriteFile(folder.path("r1"), []byte(`{`+version+`"request": "r1", "attempt": 2, "waits": 1}`), 0o600))
 		if s, err := folder.read(folder.path("r1")); ledgertest.Reason(err) != want || want == "" && s.Attempt != 2 {
@@ -110,7 +110,7 @@ func TestVersionsOfTheStateFolder(t *testing.T) {
 		}
 	}
 	must(t, os.WriteFile(folder.path("turn"), []byte(`{"version": 2}`), 0o600))
-	if err := (&voice{folder: string(folder)}).turn(t.Context()); ledgertest.Reason(err) != "agent_state_newer" {
+	if err := (&hostClaim{folder: string(folder)}).advanceTurn(t.Context()); ledgertest.Reason(err) != "agent_state_newer" {
 		t.Error(err)
 	}
 }

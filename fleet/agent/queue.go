@@ -21,15 +21,15 @@ type worker struct {
 func (w *worker) Work(ctx context.Context, job *river.Job[ledger.Job]) error {
 	a, id := w.agent, job.Args.Request
 	if _, taken := a.working.LoadOrStore(id, true); taken { // a request can have several jobs: see ledger.Job
-		return river.JobSnooze(soon)
+		return river.JobSnooze(delayShort)
 	}
 	defer a.working.Delete(id)
-	switch again := a.look(ctx, id, job.Attempt); {
-	case again == never:
+	switch again := a.processRequest(ctx, id, job.Attempt); {
+	case again == delayForever:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case again != retry:
+	case again != delayBackoff:
 		return river.JobSnooze(again)
 	}
 	item, _, err := a.ledger.Item(ctx, id)
@@ -39,7 +39,7 @@ func (w *worker) Work(ctx context.Context, job *river.Job[ledger.Job]) error {
 	return fmt.Errorf("%s: %s", cmp.Or(item.Health.Code, item.Progress.Code), cmp.Or(item.Health.Sentence, item.Progress.Sentence))
 }
 
-// cancelled reports whether an operator cancelled the job.
-func cancelled(ctx context.Context) bool {
+// jobCancelled reports whether an operator cancelled the job.
+func jobCancelled(ctx context.Context) bool {
 	return errors.Is(context.Cause(ctx), river.ErrJobCancelledRemotely)
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// rehearsal is the file with the result of a Goal's latest rehearsal.
-func (a *agent) rehearsal(g goal) string {
+// rehearsalPath is the file with the result of a Goal's latest rehearsal.
+func (a *agent) rehearsalPath(g goal) string {
 	return filepath.Join(a.Folder, fmt.Sprintf("rehearsal-%x.json", sha256.Sum256([]byte(g.name()))))
 }
 
 // rehearse runs a migration and its rollback on disposable copies, and keeps the result if it passes.
 func (a *agent) rehearse(ctx context.Context, g goal, target string) child.Answer {
-	if err := atomicfile.Remove(a.rehearsal(g)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return broken("state_folder", err)
+	if err := atomicfile.Remove(a.rehearsalPath(g)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return errorAnswer("state_folder", err)
 	}
-	words := []string{"rehearse", "--arms", target, "--out", a.rehearsal(g)}
+	words := []string{"rehearse", "--arms", target, "--out", a.rehearsalPath(g)}
 	if target == "postgresql" && a.RehearsalServer != "" {
 		words = append(words, "--server", a.RehearsalServer, "--production", a.Postgres)
 	}
@@ -40,20 +40,20 @@ func (a *agent) rehearse(ctx context.Context, g goal, target string) child.Answe
 	return answer
 }
 
-// rehearsed previews a migration with a rehearsal. It makes one if there is none, or if loopx-migrate refuses the last.
-func (a *agent) rehearsed(ctx context.Context, g goal, target string, preview func(...string) (child.Answer, []string)) (child.Answer, []string) {
-	if _, err := os.Stat(a.rehearsal(g)); err == nil {
-		if answer, line := preview("--rehearsal", a.rehearsal(g)); !stands(answer, hold.RehearsalOutdated) && answer.Code != "rehearsal_invalid" {
+// previewWithRehearsal previews a migration with a rehearsal. It makes one if there is none, or if loopx-migrate refuses the last.
+func (a *agent) previewWithRehearsal(ctx context.Context, g goal, target string, preview func(...string) (child.Answer, []string)) (child.Answer, []string) {
+	if _, err := os.Stat(a.rehearsalPath(g)); err == nil {
+		if answer, line := preview("--rehearsal", a.rehearsalPath(g)); !hasOpenHold(answer, hold.RehearsalOutdated) && answer.Code != "rehearsal_invalid" {
 			return answer, line
 		}
 	}
 	// A rehearsal is expensive, and would hide the other holds.
-	if answer, line := preview(); line == nil && (len(answer.Standing()) != 1 || !stands(answer, hold.RehearsalMissing)) {
+	if answer, line := preview(); line == nil && (len(answer.Standing()) != 1 || !hasOpenHold(answer, hold.RehearsalMissing)) {
 		answer.Facts.Holds = slices.DeleteFunc(answer.Standing(), func(h hold.Hold) bool { return h.Code == hold.RehearsalMissing })
 		return answer, nil
 	}
 	if answer := a.rehearse(ctx, g, target); answer.Exit != 0 {
 		return answer, nil
 	}
-	return preview("--rehearsal", a.rehearsal(g))
+	return preview("--rehearsal", a.rehearsalPath(g))
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
-// saved is what a host keeps of a request in a file, so that it can finish what it began while the
+// savedRequest is what a host keeps of a request in a file, so that it can finish what it began while the
 // database is away, and never begins it twice.
-type saved struct {
+type savedRequest struct {
 	Version  int        `json:"version"`
 	Request  string     `json:"request"`
 	Verb     fleet.Verb `json:"verb"`
@@ -70,34 +70,34 @@ func refuseNewer(err error) error {
 	return err
 }
 
-// begun reports whether a line was saved whose outcome is not known.
-func (s *saved) begun() bool { return len(s.Line) > 0 && s.Outcome == nil }
+// inProgress reports whether a line was saved whose outcome is not known.
+func (s *savedRequest) inProgress() bool { return len(s.Line) > 0 && s.Outcome == nil }
 
-// retries reports whether a refusal comes of a busy machine and has not been retried too often.
-func (s *saved) retries(answer child.Answer) bool {
+// shouldRetry reports whether a refusal comes of a busy machine and has not been retried too often.
+func (s *savedRequest) shouldRetry(answer child.Answer) bool {
 	others := slices.ContainsFunc(answer.Standing(), func(h hold.Hold) bool { return !reason.Of(h.Code).Transient })
-	return !others && reason.Of(answer.Code).Transient && s.try <= patience
+	return !others && reason.Of(answer.Code).Transient && s.try <= maxTransientRetries
 }
 
 // route names a Goal and its target. Only an earlier move on the same route says how long the next one stalls.
-func (s *saved) route() string { return s.Target + " " + s.Registry + "/" + s.Goal }
+func (s *savedRequest) route() string { return s.Target + " " + s.Registry + "/" + s.Goal }
 
-// shelf is the folder of the saved requests.
-type shelf string
+// requestFolder is the folder of the saved requests.
+type requestFolder string
 
-func (s shelf) path(request string) string { return filepath.Join(string(s), request+".json") }
+func (s requestFolder) path(request string) string { return filepath.Join(string(s), request+".json") }
 
 // load returns what was saved of a request, and an empty one where nothing was.
-func (s shelf) load(item fleet.Item) (*saved, error) {
+func (s requestFolder) load(item fleet.Item) (*savedRequest, error) {
 	found, err := s.read(s.path(item.ID))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &saved{Request: item.ID, Verb: item.Verb, Registry: item.Registry, Goal: item.Goal}, nil
+		return &savedRequest{Request: item.ID, Verb: item.Verb, Registry: item.Registry, Goal: item.Goal}, nil
 	}
 	return found, err
 }
 
-func (s shelf) read(path string) (*saved, error) {
-	var found saved
+func (s requestFolder) read(path string) (*savedRequest, error) {
+	var found savedRequest
 	if err := readState(path, &found); err != nil {
 		return nil, fmt.Errorf("reading %s: %w", filepath.Base(path), err)
 	}
@@ -107,21 +107,21 @@ func (s shelf) read(path string) (*saved, error) {
 	return &found, nil
 }
 
-// keep makes it durable.
-func (s shelf) keep(one *saved) error {
+// save makes it durable.
+func (s requestFolder) save(one *savedRequest) error {
 	one.Version = stateVersion
 	return writeState(s.path(one.Request), one)
 }
 
-// shelved is how long a file stays that nobody needs: a database that was restored from a backup may ask for its
+// savedRequestRetention is how long a file stays that nobody needs: a database that was restored from a backup may ask for its
 // request again.
-const shelved = 30 * 24 * time.Hour
+const savedRequestRetention = 30 * 24 * time.Hour
 
-// tidy removes what was saved of closed requests.
-func (a *agent) tidy(ctx context.Context) {
-	for _, path := range a.shelf.files() {
+// pruneSavedRequests removes what was saved of closed requests.
+func (a *agent) pruneSavedRequests(ctx context.Context) {
+	for _, path := range a.requests.files() {
 		info, err := os.Stat(path)
-		if err != nil || a.now().Sub(info.ModTime()) < shelved {
+		if err != nil || a.now().Sub(info.ModTime()) < savedRequestRetention {
 			continue
 		}
 		if item, _, err := a.ledger.Item(ctx, strings.TrimSuffix(filepath.Base(path), ".json")); err == nil && item.Closed != nil {
@@ -130,8 +130,8 @@ func (a *agent) tidy(ctx context.Context) {
 	}
 }
 
-// sweep removes what an agent that was killed left half written in the state folder.
-func sweep(folder string) {
+// removeTemporaryFiles removes what an agent that was killed left half written in the state folder.
+func removeTemporaryFiles(folder string) {
 	for _, pattern := range []string{"*.tmp-*", "requests/*.tmp-*", "evidence-*"} {
 		left, _ := fs.Glob(os.DirFS(folder), pattern) // it fails for a malformed pattern alone
 		for _, name := range left {
@@ -140,7 +140,7 @@ func sweep(folder string) {
 	}
 }
 
-func (s shelf) files() (paths []string) {
+func (s requestFolder) files() (paths []string) {
 	names, _ := fs.Glob(os.DirFS(string(s)), "[^.]*.json") // it fails for a malformed pattern alone
 	for _, name := range names {
 		paths = append(paths, filepath.Join(string(s), name))
@@ -148,12 +148,12 @@ func (s shelf) files() (paths []string) {
 	return paths
 }
 
-// stalls are the longest write stalls on each route, in milliseconds.
-func (s shelf) stalls() map[string]int64 {
+// longestStalls are the longest write stalls on each route, in milliseconds.
+func (s requestFolder) longestStalls() map[string]int64 {
 	longest := map[string]int64{}
 	for _, path := range s.files() {
 		if one, err := s.read(path); err == nil && one.Target != "" && one.Outcome != nil {
-			if ms := one.usual(one.Outcome); ms != nil {
+			if ms := one.representativeStall(one.Outcome); ms != nil {
 				longest[one.route()] = max(longest[one.route()], *ms)
 			}
 		}
@@ -161,23 +161,23 @@ func (s shelf) stalls() map[string]int64 {
 	return longest
 }
 
-// usual is the write stall of a move in milliseconds, nil where that says nothing of the next one: a stall over
+// representativeStall is the write stall of a move in milliseconds, nil where that says nothing of the next one: a stall over
 // the limit undoes a move, unless its command was killed.
-func (s *saved) usual(outcome *fleet.Progress) *int64 {
+func (s *savedRequest) representativeStall(outcome *fleet.Progress) *int64 {
 	if limit := s.Limit.Milliseconds(); outcome.Stall != nil && limit > 0 && *outcome.Stall > limit {
 		return nil
 	}
 	return outcome.Stall
 }
 
-// operations begins the operation ids of a request.
-func (s *saved) operations() string { return operations + s.Request + "-" }
+// operationPrefix begins the operation ids of a request.
+func (s *savedRequest) operationPrefix() string { return operationPrefix + s.Request + "-" }
 
-// moved reports whether a status shows the Goal where the request wants it.
-func (s *saved) moved(status child.Answer) bool {
+// hasMoved reports whether a status shows the Goal where the request wants it.
+func (s *savedRequest) hasMoved(status child.Answer) bool {
 	m := status.Facts.Migration
 	if s.Verb == fleet.Rollback {
 		return status.Facts.Live && m != nil && m.Phase == "rolled_back"
 	}
-	return status.Facts.Live && m.Moved(s.operations())
+	return status.Facts.Live && m.Moved(s.operationPrefix())
 }

@@ -18,91 +18,91 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// checks are what has to be seen after a move. A way back leads to the store that people and agents had
+// requiredChecks are what has to be seen after a move. A way back leads to the store that people and agents had
 // before, so only its record and its use are looked at.
-func checks(verb fleet.Verb) []fleet.Check {
+func requiredChecks(verb fleet.Verb) []fleet.Check {
 	if verb == fleet.Rollback {
 		return []fleet.Check{fleet.CheckRecord, fleet.CheckUse}
 	}
 	return []fleet.Check{fleet.CheckRecord, fleet.CheckDisplay, fleet.CheckWayBack, fleet.CheckUse}
 }
 
-// settle uploads the evidence of a move and makes the checks that have not passed. What passed is not
+// runPostMoveChecks uploads the evidence of a move and makes the checks that have not passed. What passed is not
 // looked at again until the next gate: a verification reads both stores.
-func (a *agent) settle(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) time.Duration {
+func (a *agent) runPostMoveChecks(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) time.Duration {
 	p := item.Progress
-	if _, idle := a.seen.journal(g.key); idle && p.Code == unused && !watched(p, plan, a.now()) {
-		return pauseAfter(p, a.now())
+	if _, idle := a.inventory.statJournal(g.key); idle && p.Code == codeNotUsedYet && !soakIsOver(p, plan, a.now()) {
+		return nextCheckDelay(p, a.now())
 	}
 	before := len(p.Missing)
 	var flags []string
-	if _, listed := a.listed.LoadAndDelete(item.ID); !listed && slices.Contains(p.Missing, fleet.CheckRecord) {
+	if _, listed := a.listedByLoopX.LoadAndDelete(item.ID); !listed && slices.Contains(p.Missing, fleet.CheckRecord) {
 		flags = []string{checkLoopX}
 	}
-	status := a.live(ctx, g, item, plan, flags...)
+	status := a.liveStatus(ctx, g, item, plan, flags...)
 	if status.Exit != 0 {
-		return a.missed(ctx, item.Health.Round, &p, status)
+		return a.reportIncompleteCheck(ctx, item.Health.Round, &p, status)
 	}
 	if kept, err := a.ledger.Kept(ctx, p.Request); err != nil {
-		return a.tell(ctx, &p, soon)
+		return a.reportProgress(ctx, &p, delayShort)
 	} else if !kept {
-		if answer := a.evidence(ctx, g, p.Request); answer.Exit != 0 {
-			return a.missed(ctx, item.Health.Round, &p, answer)
+		if answer := a.uploadEvidence(ctx, g, p.Request); answer.Exit != 0 {
+			return a.reportIncompleteCheck(ctx, item.Health.Round, &p, answer)
 		}
 	}
 	var answer child.Answer
 	for len(p.Missing) > 0 {
-		if answer = a.check(ctx, g, &p, plan, status.Facts); answer.Exit != 0 {
-			if len(p.Missing) == before && p.Code == answer.Code && inconclusive(answer) {
-				return pauseAfter(p, a.now()) // nothing new to say
+		if answer = a.runNextCheck(ctx, g, &p, plan, status.Facts); answer.Exit != 0 {
+			if len(p.Missing) == before && p.Code == answer.Code && isInconclusive(answer) {
+				return nextCheckDelay(p, a.now()) // nothing new to say
 			}
-			return a.missed(ctx, item.Health.Round, &p, answer)
+			return a.reportIncompleteCheck(ctx, item.Health.Round, &p, answer)
 		}
 		p.Missing = p.Missing[1:]
 	}
 	p.State, p.Exit, p.Code, p.Sentence = fleet.Settled, 0, "done", ""
-	if answer.Code == unused {
+	if answer.Code == codeNotUsedYet {
 		p.Code, p.Sentence = answer.Code, answer.Sentence
 	}
-	return a.tell(ctx, &p, never)
+	return a.reportProgress(ctx, &p, delayForever)
 }
 
-// missed says why a moved Goal is not settled yet. A check that failed stops the plan and waits for an operator.
-func (a *agent) missed(ctx context.Context, round int, p *fleet.Progress, answer child.Answer) time.Duration {
+// reportIncompleteCheck says why a moved Goal is not settled yet. A check that failed stops the plan and waits for an operator.
+func (a *agent) reportIncompleteCheck(ctx context.Context, round int, p *fleet.Progress, answer child.Answer) time.Duration {
 	if ctx.Err() != nil {
-		return soon
+		return delayShort
 	}
 	p.Exit, p.Code, p.Sentence = answer.Exit, answer.Code, answer.Sentence
-	if !inconclusive(answer) && a.ledger.ReportHealth(ctx, p.Request, fleet.Health{Round: round, Failed: true, Code: p.Code, Sentence: p.Sentence}) == nil {
-		return a.tell(ctx, p, never)
+	if !isInconclusive(answer) && a.ledger.ReportHealth(ctx, p.Request, fleet.Health{Round: round, Failed: true, Code: p.Code, Sentence: p.Sentence}) == nil {
+		return a.reportProgress(ctx, p, delayForever)
 	}
-	return a.tell(ctx, p, pauseAfter(*p, a.now()))
+	return a.reportProgress(ctx, p, nextCheckDelay(*p, a.now()))
 }
 
-// pauseAfter grows with the time since the move.
-func pauseAfter(p fleet.Progress, now time.Time) time.Duration {
+// nextCheckDelay grows with the time since the move.
+func nextCheckDelay(p fleet.Progress, now time.Time) time.Duration {
 	if p.Ended == nil {
-		return soon
+		return delayShort
 	}
-	return min(max(now.Sub(*p.Ended)/4, soon), longest/2)
+	return min(max(now.Sub(*p.Ended)/4, delayShort), delayLong/2)
 }
 
-// check makes the first check that is missing. It passes with exit status 0.
-func (a *agent) check(ctx context.Context, g goal, p *fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
+// runNextCheck makes the first check that is missing. It passes with exit status 0.
+func (a *agent) runNextCheck(ctx context.Context, g goal, p *fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
 	switch p.Missing[0] {
 	case fleet.CheckRecord:
 		return g.Run(ctx, "manifest", "verify")
 	case fleet.CheckDisplay:
-		return g.display(ctx, status)
+		return g.refreshStateFile(ctx, status)
 	case fleet.CheckWayBack:
-		return g.wayBack(ctx, p)
+		return g.checkRollback(ctx, p)
 	default:
-		return a.use(ctx, g, *p, plan, status)
+		return a.checkUse(ctx, g, *p, plan, status)
 	}
 }
 
-// display brings the state file up to date where LoopX could not write it.
-func (g goal) display(ctx context.Context, status child.Facts) child.Answer {
+// refreshStateFile brings the state file up to date where LoopX could not write it.
+func (g goal) refreshStateFile(ctx context.Context, status child.Facts) child.Answer {
 	if status.Display == nil || !status.Display.Pending {
 		return child.Answer{}
 	}
@@ -113,14 +113,14 @@ func (g goal) display(ctx context.Context, status child.Facts) child.Answer {
 	return g.Execute(ctx, line)
 }
 
-// wayBack previews a rollback. A hold that a person may accept, or that ends with somebody's work, does
+// checkRollback previews a rollback. A hold that a person may accept, or that ends with somebody's work, does
 // not close the way; the former are noted for whoever previews the rollback of a wave.
-func (g goal) wayBack(ctx context.Context, p *fleet.Progress) child.Answer {
+func (g goal) checkRollback(ctx context.Context, p *fleet.Progress) child.Answer {
 	p.RollbackHolds = nil
 	answer, line := g.Preview(ctx, string(fleet.Rollback))
 	if holds := answer.Standing(); line == nil && len(holds) > 0 {
 		for _, h := range holds {
-			if !passable(h) {
+			if !allowsRollback(h) {
 				return answer
 			}
 			if h.Acceptable && !slices.Contains(p.RollbackHolds, h.Code) {
@@ -132,60 +132,60 @@ func (g goal) wayBack(ctx context.Context, p *fleet.Progress) child.Answer {
 	return answer
 }
 
-func passable(h hold.Hold) bool {
+func allowsRollback(h hold.Hold) bool {
 	return h.Code == "database_open" || h.Code == hold.LeaseActive || h.Acceptable && !hold.ByRecord(h.Code)
 }
 
-// use passes when there are commits after the move, or when the Goal was watched for long enough. In PostgreSQL it
+// checkUse passes when there are commits after the move, or when the Goal was watched for long enough. In PostgreSQL it
 // then still says that nothing was written: so it would be if agents ran plain LoopX, which cannot open it.
-func (a *agent) use(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
-	over := watched(p, plan, a.now())
+func (a *agent) checkUse(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
+	over := soakIsOver(p, plan, a.now())
 	if over && (p.Destination == "" || plan.Limits.Soak == 0) {
 		return child.Answer{}
 	}
 	moved, err := strconv.ParseUint(p.Cursor, 10, 64)
-	if err == nil && a.newest(ctx, g, status) > moved {
+	if err == nil && a.latestCursor(ctx, g, status) > moved {
 		return child.Answer{}
 	}
-	answer := child.Answer{Code: unused, Sentence: "its agents have not written since the move"}
+	answer := child.Answer{Code: codeNotUsedYet, Sentence: "its agents have not written since the move"}
 	if !over {
 		answer.Exit = int(hold.KindRefused)
 	}
 	return answer
 }
 
-// unused is the reason code of a Goal that moved and whose agents have not written since.
-const unused = "not_used_yet"
+// codeNotUsedYet is the reason code of a Goal that moved and whose agents have not written since.
+const codeNotUsedYet = "not_used_yet"
 
-// watched reports whether a Goal was watched for as long as its plan wants.
-func watched(p fleet.Progress, plan fleet.Plan, now time.Time) bool {
+// soakIsOver reports whether a Goal was watched for as long as its plan wants.
+func soakIsOver(p fleet.Progress, plan fleet.Plan, now time.Time) bool {
 	return p.Ended == nil || now.Sub(*p.Ended) >= plan.Limits.Soak
 }
 
-// newest is the last commit of the Goal, 0 where that is not known. Only a database says it without being
+// latestCursor is the last commit of the Goal, 0 where that is not known. Only a database says it without being
 // read whole, for a journal it takes a plan.
-func (a *agent) newest(ctx context.Context, g goal, status child.Facts) uint64 {
+func (a *agent) latestCursor(ctx context.Context, g goal, status child.Facts) uint64 {
 	if cursor, err := strconv.ParseUint(status.Cursor, 10, 64); err == nil {
 		return cursor
 	}
 	if status.Authority.Kind != "file" {
 		return 0
 	}
-	journal, _ := a.seen.journal(g.key) // as it was before it is read
+	journal, _ := a.inventory.statJournal(g.key) // as it was before it is read
 	plan := g.Run(ctx, string(fleet.Cutover), "--to", "sqlite:").Facts.Plan
 	if plan == nil {
 		return 0
 	}
-	a.seen.rests(g.key, journal)
+	a.inventory.rememberJournal(g.key, journal)
 	return plan.Source.Cursor
 }
 
-// evidence makes the bundle of a move and stores it. One that is too large for the database stays here.
-func (a *agent) evidence(ctx context.Context, g goal, request string) child.Answer {
+// uploadEvidence makes the bundle of a move and stores it. One that is too large for the database stays here.
+func (a *agent) uploadEvidence(ctx context.Context, g goal, request string) child.Answer {
 	folder := filepath.Join(a.Folder, "evidence-"+request)
 	defer func() { _ = faultio.RemoveAll(folder) }() // the next one begins with that too
 	if err := faultio.RemoveAll(folder); err != nil {
-		return broken("state_folder", err)
+		return errorAnswer("state_folder", err)
 	}
 	answer := g.Run(ctx, "report", "--to", folder)
 	if answer.Exit != 0 {
@@ -194,24 +194,24 @@ func (a *agent) evidence(ctx context.Context, g goal, request string) child.Answ
 	var packed bytes.Buffer
 	out := zip.NewWriter(&packed)
 	if err := out.AddFS(os.DirFS(folder)); err != nil {
-		return broken("state_folder", err)
+		return errorAnswer("state_folder", err)
 	}
 	if err := out.Close(); err != nil {
-		return broken("state_folder", err)
+		return errorAnswer("state_folder", err)
 	}
 	bundle := packed.Bytes()
 	if len(bundle) > ledger.LargestBundle {
 		if err := atomicfile.Replace(filepath.Join(a.Folder, fleet.EvidenceFile(request)), 0o600, bundle); err != nil {
-			return broken("state_folder", err)
+			return errorAnswer("state_folder", err)
 		}
 		bundle = nil
 	}
 	if err := a.ledger.Keep(ctx, a.host, request, answer.Facts.Seal, bundle); err != nil {
-		return broken("fleet_error", err)
+		return errorAnswer("fleet_error", err)
 	}
 	return answer
 }
 
-func broken(code string, err error) child.Answer {
+func errorAnswer(code string, err error) child.Answer {
 	return child.Answer{Exit: int(hold.KindOther), Code: code, Sentence: err.Error()}
 }

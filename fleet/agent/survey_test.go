@@ -25,7 +25,7 @@ func TestSurvey_Slow(t *testing.T) {
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json"), "empty": filepath.Join(folder, "empty.json")}
 	enter(t, a.Registries["harbour"], a.Registries["harbour"], "ghost")
 	enter(t, a.Registries["harbour"], a.Registries["empty"])
-	crane, _ := a.goal("harbour", fixture.HistoryGoal)
+	crane, _ := a.findGoal("harbour", fixture.HistoryGoal)
 	if answer, line := crane.Preview(t.Context(), "freeze", "--to", "sqlite:"); crane.Execute(t.Context(), line).Exit != 0 {
 		t.Fatal(answer)
 	}
@@ -34,7 +34,7 @@ func TestSurvey_Slow(t *testing.T) {
 		a.survey(t.Context(), true)
 		a.inspect(t.Context(), fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "ghost"}, Authority: "legacy", Phase: "none"})
 		seen := map[string]fleet.Goal{}
-		for _, g := range a.seen.all() {
+		for _, g := range a.inventory.allGoals() {
 			seen[g.Registry+"/"+g.Key.Goal] = g
 		}
 		freed := atMost == time.Nanosecond
@@ -52,7 +52,7 @@ func TestSurvey_Slow(t *testing.T) {
 	enter(t, a.Registries["harbour"], a.Registries["empty"], "other")
 	a.survey(t.Context(), false)
 	times := 0
-	for _, g := range a.seen.all() {
+	for _, g := range a.inventory.allGoals() {
 		if g.Key == (fleet.Key{Registry: "empty", Goal: fixture.HistoryGoal}) {
 			times++
 		}
@@ -75,7 +75,7 @@ func TestSurveyOfABrokenRegistry(t *testing.T) {
 	enter(t, file, file, "not/a/name")
 	for range 2 {
 		a.survey(t.Context(), false)
-		seen := a.seen.of("harbour")
+		seen := a.inventory.goalsOfRegistry("harbour")
 		crane, odd := seen[fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}], seen[fleet.Key{Registry: "harbour", Goal: "not/a/name"}]
 		if !crane.Live || crane.Authority != "file" || crane.Phase != "none" || odd.Live || odd.Problem != "goal_id_not_one_segment" {
 			t.Fatalf("%+v, %+v", crane, odd)
@@ -84,13 +84,13 @@ func TestSurveyOfABrokenRegistry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if a.seen.problem != "the registry harbour cannot be read" {
-		t.Error(a.seen.problem)
+	if a.inventory.problem != "the registry harbour cannot be read" {
+		t.Error(a.inventory.problem)
 	}
 	enter(t, filepath.Join(folder, "copy.json"), file, "quay")
 	a.program.Path = "/nowhere"
-	if a.survey(t.Context(), false); a.seen.problem != "loopx-migrate cannot be run: no such file or directory" {
-		t.Error(a.seen.problem)
+	if a.survey(t.Context(), false); a.inventory.problem != "loopx-migrate cannot be run: no such file or directory" {
+		t.Error(a.inventory.problem)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestWhoFreesGoals_Slow(t *testing.T) {
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json")}
 	a.Program, a.FrozenAtMost = a.program.Path, time.Nanosecond
-	crane, _ := a.goal("harbour", fixture.HistoryGoal)
+	crane, _ := a.findGoal("harbour", fixture.HistoryGoal)
 	if answer, line := crane.Preview(t.Context(), "freeze", "--to", "sqlite:"); crane.Execute(t.Context(), line).Exit != 0 {
 		t.Fatal(answer)
 	}
@@ -122,18 +122,18 @@ func TestWhoFreesGoals_Slow(t *testing.T) {
 
 // A Goal whose disk hangs keeps no other one from being read.
 func TestADiskThatHangs(t *testing.T) {
-	a, _, _ := pretend(t, "inspect 7 hangs")
+	a, _, _ := newFakeAgent(t, "inspect 7 hangs")
 	crane, quay := fleet.Key{Host: "north", Registry: "harbour", Goal: "crane"}, fleet.Key{Host: "north", Registry: "harbour", Goal: "quay"}
-	a.seen.set(map[fleet.Key]fleet.Goal{crane: {Key: crane, Authority: "file"}, quay: {Key: quay, Authority: "file"}}, "")
+	a.inventory.finishSurvey(map[fleet.Key]fleet.Goal{crane: {Key: crane, Authority: "file"}, quay: {Key: quay, Authority: "file"}}, "")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	hung, _ := a.seen.unread()
+	hung, _ := a.inventory.nextToInspect()
 	a.inspect(ctx, hung)
 	if ctx.Err() != nil {
 		t.Error("it waited for the disk")
 	}
 	for range 20 { // any that is unread may come next
-		if next, is := a.seen.unread(); !is || next.Key == hung.Key {
+		if next, is := a.inventory.nextToInspect(); !is || next.Key == hung.Key {
 			t.Fatalf("after %s comes %+v", hung.Key, next)
 		}
 	}
@@ -146,7 +146,7 @@ func TestAnIdleJournal(t *testing.T) {
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json")}
 	key := fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}
 	a.inspect(t.Context(), fleet.Goal{Key: key, Authority: "file"})
-	p, ended := a.ledger.(*paper), a.now().Add(-time.Minute)
+	p, ended := a.ledger.(*fakeLedger), a.now().Add(-time.Minute)
 	p.kept, p.plan.Target, p.plan.Limits.Soak, p.item.Key = true, "file", time.Hour, key
 	p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Cursor: "231", Ended: &ended, Missing: []fleet.Check{fleet.CheckUse}}
 	self, err := os.Executable()
@@ -161,12 +161,12 @@ func TestAnIdleJournal(t *testing.T) {
 		if err := os.WriteFile(script, []byte(commands), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		a.look(t.Context(), "r1", 1)
+		a.processRequest(t.Context(), "r1", 1)
 		if left, err := os.ReadFile(script); err != nil || len(left) > 0 || p.item.Progress.Code != "not_used_yet" {
 			t.Fatalf("look %d: %+v; the script has left %q, %v", i, p.item.Progress, left, err)
 		}
 		if i == 1 { // now somebody writes
-			if err := os.Chtimes(a.seen.read[key].journal, ended, ended); err != nil {
+			if err := os.Chtimes(a.inventory.inspections[key].journal, ended, ended); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -177,7 +177,7 @@ func TestAnIdleJournal(t *testing.T) {
 func surveyor(t *testing.T) (*agent, string) {
 	t.Helper()
 	program := fixture.Program(t, "loopx-migrate")
-	a, _, _ := pretend(t, "")
+	a, _, _ := newFakeAgent(t, "")
 	a.program = child.Program{Path: program}
 	return a, filepath.Join(fixture.Copy(t, "goal-file-v1"), "project", ".loopx")
 }
@@ -210,14 +210,14 @@ func enter(t *testing.T, from, to string, more ...string) {
 // A state folder belongs to one host, and the reason of an error is in the line that is logged.
 func TestTheFolderOfAnotherHost(t *testing.T) {
 	folder := t.TempDir()
-	if err := (place{Host: "north", Turn: 7}).keep(filepath.Join(folder, "turn.json")); err != nil {
+	if err := (turnRecord{Host: "north", Turn: 7}).save(filepath.Join(folder, "turn.json")); err != nil {
 		t.Fatal(err)
 	}
-	err := (&voice{host: "south", folder: folder}).turn(t.Context())
+	err := (&hostClaim{host: "south", folder: folder}).advanceTurn(t.Context())
 	if refusal := hold.AsRefusal(err); refusal.Kind != hold.KindRefused || refusal.Reason != "state_folder" {
 		t.Error(err)
 	}
-	if got := cause(errors.New("failed to connect:\n\tdb: no TLS\n\tdb: refused")); got != "failed to connect: db: refused" {
+	if got := oneLineError(errors.New("failed to connect:\n\tdb: no TLS\n\tdb: refused")); got != "failed to connect: db: refused" {
 		t.Errorf("%q", got)
 	}
 }

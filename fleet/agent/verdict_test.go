@@ -14,14 +14,14 @@ import (
 
 func TestAnOutageFailsTheCheckAfterAMinute(t *testing.T) {
 	t.Parallel()
-	a, p, _ := pretend(t, "status 7 away, status 7 away, status 7 away, status 0 live, manifest 0 done, status 7 away")
+	a, p, _ := newFakeAgent(t, "status 7 away, status 7 away, status 7 away, status 0 live, manifest 0 done, status 7 away")
 	p.item.Closed, p.item.Progress.State = &noon, fleet.Settled
 	for _, step := range []struct {
 		second          int
 		pending, failed bool
 	}{{0, true, false}, {59, true, false}, {61, true, true}, {70, false, false}, {80, true, false}} {
 		a.now, p.item.Health = func() time.Time { return noon.Add(time.Duration(step.second) * time.Second) }, fleet.Health{Pending: true}
-		if a.look(t.Context(), "r1", 1); p.item.Health.Pending != step.pending || p.item.Health.Failed != step.failed {
+		if a.processRequest(t.Context(), "r1", 1); p.item.Health.Pending != step.pending || p.item.Health.Failed != step.failed {
 			t.Errorf("after %d s: %+v", step.second, p.item.Health)
 		}
 	}
@@ -29,9 +29,9 @@ func TestAnOutageFailsTheCheckAfterAMinute(t *testing.T) {
 
 func TestAnAcceptedHoldFailsNoCheck(t *testing.T) {
 	t.Parallel()
-	a, p, _ := pretend(t, "status 0 loopx_too_old, manifest 0 done")
+	a, p, _ := newFakeAgent(t, "status 0 loopx_too_old, manifest 0 done")
 	p.item.Health, p.item.Accepted = fleet.Health{Pending: true}, []fleet.Finding{{Code: "loopx_too_old"}}
-	if a.look(t.Context(), "r1", 1); p.item.Health.Failed || p.item.Health.Pending {
+	if a.processRequest(t.Context(), "r1", 1); p.item.Health.Failed || p.item.Health.Pending {
 		t.Errorf("%+v", p.item.Health)
 	}
 }
@@ -40,22 +40,22 @@ func TestAnOldInventoryIsUnknown(t *testing.T) {
 	t.Parallel()
 	seen, key := newInventory(nil), fleet.Key{Registry: "harbour", Goal: "crane"}
 	for age, want := range map[time.Duration]string{time.Minute: "yes", 4 * time.Minute: "unknown"} {
-		seen.set(map[fleet.Key]fleet.Goal{key: {Key: key, Live: true, AgentsCanWork: "yes"}}, "")
+		seen.finishSurvey(map[fleet.Key]fleet.Goal{key: {Key: key, Live: true, AgentsCanWork: "yes"}}, "")
 		seen.surveyed = time.Now().Add(-age)
-		if got := seen.all()[0]; got.AgentsCanWork != want || (seen.trouble() == "") != (want == "yes") {
-			t.Errorf("after %s: %+v, %q", age, got, seen.trouble())
+		if got := seen.allGoals()[0]; got.AgentsCanWork != want || (seen.hostProblem() == "") != (want == "yes") {
+			t.Errorf("after %s: %+v, %q", age, got, seen.hostProblem())
 		}
 	}
 }
 
 func TestASlowSurveyDelaysTheNextByAMinuteAtMost(t *testing.T) {
 	t.Parallel()
-	a, _, _ := pretend(t, "")
+	a, _, _ := newFakeAgent(t, "")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var rest time.Duration
 	a.pause = func(_ context.Context, d time.Duration) { rest = d; cancel() }
-	if a.watch(ctx, 400*time.Second); rest != time.Minute {
+	if a.surveyLoop(ctx, 400*time.Second); rest != time.Minute {
 		t.Error(rest)
 	}
 }
@@ -63,14 +63,14 @@ func TestASlowSurveyDelaysTheNextByAMinuteAtMost(t *testing.T) {
 func TestTheInventoryShowsALongFreezeOfTheFleet_Slow(t *testing.T) {
 	t.Parallel()
 	h := hang(t)
-	h.seen.set(map[fleet.Key]fleet.Goal{h.g.key: {Key: h.g.key, Live: true}}, "")
-	<-h.seen.news
+	h.inventory.finishSurvey(map[fleet.Key]fleet.Goal{h.g.key: {Key: h.g.key, Live: true}}, "")
+	<-h.inventory.news
 	done := h.frozen(t.Context())
-	await(t.Context(), time.Minute, h.seen.news)
-	during := h.seen.all()[0]
+	waitForSignal(t.Context(), time.Minute, h.inventory.news)
+	during := h.inventory.allGoals()[0]
 	must(t, os.WriteFile(h.gate+"/go", nil, 0o600))
-	if <-done; during.Live || during.Frozen == nil || h.seen.all()[0].Frozen != nil {
-		t.Errorf("during the freeze %+v, after it %+v", during, h.seen.all()[0])
+	if <-done; during.Live || during.Frozen == nil || h.inventory.allGoals()[0].Frozen != nil {
+		t.Errorf("during the freeze %+v, after it %+v", during, h.inventory.allGoals()[0])
 	}
 }
 
@@ -80,15 +80,15 @@ func TestAHostWithoutLoopXIsAHold(t *testing.T) {
 		"cutover 0 unchecked, status 0 loopx_unreachable": fleet.Held,
 		"cutover 0 unchecked, status 0 live":              fleet.Ready, // told to ignore LoopX, or an earlier release
 	} {
-		a, p, _ := pretend(t, script)
+		a, p, _ := newFakeAgent(t, script)
 		p.item.Released = nil
-		if a.look(t.Context(), "r1", 1); p.item.Progress.State != want {
+		if a.processRequest(t.Context(), "r1", 1); p.item.Progress.State != want {
 			t.Errorf("%s: %+v", script, p.item.Progress)
 		}
 	}
-	a, p, _ := pretend(t, "cutover 0 unchecked")
+	a, p, _ := newFakeAgent(t, "cutover 0 unchecked")
 	p.item.Accepted = []fleet.Finding{{Code: "loopx_unreachable", Record: "north"}}
-	g, _ := a.goal("harbour", "crane")
+	g, _ := a.findGoal("harbour", "crane")
 	if answer, line := a.preview(t.Context(), g, p.item, p.plan); line == nil || slices.Contains(line, "--accept") {
 		t.Errorf("once accepted: %+v, %v", answer, line)
 	}
@@ -97,10 +97,10 @@ func TestAHostWithoutLoopXIsAHold(t *testing.T) {
 func TestASoakInPostgreSQLSaysWhetherAgentsWrote(t *testing.T) {
 	t.Parallel()
 	for status, want := range map[string]string{"unused": "not_used_yet", "used": "done"} {
-		a, p, _ := pretend(t, "status 0 "+status)
+		a, p, _ := newFakeAgent(t, "status 0 "+status)
 		p.kept, p.plan.Target, p.plan.Limits.Soak = true, "postgresql", time.Minute
 		p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Cursor: "231", Ended: &noon, Destination: "db", Missing: []fleet.Check{fleet.CheckUse}}
-		if a.look(t.Context(), "r1", 1); p.item.Progress.State != fleet.Settled || p.item.Progress.Code != want {
+		if a.processRequest(t.Context(), "r1", 1); p.item.Progress.State != fleet.Settled || p.item.Progress.Code != want {
 			t.Errorf("%s: %+v", status, p.item.Progress)
 		}
 	}
@@ -110,15 +110,15 @@ func TestTheRealProgramOnAHostWithoutLoopX(t *testing.T) {
 	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries["harbour"] = folder + "/registry.json"
-	p := a.ledger.(*paper)
-	g, _ := a.goal("harbour", fixture.HistoryGoal)
+	p := a.ledger.(*fakeLedger)
+	g, _ := a.findGoal("harbour", fixture.HistoryGoal)
 	for loopx, missing := range map[string]bool{"": true, "none": false} {
 		a.program.Env = []string{"PATH=" + t.TempDir(), "HOME=" + t.TempDir(), "LOOPX_MIGRATE_LOOPX=" + loopx}
 		g.Env = a.program.Env
 		a.survey(t.Context(), false)
 		answer, line := a.preview(t.Context(), g, p.item, p.plan)
-		if stands(answer, "loopx_unreachable") != missing || (line == nil) != missing || strings.Contains(a.seen.trouble(), "no LoopX") != missing {
-			t.Errorf("with LoopX %q: host problem %q, preview %+v", loopx, a.seen.trouble(), answer)
+		if hasOpenHold(answer, "loopx_unreachable") != missing || (line == nil) != missing || strings.Contains(a.inventory.hostProblem(), "no LoopX") != missing {
+			t.Errorf("with LoopX %q: host problem %q, preview %+v", loopx, a.inventory.hostProblem(), answer)
 		}
 	}
 }

@@ -23,30 +23,30 @@ import (
 type Board struct {
 	ledger *ledger.Ledger
 	log    *slog.Logger
-	door   *door
+	auth   *authenticator
 
 	mu    sync.Mutex
-	looks map[string]look // by plan
+	cache map[string]cachedSnapshot // by plan
 }
 
-// look is a snapshot that everybody gets who asks before it is old.
-type look struct {
+// cachedSnapshot is a snapshot that everybody gets who asks before it is old.
+type cachedSnapshot struct {
 	fleet.Snapshot
-	old time.Time
+	expires time.Time
 }
 
 // Many people may keep the page open, and each asks every two seconds. So a look is good for a moment, and
 // for ten times as long as it took: the database never spends more than a tenth of its time on looks.
 const (
-	fresh = time.Second
-	share = 10
+	minCacheAge    = time.Second
+	cacheAgeFactor = 10
 )
 
 // New makes the handler of all pages. It works until the context ends. With secure, cookies travel
 // through TLS alone.
 func New(ctx context.Context, l *ledger.Ledger, log *slog.Logger, secure bool) (http.Handler, error) {
-	b := &Board{ledger: l, log: log, door: newDoor(l, secure), looks: map[string]look{}}
-	queue, err := b.queue(ctx)
+	b := &Board{ledger: l, log: log, auth: newAuthenticator(l, secure), cache: map[string]cachedSnapshot{}}
+	queue, err := b.newQueueHandler(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -54,43 +54,43 @@ func New(ctx context.Context, l *ledger.Ledger, log *slog.Logger, secure bool) (
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { b.write(w, "text/plain", []byte("ok\n")) })
 	mux.HandleFunc("GET /page.css", func(w http.ResponseWriter, _ *http.Request) { b.write(w, "text/css", pageStyle) })
 	mux.HandleFunc("GET /page.js", func(w http.ResponseWriter, _ *http.Request) { b.write(w, "text/javascript", pageScript) })
-	mux.HandleFunc("GET /sign-in", b.askWho)
+	mux.HandleFunc("GET /sign-in", b.serveSignInPage)
 	mux.HandleFunc("POST /sign-in", b.signIn)
 	mux.HandleFunc("POST /sign-out", b.signOut)
-	mux.HandleFunc("GET /metrics", b.metrics)
-	mux.HandleFunc("GET /{$}", b.signed(b.fleet))
-	mux.HandleFunc("GET /goal", b.signed(b.history))
-	mux.HandleFunc("GET /plans/{plan}/{action}", b.signed(b.preview))
-	mux.HandleFunc("POST /plans/{plan}/{action}", b.signed(b.execute))
-	mux.HandleFunc("GET /evidence.zip", b.signed(b.evidence))
-	mux.HandleFunc("GET /evidence.html", b.signed(b.evidencePage))
-	mux.HandleFunc("/river/", b.signed(func(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	mux.HandleFunc("GET /metrics", b.serveMetrics)
+	mux.HandleFunc("GET /{$}", b.requireSignIn(b.serveFleetPage))
+	mux.HandleFunc("GET /goal", b.requireSignIn(b.serveGoalPage))
+	mux.HandleFunc("GET /plans/{plan}/{action}", b.requireSignIn(b.servePreview))
+	mux.HandleFunc("POST /plans/{plan}/{action}", b.requireSignIn(b.executeAction))
+	mux.HandleFunc("GET /evidence.zip", b.requireSignIn(b.serveEvidenceZip))
+	mux.HandleFunc("GET /evidence.html", b.requireSignIn(b.serveEvidencePage))
+	mux.HandleFunc("/river/", b.requireSignIn(func(w http.ResponseWriter, r *http.Request, p ledger.Person) {
 		if !p.Operator {
-			b.refuse(w, &p, hold.Refuse(hold.KindRefused, "permission_denied", "The queue is for operators: it can cancel jobs"))
+			b.showError(w, &p, hold.Refuse(hold.KindRefused, "permission_denied", "The queue is for operators: it can cancel jobs"))
 			return
 		}
 		// Its program sets styles of its own.
-		w.Header().Set("Content-Security-Policy", strings.Replace(policy, "style-src 'self'", "style-src 'self' 'unsafe-inline'", 1))
+		w.Header().Set("Content-Security-Policy", strings.Replace(contentSecurityPolicy, "style-src 'self'", "style-src 'self' 'unsafe-inline'", 1))
 		queue.ServeHTTP(w, r)
 	}))
-	return http.NewCrossOriginProtection().Handler(guarded(mux, longest)), nil
+	return http.NewCrossOriginProtection().Handler(withHeadersAndTimeout(mux, requestTimeout)), nil
 }
 
-// policy lets a page use what this server sends, and nothing else.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+// contentSecurityPolicy lets a page use what this server sends, and nothing else.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// longest is how long the database may take for an answer. Whoever keeps a page open learns then that it is old.
-const longest = 20 * time.Second
+// requestTimeout is how long the database may take for an answer. Whoever keeps a page open learns then that it is old.
+const requestTimeout = 20 * time.Second
 
-// guarded sets what every answer has, and gives up those that take too long.
-func guarded(next http.Handler, longest time.Duration) http.Handler {
+// withHeadersAndTimeout sets what every answer has, and gives up those that take too long.
+func withHeadersAndTimeout(next http.Handler, timeout time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range map[string]string{
-			"Content-Security-Policy": policy, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin", "Cache-Control": "no-store",
+			"Content-Security-Policy": contentSecurityPolicy, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin", "Cache-Control": "no-store",
 		} {
 			w.Header().Set(name, value)
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), longest)
+		ctx, cancel := context.WithTimeout(r.Context(), timeout)
 		defer cancel()
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
@@ -118,20 +118,20 @@ func (b *Board) render(w http.ResponseWriter, status int, name string, data any)
 	}
 }
 
-// refuse shows why there is no page. What the database said of it is for the log.
-func (b *Board) refuse(w http.ResponseWriter, p *ledger.Person, err error) {
+// showError shows why there is no page. What the database said of it is for the log.
+func (b *Board) showError(w http.ResponseWriter, p *ledger.Person, err error) {
 	r := hold.AsRefusal(err)
-	status := statusOf(r)
+	status := httpStatus(r)
 	if status == http.StatusServiceUnavailable {
 		b.log.Error("a page could not be shown", "error", err)
 	}
 	b.render(w, status, "problem", struct {
-		sheet
+		basePage
 		Problem string
-	}{sheet{Title: "This cannot be shown", Person: p}, r.Sentence})
+	}{basePage{Title: "This cannot be shown", Person: p}, r.Sentence})
 }
 
-func statusOf(r *hold.Refusal) int {
+func httpStatus(r *hold.Refusal) int {
 	switch {
 	case r.Reason == "too_many_tries":
 		return http.StatusTooManyRequests
@@ -153,7 +153,7 @@ func statusOf(r *hold.Refusal) int {
 func (b *Board) snapshot(ctx context.Context, plan string) (fleet.Snapshot, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock() // whoever waits here gets the same one
-	if l, has := b.looks[plan]; has && time.Now().Before(l.old) {
+	if l, has := b.cache[plan]; has && time.Now().Before(l.expires) {
 		return l.Snapshot, nil
 	}
 	began := time.Now()
@@ -162,47 +162,47 @@ func (b *Board) snapshot(ctx context.Context, plan string) (fleet.Snapshot, erro
 		return s, err
 	}
 	now := time.Now()
-	maps.DeleteFunc(b.looks, func(_ string, l look) bool { return now.After(l.old) })
-	b.looks[plan] = look{s, now.Add(max(fresh, share*now.Sub(began)))}
+	maps.DeleteFunc(b.cache, func(_ string, l cachedSnapshot) bool { return now.After(l.expires) })
+	b.cache[plan] = cachedSnapshot{s, now.Add(max(minCacheAge, cacheAgeFactor*now.Sub(began)))}
 	return s, nil
 }
 
-func (b *Board) fleet(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+func (b *Board) serveFleetPage(w http.ResponseWriter, r *http.Request, p ledger.Person) {
 	query := r.URL.Query()
 	f := fleet.Filter{Host: query.Get("host"), Registry: query.Get("registry"), Authority: query.Get("authority"), Hold: query.Get("hold"),
 		Plan: query.Get("plan"), State: query.Get("state"), Text: strings.TrimSpace(query.Get("text"))}
 	s, err := b.snapshot(r.Context(), f.Plan)
 	if err != nil {
-		b.refuse(w, &p, err)
+		b.showError(w, &p, err)
 		return
 	}
-	order := orderOf(query.Get("sort"))
+	order := sortOrderOrDefault(query.Get("sort"))
 	from, _ := strconv.Atoi(query.Get("from")) // what is no number is the first page
 	offset := max(from-1, 0)
-	list, total, err := b.ledger.Goals(r.Context(), f, order, offset, onPage)
+	list, total, err := b.ledger.Goals(r.Context(), f, order, offset, goalsPerPage)
 	if err != nil {
-		b.refuse(w, &p, err)
+		b.showError(w, &p, err)
 		return
 	}
 	b.render(w, http.StatusOK, "fleet", fleetPage{
-		sheet: sheet{"Fleet", &p}, Snapshot: s, Notices: Notices(s), Plan: f.Plan, Plans: planViews(s.Plans, s.At), StallRows: stallRows(s.Stalls), Hosts: hostViews(s),
-		FrozenGoals: goalsThatAre(s, fleet.GoalFrozen),
-		Filter:      f, Choices: choicesOf(s, f, order), listView: listed(list, total, offset, query),
+		basePage: basePage{"Fleet", &p}, Snapshot: s, Notices: Notices(s), Plan: f.Plan, Plans: planViews(s.Plans, s.At), StallRows: stallRows(s.Stalls), Hosts: hostViews(s),
+		FrozenGoals: countGoals(s, fleet.GoalFrozen),
+		Filter:      f, Choices: filterFields(s, f, order), listView: newListView(list, total, offset, query),
 	})
 }
 
-// keyOf is the Goal that an address names.
-func keyOf(query url.Values) fleet.Key {
+// keyFromQuery is the Goal that an address names.
+func keyFromQuery(query url.Values) fleet.Key {
 	return fleet.Key{Host: query.Get("host"), Registry: query.Get("registry"), Goal: query.Get("goal")}
 }
 
-func (b *Board) history(w http.ResponseWriter, r *http.Request, p ledger.Person) {
-	entry, items, err := b.ledger.History(r.Context(), keyOf(r.URL.Query()))
+func (b *Board) serveGoalPage(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	entry, items, err := b.ledger.History(r.Context(), keyFromQuery(r.URL.Query()))
 	if err != nil {
-		b.refuse(w, &p, err)
+		b.showError(w, &p, err)
 		return
 	}
-	page := historyPage{sheet: sheet{entry.Goal.Goal, &p}, At: time.Now(), Goal: entry}
+	page := historyPage{basePage: basePage{entry.Goal.Goal, &p}, At: time.Now(), Goal: entry}
 	for n, i := range items {
 		view := requestView{Item: i, Outcome: Outcome(i)}
 		if n == 0 {

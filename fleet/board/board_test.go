@@ -242,7 +242,7 @@ func TestADatabaseThatHangs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "lock_timeout=0") // only the board's own limit can end the wait
 	viewer := w.signedIn(t, ledgertest.Viewer)
-	impatient := httptest.NewServer(guarded(w.handler, 100*time.Millisecond))
+	impatient := httptest.NewServer(withHeadersAndTimeout(w.handler, 100*time.Millisecond))
 	defer impatient.Close()
 	viewer.at, viewer.Timeout = impatient.URL, time.Minute
 	tx, err := w.As(t, ledgertest.Owner).Pool.Begin(t.Context())
@@ -307,10 +307,10 @@ func TestGuessingIsSlow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	now := time.Now()
-	d := newDoor(w.ledger, false)
+	d := newAuthenticator(w.ledger, false)
 	d.now = func() time.Time { return now }
 	try := func(address, password string) string {
-		_, err := d.open(t.Context(), address, w.Role(ledgertest.Viewer), password)
+		_, err := d.authenticate(t.Context(), address, w.Role(ledgertest.Viewer), password)
 		return ledgertest.Reason(err)
 	}
 	var got []string
@@ -349,7 +349,7 @@ func TestGuessingIsSlow(t *testing.T) {
 	gone, leave := context.WithCancel(t.Context())
 	leave()
 	for range 50 { // each is counted or not begun, by chance
-		if _, err := d.open(gone, "192.0.2.1:1000", w.Role(ledgertest.Viewer), "wrong"); err == nil {
+		if _, err := d.authenticate(gone, "192.0.2.1:1000", w.Role(ledgertest.Viewer), "wrong"); err == nil {
 			t.Fatal("somebody who left is signed in")
 		}
 	}
@@ -361,15 +361,15 @@ func TestGuessingIsSlow(t *testing.T) {
 // Sessions end, and their cookies are of no use to scripts and other sites.
 func TestSessions(t *testing.T) {
 	now := time.Now()
-	d := newDoor(nil, true)
+	d := newAuthenticator(nil, true)
 	d.now = func() time.Time { return now }
-	cookie := d.admit(ledger.Person{Name: "anna"}, "secret")
+	cookie := d.startSession(ledger.Person{Name: "anna"}, "secret")
 	if !cookie.HttpOnly || !cookie.Secure || cookie.SameSite != http.SameSiteStrictMode || len(cookie.Value) < 26 {
 		t.Errorf("%+v", cookie)
 	}
 	request := httptest.NewRequest(http.MethodGet, "/", nil)
 	request.AddCookie(cookie)
-	if name, err := d.who(request); name != "anna" || err != nil {
+	if name, err := d.signedInName(request); name != "anna" || err != nil {
 		t.Error("not signed in:", err)
 	}
 	for _, s := range d.sessions {
@@ -378,7 +378,7 @@ func TestSessions(t *testing.T) {
 		}
 	}
 	now = now.Add(12*time.Hour + time.Second)
-	if name, err := d.who(request); name != "" || err != nil {
+	if name, err := d.signedInName(request); name != "" || err != nil {
 		t.Error("signed in for ever:", err)
 	}
 }
@@ -388,10 +388,10 @@ func TestANewPasswordEndsASession(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	now, role := time.Now(), w.Role(ledgertest.Viewer)
-	d := newDoor(w.ledger, false)
+	d := newAuthenticator(w.ledger, false)
 	d.now = func() time.Time { return now }
 	request := httptest.NewRequest(http.MethodGet, "/", nil)
-	request.AddCookie(d.admit(ledger.Person{Name: role}, w.DB.Password()))
+	request.AddCookie(d.startSession(ledger.Person{Name: role}, w.DB.Password()))
 	gone, leave := context.WithCancel(t.Context())
 	leave()
 	for _, step := range []struct {
@@ -400,16 +400,16 @@ func TestANewPasswordEndsASession(t *testing.T) {
 		want  string
 	}{{time.Minute, gone, ""}, {0, t.Context(), role}, {time.Minute, t.Context(), role}} {
 		now = now.Add(step.after)
-		if name, err := d.who(request.WithContext(step.ctx)); name != step.want || (err == nil) != (step.want != "") {
+		if name, err := d.signedInName(request.WithContext(step.ctx)); name != step.want || (err == nil) != (step.want != "") {
 			t.Errorf("after %s: %q, %v", step.after, name, err)
 		}
 	}
 	w.DB.Exec(t, "ALTER ROLE "+role+" PASSWORD 'another'")
-	if name, err := d.who(request); name != role || err != nil {
+	if name, err := d.signedInName(request); name != role || err != nil {
 		t.Error("the database is asked at each page:", err)
 	}
 	now = now.Add(time.Minute)
-	if name, err := d.who(request); name != "" || err != nil || len(d.sessions) > 0 {
+	if name, err := d.signedInName(request); name != "" || err != nil || len(d.sessions) > 0 {
 		t.Errorf("still signed in as %q after a new password, %v", name, err)
 	}
 }
@@ -417,7 +417,7 @@ func TestANewPasswordEndsASession(t *testing.T) {
 func TestSignInLeadsHere(t *testing.T) {
 	for to, want := range map[string]string{"/goal?host=a&goal=b": "/goal?host=a&goal=b", "": "/", "//evil.example/x": "/", "https://evil.example": "/",
 		`/\evil.example`: "/evil.example", "///evil.example": "/evil.example", "javascript:alert(1)": "/", "/%5Cevil.example": "/evil.example"} {
-		if got := here(to); got != want {
+		if got := localURL(to); got != want {
 			t.Errorf("%q leads to %q, want %q", to, got, want)
 		}
 	}

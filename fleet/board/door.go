@@ -21,65 +21,65 @@ import (
 
 const (
 	cookieName = "loopx_fleet"
-	// shift is how long somebody stays signed in.
-	shift = 12 * time.Hour
-	// glance is how long a password counts before the database is asked again whether it is still the right one.
-	glance = time.Minute
+	// sessionLifetime is how long somebody stays signed in.
+	sessionLifetime = 12 * time.Hour
+	// passwordRecheckInterval is how long a password counts before the database is asked again whether it is still the right one.
+	passwordRecheckInterval = time.Minute
 	// freeTries is how often somebody may mistype a password before waiting begins.
 	freeTries = 3
 	// longestWait is that before the next try. It lets an attacker guess once a minute.
 	longestWait = time.Minute
-	// forgotten is after how long a wrong password no longer counts.
-	forgotten = 15 * time.Minute
+	// failureMemory is after how long a wrong password no longer counts.
+	failureMemory = 15 * time.Minute
 	// longestName is that of a role in PostgreSQL, in bytes.
 	longestName = 63
 )
 
-// door knows who is signed in, and slows down who guesses.
-type door struct {
+// authenticator knows who is signed in, and slows down who guesses.
+type authenticator struct {
 	ledger *ledger.Ledger
 	secure bool // cookies travel through TLS alone
 	now    func() time.Time
-	// tries lets a few people sign in at a time, since each takes a connection to the database.
-	tries chan struct{}
+	// signInSlots lets a few people sign in at a time, since each takes a connection to the database.
+	signInSlots chan struct{}
 
 	mu       sync.Mutex
 	sessions map[[sha256.Size]byte]*session // by the digest of the cookie: whoever reads the memory has no cookie
-	failures map[failure]wrong              // since the last right one
+	failures map[failureKey]failureCount    // since the last right one
 }
 
 type session struct {
-	name     string
-	password []byte // veiled
-	ends     time.Time
-	seen     time.Time // when the database was asked last
+	name      string
+	password  []byte // veiled
+	ends      time.Time
+	checkedAt time.Time // when the database was asked last
 }
 
-// veiled hides a password, and shows it again, by a cookie: whoever reads the memory has no password, either. Each
+// maskPassword hides a password, and shows it again, by a cookie: whoever reads the memory has no password, either. Each
 // cookie is used for one password alone.
-func veiled(password []byte, cookie string) []byte {
+func maskPassword(password []byte, cookie string) []byte {
 	veil := sha3.SumSHAKE256([]byte(cookie), len(password))
 	subtle.XORBytes(veil, veil, password)
 	return veil
 }
 
-// failure is who failed: a name alone would let anybody lock out somebody else.
-type failure struct{ address, name string }
+// failureKey is who failed: a name alone would let anybody lock out somebody else.
+type failureKey struct{ address, name string }
 
-type wrong struct {
+type failureCount struct {
 	times int
 	next  time.Time // when the next try counts
 }
 
-func newDoor(l *ledger.Ledger, secure bool) *door {
-	return &door{ledger: l, secure: secure, now: time.Now, tries: make(chan struct{}, 4), sessions: map[[sha256.Size]byte]*session{}, failures: map[failure]wrong{}}
+func newAuthenticator(l *ledger.Ledger, secure bool) *authenticator {
+	return &authenticator{ledger: l, secure: secure, now: time.Now, signInSlots: make(chan struct{}, 4), sessions: map[[sha256.Size]byte]*session{}, failures: map[failureKey]failureCount{}}
 }
 
-// open says who somebody is, if the password is right.
-func (d *door) open(ctx context.Context, address, name, password string) (ledger.Person, error) {
+// authenticate says who somebody is, if the password is right.
+func (d *authenticator) authenticate(ctx context.Context, address, name, password string) (ledger.Person, error) {
 	select {
-	case d.tries <- struct{}{}:
-		defer func() { <-d.tries }()
+	case d.signInSlots <- struct{}{}:
+		defer func() { <-d.signInSlots }()
 	case <-ctx.Done():
 		return ledger.Person{}, ctx.Err()
 	}
@@ -89,8 +89,8 @@ func (d *door) open(ctx context.Context, address, name, password string) (ledger
 	if len(name) > longestName { // it is remembered, too
 		return ledger.Person{}, hold.Refuse(hold.KindRefused, "sign_in_refused", "the database does not know this name with this password")
 	}
-	who := failure{address, name}
-	if wait := d.count(who); wait > 0 {
+	who := failureKey{address, name}
+	if wait := d.recordAttempt(who); wait > 0 {
 		return ledger.Person{}, hold.Refuse(hold.KindRefused, "too_many_tries", "There were too many wrong passwords. Try again in %d s", int(wait.Seconds())+1)
 	}
 	p, err := d.ledger.SignIn(ctx, name, password)
@@ -102,13 +102,13 @@ func (d *door) open(ctx context.Context, address, name, password string) (ledger
 	return p, err
 }
 
-// count takes a try as a wrong one before it is made, so that many at once do not count as one. It returns
+// recordAttempt takes a try as a wrong one before it is made, so that many at once do not count as one. It returns
 // how long to wait instead.
-func (d *door) count(who failure) time.Duration {
+func (d *authenticator) recordAttempt(who failureKey) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.now()
-	maps.DeleteFunc(d.failures, func(_ failure, w wrong) bool { return now.Sub(w.next) > forgotten })
+	maps.DeleteFunc(d.failures, func(_ failureKey, w failureCount) bool { return now.Sub(w.next) > failureMemory })
 	w := d.failures[who]
 	if wait := w.next.Sub(now); wait > 0 {
 		return wait
@@ -122,59 +122,59 @@ func (d *door) count(who failure) time.Duration {
 	return 0
 }
 
-// admit begins a session and returns its cookie.
-func (d *door) admit(p ledger.Person, password string) *http.Cookie {
+// startSession begins a session and returns its cookie.
+func (d *authenticator) startSession(p ledger.Person, password string) *http.Cookie {
 	token := rand.Text()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.now()
 	maps.DeleteFunc(d.sessions, func(_ [sha256.Size]byte, s *session) bool { return now.After(s.ends) })
-	d.sessions[sha256.Sum256([]byte(token))] = &session{p.Name, veiled([]byte(password), token), now.Add(shift), now}
-	return d.cookie(token, int(shift.Seconds()))
+	d.sessions[sha256.Sum256([]byte(token))] = &session{p.Name, maskPassword([]byte(password), token), now.Add(sessionLifetime), now}
+	return d.newCookie(token, int(sessionLifetime.Seconds()))
 }
 
-func (d *door) cookie(token string, seconds int) *http.Cookie {
+func (d *authenticator) newCookie(token string, seconds int) *http.Cookie {
 	return &http.Cookie{Name: cookieName, Value: token, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: d.secure, SameSite: http.SameSiteStrictMode}
 }
 
-// who is signed in as a request says, "" for nobody. A session ends with its password.
-func (d *door) who(r *http.Request) (string, error) {
+// signedInName is signed in as a request says, "" for nobody. A session ends with its password.
+func (d *authenticator) signedInName(r *http.Request) (string, error) {
 	cookie, err := r.Cookie(cookieName)
 	if err != nil {
 		return "", nil
 	}
-	s, last := d.session(cookie.Value)
+	s, last := d.findSession(cookie.Value)
 	if s == nil {
 		return "", nil
 	}
 	if last.IsZero() {
 		return s.name, nil
 	}
-	_, err = d.ledger.SignIn(r.Context(), s.name, string(veiled(s.password, cookie.Value)))
+	_, err = d.ledger.SignIn(r.Context(), s.name, string(maskPassword(s.password, cookie.Value)))
 	switch {
 	case err == nil:
 		return s.name, nil
 	case hold.AsRefusal(err).Reason == "sign_in_refused":
-		d.leave(r)
+		d.endSession(r)
 		return "", nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s.seen = last
+	s.checkedAt = last
 	return "", err
 }
 
-// session is that of a cookie, nil where it is over. Where the caller has to ask the database again, it also returns
+// findSession is that of a cookie, nil where it is over. Where the caller has to ask the database again, it also returns
 // when that was done last; others who come meanwhile need not.
-func (d *door) session(cookie string) (s *session, last time.Time) {
+func (d *authenticator) findSession(cookie string) (s *session, last time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s, now := d.sessions[sha256.Sum256([]byte(cookie))], d.now()
 	if s == nil || now.After(s.ends) {
 		return nil, last
 	}
-	if now.Sub(s.seen) >= glance {
-		last, s.seen = s.seen, now
+	if now.Sub(s.checkedAt) >= passwordRecheckInterval {
+		last, s.checkedAt = s.checkedAt, now
 	}
 	return s, last
 }
@@ -189,20 +189,20 @@ func formToken(r *http.Request) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte("form "+cookie.Value)))
 }
 
-// connect opens the database as the person who is signed in.
-func (d *door) connect(r *http.Request) (*ledger.Ledger, error) {
+// connectAsUser opens the database as the person who is signed in.
+func (d *authenticator) connectAsUser(r *http.Request) (*ledger.Ledger, error) {
 	if cookie, err := r.Cookie(cookieName); err == nil {
 		d.mu.Lock()
 		s := d.sessions[sha256.Sum256([]byte(cookie.Value))]
 		d.mu.Unlock()
 		if s != nil {
-			return d.ledger.As(r.Context(), s.name, string(veiled(s.password, cookie.Value)))
+			return d.ledger.As(r.Context(), s.name, string(maskPassword(s.password, cookie.Value)))
 		}
 	}
 	return nil, hold.Refuse(hold.KindRefused, "sign_in_refused", "The session has ended")
 }
 
-func (d *door) leave(r *http.Request) {
+func (d *authenticator) endSession(r *http.Request) {
 	if cookie, err := r.Cookie(cookieName); err == nil {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -210,10 +210,10 @@ func (d *door) leave(r *http.Request) {
 	}
 }
 
-// signed lets only those through who are signed in and still have a part in the fleet.
-func (b *Board) signed(next func(http.ResponseWriter, *http.Request, ledger.Person)) http.HandlerFunc {
+// requireSignIn lets only those through who are signed in and still have a part in the fleet.
+func (b *Board) requireSignIn(next func(http.ResponseWriter, *http.Request, ledger.Person)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		name, err := b.door.who(r)
+		name, err := b.auth.signedInName(r)
 		if name == "" && err == nil {
 			http.Redirect(w, r, "/sign-in?"+url.Values{"to": {r.URL.RequestURI()}}.Encode(), http.StatusSeeOther)
 			return
@@ -223,7 +223,7 @@ func (b *Board) signed(next func(http.ResponseWriter, *http.Request, ledger.Pers
 			p, err = b.ledger.Person(r.Context(), name)
 		}
 		if err != nil {
-			b.refuse(w, nil, err)
+			b.showError(w, nil, err)
 			return
 		}
 		next(w, r, p)
@@ -231,36 +231,36 @@ func (b *Board) signed(next func(http.ResponseWriter, *http.Request, ledger.Pers
 }
 
 type signInPage struct {
-	sheet
+	basePage
 	Problem, To string
 }
 
-func (b *Board) askWho(w http.ResponseWriter, r *http.Request) {
-	b.render(w, http.StatusOK, "signin", signInPage{sheet: sheet{Title: "Sign in"}, To: here(r.URL.Query().Get("to"))})
+func (b *Board) serveSignInPage(w http.ResponseWriter, r *http.Request) {
+	b.render(w, http.StatusOK, "signin", signInPage{basePage: basePage{Title: "Sign in"}, To: localURL(r.URL.Query().Get("to"))})
 }
 
 func (b *Board) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, 10_000)
-	to := here(r.PostFormValue("to"))
-	p, err := b.door.open(r.Context(), r.RemoteAddr, r.PostFormValue("name"), r.PostFormValue("password"))
+	to := localURL(r.PostFormValue("to"))
+	p, err := b.auth.authenticate(r.Context(), r.RemoteAddr, r.PostFormValue("name"), r.PostFormValue("password"))
 	if err != nil {
 		refusal := hold.AsRefusal(err)
 		b.log.Warn("somebody could not sign in", "name", r.PostFormValue("name"), "address", r.RemoteAddr, "reason", refusal.Reason)
-		b.render(w, statusOf(refusal), "signin", signInPage{sheet{Title: "Sign in"}, refusal.Sentence + ".", to})
+		b.render(w, httpStatus(refusal), "signin", signInPage{basePage{Title: "Sign in"}, refusal.Sentence + ".", to})
 		return
 	}
-	http.SetCookie(w, b.door.admit(p, r.PostFormValue("password")))
+	http.SetCookie(w, b.auth.startSession(p, r.PostFormValue("password")))
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
 func (b *Board) signOut(w http.ResponseWriter, r *http.Request) {
-	b.door.leave(r)
-	http.SetCookie(w, b.door.cookie("", -1))
+	b.auth.endSession(r)
+	http.SetCookie(w, b.auth.newCookie("", -1))
 	http.Redirect(w, r, "/sign-in", http.StatusSeeOther)
 }
 
-// here is an address of this server, whatever was asked for: "//host" and "/\host" would lead elsewhere.
-func here(to string) string {
+// localURL is an address of this server, whatever was asked for: "//host" and "/\host" would lead elsewhere.
+func localURL(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.Host != "" || u.Scheme != "" || u.Opaque != "" {
 		return "/"

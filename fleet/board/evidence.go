@@ -14,12 +14,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// largestPage is how much is unpacked of a page at most: an agent packed it, and its host may have been broken into.
-const largestPage = 32 << 20
+// maxPageBytes is how much is unpacked of a page at most: an agent packed it, and its host may have been broken into.
+const maxPageBytes = 32 << 20
 
 var noEvidence = hold.Refuse(hold.KindRefused, "evidence_unknown", "There is no evidence of this request")
 
-func (b *Board) bundle(r *http.Request) (id string, bundle []byte, err error) {
+func (b *Board) loadBundle(r *http.Request) (id string, bundle []byte, err error) {
 	asked, err := uuid.Parse(r.URL.Query().Get("request"))
 	if err != nil {
 		return "", nil, noEvidence
@@ -31,34 +31,34 @@ func (b *Board) bundle(r *http.Request) (id string, bundle []byte, err error) {
 	return asked.String(), bundle, err
 }
 
-// evidence sends the bundle of a request as it was kept.
-func (b *Board) evidence(w http.ResponseWriter, r *http.Request, p ledger.Person) {
-	id, bundle, err := b.bundle(r)
+// serveEvidenceZip sends the bundle of a request as it was kept.
+func (b *Board) serveEvidenceZip(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	id, bundle, err := b.loadBundle(r)
 	if err != nil {
-		b.refuse(w, &p, err)
+		b.showError(w, &p, err)
 		return
 	}
 	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=evidence-%s.zip", id))
 	b.write(w, "application/zip", bundle)
 }
 
-// evidencePage shows the page of a bundle in a frame that can do nothing.
-func (b *Board) evidencePage(w http.ResponseWriter, r *http.Request, p ledger.Person) {
-	_, bundle, err := b.bundle(r)
+// serveEvidencePage shows the page of a bundle in a frame that can do nothing.
+func (b *Board) serveEvidencePage(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	_, bundle, err := b.loadBundle(r)
 	if err != nil {
-		b.refuse(w, &p, err)
+		b.showError(w, &p, err)
 		return
 	}
-	text, err := pageIn(bundle)
+	text, err := extractPage(bundle)
 	if err != nil {
-		b.refuse(w, &p, hold.Refuse(hold.KindRefused, "evidence_unreadable", "The evidence has no page that can be read"))
+		b.showError(w, &p, hold.Refuse(hold.KindRefused, "evidence_unreadable", "The evidence has no page that can be read"))
 		return
 	}
 	w.Header().Set("Content-Security-Policy", "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'self'")
 	b.write(w, "text/html", text)
 }
 
-func pageIn(bundle []byte) ([]byte, error) {
+func extractPage(bundle []byte) ([]byte, error) {
 	files, err := zip.NewReader(bytes.NewReader(bundle), int64(len(bundle)))
 	if err != nil {
 		return nil, err
@@ -68,5 +68,5 @@ func pageIn(bundle []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }() // it was only read
-	return io.ReadAll(io.LimitReader(file, largestPage))
+	return io.ReadAll(io.LimitReader(file, maxPageBytes))
 }

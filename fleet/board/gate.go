@@ -18,7 +18,7 @@ func Gate(p fleet.PlanState, w fleet.Wave, now time.Time) string {
 	case w.Verb == fleet.Rollback && p.Reverts == "":
 		return "none"
 	case released:
-		return "opened " + clock(now, at)
+		return "opened " + formatTime(now, at)
 	case w.States[fleet.Skipped] == w.Goals():
 		return "none"
 	case p.Phase == fleet.Draft:
@@ -29,11 +29,11 @@ func Gate(p fleet.PlanState, w fleet.Wave, now time.Time) string {
 			return "waits for " + WaveName(earlier)
 		}
 	}
-	return "waits for " + awaited(p, now)
+	return "waits for " + describeWait(p, now)
 }
 
-// awaited is what keeps the plan's next wave, or its end, from coming.
-func awaited(p fleet.PlanState, now time.Time) string {
+// describeWait is what keeps the plan's next wave, or its end, from coming.
+func describeWait(p fleet.PlanState, now time.Time) string {
 	begun := map[fleet.State]int{}
 	for _, w := range p.Waves {
 		if _, released := p.Released[w.Number]; released {
@@ -49,7 +49,7 @@ func awaited(p fleet.PlanState, now time.Time) string {
 	case p.Phase != fleet.Moving:
 		return "an operator: the plan is " + string(p.Phase)
 	case begun[fleet.Held] > 0:
-		return "an operator: " + goals(begun[fleet.Held], "is held", "are held")
+		return "an operator: " + countWithVerb(begun[fleet.Held], "is held", "are held")
 	case moving > 0:
 		return fleet.Goals(moving) + " to move"
 	case g.Pending > 0:

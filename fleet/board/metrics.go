@@ -14,13 +14,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// metrics is what Prometheus reads. It signs in with each request.
-func (b *Board) metrics(w http.ResponseWriter, r *http.Request) {
+// serveMetrics is what Prometheus reads. It signs in with each request.
+func (b *Board) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	name, password, _ := r.BasicAuth()
-	if _, err := b.door.open(r.Context(), r.RemoteAddr, name, password); err != nil {
+	if _, err := b.auth.authenticate(r.Context(), r.RemoteAddr, name, password); err != nil {
 		refusal := hold.AsRefusal(err)
 		w.Header().Set("WWW-Authenticate", `Basic realm="loopx-fleet", charset="UTF-8"`)
-		status := statusOf(refusal)
+		status := httpStatus(refusal)
 		if status == http.StatusForbidden {
 			status = http.StatusUnauthorized
 		}
@@ -44,7 +44,7 @@ type series struct {
 	name string
 }
 
-func gauge(out *bytes.Buffer, name, help string) *series {
+func newGauge(out *bytes.Buffer, name, help string) *series {
 	fmt.Fprintf(out, "# HELP loopx_fleet_%s %s\n# TYPE loopx_fleet_%s gauge\n", name, help, name)
 	return &series{out, "loopx_fleet_" + name}
 }
@@ -52,12 +52,12 @@ func gauge(out *bytes.Buffer, name, help string) *series {
 func (s *series) add(value float64, labels ...string) {
 	name := s.name
 	if len(labels) > 0 {
-		name += labelled(labels)
+		name += formatLabels(labels)
 	}
 	metrics.WriteGaugeFloat64(s.out, name, value)
 }
 
-func (s *series) wave(plan string, w fleet.Wave) {
+func (s *series) addWave(plan string, w fleet.Wave) {
 	for _, state := range fleet.States {
 		if n := w.States[state]; n > 0 {
 			s.add(float64(n), "plan", plan, "verb", string(w.Verb), "wave", fmt.Sprint(w.Number), "state", string(state))
@@ -65,43 +65,43 @@ func (s *series) wave(plan string, w fleet.Wave) {
 	}
 }
 
-var escaped = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
+var labelEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-func labelled(labels []string) string {
+func formatLabels(labels []string) string {
 	var parts []string
 	for i := 0; i < len(labels); i += 2 {
-		parts = append(parts, labels[i]+`="`+escaped.Replace(labels[i+1])+`"`)
+		parts = append(parts, labels[i]+`="`+labelEscaper.Replace(labels[i+1])+`"`)
 	}
 	return "{" + strings.Join(parts, ",") + "}"
 }
 
 func writeMetrics(out *bytes.Buffer, s fleet.Snapshot) {
-	g := gauge(out, "goals", "Goals by host, kind of store and what their agents see.")
+	g := newGauge(out, "goals", "Goals by host, kind of store and what their agents see.")
 	for _, c := range s.Goals {
 		g.add(float64(c.Goals), "host", c.Host, "authority", c.Authority, "state", string(c.Standing))
 	}
-	gauge(out, "frozen_goals", "Goals to which nobody can write because of a migration.").add(float64(goalsThatAre(s, fleet.GoalFrozen)))
-	gauge(out, "unknown_goals", "Goals of which it is unknown whether agents can work. They may be frozen.").add(float64(goalsThatAre(s, fleet.GoalUnknown)))
+	newGauge(out, "frozen_goals", "Goals to which nobody can write because of a migration.").add(float64(countGoals(s, fleet.GoalFrozen)))
+	newGauge(out, "unknown_goals", "Goals of which it is unknown whether agents can work. They may be frozen.").add(float64(countGoals(s, fleet.GoalUnknown)))
 	alarm := 0.0
 	if Alarm(s) != nil {
 		alarm = 1
 	}
-	gauge(out, "alarm", "1 while loopx-fleet status exits with status 6.").add(alarm)
-	gauge(out, "paused_queues", "Queues that are paused in River.").add(float64(len(s.Paused)))
-	gauge(out, "write_stall_longest_seconds", "The longest write stall of any attempt.").add(float64(s.Stalls.Longest) / 1000)
+	newGauge(out, "alarm", "1 while loopx-fleet status exits with status 6.").add(alarm)
+	newGauge(out, "paused_queues", "Queues that are paused in River.").add(float64(len(s.Paused)))
+	newGauge(out, "write_stall_longest_seconds", "The longest write stall of any attempt.").add(float64(s.Stalls.Longest) / 1000)
 	longest := 0.0
 	if len(s.Frozen) > 0 {
 		longest = since(s.At, *s.Frozen[0].Frozen).Seconds()
 	}
-	gauge(out, "frozen_longest_seconds", "How long the longest of them has been frozen.").add(longest)
-	g = gauge(out, "plan_phase", "1 for the phase of each plan.")
+	newGauge(out, "frozen_longest_seconds", "How long the longest of them has been frozen.").add(longest)
+	g = newGauge(out, "plan_phase", "1 for the phase of each plan.")
 	for _, p := range s.Plans {
 		g.add(1, "plan", p.Name, "phase", string(p.Phase))
 	}
-	g = gauge(out, "requests", "Requests by plan, wave and state.")
+	g = newGauge(out, "requests", "Requests by plan, wave and state.")
 	for _, p := range s.Plans {
 		for _, w := range p.Waves {
-			g.wave(p.Name, w)
+			g.addWave(p.Name, w)
 		}
 	}
 	writeHosts(out, s)
@@ -109,7 +109,7 @@ func writeMetrics(out *bytes.Buffer, s fleet.Snapshot) {
 }
 
 func writeHosts(out *bytes.Buffer, s fleet.Snapshot) {
-	g := gauge(out, "agent_last_seen_timestamp_seconds", "When each agent last reported, 0 for never.")
+	g := newGauge(out, "agent_last_seen_timestamp_seconds", "When each agent last reported, 0 for never.")
 	for _, h := range s.Hosts {
 		seen := 0.0
 		if !h.Seen.IsZero() {
@@ -117,7 +117,7 @@ func writeHosts(out *bytes.Buffer, s fleet.Snapshot) {
 		}
 		g.add(seen, "host", h.Host)
 	}
-	g = gauge(out, "jobs", "Jobs under way in the queue of each host, by River's state.")
+	g = newGauge(out, "jobs", "Jobs under way in the queue of each host, by River's state.")
 	for _, h := range s.Hosts {
 		for _, state := range slices.Sorted(maps.Keys(h.Jobs)) {
 			g.add(float64(h.Jobs[state]), "host", h.Host, "state", state)

@@ -14,8 +14,8 @@ const (
 	reasonToFill = "THE REASON"
 )
 
-// state is that of a request as lists have it.
-func state(i fleet.Item) fleet.State {
+// displayState is that of a request as lists have it.
+func displayState(i fleet.Item) fleet.State {
 	if i.State != "" { // the record of an earlier release has none
 		return i.State
 	}
@@ -25,7 +25,7 @@ func state(i fleet.Item) fleet.State {
 	return fleet.Skipped
 }
 
-var outcomes = map[fleet.State]string{
+var outcomeTexts = map[fleet.State]string{
 	fleet.Waiting:   "The agent has not looked at it yet.",
 	fleet.Ready:     "Its preview passes.",
 	fleet.Held:      "It is held: an operator has to resolve or accept something first.",
@@ -38,14 +38,14 @@ var outcomes = map[fleet.State]string{
 	fleet.Incident:  "It could be neither finished nor undone. Somebody has to look at it on the host: loopx-migrate status",
 }
 
-var checks = map[fleet.Check]string{
+var checkTexts = map[fleet.Check]string{
 	fleet.CheckRecord: "both stores match the manifest", fleet.CheckDisplay: "the state file shows the newest commits",
 	fleet.CheckWayBack: "a rollback is possible", fleet.CheckUse: "its agents write again",
 }
 
 // Outcome says in plain words how far a request is.
 func Outcome(i fleet.Item) string {
-	switch s := state(i); {
+	switch s := displayState(i); {
 	case i.Next != "":
 		return "It was requested again: " + i.Why + "."
 	case s == fleet.Skipped:
@@ -55,7 +55,7 @@ func Outcome(i fleet.Item) string {
 		}
 		return text + "."
 	case s == fleet.TakenBack:
-		return outcomes[s]
+		return outcomeTexts[s]
 	case s == fleet.Unhealthy:
 		text := fmt.Sprintf("It moved, and failed its health check: %s (%s).", strings.TrimSuffix(i.Health.Sentence, "."), i.Health.Code)
 		if i.Health.Waived != "" {
@@ -73,25 +73,25 @@ func Outcome(i fleet.Item) string {
 		if i.Health.LoopX != "" {
 			with = "checked with LoopX " + i.Health.LoopX
 		}
-		return fmt.Sprintf("It is complete. Live and verified on %s; %s.", day(i.Health.At), with)
+		return fmt.Sprintf("It is complete. Live and verified on %s; %s.", formatDate(i.Health.At), with)
 	case s == fleet.Moved:
 		var missing []string
 		for _, c := range i.Progress.Missing {
-			missing = append(missing, checks[c])
+			missing = append(missing, checkTexts[c])
 		}
 		if len(missing) == 0 {
 			return "It is done."
 		}
 		return fmt.Sprintf("It moved. Still to be checked: %s.", strings.Join(missing, ", "))
 	default:
-		return outcomes[s]
+		return outcomeTexts[s]
 	}
 }
 
 // Next are the commands that lead on from the newest request for a Goal.
 func Next(i fleet.Item) (lines [][]string) {
 	key := i.Key.String()
-	switch s := state(i); {
+	switch s := displayState(i); {
 	case s == fleet.Held:
 		seen := map[string]bool{}
 		for _, f := range i.Progress.Findings {
@@ -102,7 +102,7 @@ func Next(i fleet.Item) (lines [][]string) {
 		}
 		return append(lines, []string{"skip", i.Plan, key, "--reason", reasonToFill})
 	case s.Surprise() && i.Health.Waived == "":
-		return decide(i.Plan, i.Key)
+		return retryOrSkipCommands(i.Plan, i.Key)
 	case i.Verb == fleet.Cutover && (s == fleet.Moved || s == fleet.Settled):
 		return [][]string{{"rollback", i.Plan, key}}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// patience is how long a Goal may be frozen before somebody has to know. A move takes less than a second.
-const patience = time.Minute
+// frozenAlarmAfter is how long a Goal may be frozen before somebody has to know. A move takes less than a second.
+const frozenAlarmAfter = time.Minute
 
 // Notice is one thing that somebody has to know of a fleet.
 type Notice struct {
@@ -32,20 +32,20 @@ func Notices(s fleet.Snapshot) []Notice {
 		n := Notice{Wrong: true, See: &fleet.Filter{Plan: t.Plan, State: string(t.State)}}
 		switch t.State {
 		case fleet.Incident:
-			n.Title, n.Alarm = goals(t.Goals, "is in an incident", "are in incidents"), "incident_open"
+			n.Title, n.Alarm = countWithVerb(t.Goals, "is in an incident", "are in incidents"), "incident_open"
 			n.Text = fmt.Sprintf("%s could be neither moved nor reverted: %s. Run loopx-migrate status there.", t.Goal, t.Sentence)
 		case fleet.Unhealthy:
-			n.Title, n.Alarm = goals(t.Goals, "failed its health check", "failed their health checks"), "goal_unhealthy"
+			n.Title, n.Alarm = countWithVerb(t.Goals, "failed its health check", "failed their health checks"), "goal_unhealthy"
 			n.Text = fmt.Sprintf("%s: %s (%s). Repair it on its host and retry, or skip it.", t.Goal, strings.TrimSuffix(t.Sentence, "."), t.Code)
-			n.Next = decide(t.Plan, t.Goal)
+			n.Next = retryOrSkipCommands(t.Plan, t.Goal)
 		default:
 			continue
 		}
 		all = append(all, n)
 	}
 	for _, standing := range []fleet.Standing{fleet.GoalUnreadable, fleet.GoalBlocked} {
-		if n := goalsThatAre(s, standing); n > 0 {
-			all = append(all, Notice{Title: goals(n, "is ", "are ") + string(standing), Wrong: true, See: &fleet.Filter{State: string(standing)},
+		if n := countGoals(s, standing); n > 0 {
+			all = append(all, Notice{Title: countWithVerb(n, "is ", "are ") + string(standing), Wrong: true, See: &fleet.Filter{State: string(standing)},
 				Text: "The list gives the reason of loopx-migrate status, which says more on the host."})
 		}
 	}
@@ -92,14 +92,14 @@ func Alarm(s fleet.Snapshot) error {
 	return nil
 }
 
-// decide are the commands between which an operator chooses after a failure.
-func decide(plan string, goal fleet.Key) [][]string {
+// retryOrSkipCommands are the commands between which an operator chooses after a failure.
+func retryOrSkipCommands(plan string, goal fleet.Key) [][]string {
 	return [][]string{{"retry", plan, goal.String()}, {"skip", plan, goal.String(), "--reason", reasonToFill}}
 }
 
 // waitNotice says for what a running plan waits while none of its Goals moves.
 func waitNotice(p fleet.PlanState, now time.Time) Notice {
-	n := Notice{Title: "The plan " + p.Name + " is running", Text: "It waits for " + awaited(p, now) + "."}
+	n := Notice{Title: "The plan " + p.Name + " is running", Text: "It waits for " + describeWait(p, now) + "."}
 	if p.States()[fleet.Held] > 0 {
 		n.See, n.Next = &fleet.Filter{Plan: p.Name, State: string(fleet.Held)}, [][]string{{"retry", p.Name, "held"}}
 	}
@@ -116,7 +116,7 @@ func haltNotice(s fleet.Snapshot, p fleet.PlanState) Notice {
 	for _, t := range s.Trouble {
 		if t.Plan == p.Name && t.State.Surprise() {
 			n.Wrong, n.See = true, &fleet.Filter{Plan: p.Name, State: string(t.State)}
-			n.Next = decide(p.Name, t.Goal)
+			n.Next = retryOrSkipCommands(p.Name, t.Goal)
 			if t.State == fleet.Unhealthy { // its own notice has them
 				n.See, n.Next = nil, nil
 			}
@@ -132,7 +132,7 @@ func frozenNotices(s fleet.Snapshot) (all []Notice) {
 		all = append(all, frozenNotice(s))
 	}
 	n := Notice{Wrong: true, See: &fleet.Filter{State: string(fleet.GoalUnknown)}, Text: "Their agents have stopped reporting, or cannot tell whether LoopX can work on them."}
-	if unknown := max(goalsThatAre(s, fleet.GoalUnknown), len(s.Unknown)); unknown > 0 {
+	if unknown := max(countGoals(s, fleet.GoalUnknown), len(s.Unknown)); unknown > 0 {
 		n.Title = "The state of " + fleet.Goals(unknown) + " is unknown"
 		if len(s.Unknown) > 0 {
 			var names []string
@@ -151,11 +151,11 @@ func frozenNotices(s fleet.Snapshot) (all []Notice) {
 }
 
 func frozenNotice(s fleet.Snapshot) Notice {
-	n := goalsThatAre(s, fleet.GoalFrozen)
+	n := countGoals(s, fleet.GoalFrozen)
 	first := s.Frozen[0]
 	long := since(s.At, *first.Frozen)
-	if long < patience {
-		return Notice{Title: goals(n, "is frozen", "are frozen") + " while moving", Text: fmt.Sprintf("The longest for %s.", screen.Span(long))}
+	if long < frozenAlarmAfter {
+		return Notice{Title: countWithVerb(n, "is frozen", "are frozen") + " while moving", Text: fmt.Sprintf("The longest for %s.", screen.Span(long))}
 	}
 	text := fmt.Sprintf("Nobody can write to %s.", first.Key)
 	if n > 1 {
@@ -173,7 +173,7 @@ func frozenNotice(s fleet.Snapshot) Notice {
 			text += fmt.Sprintf(" In %s the agent of %s unfreezes it.", screen.Span(left), h.Host)
 		}
 	}
-	return Notice{Title: goals(n, "is FROZEN", "are FROZEN") + " for " + screen.Span(long), Text: text, Wrong: true, Alarm: "goal_frozen", See: &fleet.Filter{State: string(fleet.GoalFrozen)}}
+	return Notice{Title: countWithVerb(n, "is FROZEN", "are FROZEN") + " for " + screen.Span(long), Text: text, Wrong: true, Alarm: "goal_frozen", See: &fleet.Filter{State: string(fleet.GoalFrozen)}}
 }
 
 // agentNotice is about all agents that do not work.
@@ -183,7 +183,7 @@ func agentNotice(s fleet.Snapshot) (n Notice, some bool) {
 	for _, h := range s.Hosts {
 		if problem := HostProblem(h, s.At); problem != "" {
 			if h.Moving > 0 {
-				problem += ", and " + goals(h.Moving, "was moving there, which may be frozen", "were moving there, which may be frozen")
+				problem += ", and " + countWithVerb(h.Moving, "was moving there, which may be frozen", "were moving there, which may be frozen")
 			}
 			problems = append(problems, "The agent of "+h.Host+" "+problem)
 		}
@@ -215,15 +215,15 @@ func HostProblem(h fleet.HostState, now time.Time) string {
 	return ""
 }
 
-func goals(n int, one, several string) string {
+func countWithVerb(n int, one, several string) string {
 	if n == 1 {
 		return "1 Goal " + one
 	}
 	return fmt.Sprintf("%s Goals %s", screen.Thousands(uint64(n)), several) // #nosec G115 -- a count
 }
 
-// goalsThatAre counts the Goals of one standing.
-func goalsThatAre(s fleet.Snapshot, standing fleet.Standing) int {
+// countGoals counts the Goals of one standing.
+func countGoals(s fleet.Snapshot, standing fleet.Standing) int {
 	return s.Count(func(c fleet.GoalCount) bool { return c.Standing == standing })
 }
 

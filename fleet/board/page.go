@@ -32,24 +32,24 @@ var (
 
 // A template passes what a pointer points to where a function takes that.
 var templates = template.Must(template.New("page").Funcs(template.FuncMap{
-	"ago": ago, "clock": clock, "day": day, "ms": millis, "bytes": Size, "count": thousands, "word": fleet.Word[fleet.State], "sentence": sentence,
+	"ago": formatAge, "clock": formatTime, "day": formatDate, "ms": formatMillis, "bytes": Size, "count": formatCount, "word": fleet.Word[fleet.State], "sentence": asSentence,
 	"terms":   Terms,
-	"listOf":  listOf,
+	"listOf":  listURL,
 	"file":    fleet.EvidenceFile,
 	"line":    func(words []string) string { return screen.Shell(append([]string{"loopx-fleet"}, words...)) },
-	"overdue": func(at, then time.Time) bool { return since(at, then) >= patience },
+	"overdue": func(at, then time.Time) bool { return since(at, then) >= frozenAlarmAfter },
 	"short":   func(seal string) string { return seal[:min(len(seal), 16)] },
 }).Parse(pageText))
 
-// sheet is what every page has.
-type sheet struct {
+// basePage is what every page has.
+type basePage struct {
 	Title  string
 	Person *ledger.Person // nil for who is not signed in
 }
 
 // fleetPage is the page of the whole fleet.
 type fleetPage struct {
-	sheet
+	basePage
 	fleet.Snapshot
 	Notices     []Notice
 	FrozenGoals int
@@ -58,7 +58,7 @@ type fleetPage struct {
 	StallRows   []stallRow
 	Hosts       []hostView
 	Filter      fleet.Filter
-	Choices     []choice
+	Choices     []filterField
 	listView
 }
 
@@ -90,14 +90,14 @@ type segment struct {
 	X, Width int
 }
 
-// told are the states in the order in which people read them: what is done comes first.
-var told = []fleet.State{fleet.Settled, fleet.Moved, fleet.Running, fleet.Later, fleet.Held, fleet.Returned, fleet.Differs, fleet.Incident, fleet.Unhealthy, fleet.Ready, fleet.Waiting, fleet.TakenBack, fleet.Skipped}
+// displayOrder are the states in the order in which people read them: what is done comes first.
+var displayOrder = []fleet.State{fleet.Settled, fleet.Moved, fleet.Running, fleet.Later, fleet.Held, fleet.Returned, fleet.Differs, fleet.Incident, fleet.Unhealthy, fleet.Ready, fleet.Waiting, fleet.TakenBack, fleet.Skipped}
 
-func tallied(states map[fleet.State]int) tally {
+func newTally(states map[fleet.State]int) tally {
 	t := tally{Goals: fleet.Wave{States: states}.Goals(), Done: states[fleet.Settled] + states[fleet.Moved], Summary: Summary(states)}
 	const width = 1000
 	before := 0
-	for _, s := range told {
+	for _, s := range displayOrder {
 		n := states[s]
 		if n == 0 {
 			continue
@@ -114,9 +114,9 @@ func tallied(states map[fleet.State]int) tally {
 // Summary says how many requests are how far, what is done first.
 func Summary(states map[fleet.State]int) string {
 	var parts []string
-	for _, s := range told {
+	for _, s := range displayOrder {
 		if n := states[s]; n > 0 {
-			parts = append(parts, thousands(n)+" "+fleet.Word(s))
+			parts = append(parts, formatCount(n)+" "+fleet.Word(s))
 		}
 	}
 	return strings.Join(parts, ", ")
@@ -141,13 +141,13 @@ func planViews(plans []fleet.PlanState, now time.Time) []planView {
 		views[i].PlanState, views[i].Folded = p, p.Phase == fleet.Done
 		for _, w := range p.Waves {
 			views[i].Held = views[i].Held || w.States[fleet.Held] > 0
-			t := tallied(w.States)
+			t := newTally(w.States)
 			views[i].Waves = append(views[i].Waves, waveView{WaveName(w), Gate(p, w, now), w.Number, w.Verb == fleet.Cutover && t.Done+w.States[fleet.Unhealthy] > 0, t})
 			if t.Done+w.States[fleet.TakenBack]+w.States[fleet.Skipped] < t.Goals {
 				views[i].Folded = false
 			}
 		}
-		views[i].tally = tallied(p.States())
+		views[i].tally = newTally(p.States())
 	}
 	return views
 }
@@ -165,7 +165,7 @@ func stallRows(s fleet.Stalls) []stallRow {
 	for i, n := range s.Counts {
 		rows[i] = stallRow{Goals: n, Width: n * 1000 / most}
 		if i < len(fleet.StallBounds) {
-			rows[i].Name, rows[i].Long = "to "+millis(fleet.StallBounds[i]), fleet.StallBounds[i] > 1000
+			rows[i].Name, rows[i].Long = "to "+formatMillis(fleet.StallBounds[i]), fleet.StallBounds[i] > 1000
 		} else {
 			rows[i].Name, rows[i].Long = "longer", true
 		}
@@ -195,8 +195,8 @@ func hostViews(s fleet.Snapshot) []hostView {
 	return views
 }
 
-// choice is a field of the filter.
-type choice struct {
+// filterField is a field of the filter.
+type filterField struct {
 	Name, Label string
 	Options     []option
 }
@@ -206,7 +206,7 @@ type option struct {
 	Chosen      bool
 }
 
-func choicesOf(s fleet.Snapshot, f fleet.Filter, order string) []choice {
+func filterFields(s fleet.Snapshot, f fleet.Filter, order string) []filterField {
 	hosts, authorities, states := []string{}, map[string]bool{}, []string{}
 	for _, h := range s.Hosts {
 		hosts = append(hosts, h.Host)
@@ -220,15 +220,15 @@ func choicesOf(s fleet.Snapshot, f fleet.Filter, order string) []choice {
 	for _, state := range fleet.States {
 		states = append(states, string(state))
 	}
-	return []choice{
-		chosen("host", "any host", hosts, f.Host), chosen("authority", "any store", slices.Sorted(maps.Keys(authorities)), f.Authority),
-		chosen("state", "any state", states, f.State), chosen("hold", "any hold", slices.Sorted(maps.Keys(s.Holds)), f.Hold),
-		chosen("sort", "by name", fleet.Orders[1:], order),
+	return []filterField{
+		newFilterField("host", "any host", hosts, f.Host), newFilterField("authority", "any store", slices.Sorted(maps.Keys(authorities)), f.Authority),
+		newFilterField("state", "any state", states, f.State), newFilterField("hold", "any hold", slices.Sorted(maps.Keys(s.Holds)), f.Hold),
+		newFilterField("sort", "by name", fleet.Orders[1:], order),
 	}
 }
 
-func chosen(name, label string, values []string, value string) choice {
-	c := choice{Name: name, Label: label}
+func newFilterField(name, label string, values []string, value string) filterField {
+	c := filterField{Name: name, Label: label}
 	for _, v := range values {
 		text := fleet.Word(v)
 		if name == "sort" {
@@ -239,8 +239,8 @@ func chosen(name, label string, values []string, value string) choice {
 	return c
 }
 
-// onPage is how many Goals a page of the list has.
-const onPage = 50
+// goalsPerPage is how many Goals a page of the list has.
+const goalsPerPage = 50
 
 // listView is one page of the list.
 type listView struct {
@@ -249,7 +249,7 @@ type listView struct {
 	Previous, Following string
 }
 
-func listed(list []fleet.Entry, total, offset int, query url.Values) listView {
+func newListView(list []fleet.Entry, total, offset int, query url.Values) listView {
 	v := listView{List: list, From: offset + 1, To: offset + len(list), Total: total}
 	at := func(offset int) string {
 		query = maps.Clone(query)
@@ -257,7 +257,7 @@ func listed(list []fleet.Entry, total, offset int, query url.Values) listView {
 		return "/?" + query.Encode() + "#goals"
 	}
 	if offset > 0 {
-		v.Previous = at(max(offset-onPage, 0))
+		v.Previous = at(max(offset-goalsPerPage, 0))
 	}
 	if v.To < total {
 		v.Following = at(v.To)
@@ -267,7 +267,7 @@ func listed(list []fleet.Entry, total, offset int, query url.Values) listView {
 
 // historyPage is the page of one Goal.
 type historyPage struct {
-	sheet
+	basePage
 	At       time.Time
 	Goal     fleet.Entry
 	Requests []requestView
@@ -279,13 +279,13 @@ type requestView struct {
 	Next    [][]string
 }
 
-func ago(at, then time.Time) string { return screen.Span(since(at, then)) }
+func formatAge(at, then time.Time) string { return screen.Span(since(at, then)) }
 
-// day is a moment in UTC, for who reads it years later.
-func day(then time.Time) string { return then.UTC().Format("2 Jan 2006 15:04:05") }
+// formatDate is a moment in UTC, for who reads it years later.
+func formatDate(then time.Time) string { return then.UTC().Format("2 Jan 2006 15:04:05") }
 
-// clock is the time of a moment in UTC, with its day where that is another.
-func clock(at, then time.Time) string {
+// formatTime is the time of a moment in UTC, with its day where that is another.
+func formatTime(at, then time.Time) string {
 	at, then = at.UTC(), then.UTC()
 	if then.Format(time.DateOnly) == at.Format(time.DateOnly) {
 		return then.Format(time.TimeOnly)
@@ -293,7 +293,7 @@ func clock(at, then time.Time) string {
 	return then.Format("2 Jan 15:04")
 }
 
-func millis(ms int64) string {
+func formatMillis(ms int64) string {
 	if ms < 1000 {
 		return fmt.Sprintf("%d ms", ms)
 	}
@@ -303,7 +303,7 @@ func millis(ms int64) string {
 // Size prints bytes in powers of ten.
 func Size(n int64) string { return screen.Size(n) }
 
-func thousands(n any) string {
+func formatCount(n any) string {
 	switch n := n.(type) {
 	case int:
 		return screen.Thousands(uint64(max(n, 0))) // #nosec G115 -- a count
@@ -313,14 +313,14 @@ func thousands(n any) string {
 	return ""
 }
 
-// sentence begins with a capital letter and ends with a full stop, as the texts of refusals do not.
-func sentence(text string) string {
+// asSentence begins with a capital letter and ends with a full stop, as the texts of refusals do not.
+func asSentence(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
 }
 
-// listOf is the address of a list.
-func listOf(f *fleet.Filter) string {
+// listURL is the address of a list.
+func listURL(f *fleet.Filter) string {
 	values := url.Values{}
 	for name, value := range map[string]string{"host": f.Host, "registry": f.Registry, "authority": f.Authority, "hold": f.Hold, "plan": f.Plan, "state": f.State, "text": f.Text} {
 		if value != "" {
@@ -330,4 +330,4 @@ func listOf(f *fleet.Filter) string {
 	return "/?" + values.Encode() + "#goals"
 }
 
-func orderOf(text string) string { return cmp.Or(text, fleet.Orders[0]) }
+func sortOrderOrDefault(text string) string { return cmp.Or(text, fleet.Orders[0]) }

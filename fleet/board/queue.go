@@ -8,8 +8,8 @@ import (
 	"riverqueue.com/riverui"
 )
 
-// queue is River's own page.
-func (b *Board) queue(ctx context.Context) (http.Handler, error) {
+// newQueueHandler is River's own page.
+func (b *Board) newQueueHandler(ctx context.Context) (http.Handler, error) {
 	client, err := b.ledger.Client(river.Config{Logger: b.log})
 	if err != nil {
 		return nil, err

@@ -59,7 +59,7 @@ func BenchmarkPage(b *testing.B) {
 	})
 	for name, page := range map[string]string{
 		"list": "/", "host": "/?host=north", "standing": "/?state=frozen", "state": "/?state=given_back", "plan": "/?plan=spring&state=ready", "hold": "/?hold=lease_live",
-		"text": "/?text=crane-0999", "size": "/?sort=size", "last": fmt.Sprintf("/?from=%d", many-onPage), "goal": "/goal?host=east&registry=harbour&goal=anchor-000099",
+		"text": "/?text=crane-0999", "size": "/?sort=size", "last": fmt.Sprintf("/?from=%d", many-goalsPerPage), "goal": "/goal?host=east&registry=harbour&goal=anchor-000099",
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {

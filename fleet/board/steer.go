@@ -16,9 +16,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-// steering is the preview of an action on a plan, with the form that executes it.
-type steering struct {
-	sheet
+// actionPreview is the preview of an action on a plan, with the form that executes it.
+type actionPreview struct {
+	basePage
 	Plan, Effect, Button string
 	Terms                [][2]string
 	Waves                []fleet.Lot
@@ -29,22 +29,22 @@ type steering struct {
 	Problem              string            // why it cannot be done
 }
 
-// steer returns the empty preview for a request, and refuses a viewer.
-func (b *Board) steer(w http.ResponseWriter, r *http.Request, p ledger.Person) (*steering, bool) {
+// newActionPreview returns the empty preview for a request, and refuses a viewer.
+func (b *Board) newActionPreview(w http.ResponseWriter, r *http.Request, p ledger.Person) (*actionPreview, bool) {
 	if !p.Operator {
-		b.refuse(w, &p, hold.Refuse(hold.KindRefused, "permission_denied", "Only operators can change a plan"))
+		b.showError(w, &p, hold.Refuse(hold.KindRefused, "permission_denied", "Only operators can change a plan"))
 		return nil, false
 	}
 	plan := r.PathValue("plan")
-	return &steering{sheet: sheet{"Plan " + plan, &p}, Plan: plan, Fields: map[string]string{"token": formToken(r)}}, true
+	return &actionPreview{basePage: basePage{"Plan " + plan, &p}, Plan: plan, Fields: map[string]string{"token": formToken(r)}}, true
 }
 
-// show renders a preview, or why the action was refused.
-func (b *Board) show(w http.ResponseWriter, s *steering, err error) {
+// renderPreview renders a preview, or why the action was refused.
+func (b *Board) renderPreview(w http.ResponseWriter, s *actionPreview, err error) {
 	status := http.StatusOK
 	if err != nil {
 		refusal := hold.AsRefusal(err)
-		if s.Problem, status = refusal.Sentence, statusOf(refusal); status == http.StatusNotFound && refusal.Reason != "plan_unknown" {
+		if s.Problem, status = refusal.Sentence, httpStatus(refusal); status == http.StatusNotFound && refusal.Reason != "plan_unknown" {
 			status = http.StatusConflict
 		}
 	}
@@ -53,14 +53,14 @@ func (b *Board) show(w http.ResponseWriter, s *steering, err error) {
 
 var noAction = hold.Refuse(hold.KindUsage, "argument_value", "there is no such action")
 
-// preview shows what an action would do.
-func (b *Board) preview(w http.ResponseWriter, r *http.Request, p ledger.Person) {
-	if s, may := b.steer(w, r, p); may {
-		b.show(w, s, s.describe(r.Context(), b.ledger, r.PathValue("action"), r.URL.Query()))
+// servePreview shows what an action would do.
+func (b *Board) servePreview(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	if s, may := b.newActionPreview(w, r, p); may {
+		b.renderPreview(w, s, s.describe(r.Context(), b.ledger, r.PathValue("action"), r.URL.Query()))
 	}
 }
 
-func (s *steering) describe(ctx context.Context, l *ledger.Ledger, action string, query url.Values) error {
+func (s *actionPreview) describe(ctx context.Context, l *ledger.Ledger, action string, query url.Values) error {
 	plan, found, err := control.Look(ctx, l, s.Plan)
 	if err != nil {
 		return err
@@ -74,14 +74,14 @@ func (s *steering) describe(ctx context.Context, l *ledger.Ledger, action string
 		s.Button, s.Effect = "Stop", "No further Goal starts to move. Migrations in progress finish, and nothing is rolled back."
 	case "skip":
 		s.Button, s.Effect, s.Reason = "Skip", "This Goal is taken out of the plan and stays as it is.", true
-		key, err := goalOf(query)
+		key, err := parseGoalParameter(query)
 		s.Goals = []fleet.Key{key}
 		return err
 	case "continue":
 		s.Button, s.Effect = "Continue", "Released Goals start to move. The next wave begins when all earlier Goals pass a new health check."
 	case "retry":
 		s.Button, s.Effect = "Retry", "If this Goal failed a health check, it is checked again now. Otherwise it is tried again once the plan runs."
-		key, err := goalOf(query)
+		key, err := parseGoalParameter(query)
 		s.Goals = []fleet.Key{key}
 		return err
 	case "accept":
@@ -108,7 +108,7 @@ func (s *steering) describe(ctx context.Context, l *ledger.Ledger, action string
 	return err
 }
 
-func (s *steering) describeRollback(ctx context.Context, l *ledger.Ledger, text string) error {
+func (s *actionPreview) describeRollback(ctx context.Context, l *ledger.Ledger, text string) error {
 	part, err := control.ParsePart(text)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (s *steering) describeRollback(ctx context.Context, l *ledger.Ledger, text 
 	s.Terms, s.Goals, s.Fields["digest"] = nil, back.Goals, back.Digest
 	s.Button, s.Effect = "Roll back", "These Goals return to their previous stores now, with all later commits. The plan stops."
 	for _, code := range slices.Sorted(maps.Keys(back.Holds)) {
-		s.Holds = append(s.Holds, fleet.HoldCount{Code: code, Goals: back.Holds[code], Sentence: meaning(code)})
+		s.Holds = append(s.Holds, fleet.HoldCount{Code: code, Goals: back.Holds[code], Sentence: reasonMeaning(code)})
 	}
 	if len(s.Holds) > 0 {
 		s.Fields["as"] = back.Plan
@@ -126,9 +126,9 @@ func (s *steering) describeRollback(ctx context.Context, l *ledger.Ledger, text 
 	return err
 }
 
-func meaning(code string) string { return reason.Of(code).Meaning }
+func reasonMeaning(code string) string { return reason.Of(code).Meaning }
 
-func goalOf(values url.Values) (fleet.Key, error) {
+func parseGoalParameter(values url.Values) (fleet.Key, error) {
 	key, err := fleet.ParseKey(values.Get("goal"))
 	if err != nil {
 		return key, hold.Refuse(hold.KindUsage, "argument_value", "%v", err)
@@ -136,40 +136,40 @@ func goalOf(values url.Values) (fleet.Key, error) {
 	return key, nil
 }
 
-// execute does what a preview showed, on a connection of the person's own role.
-func (b *Board) execute(w http.ResponseWriter, r *http.Request, p ledger.Person) {
-	s, may := b.steer(w, r, p)
+// executeAction does what a preview showed, on a connection of the person's own role.
+func (b *Board) executeAction(w http.ResponseWriter, r *http.Request, p ledger.Person) {
+	s, may := b.newActionPreview(w, r, p)
 	if !may {
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, 10_000)
 	if subtle.ConstantTimeCompare([]byte(r.PostFormValue("token")), []byte(formToken(r))) != 1 {
-		b.show(w, s, hold.Refuse(hold.KindRefused, "permission_denied", "this form is not from your session; open the preview again"))
+		b.renderPreview(w, s, hold.Refuse(hold.KindRefused, "permission_denied", "this form is not from your session; open the preview again"))
 		return
 	}
-	l, err := b.door.connect(r)
+	l, err := b.auth.connectAsUser(r)
 	if err == nil {
 		defer l.Close()
 		err = s.apply(r.Context(), l, r.PathValue("action"), r.Form)
 	}
 	if err != nil {
-		b.show(w, s, err)
+		b.renderPreview(w, s, err)
 		return
 	}
 	b.mu.Lock()
-	clear(b.looks) // the next page shows the change
+	clear(b.cache) // the next page shows the change
 	b.mu.Unlock()
 	http.Redirect(w, r, "/?"+url.Values{"plan": {cmp.Or(r.Form.Get("as"), s.Plan)}}.Encode(), http.StatusSeeOther)
 }
 
-func (s *steering) apply(ctx context.Context, l *ledger.Ledger, action string, form url.Values) (err error) {
+func (s *actionPreview) apply(ctx context.Context, l *ledger.Ledger, action string, form url.Values) (err error) {
 	switch action {
 	case "pause":
 		err = control.Pause(ctx, l, s.Plan)
 	case "stop":
 		err = control.Stop(ctx, l, s.Plan)
 	case "skip":
-		key, err := goalOf(form)
+		key, err := parseGoalParameter(form)
 		if err != nil {
 			return err
 		}
@@ -177,7 +177,7 @@ func (s *steering) apply(ctx context.Context, l *ledger.Ledger, action string, f
 	case "continue":
 		_, err = control.Continue(ctx, l, s.Plan)
 	case "retry":
-		key, err := goalOf(form)
+		key, err := parseGoalParameter(form)
 		if err != nil {
 			return err
 		}

@@ -23,9 +23,9 @@ import (
 // Killed is the exit status of a process that a signal ended.
 const Killed = -1
 
-// patience is how long a command that was interrupted has to reach a safe point. One that is killed may
+// interruptGrace is how long a command that was interrupted has to reach a safe point. One that is killed may
 // leave its Goal frozen, so this is much longer than any should need.
-const patience = 10 * time.Minute
+const interruptGrace = 10 * time.Minute
 
 // Program is loopx-migrate with its global flags, which name a Goal and where it is.
 type Program struct {
@@ -45,7 +45,7 @@ func (p Program) With(globals ...string) Program {
 // Run runs a command, and says in the answer too why there is none of its own.
 func (p Program) Run(ctx context.Context, words ...string) Answer {
 	if r, answered := coprocess.Run(ctx, p.argv(words)); answered {
-		return read(r.Stdout, r.Status)
+		return parseAnswer(r.Stdout, r.Status)
 	}
 	return p.Execute(ctx, p.argv(words))
 }
@@ -62,7 +62,7 @@ func (p Program) Execute(ctx context.Context, line []string) Answer {
 	cmd.Stdout, cmd.Env = &out, p.Env
 	system.Group(cmd)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = patience
+	cmd.WaitDelay = interruptGrace
 	err := cmd.Start()
 	if err == nil {
 		if p.Started != nil {
@@ -72,26 +72,26 @@ func (p Program) Execute(ctx context.Context, line []string) Answer {
 	}
 	switch {
 	case cmd.ProcessState == nil && ctx.Err() != nil:
-		return failed(hold.KindInterrupted, "interrupted", "the command was not begun")
+		return failureAnswer(hold.KindInterrupted, "interrupted", "the command was not begun")
 	case cmd.ProcessState == nil:
 		if at, is := errors.AsType[*fs.PathError](err); is {
 			err = at.Err // the fleet hears of it, and of no path
 		}
-		return failed(hold.KindUnreachable, "program_missing", "loopx-migrate cannot be run: "+err.Error())
+		return failureAnswer(hold.KindUnreachable, "program_missing", "loopx-migrate cannot be run: "+err.Error())
 	case cmd.ProcessState.ExitCode() == Killed:
-		return failed(Killed, "killed", "the command was killed")
+		return failureAnswer(Killed, "killed", "the command was killed")
 	}
-	return read(out.Bytes(), cmd.ProcessState.ExitCode())
+	return parseAnswer(out.Bytes(), cmd.ProcessState.ExitCode())
 }
 
-func read(stdout []byte, status int) (a Answer) {
+func parseAnswer(stdout []byte, status int) (a Answer) {
 	if err := json.Unmarshal(stdout, &a); err != nil || a.Schema != schema || a.Exit != status {
-		return failed(hold.KindOther, "answer_unreadable", fmt.Sprintf("loopx-migrate ended with status %d, and without an answer that this release can read", status))
+		return failureAnswer(hold.KindOther, "answer_unreadable", fmt.Sprintf("loopx-migrate ended with status %d, and without an answer that this release can read", status))
 	}
 	return a
 }
 
-func failed(kind hold.Kind, code, sentence string) Answer {
+func failureAnswer(kind hold.Kind, code, sentence string) Answer {
 	return Answer{Exit: int(kind), Code: code, Sentence: sentence}
 }
 
@@ -105,20 +105,20 @@ func (p Program) Preview(ctx context.Context, words ...string) (Answer, []string
 	switch {
 	case a.Exit != 0:
 		return a, nil
-	case a.Next == nil || !p.executes(a.Next.Argv, words):
-		return failed(hold.KindOther, LineUnexpected, "the preview of "+words[0]+" printed a different command than the one requested; nothing was run"), nil
+	case a.Next == nil || !p.isPreviewedCommand(a.Next.Argv, words):
+		return failureAnswer(hold.KindOther, LineUnexpected, "the preview of "+words[0]+" printed a different command than the one requested; nothing was run"), nil
 	}
 	return a, a.Next.Argv
 }
 
-// executes reports whether a line is the previewed one with nothing but what a preview adds.
-func (p Program) executes(line, words []string) bool {
+// isPreviewedCommand reports whether a line is the previewed one with nothing but what a preview adds.
+func (p Program) isPreviewedCommand(line, words []string) bool {
 	asked := p.argv(words[:1])
 	if len(line) < len(asked) || !slices.Equal(line[:len(asked)], asked) {
 		return false
 	}
-	given, ok := flags(words[1:])
-	printed, readable := flags(line[len(asked):])
+	given, ok := parseFlags(words[1:])
+	printed, readable := parseFlags(line[len(asked):])
 	if !ok || !readable {
 		return false
 	}
@@ -144,33 +144,33 @@ func (p Program) executes(line, words []string) bool {
 
 type flag struct{ name, value string }
 
-// alone are the flags without a value.
-var alone = []string{"--execute", "--writers-stopped"}
+// booleanFlags are the flags without a value.
+var booleanFlags = []string{"--execute", "--writers-stopped"}
 
-// flags reads the words behind a command, which takes no arguments.
-func flags(words []string) (all []flag, ok bool) {
+// parseFlags reads the words behind a command, which takes no arguments.
+func parseFlags(words []string) (all []flag, ok bool) {
 	for len(words) > 0 {
 		f := flag{name: words[0]}
 		words = words[1:]
 		if !strings.HasPrefix(f.name, "--") {
 			return nil, false
 		}
-		if !slices.Contains(alone, f.name) {
+		if !slices.Contains(booleanFlags, f.name) {
 			if len(words) == 0 {
 				return nil, false
 			}
 			f.value, words = words[0], words[1:]
 		}
 		if f.name == "--max-stall" {
-			f.value = duration(f.value)
+			f.value = normalizeDuration(f.value)
 		}
 		all = append(all, f)
 	}
 	return all, true
 }
 
-// duration spells a time in one way: 1m is 1m0s.
-func duration(text string) string {
+// normalizeDuration spells a time in one way: 1m is 1m0s.
+func normalizeDuration(text string) string {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d.String()
 	}

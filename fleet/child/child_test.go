@@ -34,7 +34,7 @@ func TestExecutes(t *testing.T) {
 		{"sha256:0 --execute", "sha256:0 --execute quay", false},
 	} {
 		printed := strings.Replace(line, c.old, c.changed, 1)
-		if p.executes(strings.Fields(printed), words) != c.want {
+		if p.isPreviewedCommand(strings.Fields(printed), words) != c.want {
 			t.Errorf("%s: want %v", printed, c.want)
 		}
 	}

@@ -39,8 +39,8 @@ func (p Part) String() string {
 	return strconv.Itoa(p.Wave)
 }
 
-// words are what people call it.
-func (p Part) words() string {
+// displayName are what people call it.
+func (p Part) displayName() string {
 	if p.Goal != nil {
 		return p.Goal.String()
 	}
@@ -64,7 +64,7 @@ type Back struct {
 // LookBack says which Goals a rollback would move back: those that moved, and that no other plan has touched since.
 func LookBack(ctx context.Context, l *ledger.Ledger, name string, part Part) (b Back, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) error {
-		_, err := b.find(ctx, v, part)
+		_, err := b.selectGoals(ctx, v, part)
 		return err
 	})
 	return b, err
@@ -73,22 +73,22 @@ func LookBack(ctx context.Context, l *ledger.Ledger, name string, part Part) (b 
 // Rollback asks the agents to move them back, at once, where they are those that have this digest. A plan that runs is stopped.
 func Rollback(ctx context.Context, l *ledger.Ledger, name string, part Part, digest string) (b Back, err error) {
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
-		requests, err := b.find(ctx, &c.View, part)
+		requests, err := b.selectGoals(ctx, &c.View, part)
 		if err != nil {
 			return err
 		}
-		if err := same(digest, b.Digest, "the rollback of "+part.words()); err != nil {
+		if err := checkDigest(digest, b.Digest, "the rollback of "+part.displayName()); err != nil {
 			return err
 		}
 		if c.Phase == fleet.Moving || c.Phase == fleet.Paused {
-			if err := become(ctx, c, fleet.Stopped, fmt.Sprintf("%s rolls back %s", c.Me, part.words())); err != nil {
+			if err := setPhaseAndLog(ctx, c, fleet.Stopped, fmt.Sprintf("%s rolls back %s", c.Me, part.displayName())); err != nil {
 				return err
 			}
 		}
 		if err := c.Return(ctx, requests); err != nil {
 			return err
 		}
-		return c.Note(ctx, "rollback of %s: %s", part.words(), fleet.Goals(len(requests)))
+		return c.Note(ctx, "rollback of %s: %s", part.displayName(), fleet.Goals(len(requests)))
 	})
 	return b, err
 }
@@ -97,11 +97,11 @@ func Rollback(ctx context.Context, l *ledger.Ledger, name string, part Part, dig
 // previewed, approved and started like any other, and needs a second person if the other one did.
 func DraftRollback(ctx context.Context, l *ledger.Ledger, name string, part Part, as string) (b Back, err error) {
 	plan := fleet.Plan{Name: as, Target: "source", Reverts: name, Limits: fleet.Limits{Waves: "rest"}}
-	if err := valid(plan); err != nil {
+	if err := validatePlan(plan); err != nil {
 		return b, err
 	}
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
-		requests, err := b.find(ctx, &c.View, part)
+		requests, err := b.selectGoals(ctx, &c.View, part)
 		if err != nil {
 			return err
 		}
@@ -109,17 +109,17 @@ func DraftRollback(ctx context.Context, l *ledger.Ledger, name string, part Part
 		if err := c.DraftRollback(ctx, plan, requests, b.Goals); err != nil {
 			return err
 		}
-		why := fmt.Sprintf("%s planned the rollback of %s as %s", c.Me, part.words(), as)
+		why := fmt.Sprintf("%s planned the rollback of %s as %s", c.Me, part.displayName(), as)
 		if c.Phase == fleet.Moving || c.Phase == fleet.Paused {
-			return become(ctx, c, fleet.Stopped, why)
+			return setPhaseAndLog(ctx, c, fleet.Stopped, why)
 		}
 		return c.Note(ctx, "%s", why)
 	})
 	return b, err
 }
 
-// holds counts the Goals by the holds of their rollbacks. A rollback that was tried knows better than an old preview.
-func holds(moved, held []fleet.Item) map[string]int {
+// countRollbackHolds counts the Goals by the holds of their rollbacks. A rollback that was tried knows better than an old preview.
+func countRollbackHolds(moved, held []fleet.Item) map[string]int {
 	found := map[fleet.Key][]string{}
 	for _, item := range held {
 		for _, f := range item.Progress.Findings {
@@ -139,13 +139,13 @@ func holds(moved, held []fleet.Item) map[string]int {
 	return counts
 }
 
-func (b *Back) find(ctx context.Context, v *ledger.View, part Part) (requests []string, err error) {
+func (b *Back) selectGoals(ctx context.Context, v *ledger.View, part Part) (requests []string, err error) {
 	items, err := v.Returning(ctx, part.Wave, part.Goal)
 	if err != nil {
 		return nil, err
 	}
 	if len(items) == 0 {
-		return nil, hold.Refuse(hold.KindRefused, "nothing_moved", "plan %s has moved nothing of %s that could be rolled back; nothing was changed", v.Name, part.words())
+		return nil, hold.Refuse(hold.KindRefused, "nothing_moved", "plan %s has moved nothing of %s that could be rolled back; nothing was changed", v.Name, part.displayName())
 	}
 	for _, item := range items {
 		requests, b.Goals = append(requests, item.ID), append(b.Goals, item.Key)
@@ -163,7 +163,7 @@ func (b *Back) find(ctx context.Context, v *ledger.View, part Part) (requests []
 	if err != nil {
 		return nil, err
 	}
-	b.Holds = holds(items, held)
+	b.Holds = countRollbackHolds(items, held)
 	if b.Plan, err = v.RollbackName(ctx); err != nil {
 		return nil, err
 	}

@@ -82,8 +82,8 @@ func is(host string, n int) func(fleet.Item) bool {
 func (w *world) tick() {
 	w.Helper()
 	done := make(chan error)
-	go func() { done <- tick(w.Context(), w.operator, time.Now()) }()
-	w.must(tick(w.Context(), w.operator, time.Now()))
+	go func() { done <- advanceAllPlans(w.Context(), w.operator, time.Now()) }()
+	w.must(advanceAllPlans(w.Context(), w.operator, time.Now()))
 	w.must(<-done)
 }
 

@@ -13,22 +13,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// digest names what a plan would do today. It is the SHA-256 of lines of JSON: the target with the limits,
+// planDigest names what a plan would do today. It is the SHA-256 of lines of JSON: the target with the limits,
 // then each Goal with what its agent found and what people accepted, in the order of their keys.
-func digest(ctx context.Context, v *ledger.View) (string, error) {
+func planDigest(ctx context.Context, v *ledger.View) (string, error) {
 	sum := sha256.New()
 	lines := json.NewEncoder(sum)
 	if err := lines.Encode([]any{v.Target, v.Limits}); err != nil {
 		return "", err
 	}
 	err := v.Listed(ctx, func(item fleet.Item) error {
-		return lines.Encode([]any{item.Key, ordered(item.Progress.Findings), ordered(item.Accepted)})
+		return lines.Encode([]any{item.Key, normalizeFindings(item.Progress.Findings), normalizeFindings(item.Accepted)})
 	})
 	return fmt.Sprintf("sha256:%x", sum.Sum(nil)), err
 }
 
-// ordered are findings in the order of their records, without the words for them.
-func ordered(findings []fleet.Finding) []fleet.Finding {
+// normalizeFindings are findings in the order of their records, without the words for them.
+func normalizeFindings(findings []fleet.Finding) []fleet.Finding {
 	all := slices.SortedFunc(slices.Values(findings), func(a, b fleet.Finding) int {
 		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Record, b.Record))
 	})
@@ -38,17 +38,17 @@ func ordered(findings []fleet.Finding) []fleet.Finding {
 	return all
 }
 
-// current refuses a digest that is not the one of today, and returns that.
-func current(ctx context.Context, c *ledger.Change, given string) (string, error) {
-	today, err := digest(ctx, &c.View)
+// checkPlanDigest refuses a digest that is not the one of today, and returns that.
+func checkPlanDigest(ctx context.Context, c *ledger.Change, given string) (string, error) {
+	today, err := planDigest(ctx, &c.View)
 	if err != nil {
 		return "", err
 	}
-	return today, same(given, today, "plan "+c.Name)
+	return today, checkDigest(given, today, "plan "+c.Name)
 }
 
-// same refuses to execute what is not as it was previewed.
-func same(given, today, what string) error {
+// checkDigest refuses to execute what is not as it was previewed.
+func checkDigest(given, today, what string) error {
 	if given == today {
 		return nil
 	}
@@ -58,7 +58,7 @@ func same(given, today, what string) error {
 // Approve records that the session user approves a plan as it is. Neither its author nor anyone who changed it can.
 func Approve(ctx context.Context, l *ledger.Ledger, name, digest string) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
-		if err := drafted(c.Plan); err != nil {
+		if err := requireDraft(c.Plan); err != nil {
 			return err
 		}
 		if c.MadeBy == c.Me {
@@ -69,7 +69,7 @@ func Approve(ctx context.Context, l *ledger.Ledger, name, digest string) error {
 		} else if edited {
 			return hold.Refuse(hold.KindRefused, "editor_cannot_approve", "%s changed this plan's limits or waves or accepted its holds, so somebody else has to approve it", c.Me)
 		}
-		today, err := current(ctx, c, digest)
+		today, err := checkPlanDigest(ctx, c, digest)
 		if err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ type Drafted struct {
 // Draft makes a plan for the Goals that a filter chooses, or for those that are named. Their agents
 // preview each one, and nothing moves.
 func Draft(ctx context.Context, l *ledger.Ledger, plan fleet.Plan, filter fleet.Filter, named []fleet.Key) (Drafted, error) {
-	if err := valid(plan); err != nil {
+	if err := validatePlan(plan); err != nil {
 		return Drafted{}, err
 	}
 	candidates, err := l.Candidates(ctx, filter, named)
@@ -46,7 +46,7 @@ func Draft(ctx context.Context, l *ledger.Ledger, plan fleet.Plan, filter fleet.
 	var goals []fleet.Key
 	d := Drafted{Left: map[string]int{}}
 	for _, c := range candidates {
-		why := unfit(c, plan.Target)
+		why := exclusionReason(c, plan.Target)
 		switch {
 		case why == "":
 			goals = append(goals, c.Key)
@@ -62,8 +62,8 @@ func Draft(ctx context.Context, l *ledger.Ledger, plan fleet.Plan, filter fleet.
 	return d, l.Draft(ctx, plan, goals)
 }
 
-// valid refuses a name or waves that cannot be read.
-func valid(plan fleet.Plan) error {
+// validatePlan refuses a name or waves that cannot be read.
+func validatePlan(plan fleet.Plan) error {
 	if !fleet.Name(plan.Name) {
 		return hold.Refuse(hold.KindUsage, "argument_value", "%q cannot name a plan: write up to 60 lower-case letters and digits, with single dots and hyphens between them", plan.Name)
 	}
@@ -73,8 +73,8 @@ func valid(plan fleet.Plan) error {
 	return nil
 }
 
-// unfit says why a Goal cannot be in a plan, "" where it can.
-func unfit(c fleet.Candidate, target string) string {
+// exclusionReason says why a Goal cannot be in a plan, "" where it can.
+func exclusionReason(c fleet.Candidate, target string) string {
 	switch {
 	case c.Standing == fleet.GoalOrphan:
 		return "orphaned"
@@ -93,11 +93,11 @@ func (d Drafted) Without() string {
 	if len(d.Left) == 0 {
 		return ""
 	}
-	return ", without " + counted(d.Left)
+	return ", without " + formatCounts(d.Left)
 }
 
-// counted lists numbers with what they count, the highest first.
-func counted(counts map[string]int) string {
+// formatCounts lists numbers with what they count, the highest first.
+func formatCounts(counts map[string]int) string {
 	var words []string
 	for what := range counts {
 		words = append(words, what)
@@ -118,7 +118,7 @@ func counted(counts map[string]int) string {
 func Look(ctx context.Context, l *ledger.Ledger, name string) (plan fleet.Plan, found fleet.Forecast, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) (err error) {
 		if plan = v.Plan; plan.Began == nil {
-			if plan.Digest, err = digest(ctx, v); err != nil {
+			if plan.Digest, err = planDigest(ctx, v); err != nil {
 				return err
 			}
 			if plan.Digest != v.Digest {
@@ -134,7 +134,7 @@ func Look(ctx context.Context, l *ledger.Ledger, name string) (plan fleet.Plan, 
 // Again lets the agents preview a plan anew.
 func Again(ctx context.Context, l *ledger.Ledger, name string) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
-		if err := drafted(c.Plan); err != nil {
+		if err := requireDraft(c.Plan); err != nil {
 			return err
 		}
 		if err := c.AgainAll(ctx, "previewed again"); err != nil {
@@ -147,14 +147,14 @@ func Again(ctx context.Context, l *ledger.Ledger, name string) error {
 // Limit gives a plan that has not started other limits. Its agents preview it again.
 func Limit(ctx context.Context, l *ledger.Ledger, name string, change func(fleet.Limits) (fleet.Limits, error)) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
-		if err := drafted(c.Plan); err != nil {
+		if err := requireDraft(c.Plan); err != nil {
 			return err
 		}
 		limits, err := change(c.Limits)
 		if err != nil {
 			return err
 		}
-		if err := valid(fleet.Plan{Name: name, Limits: limits}); err != nil {
+		if err := validatePlan(fleet.Plan{Name: name, Limits: limits}); err != nil {
 			return err
 		}
 		if c.Reverts != "" && (limits.Stopped || limits.Rehearse || limits.Handoff != "") {
@@ -173,8 +173,8 @@ func Limit(ctx context.Context, l *ledger.Ledger, name string, change func(fleet
 	})
 }
 
-// drafted refuses what only a plan that has not started can do.
-func drafted(p fleet.Plan) error {
+// requireDraft refuses what only a plan that has not started can do.
+func requireDraft(p fleet.Plan) error {
 	if p.Phase == fleet.Draft {
 		return nil
 	}
@@ -192,7 +192,7 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 	if strings.TrimSpace(owner) == "" || strings.TrimSpace(reason) == "" {
 		return a, hold.Refuse(hold.KindUsage, "acceptance_incomplete", "--accept needs --owner and --reason: both go on record")
 	}
-	if err := shareable(owner, reason); err != nil {
+	if err := checkShareable(owner, reason); err != nil {
 		return a, err
 	}
 	for _, code := range codes {
@@ -205,7 +205,7 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 		if c.Phase != fleet.Draft && c.Limits.Second {
 			return hold.Refuse(hold.KindRefused, "plan_approved", "plan %s was approved as it is: skip the Goal and plan it again; for a held rollback, run rollback with --as", name)
 		}
-		if err := acceptable(ctx, c, codes); err != nil {
+		if err := checkAcceptable(ctx, c, codes); err != nil {
 			return err
 		}
 		if a.Holds, a.Goals, err = c.Accept(ctx, codes, owner, reason); err != nil {
@@ -216,8 +216,8 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 	return a, err
 }
 
-// acceptable refuses kinds of holds of which the agents listed none that can be accepted.
-func acceptable(ctx context.Context, c *ledger.Change, codes []string) error {
+// checkAcceptable refuses kinds of holds of which the agents listed none that can be accepted.
+func checkAcceptable(ctx context.Context, c *ledger.Change, codes []string) error {
 	listed, err := c.Acceptable(ctx)
 	if err != nil {
 		return err
@@ -234,21 +234,21 @@ func acceptable(ctx context.Context, c *ledger.Change, codes []string) error {
 			return hold.Refuse(hold.KindRefused, "hold_not_acceptable", "the hold %s cannot be accepted; see loopx-migrate explain %[1]s", code)
 		case !known && waiting > 0:
 			return hold.Refuse(hold.KindRefused, "not_seen_yet", "no Goal is known to be held by %s, and %s must still be seen; try again then", code, fleet.Goals(waiting))
-		case !known && !optional(code):
+		case !known && !isObsoleteHold(code):
 			return hold.Refuse(hold.KindUsage, "acceptance_without_hold", "no Goal of the plan is held by %s", code)
 		}
 	}
 	return nil
 }
 
-// optional reports whether loopx-migrate lets a hold be accepted that is not there, because earlier releases raised it.
-func optional(code string) bool {
+// isObsoleteHold reports whether loopx-migrate lets a hold be accepted that is not there, because earlier releases raised it.
+func isObsoleteHold(code string) bool {
 	_, err := hold.Accept(nil, []manifest.Accepted{{Hold: code}})
 	return err == nil
 }
 
-// shareable refuses what no evidence may hold: agents pass it on to loopx-migrate, which would refuse it there.
-func shareable(labels ...string) error {
+// checkShareable refuses what no evidence may hold: agents pass it on to loopx-migrate, which would refuse it there.
+func checkShareable(labels ...string) error {
 	for _, label := range labels {
 		if slices.Contains([]string{"YOUR NAME", "THE REASON"}, strings.ToUpper(strings.TrimSpace(label))) {
 			return hold.Refuse(hold.KindUsage, "placeholder_unfilled", "%q is a placeholder: replace it, because it goes on record; nothing was changed", label)

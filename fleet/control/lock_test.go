@@ -33,12 +33,12 @@ func TestALockHoldsUpOnePlanAlone_Slow(t *testing.T) {
 	hasty, err := ledger.Open(t.Context(), w.site.URL(ledgertest.Operator)+" lock_timeout=500ms")
 	w.must(err)
 	defer hasty.Close()
-	w.refused(tick(t.Context(), hasty, time.Now()), "lock_timeout", "")
+	w.refused(advanceAllPlans(t.Context(), hasty, time.Now()), "lock_timeout", "")
 	if got := w.begun(); len(got) != 1 || got[0] != "south/harbour/g1" {
 		t.Error("begun:", got)
 	}
 	w.must(tx.Rollback(t.Context()))
-	w.must(tick(t.Context(), w.operator, time.Now()))
+	w.must(advanceAllPlans(t.Context(), w.operator, time.Now()))
 	if got := w.begun(); len(got) != 2 {
 		t.Error("begun after the lock:", got)
 	}

@@ -48,7 +48,7 @@ func TestARestoredPlanIsStopped_Slow(t *testing.T) {
 	}
 	w.operator = open(ledgertest.Operator)
 	w.must(open("north").Retake(t.Context(), "north"))
-	w.must(tick(t.Context(), w.operator, time.Now()))
+	w.must(advanceAllPlans(t.Context(), w.operator, time.Now()))
 	var events, jobs int
 	w.must(w.operator.Pool.QueryRow(t.Context(), `SELECT (SELECT count(*) FROM loopx_fleet.event WHERE what LIKE 'stopped: the database was restored%'),
 		(SELECT count(*) FROM loopx_fleet_river.river_job WHERE state = 'available')`).Scan(&events, &jobs))

@@ -46,7 +46,7 @@ func (a *advancer) Work(ctx context.Context, _ *river.Job[advanceJob]) error {
 	if began.Before(a.next) {
 		return nil
 	}
-	err := tick(ctx, a.ledger, a.ledger.Now())
+	err := advanceAllPlans(ctx, a.ledger, a.ledger.Now())
 	a.next = began.Add(min(5*time.Since(began), time.Minute/2))
 	if err != nil && ctx.Err() == nil {
 		a.log.Warn("plans cannot be advanced", "error", err)
@@ -54,14 +54,14 @@ func (a *advancer) Work(ctx context.Context, _ *river.Job[advanceJob]) error {
 	return err
 }
 
-// agents stands for the workers of the hosts, which are elsewhere: River's leader throws away what nobody
+// hostJobPlaceholder stands for the workers of the hosts, which are elsewhere: River's leader throws away what nobody
 // seems to work on.
-type agents struct {
+type hostJobPlaceholder struct {
 	river.WorkerDefaults[ledger.Job]
 }
 
 // Work is never called, since no server takes jobs from the queue of a host.
-func (agents) Work(context.Context, *river.Job[ledger.Job]) error {
+func (hostJobPlaceholder) Work(context.Context, *river.Job[ledger.Job]) error {
 	return errors.New("jobs of hosts are for their agents")
 }
 
@@ -69,7 +69,7 @@ func (agents) Work(context.Context, *river.Job[ledger.Job]) error {
 // locked while its next step is taken. One of them leads River.
 func Run(ctx context.Context, l *ledger.Ledger, log *slog.Logger) error {
 	workers := river.NewWorkers()
-	river.AddWorker(workers, agents{})
+	river.AddWorker(workers, hostJobPlaceholder{})
 	river.AddWorker(workers, &advancer{ledger: l, log: log})
 	client, err := l.Client(river.Config{
 		Queues: map[string]river.QueueConfig{jobs.Control: {MaxWorkers: 1}}, Workers: workers, FetchPollInterval: time.Second / 4,
@@ -93,19 +93,19 @@ func Run(ctx context.Context, l *ledger.Ledger, log *slog.Logger) error {
 	return nil
 }
 
-// tick does for each plan what comes next.
-func tick(ctx context.Context, l *ledger.Ledger, now time.Time) error {
+// advanceAllPlans does for each plan what comes next.
+func advanceAllPlans(ctx context.Context, l *ledger.Ledger, now time.Time) error {
 	err := l.Sweep(ctx)
 	running, other := l.Running(ctx)
 	err = errors.Join(err, other)
 	for _, name := range running {
-		err = errors.Join(err, advance(ctx, l, name, now))
+		err = errors.Join(err, advancePlan(ctx, l, name, now))
 	}
 	return err
 }
 
-// advance takes the next step of a plan. It looks first without a lock, for which agents that report a surprise would have to wait.
-func advance(ctx context.Context, l *ledger.Ledger, name string, now time.Time) error {
+// advancePlan takes the next step of a plan. It looks first without a lock, for which agents that report a surprise would have to wait.
+func advancePlan(ctx context.Context, l *ledger.Ledger, name string, now time.Time) error {
 	var next wave.Step
 	var gate fleet.Gate
 	look := func(v *ledger.View) error {
@@ -133,7 +133,7 @@ func advance(ctx context.Context, l *ledger.Ledger, name string, now time.Time) 
 			if idle, err := c.IdleWave(ctx); err != nil {
 				return err
 			} else if idle > 0 {
-				return become(ctx, c, fleet.Paused, fmt.Sprintf("No agent wrote to PostgreSQL during the soak of wave %d. "+
+				return setPhaseAndLog(ctx, c, fleet.Paused, fmt.Sprintf("No agent wrote to PostgreSQL during the soak of wave %d. "+
 					"Check that agents run under loopx-migrate exec or with the gateway", idle))
 			}
 			if gate.Passed < gate.Goals || gate.Stale {
@@ -151,9 +151,9 @@ func advance(ctx context.Context, l *ledger.Ledger, name string, now time.Time) 
 			}
 			return c.Note(ctx, "released wave %d: %s", next.Wave, fleet.Goals(goals))
 		case wave.Finish:
-			return become(ctx, c, fleet.Done, "every Goal is complete or skipped")
+			return setPhaseAndLog(ctx, c, fleet.Done, "every Goal is complete or skipped")
 		case wave.Stop:
-			return become(ctx, c, fleet.Stopped, next.Why)
+			return setPhaseAndLog(ctx, c, fleet.Stopped, next.Why)
 		}
 		return nil // another server was faster
 	})

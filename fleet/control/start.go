@@ -23,10 +23,10 @@ type Start struct {
 // Preview says how a plan would start, and refuses one that cannot. Empty waves are those of the plan.
 func Preview(ctx context.Context, l *ledger.Ledger, name, waves string) (s Start, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) (err error) {
-		if s.Digest, err = digest(ctx, v); err != nil {
+		if s.Digest, err = planDigest(ctx, v); err != nil {
 			return err
 		}
-		return s.check(ctx, v, waves)
+		return s.checkAndLayOut(ctx, v, waves)
 	})
 	return s, err
 }
@@ -35,7 +35,7 @@ func Preview(ctx context.Context, l *ledger.Ledger, name, waves string) (s Start
 func Waves(ctx context.Context, l *ledger.Ledger, name string) (lots []fleet.Lot, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) error {
 		var s Start
-		if _, err := s.size(ctx, v, ""); err != nil {
+		if _, err := s.computeSizes(ctx, v, ""); err != nil {
 			return err
 		}
 		lots, err = v.Lots(ctx, s.sizes)
@@ -47,10 +47,10 @@ func Waves(ctx context.Context, l *ledger.Ledger, name string) (lots []fleet.Lot
 // Execute starts a plan that has this digest. Its first wave begins by itself.
 func Execute(ctx context.Context, l *ledger.Ledger, name, waves, digest string) (s Start, err error) {
 	err = l.Change(ctx, name, func(c *ledger.Change) (err error) {
-		if s.Digest, err = current(ctx, c, digest); err != nil {
+		if s.Digest, err = checkPlanDigest(ctx, c, digest); err != nil {
 			return err
 		}
-		if err := s.check(ctx, &c.View, waves); err != nil {
+		if err := s.checkAndLayOut(ctx, &c.View, waves); err != nil {
 			return err
 		}
 		if err := c.Begin(ctx, s.sizes, s.Digest); err != nil {
@@ -61,9 +61,9 @@ func Execute(ctx context.Context, l *ledger.Ledger, name, waves, digest string) 
 	return s, err
 }
 
-// size works out how many Goals each wave of a draft has.
-func (s *Start) size(ctx context.Context, v *ledger.View, waves string) (found fleet.Forecast, err error) {
-	if err := drafted(v.Plan); err != nil {
+// computeSizes works out how many Goals each wave of a draft has.
+func (s *Start) computeSizes(ctx context.Context, v *ledger.View, waves string) (found fleet.Forecast, err error) {
+	if err := requireDraft(v.Plan); err != nil {
 		return found, err
 	}
 	if found, err = v.Forecast(ctx); err != nil {
@@ -76,13 +76,13 @@ func (s *Start) size(ctx context.Context, v *ledger.View, waves string) (found f
 	return found, nil
 }
 
-// check refuses a plan that cannot start, and lays out its waves.
-func (s *Start) check(ctx context.Context, v *ledger.View, waves string) error {
-	found, err := s.size(ctx, v, waves)
+// checkAndLayOut refuses a plan that cannot start, and lays out its waves.
+func (s *Start) checkAndLayOut(ctx context.Context, v *ledger.View, waves string) error {
+	found, err := s.computeSizes(ctx, v, waves)
 	if err != nil {
 		return err
 	}
-	if err := unready(found); err != nil {
+	if err := checkGoalsReady(found); err != nil {
 		return err
 	}
 	if moved, err := v.Overtaken(ctx); err != nil {
@@ -100,7 +100,7 @@ func (s *Start) check(ctx context.Context, v *ledger.View, waves string) error {
 	}
 	switch {
 	case len(rivals) > 0:
-		return hold.Refuse(hold.KindRefused, "goal_in_other_plan", "other plans move some of these Goals already: %s; skip them here, nothing was changed", counted(rivals))
+		return hold.Refuse(hold.KindRefused, "goal_in_other_plan", "other plans move some of these Goals already: %s; skip them here, nothing was changed", formatCounts(rivals))
 	case v.Limits.Second && v.Approved == "":
 		return hold.Refuse(hold.KindRefused, "approval_missing", "plan %s asks for a second person, and nobody has approved it; nothing was changed", v.Name)
 	case v.Limits.Second && v.Digest != s.Digest:
@@ -118,8 +118,8 @@ func (s *Start) check(ctx context.Context, v *ledger.View, waves string) error {
 	return err
 }
 
-// unready refuses to start while a Goal is not ready or would undo its move, and says how many wait for what.
-func unready(found fleet.Forecast) error {
+// checkGoalsReady refuses to start while a Goal is not ready or would undo its move, and says how many wait for what.
+func checkGoalsReady(found fleet.Forecast) error {
 	missing := found.Goals - found.States[fleet.Ready]
 	switch {
 	case len(found.Clashes) > 0:
@@ -138,5 +138,5 @@ func unready(found fleet.Forecast) error {
 	if n := found.States[fleet.Waiting]; n > 0 {
 		why["not seen yet"] = n
 	}
-	return hold.Refuse(hold.KindRefused, "goals_not_ready", "not ready: %d of %s (%s); accept what holds them, or skip them; nothing was changed", missing, fleet.Goals(found.Goals), counted(why))
+	return hold.Refuse(hold.KindRefused, "goals_not_ready", "not ready: %d of %s (%s); accept what holds them, or skip them; nothing was changed", missing, fleet.Goals(found.Goals), formatCounts(why))
 }

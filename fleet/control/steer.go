@@ -13,27 +13,27 @@ import (
 
 // Pause lets nothing more begin in a plan. What runs goes on.
 func Pause(ctx context.Context, l *ledger.Ledger, name string) error {
-	return turn(ctx, l, name, fleet.Paused, fleet.Moving)
+	return changePhase(ctx, l, name, fleet.Paused, fleet.Moving)
 }
 
 // Stop does the same for good: jobs that wait are given up. Continue makes them anew.
 func Stop(ctx context.Context, l *ledger.Ledger, name string) error {
-	return turn(ctx, l, name, fleet.Stopped, fleet.Moving, fleet.Paused)
+	return changePhase(ctx, l, name, fleet.Stopped, fleet.Moving, fleet.Paused)
 }
 
-// turn gives a plan another phase, where it has one of these.
-func turn(ctx context.Context, l *ledger.Ledger, name string, to fleet.Phase, from ...fleet.Phase) error {
+// changePhase gives a plan another phase, where it has one of these.
+func changePhase(ctx context.Context, l *ledger.Ledger, name string, to fleet.Phase, from ...fleet.Phase) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
 		for _, phase := range from {
 			if c.Phase == phase {
-				return become(ctx, c, to, c.Me+" "+string(to)+" it")
+				return setPhaseAndLog(ctx, c, to, c.Me+" "+string(to)+" it")
 			}
 		}
 		return hold.Refuse(hold.KindRefused, "plan_phase", "plan %s is not running: it is %s; nothing was changed", name, c.Phase)
 	})
 }
 
-func become(ctx context.Context, c *ledger.Change, phase fleet.Phase, why string) error {
+func setPhaseAndLog(ctx context.Context, c *ledger.Change, phase fleet.Phase, why string) error {
 	if err := c.Become(ctx, phase, why); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func Continue(ctx context.Context, l *ledger.Ledger, name string) (first *fleet.
 // A Goal that failed its health check is checked again at once.
 func Retry(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
-		item, err := open(ctx, c, goal)
+		item, err := findOpenRequest(ctx, c, goal)
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func Retry(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key) e
 // one by one.
 func RetryHeld(ctx context.Context, l *ledger.Ledger, name string) (goals int, err error) {
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
-		ids, err := held(ctx, c)
+		ids, err := heldRequestIDs(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -122,11 +122,11 @@ func SkipAnyway(ctx context.Context, l *ledger.Ledger, name string, goal fleet.K
 }
 
 func skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, reason string, anyway bool) error {
-	if err := reasoned(reason); err != nil {
+	if err := checkReason(reason); err != nil {
 		return err
 	}
 	return l.Change(ctx, name, func(c *ledger.Change) error {
-		item, err := open(ctx, c, goal)
+		item, err := findOpenRequest(ctx, c, goal)
 		if err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, re
 				return err
 			}
 		}
-		return skipped(ctx, c, goal.String(), reason)
+		return logSkipAndFinishIfEmpty(ctx, c, goal.String(), reason)
 	})
 }
 
@@ -169,7 +169,7 @@ func SkipRest(ctx context.Context, l *ledger.Ledger, name, reason string) (goals
 // SkipHeld takes all Goals out of a plan that are held, and returns how many.
 func SkipHeld(ctx context.Context, l *ledger.Ledger, name, reason string) (goals int, err error) {
 	return skipSome(ctx, l, name, reason, func(c *ledger.Change) (int, error) {
-		ids, err := held(ctx, c)
+		ids, err := heldRequestIDs(ctx, c)
 		if err != nil {
 			return 0, err
 		}
@@ -178,20 +178,20 @@ func SkipHeld(ctx context.Context, l *ledger.Ledger, name, reason string) (goals
 }
 
 func skipSome(ctx context.Context, l *ledger.Ledger, name, reason string, skip func(*ledger.Change) (int, error)) (goals int, err error) {
-	if err := reasoned(reason); err != nil {
+	if err := checkReason(reason); err != nil {
 		return 0, err
 	}
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
 		if goals, err = skip(c); err != nil {
 			return err
 		}
-		return skipped(ctx, c, fleet.Goals(goals), reason)
+		return logSkipAndFinishIfEmpty(ctx, c, fleet.Goals(goals), reason)
 	})
 	return goals, err
 }
 
-// held are the requests that wait for a person.
-func held(ctx context.Context, c *ledger.Change) ([]string, error) {
+// heldRequestIDs are the requests that wait for a person.
+func heldRequestIDs(ctx context.Context, c *ledger.Change) ([]string, error) {
 	items, err := c.Open(ctx, nil, fleet.Held)
 	if err != nil {
 		return nil, err
@@ -206,14 +206,14 @@ func held(ctx context.Context, c *ledger.Change) ([]string, error) {
 	return ids, nil
 }
 
-func reasoned(reason string) error {
+func checkReason(reason string) error {
 	if strings.TrimSpace(reason) == "" {
 		return hold.Refuse(hold.KindUsage, "reason_missing", "--reason is needed: it goes on record")
 	}
-	return shareable(reason)
+	return checkShareable(reason)
 }
 
-func skipped(ctx context.Context, c *ledger.Change, what, reason string) error {
+func logSkipAndFinishIfEmpty(ctx context.Context, c *ledger.Change, what, reason string) error {
 	if err := c.Note(ctx, "skipped %s: %s", what, reason); err != nil {
 		return err
 	}
@@ -224,11 +224,11 @@ func skipped(ctx context.Context, c *ledger.Change, what, reason string) error {
 	if gate, err := c.Gate(ctx); err != nil || gate.Failed+gate.Pending > 0 || gate.Goals > 0 && c.Phase == fleet.Moving {
 		return err
 	}
-	return become(ctx, c, fleet.Done, "no Goal is left")
+	return setPhaseAndLog(ctx, c, fleet.Done, "no Goal is left")
 }
 
-// open is the open request of a plan for a Goal, or else the one whose health check has not passed.
-func open(ctx context.Context, c *ledger.Change, goal fleet.Key) (fleet.Item, error) {
+// findOpenRequest is the open request of a plan for a Goal, or else the one whose health check has not passed.
+func findOpenRequest(ctx context.Context, c *ledger.Change, goal fleet.Key) (fleet.Item, error) {
 	items, err := c.Open(ctx, &goal)
 	if err == nil && len(items) == 0 {
 		items, err = c.Unchecked(ctx)

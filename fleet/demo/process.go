@@ -13,7 +13,7 @@ type process struct {
 	ended   chan struct{}
 }
 
-func start(command *exec.Cmd) (*process, error) {
+func startProcess(command *exec.Cmd) (*process, error) {
 	system.KillWithParent(command)
 	p := &process{command, make(chan struct{})}
 	started := make(chan error)

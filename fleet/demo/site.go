@@ -85,9 +85,9 @@ func New(ctx context.Context, program string, hosts ...string) (*Site, error) {
 }
 
 // URL addresses the fleet's database as a role, over the loopback. The password is in the environment of what the site starts.
-func (s *Site) URL(role string) string { return url(role, s.Server.Port) }
+func (s *Site) URL(role string) string { return databaseURL(role, s.Server.Port) }
 
-func url(role string, port int) string {
+func databaseURL(role string, port int) string {
 	return fmt.Sprintf("postgres://%s@127.0.0.1:%d/postgres?sslmode=disable", role, port)
 }
 
@@ -130,13 +130,13 @@ func (h *Host) role() string {
 func (h *Host) Start() (err error) {
 	address := h.site.URL(h.role())
 	if h.Port != 0 {
-		address = url(h.role(), h.Port)
+		address = databaseURL(h.role(), h.Port)
 	}
 	args := append([]string{"--database=" + address, "agent", "--state-dir=" + filepath.Join(h.Dir(), "agent")}, h.Flags...)
 	for i, registry := range h.Registries {
 		args = append(args, fmt.Sprintf("--registry=pier-%d=%s", i+1, registry))
 	}
-	h.agent, err = start(h.site.command(context.Background(), args...))
+	h.agent, err = startProcess(h.site.command(context.Background(), args...))
 	return err
 }
 
@@ -153,7 +153,7 @@ func (s *Site) Serve() (page string, err error) {
 	command := s.command(context.Background(), "--database="+s.URL(Operator), "serve", "--listen=127.0.0.1:0")
 	said, write := io.Pipe()
 	command.Stdout = write
-	if s.page, err = start(command); err != nil {
+	if s.page, err = startProcess(command); err != nil {
 		return "", err
 	}
 	go func() {

@@ -40,7 +40,7 @@ func (s *Story) Tell(ctx context.Context, program string) (err error) {
 			return err
 		}
 	}
-	for _, chapter := range []func(context.Context) error{s.begin, s.plan, s.move, s.back, s.report} {
+	for _, chapter := range []func(context.Context) error{s.startFleet, s.planAndStart, s.followWaves, s.rollBackFirstWave, s.writeAndVerifyReport} {
 		if err := chapter(ctx); err != nil {
 			return err
 		}
@@ -48,15 +48,15 @@ func (s *Story) Tell(ctx context.Context, program string) (err error) {
 	return nil
 }
 
-// say writes a sentence with the seconds since the beginning. A reader that went away stops nothing.
-func (s *Story) say(format string, args ...any) {
+// narrate writes a sentence with the seconds since the beginning. A reader that went away stops nothing.
+func (s *Story) narrate(format string, args ...any) {
 	_, _ = fmt.Fprintf(s.Out, "%4.0f s  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// run runs a command, shows it as people type it, and returns its answer.
-func (s *Story) run(ctx context.Context, words ...string) (reply, error) {
+// showAndRun runs a command, shows it as people type it, and returns its answer.
+func (s *Story) showAndRun(ctx context.Context, words ...string) (reply, error) {
 	_, _ = fmt.Fprintf(s.Out, "        $ loopx-fleet %s\n", strings.Join(words, " "))
-	r, err := s.ask(ctx, words...)
+	r, err := s.runForJSON(ctx, words...)
 	if err == nil && r.Exit != 0 {
 		err = fmt.Errorf("loopx-fleet %s: %s (%s)", words[0], r.Sentence, r.Reason)
 	}
@@ -71,7 +71,7 @@ type reply struct {
 	Facts    map[string]json.RawMessage `json:"facts"`
 }
 
-func (s *Story) ask(ctx context.Context, words ...string) (r reply, err error) {
+func (s *Story) runForJSON(ctx context.Context, words ...string) (r reply, err error) {
 	out, err := s.site.Run(ctx, append([]string{"--output=json"}, words...)...)
 	if _, ended := errors.AsType[*exec.ExitError](err); err != nil && !ended {
 		return r, err
@@ -82,21 +82,21 @@ func (s *Story) ask(ctx context.Context, words ...string) (r reply, err error) {
 	return r, nil
 }
 
-func (s *Story) begin(context.Context) error {
-	s.say("%d disposable Goals are on three hosts, each with an agent. A private PostgreSQL server has the plan. Nothing of yours is touched.", s.Goals)
+func (s *Story) startFleet(context.Context) error {
+	s.narrate("%d disposable Goals are on three hosts, each with an agent. A private PostgreSQL server has the plan. Nothing of yours is touched.", s.Goals)
 	for _, h := range s.site.Hosts {
 		if err := h.Start(); err != nil {
 			return err
 		}
 	}
 	page, err := s.site.Serve()
-	s.say("Watch it while it lasts: %s (name %s, password %s)", page, Operator, s.site.Server.Password)
+	s.narrate("Watch it while it lasts: %s (name %s, password %s)", page, Operator, s.site.Server.Password)
 	return err
 }
 
-// plan has the agents look at every Goal, and starts the first wave.
-func (s *Story) plan(ctx context.Context) error {
-	if err := s.until(ctx, time.Minute, func(f fleet.Snapshot) (string, bool) {
+// planAndStart has the agents look at every Goal, and starts the first wave.
+func (s *Story) planAndStart(ctx context.Context) error {
+	if err := s.pollUntil(ctx, time.Minute, func(f fleet.Snapshot) (string, bool) {
 		seen := 0
 		for _, count := range f.Goals {
 			seen += count.Goals
@@ -106,18 +106,18 @@ func (s *Story) plan(ctx context.Context) error {
 		return err
 	}
 	// Nobody works on these Goals: nobody writes again after the move, or minds when a busy machine takes longer.
-	if _, err := s.run(ctx, "plan", planName, "--to", "sqlite", "--soak", "1s", "--max-stall", "1m"); err != nil {
+	if _, err := s.showAndRun(ctx, "plan", planName, "--to", "sqlite", "--soak", "1s", "--max-stall", "1m"); err != nil {
 		return err
 	}
-	if err := s.untilReady(ctx); err != nil {
+	if err := s.waitForPreviews(ctx); err != nil {
 		return err
 	}
-	return s.execute(ctx, "start", planName, "--waves", waves)
+	return s.previewAndExecute(ctx, "start", planName, "--waves", waves)
 }
 
-// execute previews a command, and does what the preview says.
-func (s *Story) execute(ctx context.Context, words ...string) error {
-	preview, err := s.run(ctx, words...)
+// previewAndExecute previews a command, and does what the preview says.
+func (s *Story) previewAndExecute(ctx context.Context, words ...string) error {
+	preview, err := s.showAndRun(ctx, words...)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (s *Story) execute(ctx context.Context, words ...string) error {
 	if err := json.Unmarshal(preview.Facts[words[0]], &seen); err != nil {
 		return err
 	}
-	_, err = s.run(ctx, append(words, "--digest", seen.Digest, "--execute")...)
+	_, err = s.showAndRun(ctx, append(words, "--digest", seen.Digest, "--execute")...)
 	return err
 }
 
@@ -134,18 +134,18 @@ const (
 	waves    = "1,25%,rest"
 )
 
-// move follows the waves, and kills an agent when the last one is under way.
-func (s *Story) move(ctx context.Context) error {
+// followWaves follows the waves, and kills an agent when the last one is under way.
+func (s *Story) followWaves(ctx context.Context) error {
 	victim := s.site.Hosts[1]
 	begun := func(f fleet.Snapshot) (string, bool) {
 		last := f.Plans[0].Waves[len(f.Plans[0].Waves)-1]
-		return told(f), last.States[fleet.Running]+last.States[fleet.Moved]+last.States[fleet.Settled] > 0
+		return describeProgress(f), last.States[fleet.Running]+last.States[fleet.Moved]+last.States[fleet.Settled] > 0
 	}
-	if err := s.until(ctx, 3*time.Minute, begun); err != nil {
+	if err := s.pollUntil(ctx, 3*time.Minute, begun); err != nil {
 		return err
 	}
 	victim.Kill()
-	s.say("The agent of %s was killed in the middle of its work. What it had begun is on its disk.", victim.Name)
+	s.narrate("The agent of %s was killed in the middle of its work. What it had begun is on its disk.", victim.Name)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -154,17 +154,17 @@ func (s *Story) move(ctx context.Context) error {
 	if err := victim.Start(); err != nil {
 		return err
 	}
-	s.say("It was started again, and first ends what its predecessor began.")
-	return s.until(ctx, 3*time.Minute, func(f fleet.Snapshot) (string, bool) { return told(f), f.Plans[0].Phase == fleet.Done })
+	s.narrate("It was started again, and first ends what its predecessor began.")
+	return s.pollUntil(ctx, 3*time.Minute, func(f fleet.Snapshot) (string, bool) { return describeProgress(f), f.Plans[0].Phase == fleet.Done })
 }
 
-// back takes the first wave back.
-func (s *Story) back(ctx context.Context) error {
-	s.say("Somebody wants the first Goal back where it was.")
-	if err := s.execute(ctx, "rollback", planName, "1"); err != nil {
+// rollBackFirstWave takes the first wave back.
+func (s *Story) rollBackFirstWave(ctx context.Context) error {
+	s.narrate("Somebody wants the first Goal back where it was.")
+	if err := s.previewAndExecute(ctx, "rollback", planName, "1"); err != nil {
 		return err
 	}
-	return s.until(ctx, time.Minute, func(f fleet.Snapshot) (string, bool) {
+	return s.pollUntil(ctx, time.Minute, func(f fleet.Snapshot) (string, bool) {
 		for _, w := range f.Plans[0].Waves {
 			if w.Verb == fleet.Rollback && w.States[fleet.Settled] == w.Goals() {
 				return "it is back in its file journal, with all that was committed since", true
@@ -174,49 +174,49 @@ func (s *Story) back(ctx context.Context) error {
 	})
 }
 
-// report writes what happened, and has all of it checked.
-func (s *Story) report(ctx context.Context) error {
+// writeAndVerifyReport writes what happened, and has all of it checked.
+func (s *Story) writeAndVerifyReport(ctx context.Context) error {
 	dir := filepath.Join(s.site.Dir, "report")
-	if _, err := s.run(ctx, "report", planName, "--to", dir); err != nil {
+	if _, err := s.showAndRun(ctx, "report", planName, "--to", dir); err != nil {
 		return err
 	}
-	checked, err := s.run(ctx, "verify", dir)
+	checked, err := s.showAndRun(ctx, "verify", dir)
 	if err != nil {
 		return err
 	}
-	s.say("%s", checked.Sentence)
-	s.say("Done. All of it is removed.")
+	s.narrate("%s", checked.Sentence)
+	s.narrate("Done. All of it is removed.")
 	return nil
 }
 
-// untilReady waits until every preview has passed.
-func (s *Story) untilReady(ctx context.Context) error {
-	return s.until(ctx, 3*time.Minute, func(f fleet.Snapshot) (string, bool) {
+// waitForPreviews waits until every preview has passed.
+func (s *Story) waitForPreviews(ctx context.Context) error {
+	return s.pollUntil(ctx, 3*time.Minute, func(f fleet.Snapshot) (string, bool) {
 		for _, w := range f.Plans[0].Waves {
 			if w.States[fleet.Ready] < w.Goals() {
-				return told(f), false
+				return describeProgress(f), false
 			}
 		}
-		return told(f), true
+		return describeProgress(f), true
 	})
 }
 
-// until looks at the fleet again and again, and tells what has changed.
-func (s *Story) until(ctx context.Context, patience time.Duration, look func(fleet.Snapshot) (words string, done bool)) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// pollUntil looks at the fleet again and again, and tells what has changed.
+func (s *Story) pollUntil(ctx context.Context, timeout time.Duration, look func(fleet.Snapshot) (words string, done bool)) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var last string
 	var said time.Time
 	for ticks := time.Tick(time.Second / 2); ; {
 		f, err := s.ledger.Snapshot(ctx, "")
 		if err != nil && ctx.Err() != nil {
-			return fmt.Errorf("the Goals did not come so far within %s: %s", patience, last)
+			return fmt.Errorf("the Goals did not come so far within %s: %s", timeout, last)
 		} else if err != nil {
 			return err
 		}
 		words, done := look(f)
 		if words != last && (done || time.Since(said) > 2*time.Second) {
-			s.say("%s", words)
+			s.narrate("%s", words)
 			last, said = words, time.Now()
 		}
 		if done {
@@ -226,8 +226,8 @@ func (s *Story) until(ctx context.Context, patience time.Duration, look func(fle
 	}
 }
 
-// told is how far the waves are, in a line: "wave 2 of 3: 7 of 20 Goals moved, 6 of them checked".
-func told(f fleet.Snapshot) string {
+// describeProgress is how far the waves are, in a line: "wave 2 of 3: 7 of 20 Goals moved, 6 of them checked".
+func describeProgress(f fleet.Snapshot) string {
 	var goals, moved, checked, wave, waves int
 	for _, w := range f.Plans[0].Waves {
 		if w.Verb == fleet.Rollback {

@@ -15,7 +15,7 @@ import (
 func (l *Ledger) Host(ctx context.Context) (string, error) {
 	var host *string
 	if err := l.Pool.QueryRow(ctx, "SELECT loopx_fleet.my_host()").Scan(&host); err != nil {
-		return "", refused(err)
+		return "", toRefusal(err)
 	}
 	if host == nil {
 		return "", hold.Refuse(hold.KindRefused, "host_unknown", "the role of this session speaks for no host; the owner of the database can run: loopx-fleet host add HOST ROLE")
@@ -30,12 +30,12 @@ func (l *Ledger) Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) 
 	if goals == nil {
 		goals = []fleet.Goal{}
 	}
-	l.correct(&a, goals)
+	l.correctForClockSkew(&a, goals)
 	text, err := json.Marshal(goals)
 	if err != nil {
 		return err
 	}
-	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
+	return toRefusal(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `INSERT INTO loopx_fleet.agent (host, version, program, loopx, node, slots, problem, frozen_at_most_ns, started_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (host) DO UPDATE SET (version, program, loopx, node, slots, problem, frozen_at_most_ns, started_at, seen_at) =
 			(excluded.version, excluded.program, excluded.loopx, excluded.node, excluded.slots, excluded.problem, excluded.frozen_at_most_ns, excluded.started_at, now())`,
@@ -66,11 +66,11 @@ const reportGoals = `INSERT INTO loopx_fleet.goal AS g
 		(excluded.authority, excluded.phase, excluded.live, excluded.frozen_since, excluded.bytes, excluded.transactions, excluded.holds,
 		excluded.elsewhere, excluded.orphan, excluded.problem, excluded.agents_can_work)`
 
-// item is a request with its progress and what was accepted, as fleet.Item has it.
-const item = `SELECT to_jsonb(r) || jsonb_build_object(
+// itemQuery is a request with its progress and what was accepted, as fleet.Item has it.
+const itemQuery = `SELECT to_jsonb(r) || jsonb_build_object(
 		'progress', coalesce(p.said, '{}') || jsonb_build_object('state', coalesce(p.state, 'waiting'), 'changed_at', coalesce(p.changed_at, r.asked_at)),
-		'state', ` + state + `,
-		'health', (SELECT to_jsonb(h) || jsonb_build_object('pending', h.pending AND NOT ` + movedSince + `)
+		'state', ` + requestStateSQL + `,
+		'health', (SELECT to_jsonb(h) || jsonb_build_object('pending', h.pending AND NOT ` + movedSinceSQL + `)
 			FROM loopx_fleet.health h WHERE h.request = r.id),
 		'seal', (SELECT e.seal FROM loopx_fleet.evidence e WHERE e.request = r.id),
 		'evidence_on_host', (SELECT e.bundle IS NULL FROM loopx_fleet.evidence e WHERE e.request = r.id),
@@ -79,10 +79,10 @@ const item = `SELECT to_jsonb(r) || jsonb_build_object(
 
 // Item returns a request and its plan. An agent finds those of its own host only.
 func (l *Ledger) Item(ctx context.Context, id string) (fleet.Item, fleet.Plan, error) {
-	items, err := read[fleet.Item](ctx, l.Pool, `SELECT one || jsonb_build_object('skip_loopx', one #> '{health,skip_loopx_round}' = one #> '{health,round}')
-		FROM (`+item+"WHERE r.id = $1) AS items(one)", id)
+	items, err := queryJSON[fleet.Item](ctx, l.Pool, `SELECT one || jsonb_build_object('skip_loopx', one #> '{health,skip_loopx_round}' = one #> '{health,round}')
+		FROM (`+itemQuery+"WHERE r.id = $1) AS items(one)", id)
 	if err != nil {
-		return fleet.Item{}, fleet.Plan{}, refused(err)
+		return fleet.Item{}, fleet.Plan{}, toRefusal(err)
 	}
 	if len(items) == 0 {
 		return fleet.Item{}, fleet.Plan{}, hold.Refuse(hold.KindRefused, "request_unknown", "there is no request %s for this host", id)
@@ -94,17 +94,17 @@ func (l *Ledger) Item(ctx context.Context, id string) (fleet.Item, fleet.Plan, e
 // Retake announces that a host's agent has a new session. Sweep then replaces the jobs that were running before.
 func (l *Ledger) Retake(ctx context.Context, host string) error {
 	_, err := l.Pool.Exec(ctx, "UPDATE loopx_fleet.agent SET since = now() WHERE host = $1", host)
-	return refused(err)
+	return toRefusal(err)
 }
 
-// longestWord is how many bytes Say sends at most. The database takes twice as many, since it writes JSON wider.
-const longestWord = 2 << 20
+// maxProgressBytes is how many bytes Say sends at most. The database takes twice as many, since it writes JSON wider.
+const maxProgressBytes = 2 << 20
 
 // Say stores how far a request of this host is. Of more findings than the database takes it stores the first
 // ones, and says how many are left out: once these are accepted or solved, the next preview lists the others.
 func (l *Ledger) Say(ctx context.Context, host string, p fleet.Progress) error {
 	text, err := json.Marshal(p)
-	for all := len(p.Findings); err == nil && len(text) > longestWord && len(p.Findings) > 0; text, err = json.Marshal(p) {
+	for all := len(p.Findings); err == nil && len(text) > maxProgressBytes && len(p.Findings) > 0; text, err = json.Marshal(p) {
 		p.Findings = p.Findings[:len(p.Findings)/2]
 		p.Sentence = fmt.Sprintf("%d more holds are listed once these are accepted or solved", all-len(p.Findings))
 	}
@@ -113,7 +113,7 @@ func (l *Ledger) Say(ctx context.Context, host string, p fleet.Progress) error {
 	}
 	_, err = l.Pool.Exec(ctx, `INSERT INTO loopx_fleet.progress (request, host, state, said) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (request) DO UPDATE SET (state, said, changed_at) = (excluded.state, excluded.said, now())`, p.Request, host, string(p.State), text)
-	return refused(err)
+	return toRefusal(err)
 }
 
 // LargestBundle is how many bytes of evidence the database takes of a request.
@@ -124,18 +124,18 @@ const LargestBundle = 16 << 20
 func (l *Ledger) Keep(ctx context.Context, host, request, seal string, bundle []byte) error {
 	_, err := l.Pool.Exec(ctx, `INSERT INTO loopx_fleet.evidence (request, host, seal, bundle) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (request) DO UPDATE SET (seal, bundle, made_at) = (excluded.seal, excluded.bundle, now())`, request, host, seal, bundle)
-	return refused(err)
+	return toRefusal(err)
 }
 
 // Unseen are Goals that open requests of a host name and its reports do not.
 func (l *Ledger) Unseen(ctx context.Context, host string) ([]string, error) {
-	names, err := read[string](ctx, l.Pool, `SELECT DISTINCT to_jsonb(r.registry || '/' || r.goal_id) FROM loopx_fleet.request r WHERE r.host = $1 AND r.closed_at IS NULL
+	names, err := queryJSON[string](ctx, l.Pool, `SELECT DISTINCT to_jsonb(r.registry || '/' || r.goal_id) FROM loopx_fleet.request r WHERE r.host = $1 AND r.closed_at IS NULL
 		AND NOT EXISTS (SELECT FROM loopx_fleet.goal g WHERE (g.host, g.registry, g.goal_id) = (r.host, r.registry, r.goal_id)) ORDER BY 1`, host)
-	return names, refused(err)
+	return names, toRefusal(err)
 }
 
 // Kept reports whether the evidence of a request is stored. A server that took over may lack it.
 func (l *Ledger) Kept(ctx context.Context, request string) (kept bool, err error) {
 	err = l.Pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM loopx_fleet.evidence WHERE request = $1)", request).Scan(&kept)
-	return kept, refused(err)
+	return kept, toRefusal(err)
 }

@@ -13,77 +13,77 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// state is that of a request in lists and counts: package fleet, States.
-const state = `CASE WHEN p.state IN ('moved', 'settled') THEN CASE
+// requestStateSQL is that of a request in lists and counts: package fleet, States.
+const requestStateSQL = `CASE WHEN p.state IN ('moved', 'settled') THEN CASE
 		WHEN r.verb = 'cutover' AND EXISTS (SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id JOIN loopx_fleet.plan o ON o.name = b.plan
 			WHERE b.verb = 'rollback' AND q.state IN ('moved', 'settled')
 				AND (coalesce(o.reverts, b.plan), b.host, b.registry, b.goal_id) = (r.plan, r.host, r.registry, r.goal_id)) THEN 'taken_back'
 		WHEN EXISTS (SELECT FROM loopx_fleet.health f WHERE f.request = r.id AND f.failed) THEN 'unhealthy' ELSE p.state END
 	WHEN r.closed_at IS NULL THEN coalesce(p.state, 'waiting') ELSE 'skipped' END`
 
-// silent are the hosts for which fleet.HostState.Silent is true.
-const silent = `(SELECT a.host FROM loopx_fleet.agent a WHERE a.seen_at < now() - interval '2 minutes' OR a.seen_at < now() - interval '45 seconds' AND EXISTS (
+// silentHostsSQL are the hosts for which fleet.HostState.Silent is true.
+const silentHostsSQL = `(SELECT a.host FROM loopx_fleet.agent a WHERE a.seen_at < now() - interval '2 minutes' OR a.seen_at < now() - interval '45 seconds' AND EXISTS (
 	SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id
 	WHERE b.host = a.host AND b.closed_at IS NULL AND b.released_at IS NOT NULL AND q.state = 'running'))`
 
-// standing is that of Goal g now. Where its store takes writes, loopx-migrate's answer decides. Old bad news still
+// standingSQL is that of Goal g now. Where its store takes writes, loopx-migrate's answer decides. Old bad news still
 // stands, old good news does not.
-const standing = `CASE WHEN g.standing <> 'live' AND NOT (g.standing = 'unreadable' AND g.live AND g.agents_can_work <> '') THEN g.standing
+const standingSQL = `CASE WHEN g.standing <> 'live' AND NOT (g.standing = 'unreadable' AND g.live AND g.agents_can_work <> '') THEN g.standing
 	WHEN g.agents_can_work = 'no' THEN 'blocked'
-	WHEN g.agents_can_work = 'unknown' OR g.host IN ` + silent + ` THEN 'unknown' WHEN g.live THEN 'live' END`
+	WHEN g.agents_can_work = 'unknown' OR g.host IN ` + silentHostsSQL + ` THEN 'unknown' WHEN g.live THEN 'live' END`
 
-// stalls are the write stalls of all attempts in progress p, as column ms. Earlier agents report only the last one.
-const stalls = `LATERAL (SELECT value::bigint AS ms FROM jsonb_array_elements_text(coalesce(p.said->'stalls_ms', jsonb_build_array(p.said->'stall_ms')))) s`
+// stallsSQL are the write stalls of all attempts in progress p, as column ms. Earlier agents report only the last one.
+const stallsSQL = `LATERAL (SELECT value::bigint AS ms FROM jsonb_array_elements_text(coalesce(p.said->'stalls_ms', jsonb_build_array(p.said->'stall_ms')))) s`
 
-// entries are Goals with their newest request in short, as fleet.Entry has them. They are chosen before their
+// entriesQuery are Goals with their newest request in short, as fleet.Entry has them. They are chosen before their
 // requests are looked at: of a long list only the page that is shown.
-func entries(where, order string, offset, limit int) string {
-	return withMoves(fmt.Sprintf("SELECT * FROM loopx_fleet.goal g %s ORDER BY %s LIMIT %d OFFSET %d", where, order, limit, offset), "", order)
+func entriesQuery(where, order string, offset, limit int) string {
+	return withNewestRequest(fmt.Sprintf("SELECT * FROM loopx_fleet.goal g %s ORDER BY %s LIMIT %d OFFSET %d", where, order, limit, offset), "", order)
 }
 
-// withMoves adds to each of some Goals the newest of its requests r that meets a condition.
-func withMoves(goals, condition, order string) string {
-	return `SELECT to_jsonb(g) || jsonb_build_object('standing', coalesce(` + standing + `, 'unknown'), 'move', to_jsonb(m))
+// withNewestRequest adds to each of some Goals the newest of its requests r that meets a condition.
+func withNewestRequest(goals, condition, order string) string {
+	return `SELECT to_jsonb(g) || jsonb_build_object('standing', coalesce(` + standingSQL + `, 'unknown'), 'move', to_jsonb(m))
 		FROM (` + goals + `) g LEFT JOIN LATERAL (
-			SELECT r.id AS request, r.plan, r.verb, r.wave, ` + state + ` AS state,
+			SELECT r.id AS request, r.plan, r.verb, r.wave, ` + requestStateSQL + ` AS state,
 				coalesce(h.reason_code, p.said->>'reason_code') AS reason_code, coalesce(h.sentence, p.said->>'sentence') AS sentence,
-				(SELECT max(ms) FROM loopx_fleet.request t JOIN loopx_fleet.progress p ON p.request = t.id, ` + stalls + `
+				(SELECT max(ms) FROM loopx_fleet.request t JOIN loopx_fleet.progress p ON p.request = t.id, ` + stallsSQL + `
 					WHERE (t.host, t.registry, t.goal_id, t.plan) = (r.host, r.registry, r.goal_id, r.plan)) AS stall_ms
 			FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id LEFT JOIN loopx_fleet.health h ON h.request = r.id AND h.failed
 			WHERE r.host = g.host AND r.registry = g.registry AND r.goal_id = g.goal_id ` + condition + ` ORDER BY r.asked_at DESC LIMIT 1) m ON true
 		ORDER BY ` + order
 }
 
-// unknown are the Goals of Snapshot.Unknown, those that may be frozen first.
-const unknown = `SELECT to_jsonb(r) FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
-	WHERE r.plan = ANY($1) AND r.host IN ` + silent + ` AND (r.closed_at IS NULL AND p.state IN ('running', 'moved')
+// unknownGoalsQuery are the Goals of Snapshot.Unknown, those that may be frozen first.
+const unknownGoalsQuery = `SELECT to_jsonb(r) FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
+	WHERE r.plan = ANY($1) AND r.host IN ` + silentHostsSQL + ` AND (r.closed_at IS NULL AND p.state IN ('running', 'moved')
 		OR r.id IN (SELECT request FROM loopx_fleet.health WHERE pending))
 	ORDER BY p.state <> 'running', r.host, r.registry, r.goal_id LIMIT $2`
 
-// byKey ends each order, so that pages do not overlap.
-const byKey = "g.host, g.registry, g.goal_id"
+// orderByKey ends each order, so that pages do not overlap.
+const orderByKey = "g.host, g.registry, g.goal_id"
 
-const ofPlans = `FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE r.plan = ANY($1) AND r.replaced_by IS NULL `
+const fromPlanRequests = `FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE r.plan = ANY($1) AND r.replaced_by IS NULL `
 
-// moment lets several statements see the same.
-var moment = pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
+// readOnlySnapshot lets several statements see the same.
+var readOnlySnapshot = pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 
-// donePlans is how many plans that are over a snapshot has, so that its cost does not grow with them. One from which
+// maxDonePlans is how many plans that are over a snapshot has, so that its cost does not grow with them. One from which
 // Goals go back is not over.
-const donePlans = 5
+const maxDonePlans = 5
 
 // Snapshot looks at the whole fleet, at one moment. With a plan's name, its plans, stalls, trouble and
 // events are of that plan alone.
 func (l *Ledger) Snapshot(ctx context.Context, plan string) (fleet.Snapshot, error) {
 	var s fleet.Snapshot
-	err := pgx.BeginTxFunc(ctx, l.Pool, moment, func(tx pgx.Tx) (err error) {
-		if err = tx.QueryRow(ctx, "SELECT now(), "+served).Scan(&s.At, &s.Served); err != nil {
+	err := pgx.BeginTxFunc(ctx, l.Pool, readOnlySnapshot, func(tx pgx.Tx) (err error) {
+		if err = tx.QueryRow(ctx, "SELECT now(), "+serverRunsSQL).Scan(&s.At, &s.Served); err != nil {
 			return err
 		}
-		if s.Paused, err = l.paused(ctx, tx); err != nil {
+		if s.Paused, err = l.pausedQueues(ctx, tx); err != nil {
 			return err
 		}
-		if s.Plans, err = plansOf(ctx, tx, plan); err != nil {
+		if s.Plans, err = loadPlanStates(ctx, tx, plan); err != nil {
 			return err
 		}
 		names := make([]string, len(s.Plans))
@@ -95,25 +95,25 @@ func (l *Ledger) Snapshot(ctx context.Context, plan string) (fleet.Snapshot, err
 			return err
 		}
 		return errors.Join(
-			all(ctx, tx, &s.Goals, `SELECT to_jsonb(c) FROM (SELECT host, authority, `+standing+` AS standing, count(*) AS goals FROM loopx_fleet.goal g GROUP BY 1, 2, 3 ORDER BY 1, 2, 3) c`),
-			all(ctx, tx, &s.Frozen, entries("WHERE g.standing = 'frozen'", "g.frozen_since, "+byKey, 0, fleet.FrozenListed)),
-			all(ctx, tx, &s.Unknown, unknown, names, fleet.FrozenListed),
-			all(ctx, tx, &s.Hosts, hosts),
-			all(ctx, tx, &s.Trouble, trouble, names),
-			all(ctx, tx, &s.Events, "SELECT to_jsonb(e) FROM loopx_fleet.event e WHERE plan = ANY($1) ORDER BY id DESC LIMIT 20", names),
-			stallsOf(ctx, tx, &s.Stalls, names))
+			queryInto(ctx, tx, &s.Goals, `SELECT to_jsonb(c) FROM (SELECT host, authority, `+standingSQL+` AS standing, count(*) AS goals FROM loopx_fleet.goal g GROUP BY 1, 2, 3 ORDER BY 1, 2, 3) c`),
+			queryInto(ctx, tx, &s.Frozen, entriesQuery("WHERE g.standing = 'frozen'", "g.frozen_since, "+orderByKey, 0, fleet.FrozenListed)),
+			queryInto(ctx, tx, &s.Unknown, unknownGoalsQuery, names, fleet.FrozenListed),
+			queryInto(ctx, tx, &s.Hosts, hostsQuery),
+			queryInto(ctx, tx, &s.Trouble, troubleQuery, names),
+			queryInto(ctx, tx, &s.Events, "SELECT to_jsonb(e) FROM loopx_fleet.event e WHERE plan = ANY($1) ORDER BY id DESC LIMIT 20", names),
+			loadStalls(ctx, tx, &s.Stalls, names))
 	})
-	return s, refused(err)
+	return s, toRefusal(err)
 }
 
-// all reads the rows of a query of one column into a list.
-func all[T any](ctx context.Context, tx pgx.Tx, list *[]T, sql string, args ...any) (err error) {
-	*list, err = read[T](ctx, tx, sql, args...)
+// queryInto reads the rows of a query of one column into a list.
+func queryInto[T any](ctx context.Context, tx pgx.Tx, list *[]T, sql string, args ...any) (err error) {
+	*list, err = queryJSON[T](ctx, tx, sql, args...)
 	return err
 }
 
-// hosts reads River's table, because River's API lists jobs and cannot count them.
-const hosts = `SELECT coalesce(to_jsonb(a), '{}') || jsonb_build_object('host', h.name, 'jobs', j.jobs, 'moving', coalesce(m.moving, 0))
+// hostsQuery reads River's table, because River's API lists jobs and cannot count them.
+const hostsQuery = `SELECT coalesce(to_jsonb(a), '{}') || jsonb_build_object('host', h.name, 'jobs', j.jobs, 'moving', coalesce(m.moving, 0))
 	FROM loopx_fleet.host h LEFT JOIN loopx_fleet.agent a ON a.host = h.name
 	LEFT JOIN (SELECT queue, jsonb_object_agg(state, n) AS jobs FROM (SELECT queue, state, count(*) AS n FROM loopx_fleet_river.river_job
 		WHERE state IN ('available', 'pending', 'retryable', 'running', 'scheduled') GROUP BY 1, 2) c GROUP BY 1) j
@@ -121,8 +121,8 @@ const hosts = `SELECT coalesce(to_jsonb(a), '{}') || jsonb_build_object('host', 
 	LEFT JOIN (SELECT r.host, count(*) AS moving FROM loopx_fleet.progress p JOIN loopx_fleet.request r ON r.id = p.request
 		WHERE p.state = 'running' AND r.closed_at IS NULL AND r.released_at IS NOT NULL GROUP BY 1) m ON m.host = h.name ORDER BY h.name`
 
-// trouble has the requests that did not end as asked for, or wait for somebody.
-const trouble = `SELECT jsonb_build_object('plan', plan, 'state', state, 'reason_code', code, 'goals', goals,
+// troubleQuery has the requests that did not end as asked for, or wait for somebody.
+const troubleQuery = `SELECT jsonb_build_object('plan', plan, 'state', state, 'reason_code', code, 'goals', goals,
 		'goal', jsonb_build_object('host', one[1], 'registry', one[2], 'goal_id', one[3]), 'sentence', one[4])
 	FROM (SELECT plan, state, code, count(*) AS goals, min(ARRAY[host, registry, goal_id, sentence]) AS one FROM (
 		SELECT r.*, p.state, coalesce(p.said->>'reason_code', '') AS code, coalesce(p.said->>'sentence', '') AS sentence
@@ -131,12 +131,12 @@ const trouble = `SELECT jsonb_build_object('plan', plan, 'state', state, 'reason
 			OR p.state = 'moved' AND p.said->>'exit' <> '0' AND p.said->>'reason_code' NOT IN ('not_used_yet', 'already_authority', 'wrong_phase')
 				AND NOT EXISTS (SELECT FROM loopx_fleet.health h WHERE h.request = r.id AND h.failed))
 		UNION ALL
-		SELECT r.*, 'unhealthy', h.reason_code, h.sentence ` + gated + `AND h.failed AND r.plan = ANY($1)) t GROUP BY 1, 2, 3) c
+		SELECT r.*, 'unhealthy', h.reason_code, h.sentence ` + fromGatedRequests + `AND h.failed AND r.plan = ANY($1)) t GROUP BY 1, 2, 3) c
 	ORDER BY array_position(ARRAY['incident', 'unhealthy', 'differs', 'given_back', 'held', 'later'], state), goals DESC, plan, code`
 
-// plansOf are the plans of a snapshot with their waves, the newest first.
-func plansOf(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, error) {
-	plans, err := read[fleet.PlanState](ctx, tx, `SELECT loopx_fleet.shown(plan) || jsonb_build_object('gate', CASE WHEN phase <> 'done' THEN `+gate+` END,
+// loadPlanStates are the plans of a snapshot with their waves, the newest first.
+func loadPlanStates(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, error) {
+	plans, err := queryJSON[fleet.PlanState](ctx, tx, `SELECT loopx_fleet.shown(plan) || jsonb_build_object('gate', CASE WHEN phase <> 'done' THEN `+gateSQL+` END,
 			'released_at', (SELECT jsonb_object_agg(wave, at) FROM (SELECT wave, min(released_at) AS at FROM loopx_fleet.request r
 				WHERE r.plan = plan.name AND released_at IS NOT NULL GROUP BY 1) w),
 			'watched_since', (
@@ -144,8 +144,8 @@ func plansOf(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, er
 			WHERE r.plan = plan.name AND r.closed_at IS NULL AND d.state = 'moved'))
 		FROM loopx_fleet.plan WHERE CASE WHEN $1 <> '' THEN name = $1 ELSE phase <> 'done'
 		OR EXISTS (SELECT FROM loopx_fleet.request r WHERE r.plan = plan.name AND r.verb = 'rollback' AND r.closed_at IS NULL)
-		OR name IN (SELECT r.plan `+gated+`AND h.failed)
-		OR name IN (SELECT name FROM loopx_fleet.plan WHERE phase = 'done' ORDER BY made_at DESC LIMIT $2) END ORDER BY made_at DESC, name`, name, donePlans)
+		OR name IN (SELECT r.plan `+fromGatedRequests+`AND h.failed)
+		OR name IN (SELECT name FROM loopx_fleet.plan WHERE phase = 'done' ORDER BY made_at DESC LIMIT $2) END ORDER BY made_at DESC, name`, name, maxDonePlans)
 	if err != nil {
 		return nil, err
 	}
@@ -160,8 +160,8 @@ func plansOf(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, er
 		Plan string `json:"plan"`
 		fleet.Wave
 	}
-	waves, err := read[wave](ctx, tx, `SELECT jsonb_build_object('plan', plan, 'verb', verb, 'wave', wave, 'states', jsonb_object_agg(state, n))
-		FROM (SELECT r.plan, r.verb, r.wave, `+state+` AS state, count(*) AS n `+ofPlans+`GROUP BY 1, 2, 3, 4) c GROUP BY plan, verb, wave ORDER BY verb, wave`, names)
+	waves, err := queryJSON[wave](ctx, tx, `SELECT jsonb_build_object('plan', plan, 'verb', verb, 'wave', wave, 'states', jsonb_object_agg(state, n))
+		FROM (SELECT r.plan, r.verb, r.wave, `+requestStateSQL+` AS state, count(*) AS n `+fromPlanRequests+`GROUP BY 1, 2, 3, 4) c GROUP BY plan, verb, wave ORDER BY verb, wave`, names)
 	for _, w := range waves {
 		at := slices.Index(names, w.Plan)
 		plans[at].Waves = append(plans[at].Waves, w.Wave)
@@ -169,10 +169,10 @@ func plansOf(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, er
 	return plans, err
 }
 
-func stallsOf(ctx context.Context, tx pgx.Tx, s *fleet.Stalls, plans []string) error {
+func loadStalls(ctx context.Context, tx pgx.Tx, s *fleet.Stalls, plans []string) error {
 	s.Counts = make([]int, len(fleet.StallBounds)+1)
 	rows, err := tx.Query(ctx, `WITH stall AS MATERIALIZED (SELECT ms, CASE WHEN ms * 1000000 > nullif((n.limits->>'stall_ns')::bigint, 0) THEN ARRAY[r.host, r.registry, r.goal_id] END AS over
-			FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id JOIN loopx_fleet.plan n ON n.name = r.plan, `+stalls+`
+			FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id JOIN loopx_fleet.plan n ON n.name = r.plan, `+stallsSQL+`
 			WHERE r.plan = ANY($1) AND ms IS NOT NULL)
 		SELECT width_bucket(ms - 1, $2::bigint[]), count(*), sum(ms)::bigint, count(over), min(over),
 			(SELECT percentile_disc(ARRAY[0.5, 0.95, 1]) WITHIN GROUP (ORDER BY ms) FROM stall) FROM stall GROUP BY 1 ORDER BY 1`, plans, fleet.StallBounds)
@@ -195,38 +195,38 @@ func stallsOf(ctx context.Context, tx pgx.Tx, s *fleet.Stalls, plans []string) e
 	return err
 }
 
-// orders are what fleet.Orders mean.
-var orders = map[string]string{
+// sortOrderSQL are what fleet.Orders mean.
+var sortOrderSQL = map[string]string{
 	"goal": "", "frozen": "g.frozen_since, ", "size": "g.bytes DESC, ", "transactions": "g.transactions DESC, ", "changed": "g.changed_at DESC, ",
 }
 
 // Goals lists some of the Goals that a filter chooses, and says how many there are.
 func (l *Ledger) Goals(ctx context.Context, f fleet.Filter, order string, offset, limit int) (list []fleet.Entry, total int, err error) {
-	by, known := orders[order]
+	by, known := sortOrderSQL[order]
 	if !known {
 		return nil, 0, hold.Refuse(hold.KindUsage, "sort_unknown", "a list of Goals cannot be sorted by %q; choose one of %s", order, strings.Join(fleet.Orders, ", "))
 	}
-	where, args, err := conditions(f)
+	where, args, err := filterToSQL(f)
 	if err != nil {
 		return nil, 0, err
 	}
-	err = pgx.BeginTxFunc(ctx, l.Pool, moment, func(tx pgx.Tx) error {
+	err = pgx.BeginTxFunc(ctx, l.Pool, readOnlySnapshot, func(tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, "SELECT count(*) FROM loopx_fleet.goal g "+where, args...).Scan(&total); err != nil {
 			return err
 		}
-		return all(ctx, tx, &list, entries(where, by+byKey, offset, limit), args...)
+		return queryInto(ctx, tx, &list, entriesQuery(where, by+orderByKey, offset, limit), args...)
 	})
-	return list, total, refused(err)
+	return list, total, toRefusal(err)
 }
 
-// asked chooses Goals by their newest request. It is one subquery for all that is said of that: the database
+// newestRequestSQL chooses Goals by their newest request. It is one subquery for all that is said of that: the database
 // guesses badly how many Goals two of them leave.
-const asked = `(g.host, g.registry, g.goal_id) IN (SELECT r.host, r.registry, r.goal_id
+const newestRequestSQL = `(g.host, g.registry, g.goal_id) IN (SELECT r.host, r.registry, r.goal_id
 	FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE NOT EXISTS (
 		SELECT FROM loopx_fleet.request n WHERE n.host = r.host AND n.registry = r.registry AND n.goal_id = r.goal_id AND n.asked_at > r.asked_at)`
 
-// conditions are what a filter means.
-func conditions(f fleet.Filter) (where string, args []any, err error) {
+// filterToSQL are what a filter means.
+func filterToSQL(f fleet.Filter) (where string, args []any, err error) {
 	add := func(to *string, value, condition string) {
 		if value != "" {
 			args = append(args, value)
@@ -237,7 +237,7 @@ func conditions(f fleet.Filter) (where string, args []any, err error) {
 	add(&where, f.Host, "g.host = $%d")
 	add(&where, f.Registry, "g.registry = $%d")
 	add(&where, f.Authority, "g.authority = $%d")
-	add(&where, f.Hold, "(g.holds ? $%[1]d OR "+asked+` AND r.closed_at IS NULL AND p.state = 'held' AND (p.said->>'reason_code' = $%[1]d
+	add(&where, f.Hold, "(g.holds ? $%[1]d OR "+newestRequestSQL+` AND r.closed_at IS NULL AND p.state = 'held' AND (p.said->>'reason_code' = $%[1]d
 		OR p.said->'findings' @> jsonb_build_array(jsonb_build_object('code', $%[1]d::text)))))`)
 	add(&where, strings.ToLower(f.Text), "strpos(lower(g.host || '/' || g.registry || '/' || g.goal_id), $%d) > 0")
 	requests := ""
@@ -250,19 +250,19 @@ func conditions(f fleet.Filter) (where string, args []any, err error) {
 	switch {
 	case f.State == "":
 	case slices.Contains(fleet.Standings, fleet.Standing(f.State)):
-		add(&where, f.State, standing+" = $%d")
+		add(&where, f.State, standingSQL+" = $%d")
 	case slices.Contains(fleet.States, fleet.State(f.State)):
-		add(&requests, f.State, state+" = $%d")
+		add(&requests, f.State, requestStateSQL+" = $%d")
 	default:
-		return "", nil, hold.Refuse(hold.KindUsage, "state_unknown", "no Goal can be %q; choose one of %s", f.State, strings.Join(stateWords(), ", "))
+		return "", nil, hold.Refuse(hold.KindUsage, "state_unknown", "no Goal can be %q; choose one of %s", f.State, strings.Join(filterStateNames(), ", "))
 	}
 	if requests != "" {
-		where += " AND " + asked + requests + ")"
+		where += " AND " + newestRequestSQL + requests + ")"
 	}
 	return where, args, nil
 }
 
-func stateWords() (words []string) {
+func filterStateNames() (words []string) {
 	for _, s := range fleet.Standings {
 		words = append(words, string(s))
 	}
@@ -276,14 +276,14 @@ func stateWords() (words []string) {
 // it; one that went out of the list since has its key alone.
 func (l *Ledger) History(ctx context.Context, key fleet.Key) (fleet.Entry, []fleet.Item, error) {
 	args := []any{key.Host, key.Registry, key.Goal}
-	found, err := read[fleet.Entry](ctx, l.Pool, entries("WHERE g.host = $1 AND g.registry = $2 AND g.goal_id = $3", byKey, 0, 1), args...)
+	found, err := queryJSON[fleet.Entry](ctx, l.Pool, entriesQuery("WHERE g.host = $1 AND g.registry = $2 AND g.goal_id = $3", orderByKey, 0, 1), args...)
 	if err != nil {
-		return fleet.Entry{}, nil, refused(err)
+		return fleet.Entry{}, nil, toRefusal(err)
 	}
-	items, err := read[fleet.Item](ctx, l.Pool, item+"WHERE r.host = $1 AND r.registry = $2 AND r.goal_id = $3 ORDER BY r.asked_at DESC, r.id", args...)
+	items, err := queryJSON[fleet.Item](ctx, l.Pool, itemQuery+"WHERE r.host = $1 AND r.registry = $2 AND r.goal_id = $3 ORDER BY r.asked_at DESC, r.id", args...)
 	switch {
 	case err != nil:
-		return fleet.Entry{}, nil, refused(err)
+		return fleet.Entry{}, nil, toRefusal(err)
 	case len(found)+len(items) == 0:
 		return fleet.Entry{}, nil, hold.Refuse(hold.KindRefused, "goal_unknown", "the fleet has no Goal %s", key)
 	case len(found) == 0:
@@ -294,23 +294,23 @@ func (l *Ledger) History(ctx context.Context, key fleet.Key) (fleet.Entry, []fle
 
 // Record reads all that happened in a plan.
 func (l *Ledger) Record(ctx context.Context, plan string) (r fleet.Record, err error) {
-	err = pgx.BeginTxFunc(ctx, l.Pool, moment, func(tx pgx.Tx) error {
+	err = pgx.BeginTxFunc(ctx, l.Pool, readOnlySnapshot, func(tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, "SELECT now()").Scan(&r.At); err != nil {
 			return err
 		}
-		plans, err := plansOf(ctx, tx, plan)
+		plans, err := loadPlanStates(ctx, tx, plan)
 		if err != nil {
 			return err
 		}
 		r.Plan = plans[0]
 		return errors.Join(
-			stallsOf(ctx, tx, &r.Stalls, []string{plan}),
-			all(ctx, tx, &r.Goals, withMoves(`SELECT * FROM (SELECT DISTINCT host, registry, goal_id FROM loopx_fleet.request WHERE plan = $1) k
-				LEFT JOIN loopx_fleet.goal USING (host, registry, goal_id)`, "AND r.plan = $1", byKey), plan),
-			all(ctx, tx, &r.Requests, item+"WHERE r.plan = $1 ORDER BY r.wave, r.host, r.registry, r.goal_id, r.asked_at, r.id", plan),
-			all(ctx, tx, &r.Events, "SELECT to_jsonb(e) FROM loopx_fleet.event e WHERE plan = $1 ORDER BY id", plan))
+			loadStalls(ctx, tx, &r.Stalls, []string{plan}),
+			queryInto(ctx, tx, &r.Goals, withNewestRequest(`SELECT * FROM (SELECT DISTINCT host, registry, goal_id FROM loopx_fleet.request WHERE plan = $1) k
+				LEFT JOIN loopx_fleet.goal USING (host, registry, goal_id)`, "AND r.plan = $1", orderByKey), plan),
+			queryInto(ctx, tx, &r.Requests, itemQuery+"WHERE r.plan = $1 ORDER BY r.wave, r.host, r.registry, r.goal_id, r.asked_at, r.id", plan),
+			queryInto(ctx, tx, &r.Events, "SELECT to_jsonb(e) FROM loopx_fleet.event e WHERE plan = $1 ORDER BY id", plan))
 	})
-	return r, refused(err)
+	return r, toRefusal(err)
 }
 
 // Evidence returns the bundle of a request, packed as ZIP; nil where none was kept.
@@ -319,5 +319,5 @@ func (l *Ledger) Evidence(ctx context.Context, request string) (bundle []byte, e
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
-	return bundle, refused(err)
+	return bundle, toRefusal(err)
 }

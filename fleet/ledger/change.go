@@ -20,8 +20,8 @@ type Change struct {
 
 // Change changes a plan and what belongs to it, all or nothing.
 func (l *Ledger) Change(ctx context.Context, name string, change func(*Change) error) error {
-	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
-		plan, err := planOf(ctx, tx, name, "FOR UPDATE")
+	return toRefusal(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
+		plan, err := loadPlan(ctx, tx, name, "FOR UPDATE")
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (l *Ledger) Change(ctx context.Context, name string, change func(*Change) e
 
 // Draft makes a plan for some Goals. Their agents preview each one.
 func (l *Ledger) Draft(ctx context.Context, plan fleet.Plan, goals []fleet.Key) error {
-	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error { return l.draft(ctx, tx, plan, goals) }))
+	return toRefusal(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error { return l.draft(ctx, tx, plan, goals) }))
 }
 
 func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []fleet.Key) error {
@@ -60,7 +60,7 @@ func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []
 	if plan.Reverts != "" {
 		verb, what = fleet.Rollback, "roll back "+fleet.Goals(len(goals))+" of plan "+plan.Reverts
 	}
-	if err := c.ask(ctx, `INSERT INTO loopx_fleet.request AS r (plan, verb, host, registry, goal_id)
+	if err := c.enqueueReturned(ctx, `INSERT INTO loopx_fleet.request AS r (plan, verb, host, registry, goal_id)
 			SELECT $1, $3, host, registry, goal_id FROM jsonb_to_recordset($2::jsonb) AS k(host text, registry text, goal_id text)
 			RETURNING to_jsonb(r)`, plan.Name, keys, verb); err != nil {
 		return err
@@ -68,9 +68,9 @@ func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []
 	return c.Note(ctx, "planned to %s", what)
 }
 
-// ask makes jobs for the requests that a statement returns.
-func (c *Change) ask(ctx context.Context, sql string, args ...any) error {
-	requests, err := read[task](ctx, c.tx, sql, args...)
+// enqueueReturned makes jobs for the requests that a statement returns.
+func (c *Change) enqueueReturned(ctx context.Context, sql string, args ...any) error {
+	requests, err := queryJSON[task](ctx, c.tx, sql, args...)
 	if err != nil {
 		return err
 	}
@@ -114,19 +114,19 @@ func (c *Change) Approve(ctx context.Context, digest string) error {
 
 // Again closes requests and asks the same in new ones, with what was accepted. Agents look at them at once.
 func (c *Change) Again(ctx context.Context, why string, requests ...string) error {
-	return c.ask(ctx, "SELECT to_jsonb(r) FROM loopx_fleet.ask_again($1::uuid[], $2) r", requests, why)
+	return c.enqueueReturned(ctx, "SELECT to_jsonb(r) FROM loopx_fleet.ask_again($1::uuid[], $2) r", requests, why)
 }
 
 // AgainAll does that for all open requests of the plan.
 func (c *Change) AgainAll(ctx context.Context, why string) error {
-	return c.ask(ctx, `SELECT to_jsonb(r) FROM loopx_fleet.ask_again(
+	return c.enqueueReturned(ctx, `SELECT to_jsonb(r) FROM loopx_fleet.ask_again(
 		ARRAY (SELECT id FROM loopx_fleet.request WHERE plan = $1 AND closed_at IS NULL), $2) r`, c.Name, why)
 }
 
 // Accept asks again for the held requests whose agents listed acceptable holds of a kind, and accepts
 // exactly the listed ones. It returns how many holds and requests that were.
 func (c *Change) Accept(ctx context.Context, codes []string, owner, reason string) (holds, requests int, err error) {
-	ids, err := read[string](ctx, c.tx, `SELECT DISTINCT to_jsonb(r.id) `+listed, c.Name, codes)
+	ids, err := queryJSON[string](ctx, c.tx, `SELECT DISTINCT to_jsonb(r.id) `+fromAcceptableHolds, c.Name, codes)
 	if err != nil || len(ids) == 0 {
 		return 0, 0, err
 	}
@@ -139,16 +139,16 @@ func (c *Change) Accept(ctx context.Context, codes []string, owner, reason strin
 		return 0, 0, err
 	}
 	done, err := c.tx.Exec(ctx, `INSERT INTO loopx_fleet.accepted (request, code, record, owner, reason)
-		SELECT r.replaced_by, f.code, f.record, $3, $4 `+fromListed+`WHERE r.id = ANY ($1::uuid[]) AND f.code = ANY ($2) AND f.acceptable ON CONFLICT DO NOTHING`,
+		SELECT r.replaced_by, f.code, f.record, $3, $4 `+fromFindings+`WHERE r.id = ANY ($1::uuid[]) AND f.code = ANY ($2) AND f.acceptable ON CONFLICT DO NOTHING`,
 		ids, codes, owner, reason)
 	return int(done.RowsAffected()), len(ids), err
 }
 
-// fromListed has what the last answer for each request listed, which may be that for the request before it.
-const fromListed = `FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = coalesce((SELECT o.request FROM loopx_fleet.progress o WHERE o.request = r.id), r.listed),
+// fromFindings has what the last answer for each request listed, which may be that for the request before it.
+const fromFindings = `FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = coalesce((SELECT o.request FROM loopx_fleet.progress o WHERE o.request = r.id), r.listed),
 	LATERAL jsonb_to_recordset(nullif(p.said->'findings', 'null')) AS f(code text, record text, acceptable boolean) `
 
-const listed = fromListed + `WHERE r.plan = $1 AND r.closed_at IS NULL AND p.state = 'held' AND f.code = ANY ($2) AND f.acceptable`
+const fromAcceptableHolds = fromFindings + `WHERE r.plan = $1 AND r.closed_at IS NULL AND p.state = 'held' AND f.code = ANY ($2) AND f.acceptable`
 
 // Acceptable says of which kinds the agents listed holds in the open requests, and whether some can be accepted.
 func (c *Change) Acceptable(ctx context.Context) (map[string]bool, error) {
@@ -156,7 +156,7 @@ func (c *Change) Acceptable(ctx context.Context) (map[string]bool, error) {
 		Code string
 		May  bool
 	}
-	kinds, err := read[kind](ctx, c.tx, `SELECT jsonb_build_object('code', f.code, 'may', coalesce(bool_or(f.acceptable), false)) `+fromListed+`
+	kinds, err := queryJSON[kind](ctx, c.tx, `SELECT jsonb_build_object('code', f.code, 'may', coalesce(bool_or(f.acceptable), false)) `+fromFindings+`
 		WHERE r.plan = $1 AND r.closed_at IS NULL AND p.state = 'held' GROUP BY f.code`, c.Name)
 	all := map[string]bool{}
 	for _, k := range kinds {

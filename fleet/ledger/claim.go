@@ -32,32 +32,32 @@ func (l *Ledger) Claim(ctx context.Context, host, process string) (*Claim, error
 	config.RuntimeParams["application_name"] = "loopx-fleet agent " + process
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
-		return nil, refused(err)
+		return nil, toRefusal(err)
 	}
 	c := &Claim{conn, host}
 	// A pooler in transaction mode hands out the session that was used last, and would lose the lock with it.
 	var own, other int
 	if err := errors.Join(conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&own), l.Pool.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&other)); err != nil {
-		return nil, errors.Join(refused(err), c.Close())
+		return nil, errors.Join(toRefusal(err), c.Close())
 	} else if own == other {
-		return nil, errors.Join(errShared, c.Close())
+		return nil, errors.Join(errSharedSession, c.Close())
 	}
 	// A host that lost its power does not say so: its server has to notice within half a minute.
 	if _, err := conn.Exec(ctx, "SET tcp_keepalives_idle = 15; SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 3"); err != nil {
-		return nil, errors.Join(refused(err), c.Close())
+		return nil, errors.Join(toRefusal(err), c.Close())
 	}
 	var mine bool
 	if err := conn.QueryRow(ctx, "SELECT pg_try_advisory_lock("+lockKey+")", host).Scan(&mine); err != nil {
-		return nil, errors.Join(refused(err), c.Close())
+		return nil, errors.Join(toRefusal(err), c.Close())
 	}
 	if !mine {
-		return nil, errors.Join(c.taken(ctx, config.RuntimeParams["application_name"]), c.Close())
+		return nil, errors.Join(c.explainLockHolder(ctx, config.RuntimeParams["application_name"]), c.Close())
 	}
 	return c, nil
 }
 
-// taken says who has the lock.
-func (c *Claim) taken(ctx context.Context, name string) error {
+// explainLockHolder says who has the lock.
+func (c *Claim) explainLockHolder(ctx context.Context, name string) error {
 	var other string
 	var pid int
 	var since time.Time
@@ -66,11 +66,11 @@ func (c *Claim) taken(ctx context.Context, name string) error {
 		WHERE k.locktype = 'advisory' AND k.granted AND k.objsubid = 1 AND k.database = (SELECT oid FROM pg_database WHERE datname = current_database())
 			AND (k.classid::bigint << 32) | k.objid::bigint = `+lockKey, c.host).Scan(&pid, &other, &since, &from)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return refused(err)
+		return toRefusal(err)
 	}
 	if other == name {
 		_, err := c.conn.Exec(ctx, "SELECT pg_terminate_backend($1)", pid)
-		return errors.Join(hold.Refuse(hold.KindUnreachable, "host_taken", "the last connection of this agent is being ended"), refused(err))
+		return errors.Join(hold.Refuse(hold.KindUnreachable, "host_taken", "the last connection of this agent is being ended"), toRefusal(err))
 	}
 	where := "the machine of the database"
 	if from != nil {
@@ -92,7 +92,7 @@ func (c *Claim) Holds(ctx context.Context) bool {
 func (c *Claim) Speak(ctx context.Context, machine string, turn int64, step string) (int64, error) {
 	var next *int64
 	if err := c.conn.QueryRow(ctx, "SELECT loopx_fleet.speak($1, $2, $3)", machine, turn, step).Scan(&next); err != nil {
-		return 0, refused(err)
+		return 0, toRefusal(err)
 	}
 	if next == nil {
 		return 0, hold.Refuse(hold.KindRefused, "host_copied",
@@ -112,7 +112,7 @@ func (c *Claim) Close() error {
 func (l *Ledger) MoveHost(ctx context.Context, host string) error {
 	var known bool
 	if err := l.Pool.QueryRow(ctx, "SELECT loopx_fleet.host_moved($1)", host).Scan(&known); err != nil {
-		return refused(err)
+		return toRefusal(err)
 	}
 	if !known {
 		return hold.Refuse(hold.KindRefused, "host_unknown", "no agent has spoken for a host %q; nothing was changed", host)

@@ -37,7 +37,7 @@ var scripts = []string{schema, schema2, schema3, schema4}
 // make roles. It returns both versions, and 0 where there were no tables. One that was interrupted can run again:
 // River's tables come first, since an enum of theirs grows in a transaction of its own.
 func Install(ctx context.Context, url string) (from, to int, err error) {
-	settings, err := config(url)
+	settings, err := parseConfig(url)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -46,13 +46,13 @@ func Install(ctx context.Context, url string) (from, to int, err error) {
 		return 0, 0, err
 	}
 	defer l.Close()
-	from, err = l.known(ctx)
+	from, err = l.checkSchemaVersion(ctx)
 	if refusal, is := errors.AsType[*hold.Refusal](err); err != nil && (!is || refusal.Reason != "fleet_not_installed" && refusal.Reason != "fleet_older") {
 		return from, from, err
 	}
 	// River has versions of its own, and can need a migration when the fleet does not.
 	if err := l.installRiver(ctx, from); err != nil || from >= len(scripts) {
-		return from, from, refused(err)
+		return from, from, toRefusal(err)
 	}
 	err = pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
 		if from > 0 { // somebody else may be at it
@@ -68,7 +68,7 @@ func Install(ctx context.Context, url string) (from, to int, err error) {
 		_, err := tx.Exec(ctx, "UPDATE loopx_fleet.version SET version = greatest(version, $1)", len(scripts))
 		return err
 	})
-	return from, len(scripts), refused(err)
+	return from, len(scripts), toRefusal(err)
 }
 
 func (l *Ledger) installRiver(ctx context.Context, from int) error {
@@ -94,7 +94,7 @@ const riverGrants = `ALTER DEFAULT PRIVILEGES IN SCHEMA loopx_fleet_river GRANT 
 
 // AddHost binds a host to the role of its agent. Only the owner of the tables can.
 func (l *Ledger) AddHost(ctx context.Context, host, role string) error {
-	return refused(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
+	return toRefusal(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
 		added, err := tx.Exec(ctx, "INSERT INTO loopx_fleet.host (name, role) VALUES ($1, $2) ON CONFLICT DO NOTHING", host, role)
 		if server, is := errors.AsType[*pgconn.PgError](err); is && server.Code == "42501" {
 			return hold.Refuse(hold.KindRefused, "permission_denied", "only the owner of the fleet's tables, the role that ran install, can add a host; nothing was changed")
@@ -110,32 +110,32 @@ func (l *Ledger) AddHost(ctx context.Context, host, role string) error {
 	}))
 }
 
-// passing reports whether a code is one with which a server goes away, comes back or has no room for one more.
+// isTransientCode reports whether a code is one with which a server goes away, comes back or has no room for one more.
 // 25006 is that of a server that only reads, as one does after another took over.
-func passing(code string) bool {
+func isTransientCode(code string) bool {
 	return slices.Contains([]string{"08", "53", "57"}, code[:2]) || code == "25006"
 }
 
-var errShared = hold.Refuse(hold.KindRefused, "fleet_needs_session", "a connection pooler shares sessions of the fleet's database between clients; set pool_mode = session")
+var errSharedSession = hold.Refuse(hold.KindRefused, "fleet_needs_session", "a connection pooler shares sessions of the fleet's database between clients; set pool_mode = session")
 
-// sessionLost reports whether a prepared statement exists already or is missing, as when a pooler swaps sessions.
-func sessionLost(code string) bool { return code == "42P05" || code == "26000" }
+// isSessionSwapCode reports whether a prepared statement exists already or is missing, as when a pooler swaps sessions.
+func isSessionSwapCode(code string) bool { return code == "42P05" || code == "26000" }
 
-// refused puts an error of the server into words. The text of a server holds no secrets of ours.
-func refused(err error) error {
+// toRefusal puts an error of the server into words. The text of a server holds no secrets of ours.
+func toRefusal(err error) error {
 	var server *pgconn.PgError
 	var known *hold.Refusal
 	switch {
 	case err == nil || errors.As(err, &known):
 		return err
 	case !errors.As(err, &server):
-		return away(err)
+		return unreachableError(err)
 	case server.Code == "55P03":
 		return hold.Unreachable("lock_timeout", "somebody else changes the same in the database of the fleet", err)
-	case sessionLost(server.Code):
-		return errShared
-	case passing(server.Code):
-		return away(err)
+	case isSessionSwapCode(server.Code):
+		return errSharedSession
+	case isTransientCode(server.Code):
+		return unreachableError(err)
 	case server.Code == "42501":
 		return hold.Refuse(hold.KindRefused, "permission_denied", "the database refuses this to your role: %s; nothing was changed", server.Message)
 	case server.Code == "42704":

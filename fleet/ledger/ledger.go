@@ -22,15 +22,15 @@ import (
 
 // Ledger is an open database of a fleet.
 type Ledger struct {
-	Pool  *pgxpool.Pool
-	ahead atomic.Int64 // of the database's clock: this process's one, in nanoseconds and whole minutes
+	Pool      *pgxpool.Pool
+	clockSkew atomic.Int64 // of the database's clock: this process's one, in nanoseconds and whole minutes
 }
 
 // Open connects, and refuses a database that this release does not know. The URL is libpq's, best
 // without a password: PGPASSFILE, PGPASSWORD and service files count. Several hosts may be named, with
 // target_session_attrs=read-write, for a server that fails over.
 func Open(ctx context.Context, url string) (*Ledger, error) {
-	settings, err := config(url)
+	settings, err := parseConfig(url)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func Open(ctx context.Context, url string) (*Ledger, error) {
 
 // OpenAgent is Open with a single connection. With that of its Claim an agent holds two.
 func OpenAgent(ctx context.Context, url string) (*Ledger, error) {
-	settings, err := config(url)
+	settings, err := parseConfig(url)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func OpenAgent(ctx context.Context, url string) (*Ledger, error) {
 // As opens the same database as another role, so that the database checks and records what that person does.
 func (l *Ledger) As(ctx context.Context, name, password string) (*Ledger, error) {
 	settings := l.Pool.Config()
-	authenticate(settings.ConnConfig, name, password)
+	setCredentials(settings.ConnConfig, name, password)
 	settings.BeforeConnect = nil // a person's password is in no file
 	return open(ctx, settings)
 }
@@ -60,7 +60,7 @@ func open(ctx context.Context, settings *pgxpool.Config) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := l.known(ctx); err != nil {
+	if _, err := l.checkSchemaVersion(ctx); err != nil {
 		l.Close()
 		return nil, err
 	}
@@ -69,11 +69,11 @@ func open(ctx context.Context, settings *pgxpool.Config) (*Ledger, error) {
 
 // Check refuses what is no address of a database. It asks no server.
 func Check(url string) error {
-	_, err := config(url)
+	_, err := parseConfig(url)
 	return err
 }
 
-func config(url string) (*pgxpool.Config, error) {
+func parseConfig(url string) (*pgxpool.Config, error) {
 	if url == "" {
 		return nil, hold.Refuse(hold.KindUsage, "database_required", "which database? Give --database, or set LOOPX_FLEET_DATABASE")
 	}
@@ -92,7 +92,7 @@ func config(url string) (*pgxpool.Config, error) {
 	settings.ConnConfig.RuntimeParams["application_name"] = "loopx-fleet"
 	settings.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
 		// The files with the password and the certificates may have changed. If one is unreadable just now, its last content is still worth a try.
-		if now, err := config(url); err == nil {
+		if now, err := parseConfig(url); err == nil {
 			*next = *now.ConnConfig
 		}
 		return nil
@@ -111,19 +111,19 @@ func config(url string) (*pgxpool.Config, error) {
 
 func connect(ctx context.Context, settings *pgxpool.Config) (_ *Ledger, err error) {
 	l := &Ledger{}
-	settings.AfterConnect = l.compare
+	settings.AfterConnect = l.measureClockSkew
 	if l.Pool, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
-		return nil, away(err)
+		return nil, unreachableError(err)
 	}
 	return l, nil
 }
 
-// compare compares the clocks, with each new connection: a pool makes one every hour at least.
-func (l *Ledger) compare(ctx context.Context, conn *pgx.Conn) error {
+// measureClockSkew compares the clocks, with each new connection: a pool makes one every hour at least.
+func (l *Ledger) measureClockSkew(ctx context.Context, conn *pgx.Conn) error {
 	var there time.Time
 	err := conn.QueryRow(ctx, "SELECT now()").Scan(&there)
 	if err == nil {
-		l.ahead.Store(int64(now().Sub(there).Round(time.Minute)))
+		l.clockSkew.Store(int64(now().Sub(there).Round(time.Minute)))
 	}
 	return err
 }
@@ -132,11 +132,11 @@ func (l *Ledger) compare(ctx context.Context, conn *pgx.Conn) error {
 var now = time.Now
 
 // Now is the time by the clock of the database.
-func (l *Ledger) Now() time.Time { return now().Add(-time.Duration(l.ahead.Load())) }
+func (l *Ledger) Now() time.Time { return now().Add(-time.Duration(l.clockSkew.Load())) }
 
-// correct brings what a host says into the time of the database, where it stands.
-func (l *Ledger) correct(a *fleet.Agent, goals []fleet.Goal) {
-	ahead := time.Duration(l.ahead.Load())
+// correctForClockSkew brings what a host says into the time of the database, where it stands.
+func (l *Ledger) correctForClockSkew(a *fleet.Agent, goals []fleet.Goal) {
+	ahead := time.Duration(l.clockSkew.Load())
 	if ahead == 0 {
 		return
 	}
@@ -148,14 +148,14 @@ func (l *Ledger) correct(a *fleet.Agent, goals []fleet.Goal) {
 	}
 }
 
-// known returns the version of the tables, 0 where there are none. The error says why this release cannot use them.
-func (l *Ledger) known(ctx context.Context) (found int, err error) {
+// checkSchemaVersion returns the version of the tables, 0 where there are none. The error says why this release cannot use them.
+func (l *Ledger) checkSchemaVersion(ctx context.Context) (found int, err error) {
 	var oldest int
 	err = l.Pool.QueryRow(ctx, "SELECT version, oldest FROM loopx_fleet.version").Scan(&found, &oldest)
-	return found, usable(found, oldest, err)
+	return found, schemaVersionError(found, oldest, err)
 }
 
-func usable(found, oldest int, err error) error {
+func schemaVersionError(found, oldest int, err error) error {
 	var server *pgconn.PgError
 	switch {
 	case errors.As(err, &server) && (server.Code == "42P01" || server.Code == "3F000"):
@@ -164,10 +164,10 @@ func usable(found, oldest int, err error) error {
 		return hold.Refuse(hold.KindRefused, "permission_denied", "this role has no privileges in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator, or run: loopx-fleet host add")
 	case errors.As(err, &server) && server.Code[:2] == "28":
 		return hold.Refuse(hold.KindRefused, "sign_in_refused", "the database refused the login: %s", server.Message)
-	case errors.As(err, &server) && sessionLost(server.Code):
-		return refused(err)
+	case errors.As(err, &server) && isSessionSwapCode(server.Code):
+		return toRefusal(err)
 	case err != nil:
-		return away(err)
+		return unreachableError(err)
 	case oldest > len(scripts):
 		return hold.Refuse(hold.KindRefused, "fleet_newer", "the tables of this fleet need a newer loopx-fleet: one that knows version %d of them, and this one knows %d", oldest, len(scripts))
 	case found < len(scripts): // an agent waits for it
@@ -177,7 +177,7 @@ func usable(found, oldest int, err error) error {
 	return nil
 }
 
-func away(err error) error {
+func unreachableError(err error) error {
 	return hold.Unreachable("fleet_unreachable", "the fleet's database is unreachable", err)
 }
 
@@ -189,8 +189,8 @@ type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
-// read returns the rows of a query of one column, which is JSON with the names that T has.
-func read[T any](ctx context.Context, q querier, sql string, args ...any) ([]T, error) {
+// queryJSON returns the rows of a query of one column, which is JSON with the names that T has.
+func queryJSON[T any](ctx context.Context, q querier, sql string, args ...any) ([]T, error) {
 	rows, err := q.Query(ctx, sql, args...)
 	if err != nil {
 		return nil, err

@@ -12,72 +12,74 @@ import (
 // the same complaint comes once a minute. While the database is away, every complaint has that one reason, so
 // there is one line when it goes and one when it is back. It works until the context ends.
 func (l *Ledger) Quiet(ctx context.Context, log *slog.Logger) *slog.Logger {
-	return slog.New(quiet{log.Handler(), &outage{ctx: ctx, ledger: l, log: log, said: map[string]time.Time{}}})
+	return slog.New(quietHandler{log.Handler(), &outageTracker{ctx: ctx, ledger: l, log: log, loggedAt: map[string]time.Time{}}})
 }
 
-type quiet struct {
+type quietHandler struct {
 	slog.Handler
-	*outage
+	*outageTracker
 }
 
 // Enabled leaves out the news.
-func (q quiet) Enabled(ctx context.Context, level slog.Level) bool {
+func (q quietHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= slog.LevelWarn && q.Handler.Enabled(ctx, level)
 }
 
 // Handle leaves out what was just said, and what the database is the reason of.
-func (q quiet) Handle(ctx context.Context, r slog.Record) error {
+func (q quietHandler) Handle(ctx context.Context, r slog.Record) error {
 	var text strings.Builder
 	text.WriteString(r.Message)
 	r.Attrs(func(a slog.Attr) bool {
 		text.WriteString(a.String())
 		return true
 	})
-	if q.again(text.String(), r.Time) || q.away() {
+	if q.isRepeat(text.String(), r.Time) || q.isDatabaseDown() {
 		return nil
 	}
 	return q.Handler.Handle(ctx, r)
 }
 
 // WithAttrs keeps the rest as it is.
-func (q quiet) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return quiet{q.Handler.WithAttrs(attrs), q.outage}
+func (q quietHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return quietHandler{q.Handler.WithAttrs(attrs), q.outageTracker}
 }
 
 // WithGroup keeps the rest as it is.
-func (q quiet) WithGroup(name string) slog.Handler { return quiet{q.Handler.WithGroup(name), q.outage} }
+func (q quietHandler) WithGroup(name string) slog.Handler {
+	return quietHandler{q.Handler.WithGroup(name), q.outageTracker}
+}
 
-// outage knows whether the database is away.
-type outage struct {
+// outageTracker knows whether the database is away.
+type outageTracker struct {
 	ctx    context.Context //nolint:containedctx // a log has no other way to learn that its program ends
 	ledger *Ledger
 	log    *slog.Logger
 
-	mu   sync.Mutex
-	gone bool
-	said map[string]time.Time
+	mu       sync.Mutex
+	down     bool
+	loggedAt map[string]time.Time
 }
 
-func (o *outage) again(text string, now time.Time) bool {
+func (o *outageTracker) isRepeat(text string, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for old, at := range o.said {
+	for old, at := range o.loggedAt {
 		if now.Sub(at) >= time.Minute {
-			delete(o.said, old)
+			delete(o.loggedAt, old)
 		}
 	}
-	_, told := o.said[text]
+	_, told := o.loggedAt[text]
 	if !told {
-		o.said[text] = now
+		o.loggedAt[text] = now
 	}
 	return told
 }
 
-// away asks the database, unless it is known to be away.
-func (o *outage) away() bool {
+// isDatabaseDown asks the database, unless it is known to be away.
+func (o *outageTracker) isDatabaseDown() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.gone || o.ctx.Err() != nil {
+	if o.down || o.ctx.Err() != nil {
 		return true
 	}
 	err := o.ping()
@@ -86,18 +88,18 @@ func (o *outage) away() bool {
 	}
 	first, _, _ := strings.Cut(err.Error(), "\n") // a driver lists each address that it tried in a line of its own
 	o.log.Warn("the database does not answer", "cause", first)
-	o.gone = true
-	go o.wait()
+	o.down = true
+	go o.waitForRecovery()
 	return true
 }
 
-func (o *outage) ping() error {
+func (o *outageTracker) ping() error {
 	ctx, cancel := context.WithTimeout(o.ctx, 2*time.Second)
 	defer cancel()
 	return o.ledger.Pool.Ping(ctx)
 }
 
-func (o *outage) wait() {
+func (o *outageTracker) waitForRecovery() {
 	for pause := time.Second / 4; ; pause = min(2*pause, 5*time.Second) { // many hosts may ask a server that starts
 		select {
 		case <-o.ctx.Done():
@@ -109,7 +111,7 @@ func (o *outage) wait() {
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		o.gone = false
+		o.down = false
 		o.log.Info("the database answers again")
 		return
 	}

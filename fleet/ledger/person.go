@@ -18,7 +18,7 @@ type Person struct {
 	Operator bool // may change something, too
 }
 
-var wrong = hold.Refuse(hold.KindRefused, "sign_in_refused", "the database does not know this name with this password")
+var errWrongPassword = hold.Refuse(hold.KindRefused, "sign_in_refused", "the database does not know this name with this password")
 
 // SignIn connects as somebody, to see whether the database lets this name in with this password. A server
 // that asks for none, as many do on a Unix socket, proves nothing, and so nobody can sign in there.
@@ -26,28 +26,28 @@ func (l *Ledger) SignIn(ctx context.Context, name, password string) (Person, err
 	// An empty password proves nothing to some directories that a server may ask; a zero byte would end the
 	// name in the message to the server, and begin a setting.
 	if name == "" || password == "" || strings.ContainsRune(name+password, 0) {
-		return Person{}, wrong
+		return Person{}, errWrongPassword
 	}
 	config := l.Pool.Config().ConnConfig
-	authenticate(config, name, password)
+	setCredentials(config, name, password)
 	conn, err := pgx.ConnectConfig(ctx, config)
 	var server *pgconn.PgError
 	switch {
 	case errors.As(err, &server) && (server.Code[:2] == "28" || server.Code == "08P01"): // wrong, or no such role; PgBouncer answers 08P01
-		return Person{}, wrong
+		return Person{}, errWrongPassword
 	case err != nil && strings.Contains(err.Error(), "require_auth"):
 		return Person{}, hold.Refuse(hold.KindRefused, "sign_in_impossible",
 			"the database asks this server for no password, so that nobody can prove who they are; give --database an address with a host name")
 	case err != nil:
-		return Person{}, away(err)
+		return Person{}, unreachableError(err)
 	}
 	if err := conn.Close(ctx); err != nil {
-		return Person{}, away(err)
+		return Person{}, unreachableError(err)
 	}
 	return l.Person(ctx, name)
 }
 
-func authenticate(config *pgx.ConnConfig, name, password string) {
+func setCredentials(config *pgx.ConnConfig, name, password string) {
 	config.Database = cmp.Or(config.Database, config.User)
 	config.User, config.Password, config.RequireAuth = name, password, "scram-sha-256,md5,password"
 }
@@ -56,7 +56,7 @@ func authenticate(config *pgx.ConnConfig, name, password string) {
 func (l *Ledger) Me(ctx context.Context) (Person, error) {
 	var name string
 	if err := l.Pool.QueryRow(ctx, "SELECT session_user").Scan(&name); err != nil {
-		return Person{}, refused(err)
+		return Person{}, toRefusal(err)
 	}
 	return l.Person(ctx, name)
 }
@@ -71,7 +71,7 @@ func (l *Ledger) Person(ctx context.Context, name string) (Person, error) {
 	case errors.Is(err, pgx.ErrNoRows) || err == nil && !p.Operator && !viewer:
 		return Person{}, hold.Refuse(hold.KindRefused, "permission_denied", "%s has no privileges in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator", name)
 	case err != nil:
-		return Person{}, refused(err)
+		return Person{}, toRefusal(err)
 	}
 	return p, nil
 }

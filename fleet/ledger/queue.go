@@ -34,20 +34,20 @@ type Client = river.Client[pgx.Tx]
 // database can send them, and one of them pauses the queues of all hosts.
 func (l *Ledger) Client(config river.Config) (*Client, error) {
 	config.Schema, config.PollOnly = riverSchema, true
-	config.Hooks = append(slices.Clone(config.Hooks), river.HookWorkEndFunc(l.unskew))
+	config.Hooks = append(slices.Clone(config.Hooks), river.HookWorkEndFunc(l.correctSnooze))
 	return river.NewClient(riverpgxv5.New(l.Pool), &config)
 }
 
-// unskew corrects a snooze for a wrong clock: River computes its end on the host and compares it in the database.
-func (l *Ledger) unskew(_ context.Context, _ *rivertype.JobRow, err error) error {
+// correctSnooze corrects a snooze for a wrong clock: River computes its end on the host and compares it in the database.
+func (l *Ledger) correctSnooze(_ context.Context, _ *rivertype.JobRow, err error) error {
 	if snooze, is := errors.AsType[*rivertype.JobSnoozeError](err); is {
-		return &rivertype.JobSnoozeError{Duration: snooze.Duration - time.Duration(l.ahead.Load())}
+		return &rivertype.JobSnoozeError{Duration: snooze.Duration - time.Duration(l.clockSkew.Load())}
 	}
 	return err
 }
 
-// paused are the names of the paused queues.
-func (l *Ledger) paused(ctx context.Context, tx pgx.Tx) (names []string, err error) {
+// pausedQueues are the names of the paused queues.
+func (l *Ledger) pausedQueues(ctx context.Context, tx pgx.Tx) (names []string, err error) {
 	client, err := l.Client(river.Config{})
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (l *Ledger) enqueue(ctx context.Context, tx pgx.Tx, requests []task) error 
 	jobs := make([]river.InsertManyParams, len(requests))
 	for i, r := range requests {
 		jobs[i] = river.InsertManyParams{Args: Job{r.ID, r.Run, r.String()}, InsertOpts: &river.InsertOpts{
-			Queue: fleet.Queue(r.Host), Priority: priority(r.Request), UniqueOpts: river.UniqueOpts{ByArgs: true, ByState: underWay},
+			Queue: fleet.Queue(r.Host), Priority: jobPriority(r.Request), UniqueOpts: river.UniqueOpts{ByArgs: true, ByState: unfinishedJobStates},
 		}}
 	}
 	for batch := range slices.Chunk(jobs, 5000) {
@@ -95,9 +95,9 @@ func (l *Ledger) enqueue(ctx context.Context, tx pgx.Tx, requests []task) error 
 	return nil
 }
 
-// priority is that of a request's job, 1 for the most urgent. The previews of a large plan take a host hours, and a
+// jobPriority is that of a request's job, 1 for the most urgent. The previews of a large plan take a host hours, and a
 // way back must not wait for them.
-func priority(r fleet.Request) int {
+func jobPriority(r fleet.Request) int {
 	switch {
 	case r.Verb == fleet.Rollback:
 		return 1
@@ -107,7 +107,7 @@ func priority(r fleet.Request) int {
 	return 3
 }
 
-// underWay are the states of a job that will still run, or runs.
-var underWay = []rivertype.JobState{
+// unfinishedJobStates are the states of a job that will still run, or runs.
+var unfinishedJobStates = []rivertype.JobState{
 	rivertype.JobStateAvailable, rivertype.JobStatePending, rivertype.JobStateRetryable, rivertype.JobStateRunning, rivertype.JobStateScheduled,
 }

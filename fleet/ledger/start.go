@@ -11,19 +11,19 @@ import (
 
 // Plan returns a plan by its name.
 func (l *Ledger) Plan(ctx context.Context, name string) (fleet.Plan, error) {
-	plan, err := planOf(ctx, l.Pool, name, "")
-	return plan, refused(err)
+	plan, err := loadPlan(ctx, l.Pool, name, "")
+	return plan, toRefusal(err)
 }
 
 // Knows reports whether the fleet has a host.
 func (l *Ledger) Knows(ctx context.Context, host string) (known bool, err error) {
 	err = l.Pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM loopx_fleet.host WHERE name = $1)", host).Scan(&known)
-	return known, refused(err)
+	return known, toRefusal(err)
 }
 
 // Candidates are the Goals that a filter chooses, or those that are named, in the order of their keys.
 func (l *Ledger) Candidates(ctx context.Context, f fleet.Filter, named []fleet.Key) ([]fleet.Candidate, error) {
-	where, args, err := conditions(f)
+	where, args, err := filterToSQL(f)
 	if err != nil {
 		return nil, err
 	}
@@ -36,21 +36,21 @@ func (l *Ledger) Candidates(ctx context.Context, f fleet.Filter, named []fleet.K
 		where += fmt.Sprintf(` AND (g.host, g.registry, g.goal_id) IN (
 			SELECT host, registry, goal_id FROM jsonb_to_recordset($%d::jsonb) AS k(host text, registry text, goal_id text))`, len(args))
 	}
-	list, err := read[fleet.Candidate](ctx, l.Pool, `SELECT jsonb_build_object('host', g.host, 'registry', g.registry, 'goal_id', g.goal_id,
+	list, err := queryJSON[fleet.Candidate](ctx, l.Pool, `SELECT jsonb_build_object('host', g.host, 'registry', g.registry, 'goal_id', g.goal_id,
 			'authority', g.authority, 'standing', g.standing, 'plan', (SELECT min(o.plan) FROM loopx_fleet.request o
 				WHERE (o.host, o.registry, o.goal_id) = (g.host, g.registry, g.goal_id) AND o.closed_at IS NULL))
 		FROM loopx_fleet.goal g `+where+` ORDER BY g.host, g.registry, g.goal_id`, args...)
-	return list, refused(err)
+	return list, toRefusal(err)
 }
 
-// laid gives each open request of a plan its wave: the smallest Goal of each host comes first, then the
+// waveLayoutQuery gives each open request of a plan its wave: the smallest Goal of each host comes first, then the
 // second smallest, so that a wave has Goals of as many hosts as it can. $2 are the places at which waves end.
-const laid = `SELECT id, host, registry, goal_id, bytes, place, (SELECT count(*) + 1 FROM unnest($2::int[]) AS ends WHERE ends < place) AS wave
+const waveLayoutQuery = `SELECT id, host, registry, goal_id, bytes, place, (SELECT count(*) + 1 FROM unnest($2::int[]) AS ends WHERE ends < place) AS wave
 	FROM (SELECT *, row_number() OVER (ORDER BY turn, bytes, host COLLATE "C") AS place
 		FROM (SELECT *, row_number() OVER (PARTITION BY host ORDER BY bytes, registry COLLATE "C", goal_id COLLATE "C") AS turn
-			FROM (SELECT r.id, r.host, r.registry, r.goal_id, coalesce((p.said->>'bytes')::bigint, 0) AS bytes ` + openOf + `) a) b) c`
+			FROM (SELECT r.id, r.host, r.registry, r.goal_id, coalesce((p.said->>'bytes')::bigint, 0) AS bytes ` + fromOpenRequests + `) a) b) c`
 
-func ends(sizes []int) []int {
+func cumulativeSizes(sizes []int) []int {
 	all, end := make([]int, len(sizes)), 0
 	for i, size := range sizes {
 		end += size
@@ -61,18 +61,18 @@ func ends(sizes []int) []int {
 
 // Lots are the waves that Begin would make.
 func (v *View) Lots(ctx context.Context, sizes []int) ([]fleet.Lot, error) {
-	return read[fleet.Lot](ctx, v.tx, `SELECT jsonb_build_object('wave', wave, 'goals', count(*), 'hosts', count(DISTINCT host), 'bytes', sum(bytes),
+	return queryJSON[fleet.Lot](ctx, v.tx, `SELECT jsonb_build_object('wave', wave, 'goals', count(*), 'hosts', count(DISTINCT host), 'bytes', sum(bytes),
 			'first', to_jsonb((array_agg(host || '/' || registry || '/' || goal_id ORDER BY place))[1:3]))
-		FROM (`+laid+`) l GROUP BY wave ORDER BY wave`, v.Name, ends(sizes))
+		FROM (`+waveLayoutQuery+`) l GROUP BY wave ORDER BY wave`, v.Name, cumulativeSizes(sizes))
 }
 
-// served is whether a server of the fleet runs: one that was killed counts for some seconds more. River has
+// serverRunsSQL is whether a server of the fleet runs: one that was killed counts for some seconds more. River has
 // no stable API that names its leader.
-const served = "EXISTS (SELECT FROM loopx_fleet_river.river_leader WHERE expires_at > now())"
+const serverRunsSQL = "EXISTS (SELECT FROM loopx_fleet_river.river_leader WHERE expires_at > now())"
 
 // Served reports whether a server of the fleet runs.
 func (v *View) Served(ctx context.Context) (runs bool, err error) {
-	err = v.tx.QueryRow(ctx, "SELECT "+served).Scan(&runs)
+	err = v.tx.QueryRow(ctx, "SELECT "+serverRunsSQL).Scan(&runs)
 	return runs, err
 }
 
@@ -82,7 +82,7 @@ func (v *View) Rivals(ctx context.Context) (map[string]int, error) {
 		Plan  string
 		Goals int
 	}
-	rivals, err := read[rival](ctx, v.tx, `SELECT jsonb_build_object('plan', o.plan, 'goals', count(*)) FROM loopx_fleet.request r
+	rivals, err := queryJSON[rival](ctx, v.tx, `SELECT jsonb_build_object('plan', o.plan, 'goals', count(*)) FROM loopx_fleet.request r
 		JOIN loopx_fleet.request o ON (o.host, o.registry, o.goal_id) = (r.host, r.registry, r.goal_id) AND o.plan <> r.plan
 			AND o.closed_at IS NULL AND (o.wave > 0 OR o.released_at IS NOT NULL)
 		WHERE r.plan = $1 AND r.closed_at IS NULL AND (o.plan, o.verb) <> ($2, 'cutover') GROUP BY o.plan`, v.Name, v.Reverts)
@@ -96,10 +96,10 @@ func (v *View) Rivals(ctx context.Context) (map[string]int, error) {
 // Begin lays out the waves of a plan and starts it. The digest is that of what starts.
 func (c *Change) Begin(ctx context.Context, sizes []int, digest string) error {
 	// Goals that are still being watched pass from their plan to the one that rolls them back.
-	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.request r SET closed_at = now(), closed_why = 'moved back' WHERE r.closed_at IS NULL AND "+reverted, c.Name, c.Reverts); err != nil {
+	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.request r SET closed_at = now(), closed_why = 'moved back' WHERE r.closed_at IS NULL AND "+revertedRequestsSQL, c.Name, c.Reverts); err != nil {
 		return err
 	}
-	if _, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.request r SET wave = l.wave FROM (`+laid+`) l WHERE l.id = r.id`, c.Name, ends(sizes)); err != nil {
+	if _, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.request r SET wave = l.wave FROM (`+waveLayoutQuery+`) l WHERE l.id = r.id`, c.Name, cumulativeSizes(sizes)); err != nil {
 		return err
 	}
 	// An approval of another digest, in a plan that asks for none, is taken off the record.
@@ -115,7 +115,7 @@ func (v *View) Returning(ctx context.Context, wave int, goal *fleet.Key) ([]flee
 	if goal != nil {
 		where, args = "AND (r.host, r.registry, r.goal_id) = ($2, $3, $4)", []any{v.Name, goal.Host, goal.Registry, goal.Goal}
 	}
-	return read[fleet.Item](ctx, v.tx, item+`WHERE r.plan = $1 AND r.verb = 'cutover' AND p.state IN ('moved', 'settled') AND r.replaced_by IS NULL `+where+`
+	return queryJSON[fleet.Item](ctx, v.tx, itemQuery+`WHERE r.plan = $1 AND r.verb = 'cutover' AND p.state IN ('moved', 'settled') AND r.replaced_by IS NULL `+where+`
 		AND NOT EXISTS (SELECT FROM loopx_fleet.request n LEFT JOIN loopx_fleet.progress q ON q.request = n.id
 			WHERE (n.host, n.registry, n.goal_id) = (r.host, r.registry, r.goal_id) AND n.id <> r.id AND n.released_at > r.released_at
 			AND (n.closed_at IS NULL AND (n.plan = r.plan AND q.state = 'held') IS NOT TRUE OR q.state IN ('running', 'moved', 'settled'))) ORDER BY r.host, r.registry, r.goal_id`, args...)
@@ -123,27 +123,27 @@ func (v *View) Returning(ctx context.Context, wave int, goal *fleet.Key) ([]flee
 
 // Waiting are the requests of other plans that wait for their wave to move the Goals of these.
 func (v *View) Waiting(ctx context.Context, requests []string) ([]fleet.Item, error) {
-	return read[fleet.Item](ctx, v.tx, item+`WHERE r.plan <> $1 AND r.closed_at IS NULL AND r.wave > 0 AND (r.host, r.registry, r.goal_id) IN (
+	return queryJSON[fleet.Item](ctx, v.tx, itemQuery+`WHERE r.plan <> $1 AND r.closed_at IS NULL AND r.wave > 0 AND (r.host, r.registry, r.goal_id) IN (
 			SELECT host, registry, goal_id FROM loopx_fleet.request WHERE id = ANY ($2::uuid[])) ORDER BY r.plan, r.host, r.registry, r.goal_id`, v.Name, requests)
 }
 
 // Staying counts by state what a wave has beside some of its requests.
 func (v *View) Staying(ctx context.Context, wave int, but []string) (map[fleet.State]int, error) {
-	return v.count(ctx, `SELECT `+state+`, count(*) FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id
+	return v.queryStateCounts(ctx, `SELECT `+requestStateSQL+`, count(*) FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id
 		WHERE r.plan = $1 AND r.wave = $2 AND $2 > 0 AND r.replaced_by IS NULL AND r.verb = 'cutover' AND r.id <> ALL ($3::uuid[]) GROUP BY 1`, v.Name, wave, but)
 }
 
 // Return asks for Goals to be moved back, at once.
 func (c *Change) Return(ctx context.Context, requests []string) error {
-	if err := errors.Join(c.Skip(ctx, "moved back", requests...), c.dropHeld(ctx, requests, "requested again")); err != nil {
+	if err := errors.Join(c.Skip(ctx, "moved back", requests...), c.closeHeldRollbacks(ctx, requests, "requested again")); err != nil {
 		return err
 	}
-	return c.ask(ctx, `INSERT INTO loopx_fleet.request AS n (plan, verb, host, registry, goal_id, wave, released_at)
+	return c.enqueueReturned(ctx, `INSERT INTO loopx_fleet.request AS n (plan, verb, host, registry, goal_id, wave, released_at)
 		SELECT plan, 'rollback', host, registry, goal_id, wave, now() FROM loopx_fleet.request WHERE id = ANY ($1::uuid[]) RETURNING to_jsonb(n)`, requests)
 }
 
-// dropHeld closes the plan's held rollbacks of the Goals of some requests.
-func (c *Change) dropHeld(ctx context.Context, requests []string, why string) error {
+// closeHeldRollbacks closes the plan's held rollbacks of the Goals of some requests.
+func (c *Change) closeHeldRollbacks(ctx context.Context, requests []string, why string) error {
 	_, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.request SET closed_at = now(), closed_why = $3 WHERE plan = $1 AND verb = 'rollback' AND closed_at IS NULL
 		AND (host, registry, goal_id) IN (SELECT host, registry, goal_id FROM loopx_fleet.request WHERE id = ANY ($2::uuid[]))`, c.Name, requests, why)
 	return err
@@ -151,7 +151,7 @@ func (c *Change) dropHeld(ctx context.Context, requests []string, why string) er
 
 // DraftRollback makes a plan that rolls back the Goals of some requests of this one.
 func (c *Change) DraftRollback(ctx context.Context, plan fleet.Plan, requests []string, goals []fleet.Key) error {
-	if err := c.dropHeld(ctx, requests, "taken over by plan "+plan.Name); err != nil {
+	if err := c.closeHeldRollbacks(ctx, requests, "taken over by plan "+plan.Name); err != nil {
 		return err
 	}
 	return c.ledger.draft(ctx, c.tx, plan, goals)
@@ -164,11 +164,11 @@ func (v *View) RollbackName(ctx context.Context) (name string, err error) {
 	return name, err
 }
 
-// reverted narrows requests r to the migrations that rollback plan $1 undoes in plan $2.
-const reverted = `r.plan = $2 AND r.verb = 'cutover' AND r.replaced_by IS NULL AND (r.host, r.registry, r.goal_id) IN (
+// revertedRequestsSQL narrows requests r to the migrations that rollback plan $1 undoes in plan $2.
+const revertedRequestsSQL = `r.plan = $2 AND r.verb = 'cutover' AND r.replaced_by IS NULL AND (r.host, r.registry, r.goal_id) IN (
 	SELECT host, registry, goal_id FROM loopx_fleet.request WHERE plan = $1 AND closed_at IS NULL)`
 
 // Overtaken are the Goals of a rollback plan that have moved since it was drafted.
 func (v *View) Overtaken(ctx context.Context) ([]fleet.Key, error) {
-	return read[fleet.Key](ctx, v.tx, "SELECT to_jsonb(r) FROM loopx_fleet.request r WHERE "+reverted+" AND "+movedSince+" ORDER BY host, registry, goal_id", v.Name, v.Reverts)
+	return queryJSON[fleet.Key](ctx, v.tx, "SELECT to_jsonb(r) FROM loopx_fleet.request r WHERE "+revertedRequestsSQL+" AND "+movedSinceSQL+" ORDER BY host, registry, goal_id", v.Name, v.Reverts)
 }

@@ -12,8 +12,8 @@ import (
 
 // Running are the names of the plans that run.
 func (l *Ledger) Running(ctx context.Context) ([]string, error) {
-	names, err := read[string](ctx, l.Pool, "SELECT to_jsonb(name) FROM loopx_fleet.plan WHERE phase = 'running' ORDER BY began_at, name")
-	return names, refused(err)
+	names, err := queryJSON[string](ctx, l.Pool, "SELECT to_jsonb(name) FROM loopx_fleet.plan WHERE phase = 'running' ORDER BY began_at, name")
+	return names, toRefusal(err)
 }
 
 // Sweep stops plans that ran in an earlier life of the database, closes the requests that are settled, and has moved
@@ -24,16 +24,16 @@ func (l *Ledger) Sweep(ctx context.Context) error {
 	var errs []error
 	run := func(sql string, args ...any) {
 		_, err := l.Pool.Exec(ctx, sql, args...)
-		errs = append(errs, refused(err))
+		errs = append(errs, toRefusal(err))
 	}
-	run(outlived)
-	run(settled)
-	run(superseded)
-	run(advanced)
-	requests, err := read[task](ctx, l.Pool, lost)
-	errs = append(errs, refused(err))
-	checks, err := read[task](ctx, l.Pool, recheck(broken))
-	errs = append(errs, refused(err))
+	run(stopPlansAfterFailoverSQL)
+	run(closeSettledSQL)
+	run(withdrawStaleChecksSQL)
+	run(deleteAdvanceJobsSQL)
+	requests, err := queryJSON[task](ctx, l.Pool, missingJobsQuery)
+	errs = append(errs, toRefusal(err))
+	checks, err := queryJSON[task](ctx, l.Pool, requestHealthChecksSQL(reportedBrokenSQL))
+	errs = append(errs, toRefusal(err))
 	hosts := map[string][]task{}
 	for _, r := range slices.Concat(requests, checks) {
 		if r.Cancelled {
@@ -44,29 +44,29 @@ func (l *Ledger) Sweep(ctx context.Context) error {
 	}
 	for _, requests := range hosts {
 		err := pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error { return l.enqueue(ctx, tx, requests) })
-		errs = append(errs, refused(err))
+		errs = append(errs, toRefusal(err))
 	}
 	return errors.Join(errs...)
 }
 
-// advanced removes the server's own jobs, one each second, which would bury those of the Goals in River's list.
-const advanced = `DELETE FROM loopx_fleet_river.river_job WHERE kind = 'loopx_fleet_advance' AND state = 'completed'`
+// deleteAdvanceJobsSQL removes the server's own jobs, one each second, which would bury those of the Goals in River's list.
+const deleteAdvanceJobsSQL = `DELETE FROM loopx_fleet_river.river_job WHERE kind = 'loopx_fleet_advance' AND state = 'completed'`
 
-const outlived = `WITH older AS (UPDATE loopx_fleet.plan p SET phase = 'stopped', why = loopx_fleet.shown(p)->>'why'
+const stopPlansAfterFailoverSQL = `WITH older AS (UPDATE loopx_fleet.plan p SET phase = 'stopped', why = loopx_fleet.shown(p)->>'why'
 		WHERE phase = 'running' AND life <> loopx_fleet.life() RETURNING name, why)
 	INSERT INTO loopx_fleet.event (plan, what) SELECT name, 'stopped: ' || why FROM older`
 
-const settled = `UPDATE loopx_fleet.request SET closed_at = now(), closed_why = 'settled' WHERE id IN (
+const closeSettledSQL = `UPDATE loopx_fleet.request SET closed_at = now(), closed_why = 'settled' WHERE id IN (
 	SELECT r.id FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
 	WHERE p.state = 'settled' AND r.closed_at IS NULL AND r.released_at IS NOT NULL FOR NO KEY UPDATE OF r SKIP LOCKED)`
 
-// lost are the requests that need a job and have none. In a stopped plan these are immediate rollbacks and Goals that
+// missingJobsQuery are the requests that need a job and have none. In a stopped plan these are immediate rollbacks and Goals that
 // have begun to move: agents begin nothing else there. In a draft they are those that no preview has answered for.
 //
 // It reads River's table, because River's API cannot list the jobs that are missing. A job that was running before its
 // agent's session began counts as missing: River rescues it only after the job timeout, which has to outlast the
 // longest migration. A cancellation does not apply to a Goal that may be frozen.
-const lost = `SELECT to_jsonb(r) || jsonb_build_object('run', 'session ' || extract(epoch FROM a.since),
+const missingJobsQuery = `SELECT to_jsonb(r) || jsonb_build_object('run', 'session ' || extract(epoch FROM a.since),
 		'cancelled', r.state NOT IN ('running', 'incident') AND (SELECT j.state = 'cancelled' FROM loopx_fleet_river.river_job j
 			WHERE j.args->>'request' = r.id::text AND j.kind = 'loopx_fleet_request' ORDER BY j.id DESC LIMIT 1))
 	FROM (
@@ -92,7 +92,7 @@ func (v *View) Begun(ctx context.Context) (begun map[fleet.State]int, waiting in
 		WHERE plan = $1 AND closed_at IS NULL AND released_at IS NULL`, v.Name).Scan(&waiting); err != nil {
 		return nil, 0, err
 	}
-	begun, err = v.states(ctx, "AND r.released_at IS NOT NULL")
+	begun, err = v.countOpenByState(ctx, "AND r.released_at IS NOT NULL")
 	return begun, waiting, err
 }
 
@@ -107,7 +107,7 @@ func (c *Change) Release(ctx context.Context, wave int) (int, error) {
 	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET gate_at = NULL WHERE name = $1", c.Name); err != nil {
 		return 0, err
 	}
-	requests, err := read[task](ctx, c.tx, `UPDATE loopx_fleet.request r SET released_at = now()
+	requests, err := queryJSON[task](ctx, c.tx, `UPDATE loopx_fleet.request r SET released_at = now()
 		WHERE plan = $1 AND wave = $2 AND closed_at IS NULL AND released_at IS NULL RETURNING to_jsonb(r)`, c.Name, wave)
 	if err != nil {
 		return 0, err

@@ -19,8 +19,8 @@ type View struct {
 
 // View reads a plan and what belongs to it, in one transaction.
 func (l *Ledger) View(ctx context.Context, name string, look func(*View) error) error {
-	return refused(pgx.BeginTxFunc(ctx, l.Pool, moment, func(tx pgx.Tx) error {
-		plan, err := planOf(ctx, tx, name, "")
+	return toRefusal(pgx.BeginTxFunc(ctx, l.Pool, readOnlySnapshot, func(tx pgx.Tx) error {
+		plan, err := loadPlan(ctx, tx, name, "")
 		if err != nil {
 			return err
 		}
@@ -28,8 +28,8 @@ func (l *Ledger) View(ctx context.Context, name string, look func(*View) error) 
 	}))
 }
 
-func planOf(ctx context.Context, q querier, name, lock string) (fleet.Plan, error) {
-	plans, err := read[fleet.Plan](ctx, q, "SELECT loopx_fleet.shown(p) FROM loopx_fleet.plan p WHERE name = $1 "+lock, name)
+func loadPlan(ctx context.Context, q querier, name, lock string) (fleet.Plan, error) {
+	plans, err := queryJSON[fleet.Plan](ctx, q, "SELECT loopx_fleet.shown(p) FROM loopx_fleet.plan p WHERE name = $1 "+lock, name)
 	if err != nil {
 		return fleet.Plan{}, err
 	}
@@ -39,45 +39,45 @@ func planOf(ctx context.Context, q querier, name, lock string) (fleet.Plan, erro
 	return plans[0], nil
 }
 
-// openOf are the open requests of a plan, with their progress.
-const openOf = `FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE r.plan = $1 AND r.closed_at IS NULL `
+// fromOpenRequests are the open requests of a plan, with their progress.
+const fromOpenRequests = `FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE r.plan = $1 AND r.closed_at IS NULL `
 
 // Forecast sums up what the agents found when they previewed the plan.
 func (v *View) Forecast(ctx context.Context) (f fleet.Forecast, err error) {
 	err = v.tx.QueryRow(ctx, `SELECT count(*), coalesce(sum((p.said->>'bytes')::bigint), 0)::bigint, coalesce(max((p.said->>'bytes')::bigint), 0),
-		max((p.said->>'expected_stall_ms')::bigint), count(*) FILTER (WHERE $2 > 0 AND (p.said->>'expected_stall_ms')::bigint > $2) `+openOf,
+		max((p.said->>'expected_stall_ms')::bigint), count(*) FILTER (WHERE $2 > 0 AND (p.said->>'expected_stall_ms')::bigint > $2) `+fromOpenRequests,
 		v.Name, v.Limits.Stall.Milliseconds()).Scan(&f.Goals, &f.Bytes, &f.Largest, &f.Stall, &f.Slow)
 	if err != nil {
 		return f, err
 	}
-	if f.States, err = v.states(ctx, ""); err != nil {
+	if f.States, err = v.countOpenByState(ctx, ""); err != nil {
 		return f, err
 	}
-	err = errors.Join(all(ctx, v.tx, &f.Holds, holdCounts, v.Name), all(ctx, v.tx, &f.Accepted, acceptances, v.Name), all(ctx, v.tx, &f.Clashes, clashes, v.Name))
+	err = errors.Join(queryInto(ctx, v.tx, &f.Holds, holdCountsQuery, v.Name), queryInto(ctx, v.tx, &f.Accepted, acceptancesQuery, v.Name), queryInto(ctx, v.tx, &f.Clashes, clashesQuery, v.Name))
 	return f, err
 }
 
-const acceptances = `SELECT to_jsonb(c) FROM (SELECT code, owner, reason, accepted_by, count(DISTINCT r.id) AS goals
+const acceptancesQuery = `SELECT to_jsonb(c) FROM (SELECT code, owner, reason, accepted_by, count(DISTINCT r.id) AS goals
 	FROM loopx_fleet.accepted a JOIN loopx_fleet.request r ON r.id = a.request WHERE r.plan = $1 AND r.closed_at IS NULL GROUP BY 1, 2, 3, 4 ORDER BY 1, 2, 3, 4) c`
 
-const clashes = `SELECT to_jsonb(c) FROM (SELECT r.host, r.registry, r.goal_id, count(*) OVER (PARTITION BY r.goal_id, p.said->>'destination') AS n
-	` + openOf + `AND p.said ? 'destination') c WHERE n > 1 ORDER BY goal_id, host, registry`
+const clashesQuery = `SELECT to_jsonb(c) FROM (SELECT r.host, r.registry, r.goal_id, count(*) OVER (PARTITION BY r.goal_id, p.said->>'destination') AS n
+	` + fromOpenRequests + `AND p.said ? 'destination') c WHERE n > 1 ORDER BY goal_id, host, registry`
 
-// holdCounts has a row for each hold that agents found, and for each other reason not to be ready.
-const holdCounts = `SELECT jsonb_build_object('code', code, 'acceptable', acceptable, 'goals', count(DISTINCT id), 'records', count(record), 'sentence', min(sentence))
+// holdCountsQuery has a row for each hold that agents found, and for each other reason not to be ready.
+const holdCountsQuery = `SELECT jsonb_build_object('code', code, 'acceptable', acceptable, 'goals', count(DISTINCT id), 'records', count(record), 'sentence', min(sentence))
 	FROM (SELECT r.id, coalesce(f.detail, p.said->>'sentence', '') AS sentence, coalesce(f.code, p.said->>'reason_code', '') AS code, coalesce(f.acceptable, false) AS acceptable, f.record
 		FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
 		LEFT JOIN LATERAL jsonb_to_recordset(nullif(p.said->'findings', 'null')) AS f(code text, record text, acceptable boolean, detail text) ON true
 		WHERE r.plan = $1 AND r.closed_at IS NULL AND p.state NOT IN ('ready', 'running', 'moved', 'settled')) h
 	GROUP BY code, acceptable ORDER BY count(DISTINCT id) DESC, code, acceptable`
 
-// states counts open requests by state.
-func (v *View) states(ctx context.Context, more string) (map[fleet.State]int, error) {
-	return v.count(ctx, `SELECT coalesce(p.state, 'waiting'), count(*) `+openOf+more+` GROUP BY 1`, v.Name)
+// countOpenByState counts open requests by state.
+func (v *View) countOpenByState(ctx context.Context, more string) (map[fleet.State]int, error) {
+	return v.queryStateCounts(ctx, `SELECT coalesce(p.state, 'waiting'), count(*) `+fromOpenRequests+more+` GROUP BY 1`, v.Name)
 }
 
-// count reads rows of a state and a number.
-func (v *View) count(ctx context.Context, sql string, args ...any) (map[fleet.State]int, error) {
+// queryStateCounts reads rows of a state and a number.
+func (v *View) queryStateCounts(ctx context.Context, sql string, args ...any) (map[fleet.State]int, error) {
 	rows, err := v.tx.Query(ctx, sql, args...)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (v *View) Open(ctx context.Context, goal *fleet.Key, states ...fleet.State)
 	} else {
 		where, args = where+"AND p.state = ANY ($2) ", append(args, states)
 	}
-	return read[fleet.Item](ctx, v.tx, item+where+"ORDER BY p.changed_at, r.id", args...)
+	return queryJSON[fleet.Item](ctx, v.tx, itemQuery+where+"ORDER BY p.changed_at, r.id", args...)
 }
 
 // Listed calls each with the open requests of a plan, in the order of their Goals. Of their progress
@@ -108,7 +108,7 @@ func (v *View) Open(ctx context.Context, goal *fleet.Key, states ...fleet.State)
 func (v *View) Listed(ctx context.Context, each func(fleet.Item) error) error {
 	rows, err := v.tx.Query(ctx, `SELECT r.host, r.registry, r.goal_id, p.said->'findings',
 			(SELECT jsonb_agg(jsonb_build_object('code', code, 'record', record, 'owner', owner, 'reason', reason)) FROM loopx_fleet.accepted a WHERE a.request = r.id)
-		`+openOf+`ORDER BY r.host COLLATE "C", r.registry COLLATE "C", r.goal_id COLLATE "C"`, v.Name)
+		`+fromOpenRequests+`ORDER BY r.host COLLATE "C", r.registry COLLATE "C", r.goal_id COLLATE "C"`, v.Name)
 	if err != nil {
 		return err
 	}

@@ -39,23 +39,23 @@ func Check(dir string) (c Checked, altered []error, err error) {
 	if err != nil {
 		return c, nil, err
 	}
-	if c.Index, err = readIndex(text); err != nil {
+	if c.Index, err = parseIndex(text); err != nil {
 		return c, []error{err}, nil
 	}
-	items, err := itemsIn(dir)
+	items, err := loadRequests(dir)
 	if err != nil {
 		return c, []error{err}, nil
 	}
 	for _, part := range c.Index.Parts {
-		if err := c.check(dir, part, items); err != nil {
+		if err := c.verifyPart(dir, part, items); err != nil {
 			altered = append(altered, err)
 		}
 	}
-	return c, append(altered, stray(dir, c.Index.Parts)...), nil
+	return c, append(altered, unlistedFiles(dir, c.Index.Parts)...), nil
 }
 
-// itemsIn are the requests of the record by the folder of their evidence.
-func itemsIn(dir string) (map[string]fleet.Item, error) {
+// loadRequests are the requests of the record by the folder of their evidence.
+func loadRequests(dir string) (map[string]fleet.Item, error) {
 	text, err := system.ReadFile(filepath.Join(dir, recordName))
 	if err != nil {
 		return nil, &AlteredError{recordName, "it cannot be read"}
@@ -66,12 +66,12 @@ func itemsIn(dir string) (map[string]fleet.Item, error) {
 	}
 	items := map[string]fleet.Item{}
 	for _, i := range record.Requests {
-		items[goalsDir+"/"+folderOf(i)] = i
+		items[goalsDir+"/"+evidenceFolder(i)] = i
 	}
 	return items, nil
 }
 
-func (c *Checked) check(dir string, part Part, items map[string]fleet.Item) error {
+func (c *Checked) verifyPart(dir string, part Part, items map[string]fleet.Item) error {
 	if !filepath.IsLocal(filepath.FromSlash(part.Name)) {
 		return &AlteredError{indexName, "it names a file outside of the report"}
 	}
@@ -89,18 +89,18 @@ func (c *Checked) check(dir string, part Part, items map[string]fleet.Item) erro
 		return &AlteredError{part.Name, "the record has no request for it"}
 	}
 	c.Evidence++
-	index, err := bundleOf(dir, part, item)
+	index, err := verifyBundle(dir, part, item)
 	if err != nil {
 		return err
 	}
-	if folder := path.Dir(part.Name); !proved(filepath.Join(dir, filepath.FromSlash(folder)), index) {
+	if folder := path.Dir(part.Name); !pageMatchesBundle(filepath.Join(dir, filepath.FromSlash(folder)), index) {
 		c.Unproved = append(c.Unproved, folder+"/"+evidence.FilePage)
 	}
 	return nil
 }
 
-// proved reports whether the page of a bundle is the one that this release makes of it.
-func proved(bundle string, index evidence.Index) bool {
+// pageMatchesBundle reports whether the page of a bundle is the one that this release makes of it.
+func pageMatchesBundle(bundle string, index evidence.Index) bool {
 	contents, err := evidence.Read(bundle, index)
 	if err != nil {
 		return false
@@ -113,8 +113,8 @@ func proved(bundle string, index evidence.Index) bool {
 	return err == nil && bytes.Equal(text, want)
 }
 
-// bundleOf checks the evidence of a request with all its files.
-func bundleOf(dir string, part Part, item fleet.Item) (evidence.Index, error) {
+// verifyBundle checks the evidence of a request with all its files.
+func verifyBundle(dir string, part Part, item fleet.Item) (evidence.Index, error) {
 	folder := path.Dir(part.Name)
 	checked, err := evidence.Verify(filepath.Join(dir, filepath.FromSlash(folder)))
 	if bad, is := errors.AsType[*evidence.BundleError](err); is {
@@ -131,8 +131,8 @@ func bundleOf(dir string, part Part, item fleet.Item) (evidence.Index, error) {
 	return checked.Index, nil
 }
 
-// stray names what lies in a report and is no part of it. What lies in a bundle, its own check has seen.
-func stray(dir string, parts []Part) (found []error) {
+// unlistedFiles names what lies in a report and is no part of it. What lies in a bundle, its own check has seen.
+func unlistedFiles(dir string, parts []Part) (found []error) {
 	known := []string{indexName, goalsDir}
 	for _, p := range parts {
 		known = append(known, strings.TrimSuffix(p.Name, "/"+indexName))

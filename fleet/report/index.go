@@ -40,8 +40,8 @@ func digest(text []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// sealed returns the text of an index and sets its seal.
-func (x *Index) sealed() ([]byte, error) {
+// sealAndEncode returns the text of an index and sets its seal.
+func (x *Index) sealAndEncode() ([]byte, error) {
 	x.Seal = ""
 	text, err := json.Marshal(x)
 	if err != nil {
@@ -52,8 +52,8 @@ func (x *Index) sealed() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// readIndex proves an index by itself.
-func readIndex(text []byte) (Index, error) {
+// parseIndex proves an index by itself.
+func parseIndex(text []byte) (Index, error) {
 	var x Index
 	if err := json.Unmarshal(text, &x); err != nil {
 		return x, &AlteredError{indexName, "it is no index"}
@@ -62,7 +62,7 @@ func readIndex(text []byte) (Index, error) {
 		return x, &AlteredError{indexName, "its schema is unknown"}
 	}
 	again := x
-	if written, err := again.sealed(); err != nil || !bytes.Equal(written, text) {
+	if written, err := again.sealAndEncode(); err != nil || !bytes.Equal(written, text) {
 		return x, &AlteredError{indexName, "its checksum is not that of its parts"}
 	}
 	return x, nil

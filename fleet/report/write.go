@@ -33,11 +33,11 @@ const (
 	goalsDir   = "goals"
 )
 
-// largestBundle is how much is unpacked of a bundle at most. Agents pack them, and a host may have been broken into.
-const largestBundle = 1 << 30
+// maxBundleBytes is how much is unpacked of a bundle at most. Agents pack them, and a host may have been broken into.
+const maxBundleBytes = 1 << 30
 
-// longestName is that of a file in a bundle, in bytes. File systems take 255.
-const longestName = 200
+// maxNameBytes is that of a file in a bundle, in bytes. File systems take 255.
+const maxNameBytes = 200
 
 // Source is where a report comes from: the ledger.
 type Source interface {
@@ -60,7 +60,7 @@ type Missing struct {
 	Why  string     `json:"why"`
 }
 
-func (w *Written) lacks(item fleet.Item, why string) {
+func (w *Written) addMissing(item fleet.Item, why string) {
 	w.Missing = append(w.Missing, Missing{item.Key, item.Verb, why})
 }
 
@@ -71,7 +71,7 @@ func Write(ctx context.Context, from Source, plan, dir string) (w Written, err e
 	if err != nil {
 		return w, err
 	}
-	if err := vacant(dir); err != nil {
+	if err := checkFolderEmpty(dir); err != nil {
 		return w, err
 	}
 	redact(&record)
@@ -82,18 +82,18 @@ func Write(ctx context.Context, from Source, plan, dir string) (w Written, err e
 		goals[item.Key] = true
 		if item.Seal == "" {
 			if item.Progress.State == fleet.Settled {
-				w.lacks(item, "its agent has sent none")
+				w.addMissing(item, "its agent has sent none")
 			}
 			continue
 		}
 		if item.OnHost {
-			w.lacks(item, "it is too large for the fleet's database, and is on "+item.Host+", in the state folder of the agent: "+fleet.EvidenceFile(item.ID))
+			w.addMissing(item, "it is too large for the fleet's database, and is on "+item.Host+", in the state folder of the agent: "+fleet.EvidenceFile(item.ID))
 			continue
 		}
-		folder := goalsDir + "/" + folderOf(item)
-		part, err := unpack(ctx, from, item, dir, folder)
+		folder := goalsDir + "/" + evidenceFolder(item)
+		part, err := unpackBundle(ctx, from, item, dir, folder)
 		if bad, is := errors.AsType[*AlteredError](err); is {
-			w.lacks(item, bad.Detail)
+			w.addMissing(item, bad.Detail)
 			if err := faultio.RemoveAll(filepath.Join(dir, filepath.FromSlash(folder))); err != nil {
 				return w, err
 			}
@@ -106,11 +106,11 @@ func Write(ctx context.Context, from Source, plan, dir string) (w Written, err e
 		pages[item.ID] = folder + "/" + evidence.FilePage
 	}
 	w.Goals = len(goals)
-	return w, w.finish(dir, record, pages)
+	return w, w.writeSummaryAndIndex(dir, record, pages)
 }
 
-// finish writes the files of the whole, and the index.
-func (w *Written) finish(dir string, record fleet.Record, pages map[string]string) error {
+// writeSummaryAndIndex writes the files of the whole, and the index.
+func (w *Written) writeSummaryAndIndex(dir string, record fleet.Record, pages map[string]string) error {
 	page, err := board.Report(record, pages)
 	if err != nil {
 		return err
@@ -120,19 +120,19 @@ func (w *Written) finish(dir string, record fleet.Record, pages map[string]strin
 		return err
 	}
 	for name, content := range map[string][]byte{pageName: page, recordName: text} {
-		if err := put(dir, name, content); err != nil {
+		if err := createFile(dir, name, content); err != nil {
 			return err
 		}
 	}
 	w.Index.Parts = append([]Part{{pageName, digest(page)}, {recordName, digest(text)}}, w.Index.Parts...)
-	index, err := w.Index.sealed()
+	index, err := w.Index.sealAndEncode()
 	if err != nil {
 		return err
 	}
-	return put(dir, indexName, index)
+	return createFile(dir, indexName, index)
 }
 
-func vacant(dir string) error {
+func checkFolderEmpty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -143,7 +143,7 @@ func vacant(dir string) error {
 	return err
 }
 
-func put(dir, name string, content []byte) error {
+func createFile(dir, name string, content []byte) error {
 	to := filepath.Join(dir, filepath.FromSlash(name))
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err
@@ -151,8 +151,8 @@ func put(dir, name string, content []byte) error {
 	return atomicfile.Create(to, 0o600, content)
 }
 
-// folderOf is a name that every file system takes, and that people find a Goal by.
-func folderOf(item fleet.Item) string {
+// evidenceFolder is a name that every file system takes, and that people find a Goal by.
+func evidenceFolder(item fleet.Item) string {
 	plain := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' {
 			return r
@@ -162,8 +162,8 @@ func folderOf(item fleet.Item) string {
 	return plain[:min(len(plain), 60)] + "-" + item.ID
 }
 
-// unpack writes the bundle of a request into a folder of its own, and checks it there.
-func unpack(ctx context.Context, from Source, item fleet.Item, dir, folder string) (Part, error) {
+// unpackBundle writes the bundle of a request into a folder of its own, and checks it there.
+func unpackBundle(ctx context.Context, from Source, item fleet.Item, dir, folder string) (Part, error) {
 	bundle, err := from.Evidence(ctx, item.ID)
 	if err != nil {
 		return Part{}, err
@@ -172,7 +172,7 @@ func unpack(ctx context.Context, from Source, item fleet.Item, dir, folder strin
 	if err != nil {
 		return Part{}, &AlteredError{folder, "its evidence is no ZIP"}
 	}
-	contents, left := map[string][]byte{}, int64(largestBundle)
+	contents, left := map[string][]byte{}, int64(maxBundleBytes)
 	for _, f := range files.File {
 		if strings.HasSuffix(f.Name, "/") {
 			continue
@@ -180,7 +180,7 @@ func unpack(ctx context.Context, from Source, item fleet.Item, dir, folder strin
 		if !filepath.IsLocal(filepath.FromSlash(f.Name)) || strings.Contains(f.Name, `\`) {
 			return Part{}, &AlteredError{folder, "its evidence names a file outside of its folder"}
 		}
-		text, err := textOf(f, left)
+		text, err := readZipFile(f, left)
 		if err != nil {
 			return Part{}, &AlteredError{folder, fmt.Sprintf("its evidence cannot be unpacked: %v", err)}
 		}
@@ -188,21 +188,21 @@ func unpack(ctx context.Context, from Source, item fleet.Item, dir, folder strin
 	}
 	for name := range contents {
 		_, taken := contents[path.Dir(name)] // bundles have one level of folders
-		if !fs.ValidPath(name) || strings.Count(name, "/") > 1 || taken || len(name) > longestName || strings.ContainsRune(name, 0) {
+		if !fs.ValidPath(name) || strings.Count(name, "/") > 1 || taken || len(name) > maxNameBytes || strings.ContainsRune(name, 0) {
 			return Part{}, &AlteredError{folder, "its evidence has a name that no file can have there"}
 		}
 	}
 	for name, text := range contents {
-		if err := put(dir, folder+"/"+name, text); err != nil {
+		if err := createFile(dir, folder+"/"+name, text); err != nil {
 			return Part{}, err
 		}
 	}
 	part := Part{folder + "/" + indexName, digest(contents[indexName])}
-	_, err = bundleOf(dir, part, item)
+	_, err = verifyBundle(dir, part, item)
 	return part, err
 }
 
-func textOf(f *zip.File, limit int64) ([]byte, error) {
+func readZipFile(f *zip.File, limit int64) ([]byte, error) {
 	file, err := f.Open()
 	if err != nil {
 		return nil, err
@@ -217,31 +217,31 @@ func textOf(f *zip.File, limit int64) ([]byte, error) {
 
 // redact takes out of a record what must not leave the organisation.
 func redact(r *fleet.Record) {
-	r.Plan.Why = cleared(r.Plan.Why)
+	r.Plan.Why = redactText(r.Plan.Why)
 	for i := range r.Events {
-		r.Events[i].What = cleared(r.Events[i].What)
+		r.Events[i].What = redactText(r.Events[i].What)
 	}
-	r.Plan.Gate.Sentence = cleared(r.Plan.Gate.Sentence)
+	r.Plan.Gate.Sentence = redactText(r.Plan.Gate.Sentence)
 	for i, g := range r.Goals {
 		r.Goals[i].AgentsCanWork = "" // the standing says it, and the report's format has no such key
 		if g.Move != nil {
-			g.Move.Sentence = cleared(g.Move.Sentence)
+			g.Move.Sentence = redactText(g.Move.Sentence)
 		}
 	}
 	for i := range r.Requests {
 		item := &r.Requests[i]
-		item.Why, item.Progress.Sentence = cleared(item.Why), cleared(item.Progress.Sentence)
-		item.Health.Sentence, item.Health.Waived = cleared(item.Health.Sentence), cleared(item.Health.Waived)
+		item.Why, item.Progress.Sentence = redactText(item.Why), redactText(item.Progress.Sentence)
+		item.Health.Sentence, item.Health.Waived = redactText(item.Health.Sentence), redactText(item.Health.Waived)
 		for n, f := range item.Progress.Findings {
-			item.Progress.Findings[n].Detail = cleared(f.Detail)
+			item.Progress.Findings[n].Detail = redactText(f.Detail)
 		}
 		for n := range item.Accepted {
-			item.Accepted[n].Reason = cleared(item.Accepted[n].Reason)
+			item.Accepted[n].Reason = redactText(item.Accepted[n].Reason)
 		}
 	}
 }
 
-func cleared(text string) string {
+func redactText(text string) string {
 	if found, is := errors.AsType[*evidence.PrivateError]((evidence.Private{}).Scan("text", []byte(text))); is {
 		return "left out: it held " + found.What
 	}

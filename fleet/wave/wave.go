@@ -24,7 +24,7 @@ func Sizes(text string, goals int) ([]int, error) {
 		if word == "rest" && i < len(words)-1 {
 			return nil, fmt.Errorf("%q has a wave after the rest", text)
 		}
-		size, err := size(word, goals, left)
+		size, err := parseSize(word, goals, left)
 		if err != nil {
 			return nil, err
 		}
@@ -39,7 +39,7 @@ func Sizes(text string, goals int) ([]int, error) {
 	return sizes, nil
 }
 
-func size(word string, goals, left int) (int, error) {
+func parseSize(word string, goals, left int) (int, error) {
 	if word == "rest" {
 		return left, nil
 	}
