@@ -1,8 +1,8 @@
-// Package fleet has the nouns of a move of many Goals on many hosts: what agents say of them, what
-// people ask for, and how far that is. It opens nothing; package ledger keeps it all in PostgreSQL.
+// Package fleet defines the data types of loopx-fleet, which migrates Goals on many hosts: plans, requests, their
+// progress, and the agents' reports. It does no I/O; package ledger stores these types in PostgreSQL.
 //
-// A plan has requests, one for each Goal. A request names no path, no command line and no address:
-// what they are, each host's agent knows from its own settings.
+// A plan has one request for each Goal. A request contains no path, command or address: each host's agent takes
+// those from its own settings.
 package fleet
 
 import (
@@ -12,8 +12,7 @@ import (
 	"time"
 )
 
-// Key names one Goal of the fleet: the host that it lies on, the name that this host's agent has for
-// the registry, and the Goal's id there.
+// Key identifies one Goal of the fleet by its host, the agent's name for the registry, and the Goal's id.
 type Key struct {
 	Host     string `json:"host"`
 	Registry string `json:"registry"`
@@ -23,7 +22,7 @@ type Key struct {
 // String is host/registry/goal.
 func (k Key) String() string { return k.Host + "/" + k.Registry + "/" + k.Goal }
 
-// Goals is a number of Goals in words.
+// Goals formats a number of Goals, as in "1 Goal" or "3 Goals".
 func Goals(n int) string {
 	if n == 1 {
 		return "1 Goal"
@@ -46,48 +45,48 @@ var namePattern = regexp.MustCompile(`^[a-z0-9]+([.-][a-z0-9]+)*$`)
 // digits, with single dots and hyphens between them.
 func Name(text string) bool { return len(text) <= 60 && namePattern.MatchString(text) }
 
-// Queue is the queue of a host's jobs. River allows no dots there.
+// Queue returns the name of a host's job queue. River allows no dots in it.
 func Queue(host string) string { return "host_" + strings.ReplaceAll(host, ".", "_") }
 
-// Agent is what the agent of a host says of itself.
+// Agent is an agent's report about itself.
 type Agent struct {
 	Host    string `json:"host"`
 	Version string `json:"version"`           // of loopx-fleet
 	Program string `json:"program"`           // version of loopx-migrate
 	LoopX   string `json:"loopx,omitempty"`   // version, "" where there is none
 	Node    string `json:"node,omitempty"`    // version, "" where there is none
-	Slots   int    `json:"slots"`             // Goals that it works on at a time
+	Slots   int    `json:"slots"`             // how many Goals it works on at a time
 	Problem string `json:"problem,omitempty"` // why it cannot do its work, in one sentence
-	// FrozenAtMost is after how long it gives back a Goal that a person froze, 0 for never.
+	// FrozenAtMost is how long a Goal may stay frozen by hand before the agent unfreezes it; 0 means forever.
 	FrozenAtMost time.Duration `json:"frozen_at_most_ns,omitempty"`
 	Started      time.Time     `json:"started_at,omitzero"`
 	Seen         time.Time     `json:"seen_at,omitzero"` // by the clock of the database
 }
 
-// Goal is what an agent last saw of a Goal.
+// Goal is an agent's latest report on a Goal.
 type Goal struct {
 	Key
 	Authority    string         `json:"authority"`              // kind of store, as `loopx-migrate goals` names it
 	Phase        string         `json:"phase"`                  // of its migration, "none" without one
 	Live         bool           `json:"live"`                   // its store takes writes
-	Frozen       *time.Time     `json:"frozen_since,omitempty"` // by the host's clock, where a migration keeps agents out
-	Bytes        int64          `json:"bytes,omitempty"`        // of its store; 0 until that was read
+	Frozen       *time.Time     `json:"frozen_since,omitempty"` // by the host's clock; nil unless a migration has frozen it
+	Bytes        int64          `json:"bytes,omitempty"`        // size of its store; 0 until the store was inspected
 	Transactions int64          `json:"transactions,omitempty"`
-	Holds        map[string]int `json:"holds,omitempty"`     // what stands against a migration: how many of each kind
-	Elsewhere    string         `json:"elsewhere,omitempty"` // who has it, where that is another host or runtime root
+	Holds        map[string]int `json:"holds,omitempty"`     // holds that block a migration, counted by code
+	Elsewhere    string         `json:"elsewhere,omitempty"` // set if another host or runtime root owns it
 	Orphan       string         `json:"orphan,omitempty"`    // OrphanStore or OrphanEntry; never moved
-	Problem      string         `json:"problem,omitempty"`   // reason code of why it could not be looked at, or needs attention
+	Problem      string         `json:"problem,omitempty"`   // reason code if it could not be inspected or needs attention
 	// AgentsCanWork is the answer of `loopx-migrate status`: yes, no or unknown. Earlier releases give none.
 	AgentsCanWork string `json:"agents_can_work,omitempty"`
 }
 
-// What is no whole Goal.
+// Values of Goal.Orphan.
 const (
 	OrphanStore = "store without an entry in the registry"
 	OrphanEntry = "entry in the registry without a store"
 )
 
-// Verb is what a request asks for.
+// Verb is the operation that a request asks for.
 type Verb string
 
 // The verbs.
@@ -96,7 +95,7 @@ const (
 	Rollback Verb = "rollback"
 )
 
-// Request asks for one Goal to be moved to its plan's target, or back.
+// Request asks for one Goal to be moved to its plan's target, or to be rolled back.
 type Request struct {
 	ID   string `json:"id"` // a UUID; the operation ids on the host are made from it
 	Plan string `json:"plan"`
@@ -105,72 +104,72 @@ type Request struct {
 	Wave     int        `json:"wave,omitempty"` // from 1; 0 until the plan is started
 	Asked    time.Time  `json:"asked_at"`
 	AskedBy  string     `json:"asked_by"`              // the database's session user
-	Released *time.Time `json:"released_at,omitempty"` // from when on it may run; before that it is only previewed
-	Closed   *time.Time `json:"closed_at,omitempty"`   // from when on nobody works on it
+	Released *time.Time `json:"released_at,omitempty"` // when it was allowed to run; until then it is only previewed
+	Closed   *time.Time `json:"closed_at,omitempty"`   // when work on it ended; nil while it is open
 	Why      string     `json:"closed_why,omitempty"`
-	// Next is the request that asks the same again, "" without one.
+	// Next is the id of the request that replaced this one, or "".
 	Next string `json:"replaced_by,omitempty"`
 }
 
-// State says how far a request is.
+// State is the state of a request.
 type State string
 
-// The states. An agent sets them, in about this order; Waiting is where none has said anything.
+// The states, roughly in the order in which an agent sets them. Waiting means that no agent has reported yet.
 const (
 	Waiting  State = "waiting"
 	Ready    State = "ready"      // its preview passes
-	Held     State = "held"       // a person has to do or accept something
+	Held     State = "held"       // an operator must resolve or accept something
 	Running  State = "running"    // a command works on it
-	Later    State = "later"      // a store or a lock was not free; the agent tries again by itself
-	Moved    State = "moved"      // done, and not everything that Check names is seen yet
-	Settled  State = "settled"    // done, and all of it is seen
+	Later    State = "later"      // a store or a lock was busy; the agent retries
+	Moved    State = "moved"      // moved, but some checks have not passed yet
+	Settled  State = "settled"    // moved, and all checks have passed
 	Returned State = "given_back" // it failed, and agents work in the old store
 	Differs  State = "differs"    // the stores differ, and agents work in the old one
-	Incident State = "incident"   // it could be neither finished nor given back
+	Incident State = "incident"   // it could be neither finished nor reverted
 )
 
-// Over reports whether an agent has nothing left to do by itself.
+// Over reports whether the state is final until an operator acts.
 func (s State) Over() bool { return s == Held || s == Settled || s.Surprise() }
 
-// Surprise reports whether the rest of the plan has to stop. The database does that in the
-// transaction that stores such a state.
+// Surprise reports whether the state is a failure that stops the plan. The database stops it in the same
+// transaction that stores the state.
 func (s State) Surprise() bool {
 	return s == Returned || s == Differs || s == Incident || s == Unhealthy
 }
 
-// Check is what has to be seen of a Goal after its move, before the next wave begins.
+// Check is a condition that a moved Goal must meet before the next wave begins.
 type Check string
 
 // The checks, in the order in which they are made.
 const (
-	CheckRecord  Check = "record"   // `manifest verify` finds both stores as they were bound
-	CheckDisplay Check = "display"  // people see the newest commits in the state file
+	CheckRecord  Check = "record"   // `manifest verify` finds that both stores match the manifest
+	CheckDisplay Check = "display"  // the state file shows the newest commits
 	CheckWayBack Check = "way_back" // the preview of `rollback` passes
 	CheckUse     Check = "use"      // its agents wrote again, or the soak time is over
 )
 
-// Finding is one reason why a Goal cannot be moved now, or what a person accepted of that.
+// Finding is a hold that blocks a Goal's move, or the acceptance of such a hold.
 type Finding struct {
 	Code       string `json:"code"`   // of the hold
 	Record     string `json:"record"` // what it is about, as `--accept CODE:RECORD` takes it
 	Acceptable bool   `json:"acceptable,omitempty"`
 	Detail     string `json:"detail,omitempty"` // what was found, in words
-	Owner      string `json:"owner,omitempty"`  // of an accepted one
+	Owner      string `json:"owner,omitempty"`  // the responsible person, if it was accepted
 	Reason     string `json:"reason,omitempty"`
 }
 
-// Progress is how far a request is, as its agent says.
+// Progress is an agent's report on a request.
 type Progress struct {
 	Request   string     `json:"request"`
 	State     State      `json:"state"`
 	Attempt   int        `json:"attempt"` // from 1; a new preview is a new attempt
-	Exit      int        `json:"exit"`    // of the last command, as docs/command-line.md has it
+	Exit      int        `json:"exit"`    // exit status of the last command; see docs/command-line.md
 	Code      string     `json:"reason_code,omitempty"`
 	Sentence  string     `json:"sentence,omitempty"`
 	Findings  []Finding  `json:"findings,omitempty"`
 	Missing   []Check    `json:"missing,omitempty"`  // checks of a moved Goal that do not pass yet
-	Expected  *int64     `json:"expected_stall_ms"`  // of the write stall, before it; nil where nothing is known
-	Stall     *int64     `json:"stall_ms,omitempty"` // of the write stall as it was
+	Expected  *int64     `json:"expected_stall_ms"`  // predicted write stall; nil if unknown
+	Stall     *int64     `json:"stall_ms,omitempty"` // measured write stall
 	Bytes     int64      `json:"bytes,omitempty"`    // of the store that is moved
 	Cursor    string     `json:"cursor,omitempty"`   // last commit that was moved
 	Operation string     `json:"operation_id,omitempty"`
@@ -185,43 +184,44 @@ type Progress struct {
 	Destination string `json:"destination,omitempty"`
 }
 
-// Item is a request with how far it is, and what was accepted for it.
+// Item is a request with its progress and its accepted holds.
 type Item struct {
 	Request
 	Progress Progress  `json:"progress"`
 	Accepted []Finding `json:"accepted,omitempty"`
-	Seal     string    `json:"seal,omitempty"` // of its evidence, once there is some
-	// OnHost says that the evidence is too large for the database: it is the file EvidenceFile of its agent.
+	Seal     string    `json:"seal,omitempty"` // checksum of its evidence, once that exists
+	// OnHost says that the evidence is too large for the database. The agent keeps it in the file that
+	// EvidenceFile names.
 	OnHost bool `json:"evidence_on_host,omitempty"`
-	// State is the one in lists and counts. Unlike that of Progress it can be Skipped, TakenBack or Unhealthy.
+	// State is the state shown in lists and counts. Unlike Progress.State it can be Skipped, TakenBack or Unhealthy.
 	State  State  `json:"state,omitempty"`
 	Health Health `json:"health,omitzero"`
 	// SkipLoopX tells an agent that the pending health check may rely on LoopX's last recorded check.
 	SkipLoopX bool `json:"skip_loopx,omitempty"`
 }
 
-// EvidenceFile is the bundle of a request in the state folder of its agent, where that had to stay there.
+// EvidenceFile returns the name of the file in an agent's state folder that holds a request's oversized evidence.
 func EvidenceFile(request string) string { return request + ".evidence.zip" }
 
-// Phase says how far a plan is.
+// Phase is the state of a plan.
 type Phase string
 
 // The phases.
 const (
 	Draft   Phase = "draft"   // agents preview it, and nothing moves
 	Moving  Phase = "running" // waves begin by themselves
-	Paused  Phase = "paused"  // nothing begins; what runs goes on
-	Stopped Phase = "stopped" // the same, after a surprise or because a person said so
+	Paused  Phase = "paused"  // nothing new starts; running migrations finish
+	Stopped Phase = "stopped" // like Paused, after a failure or by an operator's command
 	Done    Phase = "done"
 )
 
-// Plan is a set of Goals that go to one kind of store, and how.
+// Plan is a set of Goals that move to one kind of store, with its limits.
 type Plan struct {
 	Name     string     `json:"name"`
-	Target   string     `json:"target"` // sqlite, file or postgresql; which database that is, each agent knows
+	Target   string     `json:"target"` // sqlite, file or postgresql; the agents' settings name the database
 	Limits   Limits     `json:"limits"`
 	Phase    Phase      `json:"phase"`
-	Why      string     `json:"why,omitempty"` // it is paused or stopped
+	Why      string     `json:"why,omitempty"` // why it is paused or stopped
 	Made     time.Time  `json:"made_at"`
 	MadeBy   string     `json:"made_by"`
 	Digest   string     `json:"digest,omitempty"` // of what was approved or started

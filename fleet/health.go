@@ -8,9 +8,9 @@ import (
 // Health is the latest check of a moved Goal: is it live, verified and usable by its host's LoopX?
 type Health struct {
 	Round int `json:"round"` // counts the checks that were requested
-	// Pending is set until the agent has a result. Code then says why it has none yet.
+	// Pending is set until the agent has a result. Code then says why there is none yet.
 	Pending bool `json:"pending"`
-	// Failed stays set until a later check passes. A check that has had no result for a minute is both.
+	// Failed stays set until a later check passes. A check without a result for a minute is both pending and failed.
 	Failed   bool      `json:"failed"`
 	Code     string    `json:"reason_code,omitempty"`
 	Sentence string    `json:"sentence,omitempty"`

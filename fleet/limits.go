@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// Limits are on record before the first wave begins.
+// Limits are a plan's settings, which are fixed before the first wave begins.
 type Limits struct {
-	// Stall is the longest write stall. A move that takes longer undoes itself.
+	// Stall is the longest write stall allowed. A move that exceeds it is undone.
 	Stall time.Duration `json:"stall_ns"`
-	// Soak is how long a moved Goal is watched where its agents do not write again.
+	// Soak is how long a moved Goal is watched if its agents do not write to it.
 	Soak time.Duration `json:"soak_ns"`
-	// From and Until are the minutes of the day, in UTC, between which a Goal may begin to move. Equal
-	// ones mean the whole day.
+	// From and Until are the minutes of the day, in UTC, between which a Goal may begin to move. If they are
+	// equal, it may begin at any time.
 	From  int `json:"from_minute"`
 	Until int `json:"until_minute"`
-	// Second says that another person than the plan's author has to approve its digest.
+	// Second says that somebody other than the plan's author must approve its digest.
 	Second bool `json:"second_person"`
-	// Stopped is the author's word that every writer of legacy files is stopped, as --writers-stopped of
-	// loopx-migrate. It counts for Goals in such files, and where the installed LoopX ignores a freeze.
+	// Stopped declares that every writer of Markdown files is stopped, like --writers-stopped of loopx-migrate. It
+	// applies to Goals in Markdown files, and to hosts whose LoopX ignores a freeze.
 	Stopped bool `json:"writers_stopped,omitempty"`
-	// Handoff is the handoff mode of Goals that leave legacy files without having chosen one.
+	// Handoff is the handoff mode for Goals in Markdown files that have not chosen one.
 	Handoff string `json:"handoff_mode,omitempty"`
 	// Waves are the wave sizes that an approval covers, such as "1,10,rest"; "" leaves them to whoever starts the plan.
 	Waves string `json:"waves,omitempty"`
@@ -30,7 +30,7 @@ type Limits struct {
 
 const minutesPerDay = 24 * 60
 
-// Opens is how long after now a Goal may begin: 0 when it may now.
+// Opens returns the time until a Goal may begin to move, or 0 if it may begin now.
 func (l Limits) Opens(now time.Time) time.Duration {
 	now = now.UTC()
 	minute := now.Hour()*60 + now.Minute()
@@ -54,7 +54,7 @@ func ParseHours(text string) (from, until int, err error) {
 	return h1*60 + m1, h2*60 + m2, nil
 }
 
-// Hours is what ParseHours reads, "" for the whole day.
+// Hours formats From and Until as ParseHours reads them, or returns "" for the whole day.
 func (l Limits) Hours() string {
 	if l.From == l.Until {
 		return ""

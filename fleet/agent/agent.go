@@ -1,5 +1,5 @@
-// Package agent is what happens on one host of a fleet. It runs loopx-migrate for each request, says how
-// far that is, and lets no Goal stay frozen.
+// Package agent is the fleet's agent, which runs on each host. It runs loopx-migrate for each request, reports the
+// progress, and makes sure that no Goal stays frozen.
 package agent
 
 import (
@@ -25,16 +25,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-// Settings are what an agent knows of its host. None of it comes from the database.
+// Settings configure an agent. None of them comes from the database.
 type Settings struct {
-	Registries       map[string]string // files of LoopX, by the names that the fleet has for them
+	Registries       map[string]string // paths of LoopX's registries, by their names in the fleet
 	Program          string            // path of loopx-migrate
-	Postgres, Tenant string            // where Goals go that move to PostgreSQL; empty where none may
-	Slots            int               // requests that are worked on at a time
-	Folder           string            // for what has to be remembered; one agent has it
-	// FrozenAtMost is how long a Goal may be frozen by somebody else before the agent frees it, 0 for ever.
+	Postgres, Tenant string            // target of moves to PostgreSQL; empty if those are not allowed
+	Slots            int               // how many requests are worked on at a time
+	Folder           string            // the state folder, which only one agent may use
+	// FrozenAtMost is how long a Goal may stay frozen by hand before the agent unfreezes it; 0 means forever.
 	FrozenAtMost time.Duration
-	// Grace is how long commands may go on when the agent is asked to end, before they are interrupted.
+	// Grace is how long commands may keep running after the agent is asked to stop, before they are interrupted.
 	Grace   time.Duration
 	Version string // of this release
 	Log     *slog.Logger
@@ -51,19 +51,20 @@ type agent struct {
 	started    time.Time
 	now        func() time.Time
 	pause      func(context.Context, time.Duration)
-	runCtx     context.Context // ends when the agent is asked to end
-	commandCtx context.Context // of commands, which go on for a while then
-	busy       sync.Map        // *sync.Mutex by fleet.Key: one thing at a time happens to a Goal
-	working    sync.Map        // the requests that a job works on
+	runCtx     context.Context // ends when the agent is asked to stop
+	commandCtx context.Context // context of commands; it ends Grace later
+	busy       sync.Map        // *sync.Mutex by fleet.Key, so that only one operation runs on a Goal
+	working    sync.Map        // ids of the requests that a job is working on
 	inventory  *inventory
-	// downSince is when the checks of a request first found its store unusable.
+	// downSince holds, by request, when its checks first found the store unusable.
 	downSince sync.Map
-	// listedByLoopX are the requests whose Goal LoopX listed at the end of their move, until their first checks.
+	// listedByLoopX holds the requests whose Goal LoopX listed at the end of the move, so that the first check
+	// need not start LoopX again.
 	listedByLoopX sync.Map
 }
 
-// Run works until the context ends, and then lets what runs come to an end. Open connects to the fleet's
-// database. While that is away, Goals are freed all the same.
+// Run runs the agent until the context ends, and then waits for running commands. open connects to the fleet's
+// database. Frozen Goals are recovered even while that database is unreachable.
 func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Ledger, error)) error {
 	if err := atomicfile.MkdirAll(filepath.Join(s.Folder, "requests"), 0o700); err != nil {
 		return hold.Unreachable("state_folder", "the state folder cannot be made", err)
@@ -75,7 +76,7 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 		}
 		return hold.Unreachable("state_folder", "the state folder cannot be locked", err)
 	}
-	defer func() { _ = lock.Release() }() // its process ends
+	defer func() { _ = lock.Release() }() // the process is about to exit anyway
 	removeTemporaryFiles(s.Folder)
 	ctx, endCoprocesses := coprocess.Share(ctx, s.Program, childEnvironment(s))
 	defer endCoprocesses()
@@ -88,15 +89,16 @@ func Run(ctx context.Context, s Settings, open func(context.Context) (*ledger.Le
 	requests := requestFolder(filepath.Join(s.Folder, "requests"))
 	a := &agent{Settings: s, program: child.Program{Path: s.Program, Env: childEnvironment(s)}, requests: requests, started: time.Now(), now: time.Now, pause: sleep,
 		commandCtx: work, inventory: newInventory(requests.longestStalls())}
-	if answer := a.program.Run(work, "version"); answer.Exit != 0 { // each Goal would say so later
+	if answer := a.program.Run(work, "version"); answer.Exit != 0 { // fail now, instead of later for every Goal
 		return hold.Refuse(hold.KindUnreachable, answer.Code, "%s is not the loopx-migrate that this release needs: %s", s.Program, answer.Sentence)
 	}
 	return a.run(ctx, open)
 }
 
-// childEnvironment is that of this process without its own settings: the address of the fleet's database may hold a
-// password, which is none of the commands' business. PGPASSWORD is theirs only where there is a server for Goals. What
-// names another Goal than their flags do, or its place, would have them refused.
+// childEnvironment returns this process's environment for loopx-migrate. It drops the fleet's own settings,
+// because the database address may contain a password. It keeps PGPASSWORD only if a server for Goals or
+// rehearsals is configured. It also drops the variables that select a Goal, which would conflict with the
+// command's flags.
 func childEnvironment(s Settings) []string {
 	return slices.DeleteFunc(append(os.Environ(), coprocess.FleetVariable+"=1"), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
@@ -118,8 +120,8 @@ func (a *agent) run(ctx context.Context, open func(context.Context) (*ledger.Led
 	defer others.Wait()
 	defer cancel()
 	orphans := a.findOrphanedCommands()
-	// Goals are freed before anything new begins: by the agent that speaks for this host, or while nobody can say
-	// which one does.
+	// Frozen Goals are recovered before any new work begins: once this agent holds the host's claim, or earlier if
+	// the database is unreachable.
 	look := sync.OnceFunc(func() {
 		others.Go(func() { a.guardOrphans(ctx, orphans) })
 		took := a.survey(a.commandCtx, true)
@@ -166,7 +168,7 @@ func (a *agent) run(ctx context.Context, open func(context.Context) (*ledger.Led
 	return shutdownRefusal(ctx)
 }
 
-// shutdownRefusal is why an agent was ended that nobody asked to end.
+// shutdownRefusal returns the refusal that made the agent stop by itself, or nil if it was asked to stop.
 func shutdownRefusal(ctx context.Context) error {
 	if refused, is := errors.AsType[*hold.Refusal](context.Cause(ctx)); is {
 		return refused
@@ -174,8 +176,8 @@ func shutdownRefusal(ctx context.Context) error {
 	return nil
 }
 
-// connect waits for the database, and has something done when it does not answer. It returns nil without an
-// error when the agent is asked to end meanwhile.
+// connect retries until the database answers, and calls meanwhile after each failure. It returns nil without an
+// error if the agent is asked to stop first.
 func (a *agent) connect(ctx context.Context, open func(context.Context) (*ledger.Ledger, error), meanwhile func()) (*ledger.Ledger, error) {
 	for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, delayMedium) {
 		l, err := a.tryConnect(ctx, open)

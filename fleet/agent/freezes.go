@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// span is a time in which nobody could write to a Goal.
+// span is a period in which nobody could write to a Goal.
 type span struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
@@ -29,8 +29,8 @@ func mergeSpans(spans []span) (all []span) {
 	return all
 }
 
-// recordFreeze notes a freeze that a guard has seen. Short ones are left to the manifest, which measures more exactly; a
-// command that hangs or dies may never write its freeze there.
+// recordFreeze records a freeze that a guard observed, because a command that hangs or dies may never write it to
+// the manifest. Short freezes are left to the manifest, which measures them more exactly.
 func (i *inventory) recordFreeze(request string, s span) {
 	i.Lock()
 	defer i.Unlock()
@@ -46,7 +46,7 @@ func (a *agent) updateFreezes(s *savedRequest) {
 	delete(a.inventory.freezes, s.Request)
 	a.inventory.Unlock()
 	if place, err := a.locateGoal(fleet.Key{Registry: s.Registry, Goal: s.Goal}); err == nil {
-		// A manifest that cannot be read fails the Goal's health check.
+		// Errors are ignored here: an unreadable manifest fails the Goal's health check.
 		folder := manifest.Open(place)
 		current, _ := folder.Load()
 		spans = append(spans, freezesInManifest(current.Manifest, s.operationPrefix())...)
@@ -59,7 +59,7 @@ func (a *agent) updateFreezes(s *savedRequest) {
 	s.Freezes = mergeSpans(spans)
 }
 
-// freezesInManifest are the freezes in a manifest whose operation ids have a prefix.
+// freezesInManifest returns the freezes in a manifest whose operation ids have the given prefix.
 func freezesInManifest(m *manifest.Manifest, prefix string) (spans []span) {
 	if m == nil {
 		return nil

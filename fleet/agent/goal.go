@@ -11,14 +11,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 )
 
-// goal is a Goal of this host. Its commands name it.
+// goal is a Goal of this host, with the program whose flags select it.
 type goal struct {
 	child.Program
 	key  fleet.Key // without the host
 	busy *sync.Mutex
 }
 
-// findGoal finds one by the name that the settings give its registry.
+// findGoal returns the Goal with this id in a named registry. It reports false if the agent has no such registry.
 func (a *agent) findGoal(registry, id string) (goal, bool) {
 	file, known := a.Registries[registry]
 	if !known {
@@ -29,12 +29,12 @@ func (a *agent) findGoal(registry, id string) (goal, bool) {
 	return goal{a.program.With("--registry="+file, "--goal-id="+id), key, busy.(*sync.Mutex)}, true
 }
 
-// name is the Goal's in logs.
+// name returns the Goal's name for logs.
 func (g goal) name() string { return g.key.Registry + "/" + g.key.Goal }
 
-// unfreeze finishes the step that keeps agents out, or else gives the Goal back to the store that had it. It
-// reports whether agents can work again. Its commands carry the name of the request, which is "" for a Goal that a
-// person froze: one that is killed must not look like a person's work.
+// unfreeze resumes the migration that keeps agents out, or else aborts it, and reports whether agents can work
+// again. request is "" for a Goal that was frozen by hand. Its commands always use a fleet's operation id, so that
+// one that is killed is not mistaken for an operator's work.
 func (a *agent) unfreeze(ctx context.Context, g goal, request string) bool {
 	for round := range maxTries {
 		for _, command := range []string{"resume", "abort"} {
@@ -51,7 +51,7 @@ func (a *agent) unfreeze(ctx context.Context, g goal, request string) bool {
 				return true
 			}
 			if answer.Exit == child.Killed && round < maxTries-1 {
-				break // that says nothing against finishing the step
+				break // a killed resume did not fail, so try it again before aborting
 			}
 		}
 		a.pause(ctx, delayShort)
@@ -59,7 +59,7 @@ func (a *agent) unfreeze(ctx context.Context, g goal, request string) bool {
 	return false
 }
 
-// interruptedRequest is the request whose command did not finish, "" where it is none of a fleet.
+// interruptedRequest returns the id of the request whose command did not finish, or "" if no fleet ran that command.
 func interruptedRequest(status child.Answer) string {
 	m := status.Facts.Migration
 	if m == nil || m.Intent == nil {

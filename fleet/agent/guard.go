@@ -23,7 +23,7 @@ import (
 const (
 	// overrun is how long a command may exceed its stall limit, to undo its work, before it is killed.
 	overrun = 5 * time.Second
-	// defaultStallLimit is the limit of commands that have none of their own: rollback, resume and abort.
+	// defaultStallLimit applies to commands that have no stall limit of their own: rollback, resume and abort.
 	defaultStallLimit = 2 * time.Minute
 )
 
@@ -42,12 +42,13 @@ func (a *agent) commandFile(c command) string {
 	return filepath.Join(a.Folder, fmt.Sprintf("command-%d.json", c.PID))
 }
 
-// guardedProgram is the Goal's program, killed if it keeps writers out for longer than a limit. River's timeout cannot do
-// that: it runs from the start of the job, and the copy before the freeze can take hours.
+// guardedProgram returns the Goal's program, set up to be killed if it keeps writers out for longer than limit.
+// River's timeout cannot do that: it counts from the start of the job, and the copy before the freeze can take
+// hours.
 func (a *agent) guardedProgram(g goal, request string, limit time.Duration) child.Program {
 	place, err := a.locateGoal(g.key)
 	if err != nil {
-		return g.Program // it cannot find the Goal either
+		return g.Program // the command will not find the Goal either
 	}
 	g.Started = func(pid int) func() {
 		c := command{stateVersion, pid, g.key, request, limit, time.Now()}
@@ -66,8 +67,9 @@ func (a *agent) guardedProgram(g goal, request string, limit time.Duration) chil
 	return g.Program
 }
 
-// guard measures how long a command keeps writers out, and kills it when it is overdue. It reads the selector and the
-// lock itself, because a command that hangs reports nothing. Same says that the process id is still the command's.
+// guard measures how long a command keeps writers out, and kills it when it is overdue. It reads the selector and
+// the lock itself, because a command that hangs reports nothing. same reports whether the process id still belongs
+// to the command.
 func (a *agent) guard(ctx context.Context, c command, place authority.Place, same func() bool) {
 	var since time.Time
 	defer a.inventory.setFrozenSince(c.Goal, time.Time{})
@@ -88,7 +90,7 @@ func (a *agent) guard(ctx context.Context, c command, place authority.Place, sam
 				since = at // a restart of the agent does not extend the limit
 			}
 		}
-		if now.Sub(since) > time.Second { // an ordinary move is over before anybody could read it
+		if now.Sub(since) > time.Second { // an ordinary freeze is over before anybody could read a report of it
 			a.inventory.setFrozenSince(c.Goal, since)
 		}
 		if now.Sub(since) > c.Limit+overrun && same() {
@@ -103,9 +105,9 @@ func (a *agent) guard(ctx context.Context, c command, place authority.Place, sam
 	}
 }
 
-// findOrphanedCommands are the commands that the previous agent left running.
+// findOrphanedCommands returns the commands that the previous agent left running.
 func (a *agent) findOrphanedCommands() (all []command) {
-	names, _ := fs.Glob(os.DirFS(a.Folder), "command-*.json") // it fails for a malformed pattern alone
+	names, _ := fs.Glob(os.DirFS(a.Folder), "command-*.json") // Glob fails only for a malformed pattern
 	for _, name := range names {
 		var c command
 		if readState(filepath.Join(a.Folder, name), &c) == nil && c.PID > 0 {
@@ -115,8 +117,8 @@ func (a *agent) findOrphanedCommands() (all []command) {
 	return all
 }
 
-// guardOrphans guards them while they hold their Goals' operator locks, which shows that no other process has got
-// their ids.
+// guardOrphans guards the previous agent's commands for as long as they hold their Goals' operator locks. The lock
+// shows that the process id has not been reused.
 func (a *agent) guardOrphans(ctx context.Context, orphans []command) {
 	var guards sync.WaitGroup
 	defer guards.Wait()

@@ -11,16 +11,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-// checkLoopX has status ask the installed LoopX to read the Goal.
+// checkLoopX is the flag that makes status ask the installed LoopX to read the Goal.
 const checkLoopX = "--check-loopx"
 
-// runHealthCheck answers a request for a health check from what the Goal is like now.
+// runHealthCheck runs a requested health check on a Goal and reports the result.
 func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.Plan) time.Duration {
 	began := time.Now()
 	status, h := noRegistry, fleet.Health{Round: item.Health.Round}
 	g, known := a.findGoal(item.Registry, item.Goal)
 	if known {
-		if !g.busy.TryLock() { // another request may move it, and then this check is withdrawn
+		if !g.busy.TryLock() { // another request may be moving it, which withdraws this check
 			return delayShort
 		}
 		defer g.busy.Unlock()
@@ -35,7 +35,7 @@ func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.
 		h.Pending, h.Failed, h.Code, h.Sentence = isInconclusive(answer), !isInconclusive(answer), answer.Code, answer.Sentence
 	}
 	if a.outageExceeded(item.ID, h.Pending && storeIsDown(status)) {
-		h.Failed = !item.Health.Failed // the database keeps it until a check passes
+		h.Failed = !item.Health.Failed // the database keeps the failure until a check passes
 	}
 	if a.ledger.ReportHealth(ctx, item.ID, h) != nil || h.Pending {
 		return delayBackoff
@@ -43,8 +43,8 @@ func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.
 	return delayForever // the server makes a new job if the request has more to do
 }
 
-// healthStatus is the status for a health check, and the release of LoopX that has listed the Goal. An earlier listing
-// serves only while the same release is installed and nothing is in doubt.
+// healthStatus runs status for a health check, and returns it with the LoopX release that listed the Goal. An
+// earlier listing is reused only if the same release is installed and the status is clearly healthy.
 func (a *agent) healthStatus(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Answer, string) {
 	if item.SkipLoopX {
 		status := a.liveStatus(ctx, g, item, plan)
@@ -56,7 +56,7 @@ func (a *agent) healthStatus(ctx context.Context, g goal, item fleet.Item, plan 
 	return status, listingRelease(status)
 }
 
-// listingRelease is the release of LoopX that listed the Goal during a command, "" if none did.
+// listingRelease returns the LoopX release that listed the Goal during a command, or "" if none did.
 func listingRelease(answer child.Answer) string {
 	if answer.Facts.LoopX.Status != "checked" {
 		return ""
@@ -64,15 +64,16 @@ func listingRelease(answer child.Answer) string {
 	return answer.Facts.LoopX.Version
 }
 
-// maxOutage is how long a moved Goal's store may be unusable before its check counts as failed. It is still repeated.
+// maxOutage is how long a moved Goal's store may be unusable before its check counts as failed. The check is still
+// repeated after that.
 const maxOutage = time.Minute
 
-// storeIsDown reports whether a status without a result is about the Goal's store, and not about the command.
+// storeIsDown reports whether status failed because of the Goal's store, rather than because of the command itself.
 func storeIsDown(status child.Answer) bool {
 	return status.Exit != 0 && (status.Facts.Health.Answer != "" || status.Exit == int(hold.KindUnreachable) && status.Code != "goal_running")
 }
 
-// outageExceeded reports whether the checks of a request have found its store down for longer than outage.
+// outageExceeded records whether a request's store is down, and reports whether it has been for maxOutage or longer.
 func (a *agent) outageExceeded(request string, down bool) bool {
 	if !down {
 		a.downSince.Delete(request)
@@ -82,7 +83,7 @@ func (a *agent) outageExceeded(request string, down bool) bool {
 	return a.now().Sub(since.(time.Time)) >= maxOutage
 }
 
-// liveStatus is the status of a moved Goal. Its exit status is 0 only if agents can work on it in the plan's target.
+// liveStatus runs status on a moved Goal. The exit status is 0 only if agents can work on it in the plan's target.
 func (a *agent) liveStatus(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, flags ...string) child.Answer {
 	status := g.With(timeoutFlag).Run(ctx, append([]string{"status"}, flags...)...)
 	a.inventory.update(g.key, status)
@@ -93,7 +94,7 @@ func (a *agent) liveStatus(ctx context.Context, g goal, item fleet.Item, plan fl
 	case !f.Live:
 		return child.Answer{Exit: int(hold.KindUnproved), Code: "goals_not_live", Sentence: "agents cannot work on the Goal"}
 	case item.Verb == fleet.Cutover && f.Authority.Kind != "" && f.Authority.Kind != plan.Target:
-		// As after a rollback by hand, or one that a restored database does not know.
+		// This happens after a manual rollback, or one that a restored database has forgotten.
 		return child.Answer{Exit: int(hold.KindRefused), Code: "moved_elsewhere", Sentence: "the Goal is in " + f.Authority.Kind + " now, and not in " + plan.Target}
 	case f.Health.Answer == "no" && !isAccepted(item, f.Health.Code):
 		return child.Answer{Exit: int(hold.KindUnproved), Code: f.Health.Code, Sentence: f.Health.Summary}
@@ -105,8 +106,8 @@ func isAccepted(item fleet.Item, code string) bool {
 	return slices.ContainsFunc(item.Accepted, func(f fleet.Finding) bool { return f.Code == code })
 }
 
-// isInconclusive reports whether a command failed for a reason that says nothing about the Goal. A flag is unknown to a
-// loopx-migrate that is older than its agent.
+// isInconclusive reports whether a command failed for a reason that says nothing about the Goal. That includes an
+// unknown flag, which means that loopx-migrate is older than the agent.
 func isInconclusive(answer child.Answer) bool {
 	switch hold.Kind(answer.Exit) {
 	case hold.KindUnreachable, hold.KindConflict, hold.KindInterrupted, child.Killed:

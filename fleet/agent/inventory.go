@@ -16,34 +16,34 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// reportEvery is how often the fleet hears of the Goals of a host, and that its agent lives.
+// reportEvery is how often the agent reports its Goals, which also shows that it is alive.
 const reportEvery = 30 * time.Second
 
-// inventory is what the last survey saw, and what only a whole reading of a Goal tells. That is made once
-// for each, and again when the Goal is in another store or phase.
+// inventory holds the results of the last survey, and of a full inspection of each Goal. A Goal is inspected once,
+// and again when its store or phase changes.
 type inventory struct {
 	sync.Mutex
 	goals       map[fleet.Key]fleet.Goal
-	strays      map[string][]fleet.Goal // strays, by registry
+	strays      map[string][]fleet.Goal // stores without a registry entry, by registry
 	problem     string
 	surveyed    time.Time
-	frozen      map[fleet.Key]time.Time // by a command that a guard watches
+	frozen      map[fleet.Key]time.Time // since when a guarded command has kept each Goal frozen
 	inspections map[fleet.Key]inspection
-	loopx, node string // versions that the last reading found
+	loopx, node string // versions that the last inspection found
 	stalls      map[string]int64
-	freezes     map[string][]span         // that guards saw, by request
-	updated     map[fleet.Key]fleet.Goal  // since the running survey began
-	unused      map[fleet.Key]fs.FileInfo // journals, as they were when their Goals had not been used since a move
-	moved, news chan struct{}             // a Goal moved; a survey saw them all
+	freezes     map[string][]span         // freezes that guards observed, by request
+	updated     map[fleet.Key]fleet.Goal  // statuses that arrived since the running survey began
+	unused      map[fleet.Key]fs.FileInfo // file info of each journal when it was last found unused
+	moved, news chan struct{}             // signals that a Goal has moved, and that there is news to report
 }
 
 type inspection struct {
 	storeAndPhase string // authority and phase
 	bytes, count  int64
 	holds         map[string]int
-	empty         bool      // there is no store, and no file either
-	journal       string    // path of the store, where it is such a file
-	retryAt       time.Time // when a Goal is tried again that could not be read
+	empty         bool      // the Goal has neither a store nor Markdown files
+	journal       string    // path of the store, if it is a journal
+	retryAt       time.Time // when to retry after a failed inspection
 }
 
 func newInventory(stalls map[string]int64) *inventory {
@@ -52,7 +52,7 @@ func newInventory(stalls map[string]int64) *inventory {
 		moved: make(chan struct{}, 1), news: make(chan struct{}, 1)}
 }
 
-// notify has somebody look who waits, or who will.
+// notify wakes the channel's receiver, now or when it next waits. It never blocks.
 func notify(to chan<- struct{}) {
 	select {
 	case to <- struct{}{}:
@@ -60,7 +60,7 @@ func notify(to chan<- struct{}) {
 	}
 }
 
-// waitForSignal waits for a signal, or until the time is over.
+// waitForSignal waits for a signal, for at most longest.
 func waitForSignal(ctx context.Context, longest time.Duration, signal <-chan struct{}) {
 	select {
 	case <-ctx.Done():
@@ -69,8 +69,7 @@ func waitForSignal(ctx context.Context, longest time.Duration, signal <-chan str
 	}
 }
 
-// expectedStall is the longest write stall that a move on this route had, in milliseconds, nil
-// before the first one.
+// expectedStall returns the longest earlier write stall on this route in milliseconds, or nil if there was none.
 func (i *inventory) expectedStall(route string) *int64 {
 	i.Lock()
 	defer i.Unlock()
@@ -80,7 +79,7 @@ func (i *inventory) expectedStall(route string) *int64 {
 	return nil
 }
 
-// recordStall notes the write stall of a move.
+// recordStall records the write stall of a move.
 func (i *inventory) recordStall(route string, ms *int64) {
 	i.Lock()
 	defer i.Unlock()
@@ -114,14 +113,14 @@ func (i *inventory) update(key fleet.Key, status child.Answer) {
 	}
 }
 
-// beginSurvey forgets the updates that a survey is about to see for itself.
+// beginSurvey drops the pending updates, which the new survey will observe itself.
 func (i *inventory) beginSurvey() {
 	i.Lock()
 	defer i.Unlock()
 	clear(i.updated)
 }
 
-// goalsOfRegistry are the Goals of a registry as the last survey saw them.
+// goalsOfRegistry returns the Goals of a registry as of the last survey.
 func (i *inventory) goalsOfRegistry(registry string) map[fleet.Key]fleet.Goal {
 	i.Lock()
 	defer i.Unlock()
@@ -136,7 +135,7 @@ func (i *inventory) setStrays(registry string, strays []fleet.Goal) {
 	i.strays[registry] = strays
 }
 
-// markUnfrozen notes that agents can work on a Goal again.
+// markUnfrozen records that agents can work on a Goal again.
 func (i *inventory) markUnfrozen(key fleet.Key) {
 	i.Lock()
 	defer i.Unlock()
@@ -145,7 +144,7 @@ func (i *inventory) markUnfrozen(key fleet.Key) {
 	i.goals[key] = one
 }
 
-// setFrozenSince notes since when a running command has kept writers out; the zero time ends that.
+// setFrozenSince records since when a running command has kept writers out. The zero time clears it.
 func (i *inventory) setFrozenSince(key fleet.Key, since time.Time) {
 	i.Lock()
 	defer i.Unlock()
@@ -163,7 +162,7 @@ const noLoopX = "loopx_unreachable"
 
 const noLoopXDetail = "no LoopX is on the agent's PATH, so nothing shows that agents can work; correct PATH, or set LOOPX_MIGRATE_LOOPX=none"
 
-// hostProblem is the host's problem, "" without one.
+// hostProblem returns the host's problem, or "" if it has none.
 func (i *inventory) hostProblem() string {
 	i.Lock()
 	defer i.Unlock()
@@ -189,15 +188,15 @@ func (i *inventory) authority(key fleet.Key) string {
 	return i.goals[key].Authority
 }
 
-// storeSize is that of a Goal's store, 0 before it was read.
+// storeSize returns the size of a Goal's store, or 0 if it has not been inspected.
 func (i *inventory) storeSize(key fleet.Key) int64 {
 	i.Lock()
 	defer i.Unlock()
 	return i.inspections[key].bytes
 }
 
-// statJournal is the file of a Goal's store, nil where it is no journal, or was not read yet. Idle says that nobody has
-// written to it since the Goal was found unused.
+// statJournal returns the file info of a Goal's journal, or nil if its store is not a journal or has not been
+// inspected. idle says that the file has not changed since rememberJournal was last called.
 func (i *inventory) statJournal(key fleet.Key) (now fs.FileInfo, idle bool) {
 	i.Lock()
 	defer i.Unlock()
@@ -209,20 +208,20 @@ func (i *inventory) statJournal(key fleet.Key) (now fs.FileInfo, idle bool) {
 	return now, then != nil && os.SameFile(then, now) && then.Size() == now.Size() && then.ModTime().Equal(now.ModTime())
 }
 
-// rememberJournal notes how the journal of a Goal was when that was looked at.
+// rememberJournal records a journal's file info, so that statJournal can detect later writes.
 func (i *inventory) rememberJournal(key fleet.Key, journal fs.FileInfo) {
 	i.Lock()
 	defer i.Unlock()
 	i.unused[key] = journal
 }
 
-// allGoals are the Goals with what was read of them.
+// allGoals returns all Goals, completed with the results of their inspections.
 func (i *inventory) allGoals() (all []fleet.Goal) {
 	i.Lock()
 	defer i.Unlock()
 	for _, strays := range i.strays {
 		for _, stray := range strays {
-			if _, entered := i.goals[stray.Key]; !entered { // since the last search
+			if _, entered := i.goals[stray.Key]; !entered { // it may have been registered since the last search
 				all = append(all, stray)
 			}
 		}
@@ -243,7 +242,7 @@ func (i *inventory) allGoals() (all []fleet.Goal) {
 	return all
 }
 
-// postponeInspection has others read before a Goal that could not be.
+// postponeInspection delays the next inspection of a Goal, so that one that fails does not block the others.
 func (i *inventory) postponeInspection(key fleet.Key, pause time.Duration) {
 	i.Lock()
 	defer i.Unlock()
@@ -252,7 +251,7 @@ func (i *inventory) postponeInspection(key fleet.Key, pause time.Duration) {
 	i.inspections[key] = read
 }
 
-// nextToInspect is a Goal that was not read as it is now.
+// nextToInspect returns a Goal that has not been inspected in its current store and phase.
 func (i *inventory) nextToInspect() (fleet.Goal, bool) {
 	i.Lock()
 	defer i.Unlock()
@@ -264,7 +263,7 @@ func (i *inventory) nextToInspect() (fleet.Goal, bool) {
 	return fleet.Goal{}, false
 }
 
-// reportLoop tells the fleet what the surveys see, until the context ends.
+// reportLoop sends the inventory to the fleet's database, until the context ends.
 func (a *agent) reportLoop(ctx context.Context) {
 	me := fleet.Agent{Host: a.host, Version: a.Version, Slots: a.Slots, Started: a.started, FrozenAtMost: a.FrozenAtMost, Program: a.program.Run(ctx, "version").Facts.Version}
 	for a.ledger.ensureClaim(ctx) == nil {
@@ -285,12 +284,12 @@ func (a *agent) reportLoop(ctx context.Context) {
 		} else if err != nil && ctx.Err() == nil {
 			a.Log.Warn("the database takes no inventory", "cause", oneLineError(err))
 		}
-		sleep(ctx, min(4*time.Since(began), delayShort)) // a host with many Goals has news all the time
+		sleep(ctx, min(4*time.Since(began), delayShort)) // rate limit: a host with many Goals has news all the time
 		waitForSignal(ctx, next, a.inventory.news)
 	}
 }
 
-// inspectLoop reads Goals whole, one at a time, until the context ends.
+// inspectLoop inspects Goals in full, one at a time, until the context ends.
 func (a *agent) inspectLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if one, is := a.inventory.nextToInspect(); is {
@@ -309,7 +308,7 @@ func (a *agent) inspect(ctx context.Context, one fleet.Goal) {
 		return
 	}
 	switch hold.Kind(answer.Exit) {
-	case hold.KindOther, hold.KindUnreachable, hold.KindInterrupted, child.Killed: // that says nothing of the Goal
+	case hold.KindOther, hold.KindUnreachable, hold.KindInterrupted, child.Killed: // these failures say nothing about the Goal
 		a.inventory.postponeInspection(one.Key, max(delayShort, restFactor*time.Since(began)))
 		a.pause(ctx, delayShort)
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// database is what an agent asks of package ledger while it works.
+// database is the part of the ledger that a running agent uses.
 type database interface {
 	ensureClaim(ctx context.Context) error
 	Item(ctx context.Context, id string) (fleet.Item, fleet.Plan, error)
@@ -21,10 +21,11 @@ type database interface {
 	Kept(ctx context.Context, request string) (bool, error)
 	Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) error
 	Unseen(ctx context.Context, host string) ([]string, error)
-	Now() time.Time // by its clock: the hours of a plan are the same on all hosts
+	Now() time.Time // the database's clock, so that a plan's hours are the same on all hosts
 }
 
-// ledgerClient is a database whose log has one line when it is away, and one when it is back.
+// ledgerClient implements database. It adds timeouts, and logs one line when the database becomes unreachable and
+// one when it is back.
 type ledgerClient struct {
 	*ledger.Ledger
 	*hostClaim
@@ -42,7 +43,7 @@ func (l *ledgerClient) logIfUnreachable(err error) error {
 	return err
 }
 
-// Item is that of the ledger, and does not wait for a host that was cut off.
+// Item calls the ledger's Item with a timeout, so that a host that is cut off does not hang.
 func (l *ledgerClient) Item(ctx context.Context, id string) (fleet.Item, fleet.Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, delayMedium)
 	defer cancel()
@@ -50,35 +51,35 @@ func (l *ledgerClient) Item(ctx context.Context, id string) (fleet.Item, fleet.P
 	return item, plan, l.logIfUnreachable(err)
 }
 
-// Say is like Item.
+// Say calls the ledger's Say with a timeout.
 func (l *ledgerClient) Say(ctx context.Context, host string, p fleet.Progress) error {
 	ctx, cancel := context.WithTimeout(ctx, delayMedium)
 	defer cancel()
 	return l.logIfUnreachable(l.Ledger.Say(ctx, host, p))
 }
 
-// ReportHealth is like Item.
+// ReportHealth calls the ledger's ReportHealth with a timeout.
 func (l *ledgerClient) ReportHealth(ctx context.Context, request string, h fleet.Health) error {
 	ctx, cancel := context.WithTimeout(ctx, delayMedium)
 	defer cancel()
 	return l.logIfUnreachable(l.Ledger.ReportHealth(ctx, request, h))
 }
 
-// Report is like Item.
+// Report calls the ledger's Report with a timeout.
 func (l *ledgerClient) Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) error {
 	ctx, cancel := context.WithTimeout(ctx, delayMedium)
 	defer cancel()
 	return l.logIfUnreachable(l.Ledger.Report(ctx, a, goals))
 }
 
-// Keep is like Item, with more time for more bytes.
+// Keep calls the ledger's Keep with a longer timeout, because a bundle may be large.
 func (l *ledgerClient) Keep(ctx context.Context, host, request, seal string, bundle []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, delayLong/2)
 	defer cancel()
 	return l.logIfUnreachable(l.Ledger.Keep(ctx, host, request, seal, bundle))
 }
 
-// Unseen is like Item.
+// Unseen calls the ledger's Unseen with a timeout.
 func (l *ledgerClient) Unseen(ctx context.Context, host string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, delayMedium)
 	defer cancel()
@@ -86,7 +87,7 @@ func (l *ledgerClient) Unseen(ctx context.Context, host string) ([]string, error
 	return names, l.logIfUnreachable(err)
 }
 
-// Kept is like Item.
+// Kept calls the ledger's Kept with a timeout.
 func (l *ledgerClient) Kept(ctx context.Context, request string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, delayMedium)
 	defer cancel()
@@ -94,12 +95,13 @@ func (l *ledgerClient) Kept(ctx context.Context, request string) (bool, error) {
 	return kept, l.logIfUnreachable(err)
 }
 
-// isUnreachable reports whether something may work when it is tried again.
+// isUnreachable reports whether err means that the database is unavailable for now, so that a retry may succeed.
 func isUnreachable(err error) bool {
 	return err != nil && hold.AsRefusal(err).Kind == hold.KindUnreachable
 }
 
-// oneLineError is an error in one line: a driver lists each try in a line of its own, and the last one says why it gave up.
+// oneLineError shortens an error to its first and last line. The driver lists each connection attempt on its own
+// line, and the last one says why it gave up.
 func oneLineError(err error) string {
 	first, tries, _ := strings.Cut(err.Error(), "\n")
 	return strings.TrimSpace(first + " " + strings.TrimSpace(tries[strings.LastIndexByte(tries, '\n')+1:]))

@@ -9,15 +9,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// processRequest brings a request as far as it comes now. It returns after which pause to look again. Try counts the
-// attempts of its job, from 1.
+// processRequest advances a request as far as it can now, and returns the delay before it is processed again. try
+// is the job's attempt number, from 1.
 func (a *agent) processRequest(ctx context.Context, id string, try int) time.Duration {
 	if a.ledger.ensureClaim(a.runCtx) != nil {
-		return delayShort // the next agent goes on
+		return delayShort // the next agent continues
 	}
 	item, plan, err := a.ledger.Item(ctx, id)
 	for ; isUnreachable(err) && a.runCtx.Err() == nil && ctx.Err() == nil; item, plan, err = a.ledger.Item(ctx, id) {
-		a.pause(ctx, delayShort) // River gives up a job that it cannot put off
+		a.pause(ctx, delayShort) // wait here: River cannot snooze a job while the database is unreachable
 	}
 	switch {
 	case isUnreachable(err):
@@ -44,7 +44,7 @@ func (a *agent) processRequest(ctx context.Context, id string, try int) time.Dur
 	g.busy.Lock()
 	defer g.busy.Unlock()
 	if out := s.Outcome; out != nil && !outcomeWasReported(item.Progress, *out) {
-		a.reportProgress(ctx, out, delayForever) // it came about while the database was away
+		a.reportProgress(ctx, out, delayForever) // the outcome was reached while the database was unreachable
 		item.Progress = *out
 	}
 	if !s.inProgress() && item.Progress.State != fleet.Moved {
@@ -65,12 +65,12 @@ func (a *agent) processRequest(ctx context.Context, id string, try int) time.Dur
 
 var noRegistry = child.Answer{Exit: int(hold.KindRefused), Code: "registry_unknown", Sentence: "the agent of this host has no registry of this name"}
 
-// outcomeWasReported reports whether the database has an outcome, or what came after it.
+// outcomeWasReported reports whether the database already has this outcome, or a later state of the same operation.
 func outcomeWasReported(known, outcome fleet.Progress) bool {
 	return known.Operation == outcome.Operation && (known.State == fleet.Moved || known.State.Over())
 }
 
-// previewUnreleased previews a request that may not move yet.
+// previewUnreleased previews a request that may not move yet, and reports the result.
 func (a *agent) previewUnreleased(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) time.Duration {
 	answer, line := a.preview(ctx, g, item, plan)
 	state, pause := fleet.Ready, delayForever
@@ -81,7 +81,7 @@ func (a *agent) previewUnreleased(ctx context.Context, g goal, s *savedRequest, 
 	return a.reportProgress(ctx, &p, pause)
 }
 
-// advanceReleased moves a released request, or goes on with one that moved.
+// advanceReleased moves the Goal of a released request, or continues the checks of one that has moved.
 func (a *agent) advanceReleased(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) time.Duration {
 	switch item.Progress.State {
 	case fleet.Moved:
@@ -91,10 +91,10 @@ func (a *agent) advanceReleased(ctx context.Context, g goal, s *savedRequest, it
 	case fleet.Settled, fleet.Returned, fleet.Differs:
 		return delayForever
 	}
-	begun := false // what was begun is finished, whatever the plan says now
+	begun := false // a move that has begun is finished even if the plan has stopped
 	if s.inProgress() {
 		status := g.Run(ctx, "status")
-		if status.Facts.Running != nil || ctx.Err() != nil { // a command outlived its agent, and the saved line will print its outcome
+		if status.Facts.Running != nil || ctx.Err() != nil { // a command outlived its agent; repeating it later prints its outcome
 			return delayShort
 		}
 		begun = status.Frozen() || s.hasMoved(status)
@@ -106,7 +106,7 @@ func (a *agent) advanceReleased(ctx context.Context, g goal, s *savedRequest, it
 		}
 		return pause
 	}
-	if s.Outcome != nil { // it was held, and a person has been at it since
+	if s.Outcome != nil { // it was held, and is now being retried
 		s.Line, s.Outcome = nil, nil
 		a.saveOrLog(s)
 	}
@@ -115,34 +115,35 @@ func (a *agent) advanceReleased(ctx context.Context, g goal, s *savedRequest, it
 			return a.reportProgress(ctx, p, pause)
 		}
 	}
-	if !begun { // a Goal that is frozen does not wait for the database
+	if !begun { // a frozen Goal must not wait for the database
 		running := progressFromAnswer(s, fleet.Running, child.Answer{})
 		if a.ledger.ensureClaim(a.runCtx) != nil {
 			return delayShort
 		}
-		if a.ledger.Say(ctx, a.host, running) != nil { // nothing begins that is not on record
+		if a.ledger.Say(ctx, a.host, running) != nil { // no move begins before the database has recorded it
 			return a.reportProgress(ctx, &running, delayShort)
 		}
-		// A preview takes long enough for a surprise or a person to stop the plan.
+		// A failure or an operator may have stopped the plan during the preview.
 		now, plan, err := a.ledger.Item(ctx, item.ID)
 		if err != nil || now.Closed != nil || delayUntilAllowed(now, plan, a.ledger.Now()) != 0 {
-			return delayShort // the next look says why
+			return delayShort // the next attempt reports why
 		}
 	}
 	p, pause := a.executeSaved(ctx, g, s)
-	if p.State == fleet.Incident { // a survey goes on with it while the database is away
+	if p.State == fleet.Incident { // unlock, so that a survey can keep recovering it while the database is unreachable
 		g.busy.Unlock()
 		defer g.busy.Lock()
 	}
 	again := a.reportProgress(ctx, p, pause)
-	if p.State != fleet.Moved || item.Verb == fleet.Rollback || a.runCtx.Err() != nil { // other Goals have to come back first
+	if p.State != fleet.Moved || item.Verb == fleet.Rollback || a.runCtx.Err() != nil { // after a rollback, checks wait so that other Goals are rolled back first
 		return again
 	}
 	item.Progress = *p
 	return a.runPostMoveChecks(ctx, g, item, plan)
 }
 
-// recoverIncident looks at a Goal that could be neither finished nor given back, again and again until it is.
+// recoverIncident tries again to unfreeze a Goal whose move could be neither finished nor reverted. It is called
+// repeatedly until that succeeds.
 func (a *agent) recoverIncident(ctx context.Context, g goal, s *savedRequest, p fleet.Progress) time.Duration {
 	if g.Run(ctx, "status").Frozen() && !a.unfreeze(ctx, g, s.Request) {
 		return delayMedium
@@ -161,35 +162,36 @@ func (a *agent) recoverIncident(ctx context.Context, g goal, s *savedRequest, p 
 	return a.reportProgress(ctx, &p, delayForever)
 }
 
-// isImmediateRollback reports whether a request is a rollback without a plan of its own. It has no limits and waits for nothing,
-// since it is asked for when something is wrong.
+// isImmediateRollback reports whether a request is a rollback without its own plan. Such a rollback has no limits
+// and waits for nothing, because it is requested when something is wrong.
 func isImmediateRollback(item fleet.Item, plan fleet.Plan) bool {
 	return item.Verb == fleet.Rollback && plan.Reverts == ""
 }
 
-// delayUntilAllowed is how long a released request has to wait for its plan, 0 where it may begin.
+// delayUntilAllowed returns how long a released request must wait for its plan, or 0 if it may begin now.
 func delayUntilAllowed(item fleet.Item, plan fleet.Plan, now time.Time) time.Duration {
 	switch {
 	case isImmediateRollback(item, plan):
 		return 0
 	case plan.Phase == fleet.Paused:
 		return delayMedium
-	case plan.Phase != fleet.Moving && item.Progress.State == fleet.Held: // nobody makes a new job for what may solve itself
+	case plan.Phase != fleet.Moving && item.Progress.State == fleet.Held: // keep the job: no new one is made for a hold that may clear by itself
 		return delayLong
 	case plan.Phase != fleet.Moving:
-		return delayForever // whoever lets the plan go on makes a new job
+		return delayForever // a new job is made when the plan continues
 	}
 	return min(plan.Limits.Opens(now), delayLong)
 }
 
-// reportProgress stores how far a request is, and waits for a database that is away. It returns the pause.
+// reportProgress stores a request's progress, and retries while the database is unreachable. It returns pause, or
+// a longer delay if it gave up.
 func (a *agent) reportProgress(ctx context.Context, p *fleet.Progress, pause time.Duration) time.Duration {
 	for {
 		err := a.ledger.Say(context.WithoutCancel(ctx), a.host, *p)
 		if err == nil {
 			return pause
 		}
-		if a.runCtx.Err() != nil || !isUnreachable(err) { // the next agent tells it, or nobody can
+		if a.runCtx.Err() != nil || !isUnreachable(err) { // leave it to the next agent, or the error is permanent
 			a.Log.Warn("the database takes no report", "request", p.Request, "state", p.State, "cause", oneLineError(err))
 			return delayMedium
 		}

@@ -19,16 +19,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Pauses before the next look at a request.
+// Delays before a request is processed again.
 const (
-	delayForever = time.Duration(-1) // a new job brings it back
+	delayForever = time.Duration(-1) // not until a new job is created
 	delayBackoff = time.Duration(-2) // the job fails, and River's backoff decides
-	delayShort   = 2 * time.Second   // a command ends, or a lock is free again
-	delayMedium  = 30 * time.Second  // a person or a plan has to go on first
-	delayLong    = 10 * time.Minute  // between two tries
+	delayShort   = 2 * time.Second   // until a command ends or a lock is free
+	delayMedium  = 30 * time.Second  // until an operator acts or a plan continues
+	delayLong    = 10 * time.Minute  // the longest delay between two attempts
 )
 
-// heldRecheckDelay is after which pause a held Goal is looked at again: never, unless all that holds it can clear by itself.
+// heldRecheckDelay returns when to preview a held Goal again: never, unless all of its holds can clear by themselves.
 func heldRecheckDelay(answer child.Answer) time.Duration {
 	codes := []string{answer.Code}
 	for _, h := range answer.Standing() {
@@ -40,16 +40,16 @@ func heldRecheckDelay(answer child.Answer) time.Duration {
 	return delayLong / 2
 }
 
-// maxTransientRetries is how often such a refusal is waited for before a person has to look.
+// maxTransientRetries is how often a transient refusal is retried before the Goal is held for an operator.
 const maxTransientRetries = 5
 
-// operationPrefix begins the operation ids of every fleet.
+// operationPrefix begins every operation id that a fleet uses.
 const operationPrefix = "fleet-"
 
-// maxTries is how often one thing is tried that ends without an outcome, or in a conflict.
+// maxTries is how often a command is tried that ends in a conflict or without an outcome.
 const maxTries = 3
 
-// buildCommand is the command that a request asks for, and the program with the global flags that it takes.
+// buildCommand returns the program with its global flags, and the arguments of the command that a request asks for.
 func (a *agent) buildCommand(g goal, item fleet.Item, plan fleet.Plan) (child.Program, []string, error) {
 	var limit []string
 	if plan.Limits.Stall > 0 && !isImmediateRollback(item, plan) {
@@ -68,8 +68,10 @@ func (a *agent) buildCommand(g goal, item fleet.Item, plan fleet.Plan) (child.Pr
 
 const writersStopped = "--writers-stopped"
 
-// previewWithDeclarations previews a cutover with those of the plan's declarations that the Goal needs: a Goal in a store
-// refuses them, and one that chose a handoff mode keeps it. The inventory saves a Markdown Goal one preview.
+// previewWithDeclarations previews a cutover with only those of the plan's --writers-stopped and --handoff-mode
+// that the Goal needs: a Goal that is not in Markdown files refuses them, and one that chose a handoff mode keeps
+// it. For a Goal that the inventory shows in Markdown files, --writers-stopped is given at once, which saves a
+// preview.
 func (a *agent) previewWithDeclarations(ctx context.Context, program child.Program, words []string, item fleet.Item, limits fleet.Limits) (child.Answer, []string) {
 	if item.Verb == fleet.Rollback {
 		return previewAccepted(ctx, program, words, item)
@@ -96,7 +98,7 @@ func (a *agent) previewWithDeclarations(ctx context.Context, program child.Progr
 	return previewAccepted(ctx, program, slices.Concat(words, flags), item)
 }
 
-// hasOpenHold reports whether a preview has a hold that nobody accepted.
+// hasOpenHold reports whether a preview has a hold with this code that was not accepted.
 func hasOpenHold(answer child.Answer, code string) bool {
 	return slices.ContainsFunc(answer.Standing(), func(h hold.Hold) bool { return h.Code == code })
 }
@@ -126,8 +128,8 @@ func (a *agent) targetArgument(kind string) (string, error) {
 	return "", hold.Refuse(hold.KindRefused, "target_unknown", "this release moves no Goal to %q", kind)
 }
 
-// acceptFlags are the flags for what people accepted. A line has one owner and one reason for all of it, so
-// several people share them.
+// acceptFlags returns the flags for the accepted holds. A command takes only one owner and one reason, so those of
+// several acceptances are joined.
 func acceptFlags(accepted []fleet.Finding) (words []string) {
 	var owners, reasons []string
 	for _, f := range accepted {
@@ -145,14 +147,15 @@ func acceptFlags(accepted []fleet.Finding) (words []string) {
 	return words
 }
 
-// preview previews what a request asks for.
+// preview previews the command that a request asks for. It returns the command line to execute, or nil if the
+// preview is refused.
 func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, more ...string) (child.Answer, []string) {
 	program, words, err := a.buildCommand(g, item, plan)
 	if err != nil {
 		refusal := hold.AsRefusal(err)
 		return child.Answer{Exit: int(refusal.Kind), Code: refusal.Reason, Sentence: refusal.Sentence}, nil
 	}
-	// This hold is the fleet's own: loopx-migrate leaves that decision to the person who runs it.
+	// The fleet raises this hold itself: loopx-migrate lets its operator decide whether to go on without LoopX.
 	withoutLoopX := item.Verb == fleet.Rollback || isAccepted(item, noLoopX)
 	item.Accepted = slices.DeleteFunc(slices.Clone(item.Accepted), func(f fleet.Finding) bool { return f.Code == noLoopX })
 	preview := func(flags ...string) (child.Answer, []string) {
@@ -175,8 +178,8 @@ func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet
 	return preview()
 }
 
-// previewAccepted leaves out what was accepted and is no longer in the way, since a command takes no acceptance
-// without its hold.
+// previewAccepted previews a command with the request's acceptances. It drops those whose hold has gone, because
+// loopx-migrate refuses them.
 func previewAccepted(ctx context.Context, program child.Program, words []string, item fleet.Item) (child.Answer, []string) {
 	answer, line := program.Preview(ctx, slices.Concat(words, acceptFlags(item.Accepted))...)
 	if answer.Code != "acceptance_without_hold" {
@@ -188,7 +191,7 @@ func previewAccepted(ctx context.Context, program child.Program, words []string,
 	})))...)
 }
 
-// progressFromAnswer is an answer as progress of a request.
+// progressFromAnswer converts a command's answer to the progress of a request.
 func progressFromAnswer(s *savedRequest, state fleet.State, answer child.Answer) fleet.Progress {
 	p := fleet.Progress{Request: s.Request, State: state, Attempt: s.Attempt, Operation: s.Operation,
 		Exit: answer.Exit, Code: answer.Code, Sentence: answer.Sentence, Bytes: s.Bytes, Expected: s.Expected,
@@ -200,7 +203,7 @@ func progressFromAnswer(s *savedRequest, state fleet.State, answer child.Answer)
 		if h.Code == hold.RehearsalMissing {
 			h.Detail = "this migration has no rehearsal; plan --rehearse has the agents run one"
 		}
-		if i == 0 { // it says more than that there are holds
+		if i == 0 { // more informative than the answer's own sentence
 			p.Sentence = h.Detail
 		}
 		p.Findings = append(p.Findings, fleet.Finding{Code: h.Code, Record: h.Record, Acceptable: h.Acceptable, Detail: h.Detail})
@@ -214,11 +217,11 @@ func progressFromAnswer(s *savedRequest, state fleet.State, answer child.Answer)
 	return p
 }
 
-// prepareCommand previews the move of a released request and saves the line that makes it. Where there is none it
-// returns how far the request is, and after which pause to look again.
+// prepareCommand previews a released request and saves the command that executes it. If that fails, it returns the
+// request's progress and the delay before the next attempt.
 func (a *agent) prepareCommand(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) (*fleet.Progress, time.Duration) {
 	attempt := s.Attempt + 1
-	if item.Progress.Operation != "" { // the state folder may be a new one
+	if item.Progress.Operation != "" { // the state folder may be new, and know nothing of earlier attempts
 		attempt = max(attempt, item.Progress.Attempt+1)
 	}
 	operation := fmt.Sprintf("%s%d", s.operationPrefix(), attempt)
@@ -234,18 +237,18 @@ func (a *agent) prepareCommand(ctx context.Context, g goal, s *savedRequest, ite
 	return nil, 0
 }
 
-// handleRefusedPreview says what a refused preview means for a released request.
+// handleRefusedPreview returns the progress and the retry delay of a released request whose preview was refused.
 func (a *agent) handleRefusedPreview(ctx context.Context, g goal, s *savedRequest, answer child.Answer) (*fleet.Progress, time.Duration) {
 	state, pause := a.classifyRefusedPreview(ctx, g, s, answer)
 	switch {
 	case answer.Code == "already_authority", answer.Code == "wrong_phase" && s.hasMoved(g.Run(ctx, "status")):
-		// It is where it should go: somebody moved it by hand, or nobody remembers that the fleet did.
+		// The Goal is already in the target: it was moved by hand, or the record of the fleet's move was lost.
 		return a.saveOutcome(s, fleet.Moved, answer), delayShort
 	case answer.Code == child.LineUnexpected:
 		state = fleet.Incident
 	case answer.Exit == int(hold.KindUnproved):
-		// A migration is under way. One of a fleet that nobody remembers is finished at once. Any other one
-		// belongs to a person, for as long as --frozen-at-most allows.
+		// A migration is unfinished. If a fleet began it and its record was lost, it is recovered at once. Any
+		// other is left to its operator for as long as --frozen-at-most allows.
 		if st := g.Run(ctx, "status"); st.Frozen() && interruptedRequest(st) != "" && st.Facts.Running == nil {
 			a.unfreeze(ctx, g, interruptedRequest(st))
 		}
@@ -254,7 +257,7 @@ func (a *agent) handleRefusedPreview(ctx context.Context, g goal, s *savedReques
 	return &p, pause
 }
 
-// classifyRefusedPreview says whether a refused preview may pass later without anybody's doing, and when to try.
+// classifyRefusedPreview decides whether a refused preview is retried or held for an operator, and returns the delay.
 func (a *agent) classifyRefusedPreview(ctx context.Context, g goal, s *savedRequest, answer child.Answer) (fleet.State, time.Duration) {
 	switch hold.Kind(answer.Exit) {
 	case hold.KindInterrupted, child.Killed:
@@ -262,7 +265,7 @@ func (a *agent) classifyRefusedPreview(ctx context.Context, g goal, s *savedRequ
 	case hold.KindUnproved, hold.KindUnreachable, hold.KindConflict:
 		return fleet.Later, delayBackoff
 	}
-	if answer.Code == "wrong_phase" && g.Run(ctx, "status").Frozen() { // somebody is between two steps
+	if answer.Code == "wrong_phase" && g.Run(ctx, "status").Frozen() { // an operator is between two steps of a migration
 		return fleet.Later, delayMedium
 	}
 	if s.shouldRetry(answer) {
@@ -271,8 +274,8 @@ func (a *agent) classifyRefusedPreview(ctx context.Context, g goal, s *savedRequ
 	return fleet.Held, heldRecheckDelay(answer)
 }
 
-// executeSaved runs the saved line until its outcome is known, and saves that. A pause means that it is not
-// known yet. No database is needed for it.
+// executeSaved runs the saved command until its outcome is known, and saves the outcome. It returns the progress
+// and the delay before the request is processed again. It does not need the database.
 func (a *agent) executeSaved(ctx context.Context, g goal, s *savedRequest) (*fleet.Progress, time.Duration) {
 	s.Line[0] = g.Path // the agent may have been upgraded since
 	var answer child.Answer
@@ -282,20 +285,20 @@ func (a *agent) executeSaved(ctx context.Context, g goal, s *savedRequest) (*fle
 		if answer.Exit == 0 && listingRelease(answer) != "" {
 			a.listedByLoopX.Store(s.Request, true)
 		}
-		if answer.Exit == 0 || answer.Code == "loopx_check_failed" { // it has moved, and its first check asks LoopX again
+		if answer.Exit == 0 || answer.Code == "loopx_check_failed" { // the Goal has moved; its first check runs LoopX again
 			return a.saveOutcome(s, fleet.Moved, answer), delayShort
 		}
-		if jobCancelled(ctx) { // the Goal must not stay frozen for that
+		if jobCancelled(ctx) { // recover with the agent's context, so that the Goal does not stay frozen
 			ctx, answer = a.commandCtx, child.Answer{Exit: int(hold.KindRefused), Code: "job_cancelled", Sentence: "its job was cancelled in the queue"}
 		}
 		status := g.Run(ctx, "status")
 		switch {
-		case ctx.Err() != nil: // the next agent goes on. What was copied makes the line outdated, and that is no conflict
+		case ctx.Err() != nil: // the next agent continues; a partial copy outdates the plan, which must not count as a conflict
 			s.Conflicts = 0
 			return a.saveUnfinished(s, answer), delayShort
 		case !status.Seen():
 			return a.saveUnfinished(s, answer), delayMedium
-		case status.Facts.Running != nil: // a command that outlived its agent: this line will print its outcome
+		case status.Facts.Running != nil: // a command outlived its agent; repeating it later prints its outcome
 			return a.saveUnfinished(s, answer), delayShort
 		case status.Frozen():
 			freed := a.unfreeze(ctx, g, s.Request)
@@ -313,17 +316,17 @@ func (a *agent) executeSaved(ctx context.Context, g goal, s *savedRequest) (*fle
 		case !s.hasMoved(status):
 			return a.classifyFailure(s, answer)
 		}
-		// It moved, and the same line prints how.
+		// The Goal has moved. Repeating the command prints its outcome.
 	}
 	return a.saveOutcome(s, fleet.Moved, answer), delayShort
 }
 
-// classifyFailure says what a failure means after which agents work in the old store.
+// classifyFailure returns the progress and the retry delay after a failure that left the Goal live in its old store.
 func (a *agent) classifyFailure(s *savedRequest, answer child.Answer) (*fleet.Progress, time.Duration) {
 	switch kind := hold.Kind(answer.Exit); kind {
 	case hold.KindRefused:
 		if s.shouldRetry(answer) {
-			s.Line = nil // its outcome is stored, so that the next try needs a new one
+			s.Line = nil // the refusal is stored under this operation id, so a retry needs a new one
 			p := a.saveUnfinished(s, answer)
 			p.State = fleet.Later
 			return p, delayBackoff
@@ -333,13 +336,14 @@ func (a *agent) classifyFailure(s *savedRequest, answer child.Answer) (*fleet.Pr
 		return a.saveOutcome(s, fleet.Differs, answer), delayForever
 	case hold.KindConflict:
 		if answer.Code == "operation_identity_mismatch" {
-			// This request ran before, and nobody here or in the database remembers it: one of them was restored.
+			// This request ran before, but neither the state folder nor the database knows that: one of them was
+			// restored.
 			return a.saveOutcome(s, fleet.Held, answer), delayForever
 		}
 		if s.Conflicts++; s.Conflicts >= maxTries {
 			return a.saveOutcome(s, fleet.Incident, answer), delayForever
 		}
-		s.Line = nil // the next look makes a new preview
+		s.Line = nil // the next attempt makes a new preview
 		return a.saveUnfinished(s, answer), time.Millisecond
 	case hold.KindUnreachable:
 		p := a.saveUnfinished(s, answer)
@@ -353,7 +357,7 @@ func (a *agent) classifyFailure(s *savedRequest, answer child.Answer) (*fleet.Pr
 	return a.saveOutcome(s, fleet.Returned, answer), delayForever
 }
 
-// saveOutcome saves the outcome of a line.
+// saveOutcome saves the final outcome of a command, and returns it as progress.
 func (a *agent) saveOutcome(s *savedRequest, state fleet.State, answer child.Answer) *fleet.Progress {
 	a.updateFreezes(s)
 	p, ended := progressFromAnswer(s, state, answer), a.now()
@@ -361,7 +365,8 @@ func (a *agent) saveOutcome(s *savedRequest, state fleet.State, answer child.Ans
 	if state == fleet.Moved {
 		p.Missing = requiredChecks(s.Verb)
 		if limit, stall := s.Limit.Milliseconds(), p.LongestStall(); stall != nil && limit > 0 && *stall > limit {
-			// A command that was killed while the Goal was frozen, and finished later, or an attempt that was undone.
+			// This happens if a command was killed during the freeze and finished later, or if an earlier attempt
+			// was undone.
 			took := time.Duration(*stall) * time.Millisecond
 			p.Findings = append(p.Findings, fleet.Finding{Code: "stall_over_limit", Record: took.String(),
 				Detail: fmt.Sprintf("agents could not write for %s, and the limit was %s", took, s.Limit)})
@@ -374,7 +379,7 @@ func (a *agent) saveOutcome(s *savedRequest, state fleet.State, answer child.Ans
 	return &p
 }
 
-// saveUnfinished says that a line has no outcome yet.
+// saveUnfinished saves a request whose command has no outcome yet, and returns its progress as running.
 func (a *agent) saveUnfinished(s *savedRequest, answer child.Answer) *fleet.Progress {
 	a.updateFreezes(s)
 	p := progressFromAnswer(s, fleet.Running, answer)
@@ -382,7 +387,7 @@ func (a *agent) saveUnfinished(s *savedRequest, answer child.Answer) *fleet.Prog
 	return &p
 }
 
-// saveOrLog saves what is known of a request. Where that fails it is found out again.
+// saveOrLog saves a request's state. A failure is only logged, because the state can be determined again.
 func (a *agent) saveOrLog(s *savedRequest) {
 	if err := a.requests.save(s); err != nil {
 		a.Log.Error("the state folder cannot be written", "error", err)

@@ -19,38 +19,39 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// turnEvery is how often the machine takes a new turn. A clone of it that was made before has an older one.
+// turnEvery is how often the agent increments its turn, a counter kept in both the state folder and the database.
+// A clone of the machine that was made earlier has an older turn, and is refused.
 const turnEvery = 10 * time.Minute
 
-// hostClaim is the right of this agent to speak for its host. A clone of the machine has the same password and
-// copies of the Goals, and must not move them.
+// hostClaim is this agent's exclusive right to act for its host. It keeps out a clone of the machine, which has
+// the same password and copies of the Goals, and must not move them.
 type hostClaim struct {
 	sync.Mutex
 	ledger           *ledger.Ledger
 	log              *slog.Logger
 	host, folder     string
-	process          string // a word that no other process has
+	process          string // a random id of this process
 	claim            *ledger.Claim
 	lastTurnAt       time.Time
-	end              context.CancelCauseFunc // of the agent, when it is refused
-	logIfUnreachable func(error) error       // of what the database answers, or that it does not
+	end              context.CancelCauseFunc // stops the agent when it is refused
+	logIfUnreachable func(error) error       // logs the error if the database is unreachable
 }
 
-// turnRecord is what the state folder knows of the last turn.
+// turnRecord is the state folder's record of the last turn.
 type turnRecord struct {
 	Version int    `json:"version"`
 	Host    string `json:"host"`
 	Turn    int64  `json:"turn"`
-	Step    string `json:"step,omitempty"` // of a turn that is being taken
+	Step    string `json:"step,omitempty"` // random id of an increment that is in progress
 }
 
-// ensureClaim makes sure that this agent speaks for its host, and no other one. It waits for another agent to end,
-// and for the database. The error is that of the context, or why the agent has to end.
+// ensureClaim makes sure that this agent, and no other, acts for its host. It waits for another agent to end, and
+// for the database. It returns the context's error, or the reason why the agent must stop.
 func (v *hostClaim) ensureClaim(ctx context.Context) error {
 	v.Lock()
 	defer v.Unlock()
 	if v.claim != nil && !v.claim.Holds(ctx) {
-		_ = v.claim.Close() // it is lost
+		_ = v.claim.Close() // the connection is already lost
 		v.claim = nil
 	}
 	for told := false; ; sleep(ctx, delayShort) {
@@ -73,7 +74,7 @@ func (v *hostClaim) ensureClaim(ctx context.Context) error {
 	}
 }
 
-// tryClaim takes the right, and a turn where the last one is old.
+// tryClaim acquires the claim if necessary, and increments the turn if that is due.
 func (v *hostClaim) tryClaim(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, delayMedium)
 	defer cancel()
@@ -91,7 +92,7 @@ func (v *hostClaim) tryClaim(ctx context.Context) (err error) {
 		err = v.ledger.Retake(ctx, v.host)
 	}
 	if err != nil && !v.lastTurnAt.IsZero() && hold.AsRefusal(err).Reason == "state_folder" {
-		return nil // its disk is full: the right lasts, and the next look tries again
+		return nil // the disk may be full; the claim still holds, and the next call tries again
 	}
 	if err != nil {
 		_ = v.claim.Close() // another agent may be the right one
@@ -102,8 +103,8 @@ func (v *hostClaim) tryClaim(ctx context.Context) (err error) {
 	return nil
 }
 
-// advanceTurn takes the next turn. Its step is on disk before the database has it, so that an agent that died in
-// between is told from a clone.
+// advanceTurn increments the turn. It saves the increment's id before sending it to the database, so that an agent
+// that dies in between is not mistaken for a clone.
 func (v *hostClaim) advanceTurn(ctx context.Context) error {
 	digest, err := machineDigest(v.folder, system.Host())
 	if err != nil {
@@ -139,7 +140,8 @@ func (p turnRecord) save(path string) error {
 	return stateFolderError(writeState(path, p))
 }
 
-// stateFolderError ends an agent: without its state folder it cannot tell what it began.
+// stateFolderError wraps an error of the state folder. It stops the agent, which cannot tell what it began without
+// that folder.
 func stateFolderError(err error) error {
 	if _, named := errors.AsType[*hold.Refusal](err); err == nil || named {
 		return err
@@ -147,8 +149,8 @@ func stateFolderError(err error) error {
 	return &hold.Refusal{Kind: hold.KindOther, Reason: "state_folder", Sentence: "the state folder cannot be used", Err: err}
 }
 
-// machineDigest is a digest of what tells this state folder from a copy of it: a file that is never written
-// again, by its inode and birth, and the name of the machine.
+// machineDigest returns a digest that distinguishes this state folder from a copy of it. It covers the machine's
+// name, and the inode and birth time of a marker file that is never rewritten.
 func machineDigest(folder, name string) (string, error) {
 	marker := filepath.Join(folder, "place")
 	err := atomicfile.Create(marker, 0o600, nil)
@@ -163,14 +165,14 @@ func machineDigest(folder, name string) (string, error) {
 	return hex.EncodeToString(sum[:]), nil
 }
 
-// randomID is one that no other process has, and no other step.
+// randomID returns a unique id for a process, an operation or a turn's increment.
 func randomID() string { return rand.Text() }
 
-// close gives the right up.
+// close releases the claim.
 func (v *hostClaim) close() {
 	v.Lock()
 	defer v.Unlock()
 	if v.claim != nil {
-		_ = v.claim.Close() // the server notices
+		_ = v.claim.Close() // the server releases the lock when the connection ends
 	}
 }

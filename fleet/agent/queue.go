@@ -17,7 +17,8 @@ type worker struct {
 	agent *agent
 }
 
-// Work takes a request as far as it can go now. A temporary failure is an error, and waiting is a snooze.
+// Work advances a request as far as it can now. It returns an error for a temporary failure, and snoozes the job
+// to wait.
 func (w *worker) Work(ctx context.Context, job *river.Job[ledger.Job]) error {
 	a, id := w.agent, job.Args.Request
 	if _, taken := a.working.LoadOrStore(id, true); taken { // a request can have several jobs: see ledger.Job

@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// rehearsalPath is the file with the result of a Goal's latest rehearsal.
+// rehearsalPath returns the path of the file with the result of a Goal's latest rehearsal.
 func (a *agent) rehearsalPath(g goal) string {
 	return filepath.Join(a.Folder, fmt.Sprintf("rehearsal-%x.json", sha256.Sum256([]byte(g.name()))))
 }
@@ -40,7 +40,8 @@ func (a *agent) rehearse(ctx context.Context, g goal, target string) child.Answe
 	return answer
 }
 
-// previewWithRehearsal previews a migration with a rehearsal. It makes one if there is none, or if loopx-migrate refuses the last.
+// previewWithRehearsal previews a migration with its rehearsal. It rehearses first if there is no result yet, or
+// if loopx-migrate refuses the last one.
 func (a *agent) previewWithRehearsal(ctx context.Context, g goal, target string, preview func(...string) (child.Answer, []string)) (child.Answer, []string) {
 	if _, err := os.Stat(a.rehearsalPath(g)); err == nil {
 		if answer, line := preview("--rehearsal", a.rehearsalPath(g)); !hasOpenHold(answer, hold.RehearsalOutdated) && answer.Code != "rehearsal_invalid" {

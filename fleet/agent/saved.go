@@ -20,31 +20,31 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
-// savedRequest is what a host keeps of a request in a file, so that it can finish what it began while the
-// database is away, and never begins it twice.
+// savedRequest is a request's file in the state folder. With it an agent can finish what it began while the
+// database is unreachable, and never begins the same move twice.
 type savedRequest struct {
 	Version  int        `json:"version"`
 	Request  string     `json:"request"`
 	Verb     fleet.Verb `json:"verb"`
 	Registry string     `json:"registry"`
 	Goal     string     `json:"goal_id"`
-	// Attempt counts the lines that were run. Each has an operation id of its own.
+	// Attempt counts the commands that were run. Each has its own operation id.
 	Attempt   int      `json:"attempt"`
 	Operation string   `json:"operation_id"`
 	Line      []string `json:"line"`
-	// Began is when the line was saved, just before its first run.
+	// Began is when Line, the command, was saved, just before its first run.
 	Began time.Time `json:"began_at"`
-	// Tries are the runs of this line that came to no outcome, and Conflicts the lines before it that were
-	// outdated when they ran.
+	// Tries counts the runs of this command that ended without an outcome. Conflicts counts the earlier commands
+	// whose plans were outdated when they ran.
 	Tries     int    `json:"tries,omitempty"`
 	Conflicts int    `json:"conflicts,omitempty"`
 	Target    string `json:"target,omitempty"` // kind of store, of a cutover
-	// Bytes and Expected are what was known before: the size of the store and the write stall.
+	// Bytes and Expected are the size of the store and the predicted write stall, as known before the move.
 	Bytes    int64  `json:"bytes,omitempty"`
 	Expected *int64 `json:"expected_stall_ms,omitempty"`
-	// Limit is that of the write stall, 0 for none.
+	// Limit is the stall limit, or 0 for none.
 	Limit time.Duration `json:"max_stall_ns,omitempty"`
-	// Outcome is what became of the line, nil until that is known.
+	// Outcome is the result of the command; nil until it is known.
 	Outcome *fleet.Progress `json:"outcome,omitempty"`
 	// Freezes are the times in which any attempt kept writers out.
 	Freezes []span `json:"freezes,omitempty"`
@@ -53,7 +53,7 @@ type savedRequest struct {
 	destination string // as in fleet.Progress
 }
 
-// stateVersion is that of the files in the state folder. Those without one have the same format.
+// stateVersion is the format version of the files in the state folder. Files without a version have the same format.
 const stateVersion = 1
 
 var stateFormat = versioned.Format{Schema: "loopx_fleet_state_v1", Older: []string{""}, Numbered: true}
@@ -70,16 +70,16 @@ func refuseNewer(err error) error {
 	return err
 }
 
-// inProgress reports whether a line was saved whose outcome is not known.
+// inProgress reports whether a command was saved whose outcome is not known yet.
 func (s *savedRequest) inProgress() bool { return len(s.Line) > 0 && s.Outcome == nil }
 
-// shouldRetry reports whether a refusal comes of a busy machine and has not been retried too often.
+// shouldRetry reports whether a refusal is transient, as on a busy machine, and has not been retried too often.
 func (s *savedRequest) shouldRetry(answer child.Answer) bool {
 	others := slices.ContainsFunc(answer.Standing(), func(h hold.Hold) bool { return !reason.Of(h.Code).Transient })
 	return !others && reason.Of(answer.Code).Transient && s.try <= maxTransientRetries
 }
 
-// route names a Goal and its target. Only an earlier move on the same route says how long the next one stalls.
+// route identifies a Goal and its target. Only earlier moves with the same route are used to predict a stall.
 func (s *savedRequest) route() string { return s.Target + " " + s.Registry + "/" + s.Goal }
 
 // requestFolder is the folder of the saved requests.
@@ -87,7 +87,7 @@ type requestFolder string
 
 func (s requestFolder) path(request string) string { return filepath.Join(string(s), request+".json") }
 
-// load returns what was saved of a request, and an empty one where nothing was.
+// load returns a request's saved state, or a new one if nothing was saved.
 func (s requestFolder) load(item fleet.Item) (*savedRequest, error) {
 	found, err := s.read(s.path(item.ID))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -107,17 +107,17 @@ func (s requestFolder) read(path string) (*savedRequest, error) {
 	return &found, nil
 }
 
-// save makes it durable.
+// save writes a request's state durably.
 func (s requestFolder) save(one *savedRequest) error {
 	one.Version = stateVersion
 	return writeState(s.path(one.Request), one)
 }
 
-// savedRequestRetention is how long a file stays that nobody needs: a database that was restored from a backup may ask for its
-// request again.
+// savedRequestRetention is how long the file of a closed request is kept, because a database that is restored from
+// a backup may ask for the request again.
 const savedRequestRetention = 30 * 24 * time.Hour
 
-// pruneSavedRequests removes what was saved of closed requests.
+// pruneSavedRequests removes the files of closed requests after savedRequestRetention.
 func (a *agent) pruneSavedRequests(ctx context.Context) {
 	for _, path := range a.requests.files() {
 		info, err := os.Stat(path)
@@ -130,10 +130,10 @@ func (a *agent) pruneSavedRequests(ctx context.Context) {
 	}
 }
 
-// removeTemporaryFiles removes what an agent that was killed left half written in the state folder.
+// removeTemporaryFiles removes the partial files that a killed agent left in the state folder.
 func removeTemporaryFiles(folder string) {
 	for _, pattern := range []string{"*.tmp-*", "requests/*.tmp-*", "evidence-*"} {
-		left, _ := fs.Glob(os.DirFS(folder), pattern) // it fails for a malformed pattern alone
+		left, _ := fs.Glob(os.DirFS(folder), pattern) // Glob fails only for a malformed pattern
 		for _, name := range left {
 			_ = faultio.RemoveAll(filepath.Join(folder, name)) // the next agent tries again
 		}
@@ -141,14 +141,14 @@ func removeTemporaryFiles(folder string) {
 }
 
 func (s requestFolder) files() (paths []string) {
-	names, _ := fs.Glob(os.DirFS(string(s)), "[^.]*.json") // it fails for a malformed pattern alone
+	names, _ := fs.Glob(os.DirFS(string(s)), "[^.]*.json") // Glob fails only for a malformed pattern
 	for _, name := range names {
 		paths = append(paths, filepath.Join(string(s), name))
 	}
 	return paths
 }
 
-// longestStalls are the longest write stalls on each route, in milliseconds.
+// longestStalls returns the longest write stall on each route, in milliseconds.
 func (s requestFolder) longestStalls() map[string]int64 {
 	longest := map[string]int64{}
 	for _, path := range s.files() {
@@ -161,8 +161,8 @@ func (s requestFolder) longestStalls() map[string]int64 {
 	return longest
 }
 
-// representativeStall is the write stall of a move in milliseconds, nil where that says nothing of the next one: a stall over
-// the limit undoes a move, unless its command was killed.
+// representativeStall returns a move's write stall in milliseconds, or nil if it is useless for a prediction. A
+// completed move exceeds the limit only if its command was killed.
 func (s *savedRequest) representativeStall(outcome *fleet.Progress) *int64 {
 	if limit := s.Limit.Milliseconds(); outcome.Stall != nil && limit > 0 && *outcome.Stall > limit {
 		return nil
@@ -170,10 +170,10 @@ func (s *savedRequest) representativeStall(outcome *fleet.Progress) *int64 {
 	return outcome.Stall
 }
 
-// operationPrefix begins the operation ids of a request.
+// operationPrefix returns the prefix of the request's operation ids.
 func (s *savedRequest) operationPrefix() string { return operationPrefix + s.Request + "-" }
 
-// hasMoved reports whether a status shows the Goal where the request wants it.
+// hasMoved reports whether the answer of status shows that the request's move or rollback is done.
 func (s *savedRequest) hasMoved(status child.Answer) bool {
 	m := status.Facts.Migration
 	if s.Verb == fleet.Rollback {

@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// requiredChecks are what has to be seen after a move. A way back leads to the store that people and agents had
-// before, so only its record and its use are looked at.
+// requiredChecks returns the checks that must pass after a move. A rollback returns to the store that was in use
+// before, so only its manifest and its use are checked.
 func requiredChecks(verb fleet.Verb) []fleet.Check {
 	if verb == fleet.Rollback {
 		return []fleet.Check{fleet.CheckRecord, fleet.CheckUse}
@@ -27,8 +27,8 @@ func requiredChecks(verb fleet.Verb) []fleet.Check {
 	return []fleet.Check{fleet.CheckRecord, fleet.CheckDisplay, fleet.CheckWayBack, fleet.CheckUse}
 }
 
-// runPostMoveChecks uploads the evidence of a move and makes the checks that have not passed. What passed is not
-// looked at again until the next gate: a verification reads both stores.
+// runPostMoveChecks uploads the evidence of a move and runs the checks that have not passed yet. A check that
+// passed is not repeated until the next gate, because a verification reads both stores.
 func (a *agent) runPostMoveChecks(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) time.Duration {
 	p := item.Progress
 	if _, idle := a.inventory.statJournal(g.key); idle && p.Code == codeNotUsedYet && !soakIsOver(p, plan, a.now()) {
@@ -54,7 +54,7 @@ func (a *agent) runPostMoveChecks(ctx context.Context, g goal, item fleet.Item, 
 	for len(p.Missing) > 0 {
 		if answer = a.runNextCheck(ctx, g, &p, plan, status.Facts); answer.Exit != 0 {
 			if len(p.Missing) == before && p.Code == answer.Code && isInconclusive(answer) {
-				return nextCheckDelay(p, a.now()) // nothing new to say
+				return nextCheckDelay(p, a.now()) // nothing new to report
 			}
 			return a.reportIncompleteCheck(ctx, item.Health.Round, &p, answer)
 		}
@@ -67,7 +67,8 @@ func (a *agent) runPostMoveChecks(ctx context.Context, g goal, item fleet.Item, 
 	return a.reportProgress(ctx, &p, delayForever)
 }
 
-// reportIncompleteCheck says why a moved Goal is not settled yet. A check that failed stops the plan and waits for an operator.
+// reportIncompleteCheck reports why a moved Goal is not complete yet. A check that failed conclusively stops the
+// plan and waits for an operator.
 func (a *agent) reportIncompleteCheck(ctx context.Context, round int, p *fleet.Progress, answer child.Answer) time.Duration {
 	if ctx.Err() != nil {
 		return delayShort
@@ -79,7 +80,7 @@ func (a *agent) reportIncompleteCheck(ctx context.Context, round int, p *fleet.P
 	return a.reportProgress(ctx, p, nextCheckDelay(*p, a.now()))
 }
 
-// nextCheckDelay grows with the time since the move.
+// nextCheckDelay returns a delay that grows with the time since the move.
 func nextCheckDelay(p fleet.Progress, now time.Time) time.Duration {
 	if p.Ended == nil {
 		return delayShort
@@ -87,7 +88,7 @@ func nextCheckDelay(p fleet.Progress, now time.Time) time.Duration {
 	return min(max(now.Sub(*p.Ended)/4, delayShort), delayLong/2)
 }
 
-// runNextCheck makes the first check that is missing. It passes with exit status 0.
+// runNextCheck runs the first check that has not passed. Exit status 0 means that it passed.
 func (a *agent) runNextCheck(ctx context.Context, g goal, p *fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
 	switch p.Missing[0] {
 	case fleet.CheckRecord:
@@ -101,7 +102,7 @@ func (a *agent) runNextCheck(ctx context.Context, g goal, p *fleet.Progress, pla
 	}
 }
 
-// refreshStateFile brings the state file up to date where LoopX could not write it.
+// refreshStateFile updates the state file if it is behind the store, as when LoopX could not write it.
 func (g goal) refreshStateFile(ctx context.Context, status child.Facts) child.Answer {
 	if status.Display == nil || !status.Display.Pending {
 		return child.Answer{}
@@ -113,8 +114,8 @@ func (g goal) refreshStateFile(ctx context.Context, status child.Facts) child.An
 	return g.Execute(ctx, line)
 }
 
-// checkRollback previews a rollback. A hold that a person may accept, or that ends with somebody's work, does
-// not close the way; the former are noted for whoever previews the rollback of a wave.
+// checkRollback previews a rollback. Holds that an operator may accept, or that end when an agent finishes its
+// work, do not fail the check. The acceptable ones are recorded in p, for the preview of a wave's rollback.
 func (g goal) checkRollback(ctx context.Context, p *fleet.Progress) child.Answer {
 	p.RollbackHolds = nil
 	answer, line := g.Preview(ctx, string(fleet.Rollback))
@@ -136,8 +137,9 @@ func allowsRollback(h hold.Hold) bool {
 	return h.Code == "database_open" || h.Code == hold.LeaseActive || h.Acceptable && !hold.ByRecord(h.Code)
 }
 
-// checkUse passes when there are commits after the move, or when the Goal was watched for long enough. In PostgreSQL it
-// then still says that nothing was written: so it would be if agents ran plain LoopX, which cannot open it.
+// checkUse passes if the Goal has commits after the move, or if its soak is over. For an idle Goal in PostgreSQL
+// it then still reports codeNotUsedYet, because its agents may be running plain LoopX, which cannot open that
+// store.
 func (a *agent) checkUse(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
 	over := soakIsOver(p, plan, a.now())
 	if over && (p.Destination == "" || plan.Limits.Soak == 0) {
@@ -154,16 +156,16 @@ func (a *agent) checkUse(ctx context.Context, g goal, p fleet.Progress, plan fle
 	return answer
 }
 
-// codeNotUsedYet is the reason code of a Goal that moved and whose agents have not written since.
+// codeNotUsedYet is the reason code of a moved Goal that its agents have not written to since.
 const codeNotUsedYet = "not_used_yet"
 
-// soakIsOver reports whether a Goal was watched for as long as its plan wants.
+// soakIsOver reports whether the plan's soak time has passed since the move.
 func soakIsOver(p fleet.Progress, plan fleet.Plan, now time.Time) bool {
 	return p.Ended == nil || now.Sub(*p.Ended) >= plan.Limits.Soak
 }
 
-// latestCursor is the last commit of the Goal, 0 where that is not known. Only a database says it without being
-// read whole, for a journal it takes a plan.
+// latestCursor returns the cursor of the Goal's last commit, or 0 if it is unknown. status reports it only for a
+// database. A journal must be read in full, for which a cutover is previewed.
 func (a *agent) latestCursor(ctx context.Context, g goal, status child.Facts) uint64 {
 	if cursor, err := strconv.ParseUint(status.Cursor, 10, 64); err == nil {
 		return cursor
@@ -171,7 +173,7 @@ func (a *agent) latestCursor(ctx context.Context, g goal, status child.Facts) ui
 	if status.Authority.Kind != "file" {
 		return 0
 	}
-	journal, _ := a.inventory.statJournal(g.key) // as it was before it is read
+	journal, _ := a.inventory.statJournal(g.key) // stat before reading, so that a concurrent write is noticed
 	plan := g.Run(ctx, string(fleet.Cutover), "--to", "sqlite:").Facts.Plan
 	if plan == nil {
 		return 0
@@ -180,10 +182,11 @@ func (a *agent) latestCursor(ctx context.Context, g goal, status child.Facts) ui
 	return plan.Source.Cursor
 }
 
-// uploadEvidence makes the bundle of a move and stores it. One that is too large for the database stays here.
+// uploadEvidence builds the evidence bundle of a move and stores it in the database. A bundle that is too large
+// stays in the state folder.
 func (a *agent) uploadEvidence(ctx context.Context, g goal, request string) child.Answer {
 	folder := filepath.Join(a.Folder, "evidence-"+request)
-	defer func() { _ = faultio.RemoveAll(folder) }() // the next one begins with that too
+	defer func() { _ = faultio.RemoveAll(folder) }() // the next call removes it too
 	if err := faultio.RemoveAll(folder); err != nil {
 		return errorAnswer("state_folder", err)
 	}

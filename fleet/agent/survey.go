@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	// surveyEvery is how often the Goals are looked at. Where that takes long it is done less often, so that
-	// it takes a twentieth of the time, but the rest is bounded: a slow survey may only have waited for a server.
+	// surveyEvery is the interval between surveys. After a slow survey the agent also rests for restFactor times
+	// its duration, but at most for longestRest, because the survey may only have waited for a server.
 	surveyEvery = 30 * time.Second
 	restFactor  = 20
 	longestRest = time.Minute
-	// outdatedAfter is the age at which a survey no longer says that agents can work.
+	// outdatedAfter is the age at which a survey no longer counts as evidence that agents can work.
 	outdatedAfter = 3 * time.Minute
-	// straysEvery is how many surveys there are to a search for stores that no registry names.
+	// straysEvery is the number of surveys between two searches for stores that no registry names.
 	straysEvery = 20
-	// timeoutFlag ends a look that hangs, as on a disk that is away: no other Goal would be freed or read meanwhile.
+	// timeoutFlag ends a command that hangs, as on an unresponsive disk. Otherwise no other Goal would be unfrozen
+	// or inspected meanwhile.
 	timeoutFlag = "--timeout=5m"
 )
 
-// surveyLoop surveys the Goals until the context ends, and sooner when one has moved. The first survey was made
-// before.
+// surveyLoop surveys the Goals periodically, and sooner after a move, until the context ends. took is the duration
+// of the first survey, which the caller has made.
 func (a *agent) surveyLoop(ctx context.Context, took time.Duration) {
 	for n := 1; ctx.Err() == nil; n++ {
 		a.pause(ctx, min(max(delayShort, restFactor*took), longestRest))
@@ -38,8 +39,8 @@ func (a *agent) surveyLoop(ctx context.Context, took time.Duration) {
 	}
 }
 
-// survey looks at every Goal of the registries, and frees those that a migration keeps from their agents.
-// It returns how long the look took.
+// survey gets the state of every Goal in the registries, and unfreezes those that are stuck in a migration. It
+// returns how long getting the states took.
 func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
 	a.inventory.beginSurvey()
 	began, problem := time.Now(), ""
@@ -81,8 +82,8 @@ func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
 	return took
 }
 
-// listGoals returns the Goals of a registry. One that cannot be looked at hides them all from the list, so each
-// is then looked at by itself. Trouble is why the program gave no answer at all.
+// listGoals returns the Goals of a registry. One unreadable Goal can fail the whole list; it then returns
+// placeholders for ids, so that each is queried separately. trouble is set if the program gave no answer at all.
 func (a *agent) listGoals(ctx context.Context, registry string, ids []string) (all []child.Goal, trouble string) {
 	answer := a.program.With("--registry="+a.Registries[registry], timeoutFlag).Run(ctx, "goals")
 	if answer.Exit == 0 || len(answer.Facts.Goals) > 0 || ctx.Err() != nil {
@@ -98,7 +99,7 @@ func (a *agent) listGoals(ctx context.Context, registry string, ids []string) (a
 	return all, trouble
 }
 
-// describe is a Goal as the list has it, and whether a migration keeps its agents out.
+// describe converts a listed Goal to the fleet's form, and reports whether a migration keeps its agents out.
 func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool) {
 	one := fleet.Goal{Key: g.key, Authority: found.Authority, Phase: found.State, Live: found.Live}
 	switch {
@@ -115,7 +116,7 @@ func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool)
 	return withStatus(one, status), status.Frozen()
 }
 
-// withStatus completes a Goal from its status.
+// withStatus completes a Goal from the answer of status.
 func withStatus(one fleet.Goal, status child.Answer) fleet.Goal {
 	one.Live, one.Authority, one.Phase = status.Facts.Live, status.Facts.Authority.Kind, status.Facts.State
 	if status.Facts.FrozenFor != nil {
@@ -130,21 +131,21 @@ func withStatus(one fleet.Goal, status child.Answer) fleet.Goal {
 	return one
 }
 
-// withHealth adds loopx-migrate's answer to a Goal.
+// withHealth adds to a Goal loopx-migrate's answer to whether agents can work.
 func withHealth(one fleet.Goal, h child.Health) fleet.Goal {
 	one.AgentsCanWork, one.Problem = h.Answer, h.Code
 	for _, w := range h.Warnings {
-		if w.Code == "work_outside_authority" { // LoopX's next write discards it
+		if w.Code == "work_outside_authority" { // LoopX's next write would discard that work
 			one.Problem = w.Code
 		}
 	}
 	return one
 }
 
-// ownedElsewhereStates are the states of a Goal that another runtime root has (docs/states.md).
+// ownedElsewhereStates are the states of a Goal that another runtime root owns (docs/states.md).
 var ownedElsewhereStates = []string{"root_copied", "moved_by_owner", "host_left", "owned_elsewhere"}
 
-// findStrays are stores in the runtime root of a registry that has no entry for them.
+// findStrays returns the stores in a registry's runtime root that have no entry in the registry.
 func (a *agent) findStrays(ctx context.Context, registry, root string, registered []child.Goal) (strays []fleet.Goal) {
 	if root == "" {
 		return nil
@@ -160,17 +161,17 @@ func (a *agent) findStrays(ctx context.Context, registry, root string, registere
 	return strays
 }
 
-// unfreezeStuckGoals frees Goals: those whose migration a fleet began at once, others when they were frozen for long,
-// since a person may be at work between two steps.
+// unfreezeStuckGoals unfreezes Goals: at once if a fleet began the migration, and otherwise after FrozenAtMost,
+// because an operator may be between two steps.
 func (a *agent) unfreezeStuckGoals(ctx context.Context, stuck []goal) {
-	slots := make(chan struct{}, a.Slots) // those of the requests may all wait for the database
+	slots := make(chan struct{}, a.Slots) // separate from the jobs' slots, which may all be waiting for the database
 	var tending sync.WaitGroup
 	defer tending.Wait()
 	for _, g := range stuck {
 		tending.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			if g.busy.TryLock() { // else a request is at it
+			if g.busy.TryLock() { // otherwise a request is working on it
 				defer g.busy.Unlock()
 				a.unfreezeIfStuck(ctx, g)
 			}
@@ -197,8 +198,8 @@ func (a *agent) unfreezeIfStuck(ctx context.Context, g goal) {
 		return
 	}
 	a.inventory.markUnfrozen(g.key)
-	// What became of a request its next look finds out, but for a move that was given up: that would begin
-	// anew.
+	// The request's next job finds out its outcome. Only an aborted move is recorded here, because the job would
+	// start it again.
 	status = g.With(timeoutFlag).Run(ctx, "status")
 	if s, err := a.requests.read(a.requests.path(own)); err == nil && s.inProgress() && status.Seen() && !s.hasMoved(status) {
 		a.saveOutcome(s, fleet.Returned, child.Answer{Exit: int(hold.KindUnproved), Code: "step_unfinished", Sentence: "the command was interrupted, and the move was reverted"})

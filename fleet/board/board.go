@@ -1,5 +1,5 @@
-// Package board shows a fleet to people and programs: a page that stays up to date, the queue's own page,
-// and metrics. Operators steer plans from the page, under their own database roles.
+// Package board serves a fleet's web interface: a page that updates itself, River's page for the job queue, and
+// Prometheus metrics. Operators control plans from the page, under their own database roles.
 package board
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Board serves a fleet.
+// Board is the HTTP server of a fleet's pages.
 type Board struct {
 	ledger *ledger.Ledger
 	log    *slog.Logger
@@ -29,21 +29,22 @@ type Board struct {
 	cache map[string]cachedSnapshot // by plan
 }
 
-// cachedSnapshot is a snapshot that everybody gets who asks before it is old.
+// cachedSnapshot is a snapshot that all requests share until it expires.
 type cachedSnapshot struct {
 	fleet.Snapshot
 	expires time.Time
 }
 
-// Many people may keep the page open, and each asks every two seconds. So a look is good for a moment, and
-// for ten times as long as it took: the database never spends more than a tenth of its time on looks.
+// Many people may keep the page open, and each page refreshes every two seconds. A snapshot is therefore cached
+// for a second, or for ten times as long as it took, so that snapshots take at most a tenth of the database's
+// time.
 const (
 	minCacheAge    = time.Second
 	cacheAgeFactor = 10
 )
 
-// New makes the handler of all pages. It works until the context ends. With secure, cookies travel
-// through TLS alone.
+// New returns the handler of all pages. It works until the context ends. If secure is set, cookies are sent only
+// over TLS.
 func New(ctx context.Context, l *ledger.Ledger, log *slog.Logger, secure bool) (http.Handler, error) {
 	b := &Board{ledger: l, log: log, auth: newAuthenticator(l, secure), cache: map[string]cachedSnapshot{}}
 	queue, err := b.newQueueHandler(ctx)
@@ -69,20 +70,20 @@ func New(ctx context.Context, l *ledger.Ledger, log *slog.Logger, secure bool) (
 			b.showError(w, &p, hold.Refuse(hold.KindRefused, "permission_denied", "The queue is for operators: it can cancel jobs"))
 			return
 		}
-		// Its program sets styles of its own.
+		// River's script sets inline styles.
 		w.Header().Set("Content-Security-Policy", strings.Replace(contentSecurityPolicy, "style-src 'self'", "style-src 'self' 'unsafe-inline'", 1))
 		queue.ServeHTTP(w, r)
 	}))
 	return http.NewCrossOriginProtection().Handler(withHeadersAndTimeout(mux, requestTimeout)), nil
 }
 
-// contentSecurityPolicy lets a page use what this server sends, and nothing else.
+// contentSecurityPolicy lets a page load resources only from this server.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// requestTimeout is how long the database may take for an answer. Whoever keeps a page open learns then that it is old.
+// requestTimeout is how long a request may wait for the database. After that, an open page shows that it is out of date.
 const requestTimeout = 20 * time.Second
 
-// withHeadersAndTimeout sets what every answer has, and gives up those that take too long.
+// withHeadersAndTimeout adds the security headers to every response, and cancels requests that take too long.
 func withHeadersAndTimeout(next http.Handler, timeout time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range map[string]string{
@@ -103,7 +104,7 @@ func (b *Board) write(w http.ResponseWriter, kind string, text []byte) {
 	}
 }
 
-// render writes a page once it is whole.
+// render executes a template into a buffer first, so that a failure never sends half a page.
 func (b *Board) render(w http.ResponseWriter, status int, name string, data any) {
 	var text bytes.Buffer
 	if err := templates.ExecuteTemplate(&text, name, data); err != nil {
@@ -118,7 +119,7 @@ func (b *Board) render(w http.ResponseWriter, status int, name string, data any)
 	}
 }
 
-// showError shows why there is no page. What the database said of it is for the log.
+// showError renders an error page. The database's own message goes only to the log.
 func (b *Board) showError(w http.ResponseWriter, p *ledger.Person, err error) {
 	r := hold.AsRefusal(err)
 	status := httpStatus(r)
@@ -149,10 +150,10 @@ func httpStatus(r *hold.Refusal) int {
 	return http.StatusServiceUnavailable
 }
 
-// snapshot is at most a moment old.
+// snapshot returns the cached snapshot, or reads a new one if that has expired.
 func (b *Board) snapshot(ctx context.Context, plan string) (fleet.Snapshot, error) {
 	b.mu.Lock()
-	defer b.mu.Unlock() // whoever waits here gets the same one
+	defer b.mu.Unlock() // concurrent requests wait here and share the result
 	if l, has := b.cache[plan]; has && time.Now().Before(l.expires) {
 		return l.Snapshot, nil
 	}
@@ -177,7 +178,7 @@ func (b *Board) serveFleetPage(w http.ResponseWriter, r *http.Request, p ledger.
 		return
 	}
 	order := sortOrderOrDefault(query.Get("sort"))
-	from, _ := strconv.Atoi(query.Get("from")) // what is no number is the first page
+	from, _ := strconv.Atoi(query.Get("from")) // an invalid number means the first page
 	offset := max(from-1, 0)
 	list, total, err := b.ledger.Goals(r.Context(), f, order, offset, goalsPerPage)
 	if err != nil {
@@ -191,7 +192,7 @@ func (b *Board) serveFleetPage(w http.ResponseWriter, r *http.Request, p ledger.
 	})
 }
 
-// keyFromQuery is the Goal that an address names.
+// keyFromQuery returns the Goal that a URL's query names.
 func keyFromQuery(query url.Values) fleet.Key {
 	return fleet.Key{Host: query.Get("host"), Registry: query.Get("registry"), Goal: query.Get("goal")}
 }

@@ -23,59 +23,59 @@ const (
 	cookieName = "loopx_fleet"
 	// sessionLifetime is how long somebody stays signed in.
 	sessionLifetime = 12 * time.Hour
-	// passwordRecheckInterval is how long a password counts before the database is asked again whether it is still the right one.
+	// passwordRecheckInterval is how often a session's password is checked with the database again.
 	passwordRecheckInterval = time.Minute
 	// freeTries is how often somebody may mistype a password before waiting begins.
 	freeTries = 3
-	// longestWait is that before the next try. It lets an attacker guess once a minute.
+	// longestWait is the longest delay between attempts. It lets an attacker guess once a minute.
 	longestWait = time.Minute
-	// failureMemory is after how long a wrong password no longer counts.
+	// failureMemory is how long a wrong password counts towards the delay.
 	failureMemory = 15 * time.Minute
-	// longestName is that of a role in PostgreSQL, in bytes.
+	// longestName is PostgreSQL's limit for a role name, in bytes.
 	longestName = 63
 )
 
-// authenticator knows who is signed in, and slows down who guesses.
+// authenticator manages sessions, and slows down password guessing.
 type authenticator struct {
 	ledger *ledger.Ledger
-	secure bool // cookies travel through TLS alone
+	secure bool // send cookies only over TLS
 	now    func() time.Time
-	// signInSlots lets a few people sign in at a time, since each takes a connection to the database.
+	// signInSlots limits concurrent sign-ins, because each takes a database connection.
 	signInSlots chan struct{}
 
 	mu       sync.Mutex
-	sessions map[[sha256.Size]byte]*session // by the digest of the cookie: whoever reads the memory has no cookie
-	failures map[failureKey]failureCount    // since the last right one
+	sessions map[[sha256.Size]byte]*session // keyed by the cookie's digest, so that a memory dump reveals no cookie
+	failures map[failureKey]failureCount    // failed attempts since the last correct password
 }
 
 type session struct {
 	name      string
-	password  []byte // veiled
+	password  []byte // masked by maskPassword
 	ends      time.Time
-	checkedAt time.Time // when the database was asked last
+	checkedAt time.Time // when the password was last checked with the database
 }
 
-// maskPassword hides a password, and shows it again, by a cookie: whoever reads the memory has no password, either. Each
-// cookie is used for one password alone.
+// maskPassword XORs a password with a key stream derived from the cookie; applying it twice restores the password.
+// A memory dump therefore reveals no password. Each cookie is used for only one password.
 func maskPassword(password []byte, cookie string) []byte {
 	veil := sha3.SumSHAKE256([]byte(cookie), len(password))
 	subtle.XORBytes(veil, veil, password)
 	return veil
 }
 
-// failureKey is who failed: a name alone would let anybody lock out somebody else.
+// failureKey groups failed attempts by address and name. By name alone, anybody could lock out somebody else.
 type failureKey struct{ address, name string }
 
 type failureCount struct {
 	times int
-	next  time.Time // when the next try counts
+	next  time.Time // earliest time of the next attempt
 }
 
 func newAuthenticator(l *ledger.Ledger, secure bool) *authenticator {
 	return &authenticator{ledger: l, secure: secure, now: time.Now, signInSlots: make(chan struct{}, 4), sessions: map[[sha256.Size]byte]*session{}, failures: map[failureKey]failureCount{}}
 }
 
-// authenticate says who somebody is, if the password is right.
+// authenticate checks a name and password, and returns the person.
 func (d *authenticator) authenticate(ctx context.Context, address, name, password string) (ledger.Person, error) {
 	select {
 	case d.signInSlots <- struct{}{}:
@@ -86,7 +86,7 @@ func (d *authenticator) authenticate(ctx context.Context, address, name, passwor
 	if host, _, err := net.SplitHostPort(address); err == nil {
 		address = host
 	}
-	if len(name) > longestName { // it is remembered, too
+	if len(name) > longestName { // names are kept in failures, so their length must be bounded
 		return ledger.Person{}, hold.Refuse(hold.KindRefused, "sign_in_refused", "the database does not know this name with this password")
 	}
 	who := failureKey{address, name}
@@ -94,7 +94,7 @@ func (d *authenticator) authenticate(ctx context.Context, address, name, passwor
 		return ledger.Person{}, hold.Refuse(hold.KindRefused, "too_many_tries", "There were too many wrong passwords. Try again in %d s", int(wait.Seconds())+1)
 	}
 	p, err := d.ledger.SignIn(ctx, name, password)
-	if err == nil || hold.AsRefusal(err).Reason == "permission_denied" { // the password was right; a try that was broken off proves nothing
+	if err == nil || hold.AsRefusal(err).Reason == "permission_denied" { // the password was correct; an interrupted attempt still counts as failed
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		delete(d.failures, who)
@@ -102,8 +102,8 @@ func (d *authenticator) authenticate(ctx context.Context, address, name, passwor
 	return p, err
 }
 
-// recordAttempt takes a try as a wrong one before it is made, so that many at once do not count as one. It returns
-// how long to wait instead.
+// recordAttempt counts an attempt as failed before it is made, so that concurrent attempts all count. If it is too
+// early for another attempt, it returns the time to wait instead.
 func (d *authenticator) recordAttempt(who failureKey) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -122,7 +122,7 @@ func (d *authenticator) recordAttempt(who failureKey) time.Duration {
 	return 0
 }
 
-// startSession begins a session and returns its cookie.
+// startSession starts a session and returns its cookie.
 func (d *authenticator) startSession(p ledger.Person, password string) *http.Cookie {
 	token := rand.Text()
 	d.mu.Lock()
@@ -137,7 +137,8 @@ func (d *authenticator) newCookie(token string, seconds int) *http.Cookie {
 	return &http.Cookie{Name: cookieName, Value: token, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: d.secure, SameSite: http.SameSiteStrictMode}
 }
 
-// signedInName is signed in as a request says, "" for nobody. A session ends with its password.
+// signedInName returns the role that a request is signed in as, or "". A session ends when its password is no
+// longer valid.
 func (d *authenticator) signedInName(r *http.Request) (string, error) {
 	cookie, err := r.Cookie(cookieName)
 	if err != nil {
@@ -164,8 +165,8 @@ func (d *authenticator) signedInName(r *http.Request) (string, error) {
 	return "", err
 }
 
-// findSession is that of a cookie, nil where it is over. Where the caller has to ask the database again, it also returns
-// when that was done last; others who come meanwhile need not.
+// findSession returns a cookie's session, or nil if it has ended. If the caller must check the password again,
+// last is the time of the previous check; concurrent requests then skip that check.
 func (d *authenticator) findSession(cookie string) (s *session, last time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -179,8 +180,8 @@ func (d *authenticator) findSession(cookie string) (s *session, last time.Time) 
 	return s, last
 }
 
-// formToken proves that a form came from a page of this session. It backs up the checks of origin and SameSite,
-// on which an old browser cannot be trusted.
+// formToken returns the CSRF token of a session. It backs up the origin check and SameSite, which old browsers may
+// not support.
 func formToken(r *http.Request) string {
 	cookie, err := r.Cookie(cookieName)
 	if err != nil {
@@ -210,7 +211,7 @@ func (d *authenticator) endSession(r *http.Request) {
 	}
 }
 
-// requireSignIn lets only those through who are signed in and still have a part in the fleet.
+// requireSignIn lets a request through only if it is signed in with a role that still has privileges in the fleet.
 func (b *Board) requireSignIn(next func(http.ResponseWriter, *http.Request, ledger.Person)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		name, err := b.auth.signedInName(r)
@@ -259,7 +260,7 @@ func (b *Board) signOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/sign-in", http.StatusSeeOther)
 }
 
-// localURL is an address of this server, whatever was asked for: "//host" and "/\host" would lead elsewhere.
+// localURL reduces a redirect target to a path on this server. "//host" and "/\host" would lead to another one.
 func localURL(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.Host != "" || u.Scheme != "" || u.Opaque != "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// maxPageBytes is how much is unpacked of a page at most: an agent packed it, and its host may have been broken into.
+// maxPageBytes limits the unpacked size of a page, because the host that packed it may be compromised.
 const maxPageBytes = 32 << 20
 
 var noEvidence = hold.Refuse(hold.KindRefused, "evidence_unknown", "There is no evidence of this request")
@@ -31,7 +31,7 @@ func (b *Board) loadBundle(r *http.Request) (id string, bundle []byte, err error
 	return asked.String(), bundle, err
 }
 
-// serveEvidenceZip sends the bundle of a request as it was kept.
+// serveEvidenceZip sends the stored bundle of a request.
 func (b *Board) serveEvidenceZip(w http.ResponseWriter, r *http.Request, p ledger.Person) {
 	id, bundle, err := b.loadBundle(r)
 	if err != nil {
@@ -42,7 +42,7 @@ func (b *Board) serveEvidenceZip(w http.ResponseWriter, r *http.Request, p ledge
 	b.write(w, "application/zip", bundle)
 }
 
-// serveEvidencePage shows the page of a bundle in a frame that can do nothing.
+// serveEvidencePage sends the page of a bundle, for display in a sandboxed frame.
 func (b *Board) serveEvidencePage(w http.ResponseWriter, r *http.Request, p ledger.Person) {
 	_, bundle, err := b.loadBundle(r)
 	if err != nil {

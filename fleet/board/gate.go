@@ -32,7 +32,7 @@ func Gate(p fleet.PlanState, w fleet.Wave, now time.Time) string {
 	return "waits for " + describeWait(p, now)
 }
 
-// describeWait is what keeps the plan's next wave, or its end, from coming.
+// describeWait says what the plan's next wave, or its end, is waiting for.
 func describeWait(p fleet.PlanState, now time.Time) string {
 	begun := map[fleet.State]int{}
 	for _, w := range p.Waves {
@@ -64,7 +64,7 @@ func describeWait(p fleet.PlanState, now time.Time) string {
 	return "the server"
 }
 
-// Terms are what an approval covers beside the Goals, as names and values: waves, limits and accepted holds.
+// Terms returns what an approval covers besides the Goals, as names and values: waves, limits and accepted holds.
 func Terms(p fleet.Plan, accepted []fleet.Acceptance) (terms [][2]string) {
 	add := func(applies bool, name, value string) {
 		if applies {

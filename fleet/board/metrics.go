@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// serveMetrics is what Prometheus reads. It signs in with each request.
+// serveMetrics serves the Prometheus metrics. Each request is authenticated by HTTP basic authentication.
 func (b *Board) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	name, password, _ := r.BasicAuth()
 	if _, err := b.auth.authenticate(r.Context(), r.RemoteAddr, name, password); err != nil {
@@ -38,7 +38,7 @@ func (b *Board) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	b.write(w, "text/plain; version=0.0.4", text.Bytes())
 }
 
-// series writes the values of one name. It has labels as pairs of name and value.
+// series writes the samples of one metric. Labels are given as alternating names and values.
 type series struct {
 	out  *bytes.Buffer
 	name string

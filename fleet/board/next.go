@@ -8,15 +8,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// What whoever pastes a line has to put in place of these.
+// Placeholders that an operator must replace in a suggested command.
 const (
 	ownerToFill  = "YOUR NAME"
 	reasonToFill = "THE REASON"
 )
 
-// displayState is that of a request as lists have it.
+// displayState returns the state of a request as lists show it.
 func displayState(i fleet.Item) fleet.State {
-	if i.State != "" { // the record of an earlier release has none
+	if i.State != "" { // records of earlier releases lack this field
 		return i.State
 	}
 	if s := i.Progress.State; i.Closed == nil || s == fleet.Moved || s == fleet.Settled {
@@ -43,7 +43,7 @@ var checkTexts = map[fleet.Check]string{
 	fleet.CheckWayBack: "a rollback is possible", fleet.CheckUse: "its agents write again",
 }
 
-// Outcome says in plain words how far a request is.
+// Outcome describes the state of a request in a sentence or two.
 func Outcome(i fleet.Item) string {
 	switch s := displayState(i); {
 	case i.Next != "":
@@ -88,7 +88,7 @@ func Outcome(i fleet.Item) string {
 	}
 }
 
-// Next are the commands that lead on from the newest request for a Goal.
+// Next returns the suggested next commands for a Goal's newest request.
 func Next(i fleet.Item) (lines [][]string) {
 	key := i.Key.String()
 	switch s := displayState(i); {

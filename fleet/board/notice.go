@@ -12,20 +12,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// frozenAlarmAfter is how long a Goal may be frozen before somebody has to know. A move takes less than a second.
+// frozenAlarmAfter is how long a Goal may be frozen before that raises an alarm. A move normally takes less than a
+// second.
 const frozenAlarmAfter = time.Minute
 
-// Notice is one thing that somebody has to know of a fleet.
+// Notice is a message about a fleet that an operator should see.
 type Notice struct {
 	Title string        // in a few words
 	Text  string        // sentences
-	Wrong bool          // it does not pass by itself
+	Wrong bool          // a problem that will not clear by itself
 	See   *fleet.Filter // the Goals that it is about
-	Next  [][]string    // commands that lead on, without the program's name
+	Next  [][]string    // suggested next commands, without the program's name
 	Alarm string        // the reason code with which status fails, "" if this can wait
 }
 
-// Notices says what matters, the most pressing first. There is always one.
+// Notices returns a snapshot's notices, the most urgent first. There is always at least one.
 func Notices(s fleet.Snapshot) []Notice {
 	all := frozenNotices(s)
 	for _, t := range s.Trouble {
@@ -70,7 +71,7 @@ func Notices(s fleet.Snapshot) []Notice {
 	if n, some := agentNotice(s); some {
 		all = append(all, n)
 	}
-	slices.SortStableFunc(all, func(a, b Notice) int { // nothing is frozen: what is wrong comes first
+	slices.SortStableFunc(all, func(a, b Notice) int { // problems come first
 		switch {
 		case a.Wrong == b.Wrong:
 			return 0
@@ -82,7 +83,7 @@ func Notices(s fleet.Snapshot) []Notice {
 	return all
 }
 
-// Alarm is the refusal with which `status` ends where nobody may wait any longer, nil where all can.
+// Alarm returns the refusal with which `status` exits if a notice is urgent, and nil otherwise.
 func Alarm(s fleet.Snapshot) error {
 	for _, n := range Notices(s) {
 		if n.Alarm != "" {
@@ -92,12 +93,12 @@ func Alarm(s fleet.Snapshot) error {
 	return nil
 }
 
-// retryOrSkipCommands are the commands between which an operator chooses after a failure.
+// retryOrSkipCommands returns the two commands between which an operator chooses after a failure.
 func retryOrSkipCommands(plan string, goal fleet.Key) [][]string {
 	return [][]string{{"retry", plan, goal.String()}, {"skip", plan, goal.String(), "--reason", reasonToFill}}
 }
 
-// waitNotice says for what a running plan waits while none of its Goals moves.
+// waitNotice says what a running plan is waiting for while none of its Goals moves.
 func waitNotice(p fleet.PlanState, now time.Time) Notice {
 	n := Notice{Title: "The plan " + p.Name + " is running", Text: "It waits for " + describeWait(p, now) + "."}
 	if p.States()[fleet.Held] > 0 {
@@ -106,8 +107,8 @@ func waitNotice(p fleet.PlanState, now time.Time) Notice {
 	return n
 }
 
-// haltNotice says why nothing of a plan begins to move. Where a surprise is the reason, somebody has to decide what
-// becomes of that Goal before the plan can go on.
+// haltNotice says why a plan is paused or stopped. If a Goal failed, an operator must retry or skip it before the
+// plan can continue.
 func haltNotice(s fleet.Snapshot, p fleet.PlanState) Notice {
 	n := Notice{Title: fmt.Sprintf("The plan %s is %s", p.Name, p.Phase), Text: "No further Goal starts to move.", Next: [][]string{{"continue", p.Name}}}
 	if p.Why != "" {
@@ -117,7 +118,7 @@ func haltNotice(s fleet.Snapshot, p fleet.PlanState) Notice {
 		if t.Plan == p.Name && t.State.Surprise() {
 			n.Wrong, n.See = true, &fleet.Filter{Plan: p.Name, State: string(t.State)}
 			n.Next = retryOrSkipCommands(p.Name, t.Goal)
-			if t.State == fleet.Unhealthy { // its own notice has them
+			if t.State == fleet.Unhealthy { // the unhealthy Goal's own notice has the commands
 				n.See, n.Next = nil, nil
 			}
 			break
@@ -126,7 +127,7 @@ func haltNotice(s fleet.Snapshot, p fleet.PlanState) Notice {
 	return n
 }
 
-// frozenNotices say which Goals are frozen, or may be. That none is, is said only while every agent reports.
+// frozenNotices says which Goals are frozen, or may be. It says that none is only if no Goal's state is unknown.
 func frozenNotices(s fleet.Snapshot) (all []Notice) {
 	if len(s.Frozen) > 0 {
 		all = append(all, frozenNotice(s))
@@ -162,9 +163,9 @@ func frozenNotice(s fleet.Snapshot) Notice {
 		text = fmt.Sprintf("Nobody can write there. The longest is %s.", first.Key)
 	}
 	text += fmt.Sprintf(" On %s, loopx-migrate status prints the recovery commands.", first.Host)
-	moves := first.Move != nil && (first.Move.State == fleet.Running || first.Move.State == fleet.Incident) // its agent is at it
+	moves := first.Move != nil && (first.Move.State == fleet.Running || first.Move.State == fleet.Incident) // its agent is working on it
 	for _, h := range s.Hosts {
-		h.Problem = "" // an agent that reports one runs
+		h.Problem = "" // an agent that reports a problem is still running
 		switch left := h.FrozenAtMost - long; {
 		case h.Host != first.Host:
 		case HostProblem(h, s.At) != "":
@@ -176,7 +177,7 @@ func frozenNotice(s fleet.Snapshot) Notice {
 	return Notice{Title: countWithVerb(n, "is FROZEN", "are FROZEN") + " for " + screen.Span(long), Text: text, Wrong: true, Alarm: "goal_frozen", See: &fleet.Filter{State: string(fleet.GoalFrozen)}}
 }
 
-// agentNotice is about all agents that do not work.
+// agentNotice returns one notice about all agents that are silent or report a problem.
 func agentNotice(s fleet.Snapshot) (n Notice, some bool) {
 	const named = 5
 	var problems []string
@@ -202,7 +203,7 @@ func agentNotice(s fleet.Snapshot) (n Notice, some bool) {
 	return Notice{Title: fmt.Sprintf("%d agents do not work", len(problems)), Text: text, Wrong: true}, true
 }
 
-// HostProblem ends a sentence about the agent of a host, "" where it works.
+// HostProblem returns the end of a sentence that begins "The agent of HOST", or "" if the agent works.
 func HostProblem(h fleet.HostState, now time.Time) string {
 	switch {
 	case h.Seen.IsZero():
@@ -227,5 +228,5 @@ func countGoals(s fleet.Snapshot, standing fleet.Standing) int {
 	return s.Count(func(c fleet.GoalCount) bool { return c.Standing == standing })
 }
 
-// since is how long ago a moment was, which another clock may have told: never less than nothing.
+// since returns the time since then. It is never negative, although then may come from another clock.
 func since(now, then time.Time) time.Duration { return max(now.Sub(then), 0) }

@@ -30,7 +30,7 @@ var (
 	pageScript []byte
 )
 
-// A template passes what a pointer points to where a function takes that.
+// templates holds all pages. A template dereferences a pointer argument if the function takes a value.
 var templates = template.Must(template.New("page").Funcs(template.FuncMap{
 	"ago": formatAge, "clock": formatTime, "day": formatDate, "ms": formatMillis, "bytes": Size, "count": formatCount, "word": fleet.Word[fleet.State], "sentence": asSentence,
 	"terms":   Terms,
@@ -41,10 +41,10 @@ var templates = template.Must(template.New("page").Funcs(template.FuncMap{
 	"short":   func(seal string) string { return seal[:min(len(seal), 16)] },
 }).Parse(pageText))
 
-// basePage is what every page has.
+// basePage is the data that every page has.
 type basePage struct {
 	Title  string
-	Person *ledger.Person // nil for who is not signed in
+	Person *ledger.Person // nil if nobody is signed in
 }
 
 // fleetPage is the page of the whole fleet.
@@ -53,7 +53,7 @@ type fleetPage struct {
 	fleet.Snapshot
 	Notices     []Notice
 	FrozenGoals int
-	Plan        string // the only one that is shown
+	Plan        string // if set, only this plan is shown
 	Plans       []planView
 	StallRows   []stallRow
 	Hosts       []hostView
@@ -67,7 +67,7 @@ type planView struct {
 	tally
 	Waves  []waveView
 	Held   bool
-	Folded bool // it is finished, and nothing of it needs anybody
+	Folded bool // shown collapsed, because it is finished and needs no attention
 }
 
 type waveView struct {
@@ -77,20 +77,20 @@ type waveView struct {
 	tally
 }
 
-// tally is a number of requests by state.
+// tally summarizes requests by state, for a progress bar.
 type tally struct {
 	Goals, Done int
 	Bar         []segment
 	Summary     string
 }
 
-// segment is a part of a bar that is 1000 wide.
+// segment is a part of a progress bar that is 1000 units wide.
 type segment struct {
 	State    fleet.State
 	X, Width int
 }
 
-// displayOrder are the states in the order in which people read them: what is done comes first.
+// displayOrder lists the states in the order in which they are shown, finished ones first.
 var displayOrder = []fleet.State{fleet.Settled, fleet.Moved, fleet.Running, fleet.Later, fleet.Held, fleet.Returned, fleet.Differs, fleet.Incident, fleet.Unhealthy, fleet.Ready, fleet.Waiting, fleet.TakenBack, fleet.Skipped}
 
 func newTally(states map[fleet.State]int) tally {
@@ -104,14 +104,14 @@ func newTally(states map[fleet.State]int) tally {
 		}
 		x := before * width / t.Goals
 		before += n
-		if s != fleet.Ready && s != fleet.Waiting { // what has not begun is the empty rest
-			t.Bar = append(t.Bar, segment{s, x, max(before*width/t.Goals-x, width/200)}) // one of 10,000 has to be seen, too
+		if s != fleet.Ready && s != fleet.Waiting { // requests that have not begun are the empty rest of the bar
+			t.Bar = append(t.Bar, segment{s, x, max(before*width/t.Goals-x, width/200)}) // a minimum width keeps one Goal in 10,000 visible
 		}
 	}
 	return t
 }
 
-// Summary says how many requests are how far, what is done first.
+// Summary lists the number of requests in each state, finished ones first.
 func Summary(states map[fleet.State]int) string {
 	var parts []string
 	for _, s := range displayOrder {
@@ -122,7 +122,7 @@ func Summary(states map[fleet.State]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// WaveName is what people call a wave.
+// WaveName returns the display name of a wave.
 func WaveName(w fleet.Wave) string {
 	switch {
 	case w.Number == 0 && w.States[fleet.Skipped] > 0 && w.States[fleet.Skipped] == w.Goals():
@@ -155,7 +155,7 @@ func planViews(plans []fleet.PlanState, now time.Time) []planView {
 type stallRow struct {
 	Name         string
 	Goals, Width int
-	Long         bool // longer than a second, which most plans allow at most
+	Long         bool // longer than a second, the default stall limit
 }
 
 func stallRows(s fleet.Stalls) []stallRow {
@@ -195,7 +195,7 @@ func hostViews(s fleet.Snapshot) []hostView {
 	return views
 }
 
-// filterField is a field of the filter.
+// filterField is one drop-down list of the filter form.
 type filterField struct {
 	Name, Label string
 	Options     []option
@@ -239,7 +239,7 @@ func newFilterField(name, label string, values []string, value string) filterFie
 	return c
 }
 
-// goalsPerPage is how many Goals a page of the list has.
+// goalsPerPage is the number of Goals on one page of the list.
 const goalsPerPage = 50
 
 // listView is one page of the list.
@@ -281,10 +281,10 @@ type requestView struct {
 
 func formatAge(at, then time.Time) string { return screen.Span(since(at, then)) }
 
-// formatDate is a moment in UTC, for who reads it years later.
+// formatDate formats a time in UTC with its full date, for reports that are kept for years.
 func formatDate(then time.Time) string { return then.UTC().Format("2 Jan 2006 15:04:05") }
 
-// formatTime is the time of a moment in UTC, with its day where that is another.
+// formatTime formats then in UTC, with its date unless that is the same as at's.
 func formatTime(at, then time.Time) string {
 	at, then = at.UTC(), then.UTC()
 	if then.Format(time.DateOnly) == at.Format(time.DateOnly) {
@@ -300,7 +300,7 @@ func formatMillis(ms int64) string {
 	return strings.TrimSuffix(strconv.FormatFloat(float64(ms)/1000, 'f', 1, 64), ".0") + " s"
 }
 
-// Size prints bytes in powers of ten.
+// Size formats a number of bytes in decimal units.
 func Size(n int64) string { return screen.Size(n) }
 
 func formatCount(n any) string {
@@ -313,13 +313,13 @@ func formatCount(n any) string {
 	return ""
 }
 
-// asSentence begins with a capital letter and ends with a full stop, as the texts of refusals do not.
+// asSentence adds the capital letter and the full stop that the text of a refusal lacks.
 func asSentence(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
 }
 
-// listURL is the address of a list.
+// listURL returns the URL of the list of Goals with a filter.
 func listURL(f *fleet.Filter) string {
 	values := url.Values{}
 	for name, value := range map[string]string{"host": f.Host, "registry": f.Registry, "authority": f.Authority, "hold": f.Hold, "plan": f.Plan, "state": f.State, "text": f.Text} {

@@ -8,7 +8,7 @@ import (
 	"riverqueue.com/riverui"
 )
 
-// newQueueHandler is River's own page.
+// newQueueHandler returns the handler of River's own web interface.
 func (b *Board) newQueueHandler(ctx context.Context) (http.Handler, error) {
 	client, err := b.ledger.Client(river.Config{Logger: b.log})
 	if err != nil {

@@ -17,12 +17,12 @@ type reportPage struct {
 type reportRow struct {
 	fleet.Item
 	Outcome string
-	Page    string       // of its evidence, beside the report
-	Now     *fleet.Entry // its Goal, in the row of the last request
+	Page    string       // relative path of its evidence page
+	Now     *fleet.Entry // the Goal's last known state, set only in the row of its last request
 }
 
-// Report makes the page of a whole plan: one file without a script. pages has the address of the evidence
-// of a request, by its id.
+// Report renders the report page of a whole plan: one file without scripts. pages maps a request's id to the path
+// of its evidence page.
 func Report(r fleet.Record, pages map[string]string) ([]byte, error) {
 	p := reportPage{Record: r, Style: template.CSS(pageStyle), Waves: planViews([]fleet.PlanState{r.Plan}, r.At)[0].Waves} // #nosec G203 -- this package's own
 	now := map[string]*fleet.Entry{}

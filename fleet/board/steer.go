@@ -24,12 +24,12 @@ type actionPreview struct {
 	Waves                []fleet.Lot
 	Goals                []fleet.Key
 	Holds                []fleet.HoldCount
-	Fields               map[string]string // hidden ones, which bind the action to what is shown
-	Reason               bool              // it asks for one
-	Problem              string            // why it cannot be done
+	Fields               map[string]string // hidden form fields, which bind the action to what is shown
+	Reason               bool              // the form asks for a reason
+	Problem              string            // why the action is refused
 }
 
-// newActionPreview returns the empty preview for a request, and refuses a viewer.
+// newActionPreview returns an empty preview for an HTTP request. It refuses a viewer.
 func (b *Board) newActionPreview(w http.ResponseWriter, r *http.Request, p ledger.Person) (*actionPreview, bool) {
 	if !p.Operator {
 		b.showError(w, &p, hold.Refuse(hold.KindRefused, "permission_denied", "Only operators can change a plan"))
@@ -136,7 +136,7 @@ func parseGoalParameter(values url.Values) (fleet.Key, error) {
 	return key, nil
 }
 
-// executeAction does what a preview showed, on a connection of the person's own role.
+// executeAction executes a previewed action, on a connection with the person's own role.
 func (b *Board) executeAction(w http.ResponseWriter, r *http.Request, p ledger.Person) {
 	s, may := b.newActionPreview(w, r, p)
 	if !may {

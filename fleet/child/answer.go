@@ -21,7 +21,7 @@ type Answer struct {
 	} `json:"next"`
 }
 
-// Facts are those that a fleet uses, of all commands.
+// Facts holds the facts that a fleet uses, from the answers of all commands.
 type Facts struct {
 	Holds []hold.Hold `json:"holds"`
 	Plan  *struct {
@@ -35,36 +35,36 @@ type Facts struct {
 		Stall  string `json:"outage_ms"`
 	} `json:"result"`
 
-	// Of status.
+	// The following fields come from status.
 	State     string `json:"state"`
 	Authority struct {
 		Kind string `json:"kind"`
-		Code string `json:"reason_code"` // of why there is none
+		Code string `json:"reason_code"` // why there is no authority
 	} `json:"authority"`
 	Health    Health     `json:"health"`
 	Live      bool       `json:"live"`
-	Cursor    string     `json:"cursor"` // the newest commit, "" where the Goal is in no database
+	Cursor    string     `json:"cursor"` // the newest commit; "" unless the Goal is in a database
 	Since     time.Time  `json:"since"`
 	FrozenFor *int64     `json:"frozen_for_ms"`
 	Migration *Migration `json:"migration"`
 	Display   *struct {
 		Pending bool `json:"pending"`
 	} `json:"display"`
-	Running *struct{} `json:"running"` // a command works on the Goal
+	Running *struct{} `json:"running"` // not nil while a command works on the Goal
 	LoopX   struct {
 		Status  string `json:"status"`
 		Version string `json:"version"`
 	} `json:"loopx"`
 
-	Goals    []Goal    `json:"goals"`          // of goals
-	Stores   []Store   `json:"stores"`         // of inspect
-	Programs []Local   `json:"local_programs"` // of inspect
-	Legacy   *struct{} `json:"legacy"`         // of inspect: the Goal's files were found
-	Version  string    `json:"version"`        // of version
-	Seal     string    `json:"seal"`           // of report
+	Goals    []Goal    `json:"goals"`          // from goals
+	Stores   []Store   `json:"stores"`         // from inspect
+	Programs []Local   `json:"local_programs"` // from inspect
+	Legacy   *struct{} `json:"legacy"`         // from inspect; not nil if the Goal's Markdown files exist
+	Version  string    `json:"version"`        // from version
+	Seal     string    `json:"seal"`           // from report
 }
 
-// Migration is the record of one.
+// Migration is the part of a manifest that a fleet uses.
 type Migration struct {
 	Phase  string `json:"phase"`
 	Intent *struct {
@@ -75,13 +75,12 @@ type Migration struct {
 	} `json:"promotion"`
 }
 
-// Moved reports whether the Goal is where a cutover brought it whose operation id begins so. There may be
-// no record.
+// Moved reports whether the Goal was promoted by a cutover whose operation id has the given prefix. m may be nil.
 func (m *Migration) Moved(operation string) bool {
 	return m != nil && m.Phase == "promoted" && m.Promotion != nil && strings.HasPrefix(m.Promotion.Operation, operation)
 }
 
-// Goal is one of a registry or a runtime root.
+// Goal is one entry in the output of the goals command.
 type Goal struct {
 	ID         string  `json:"goal_id"`
 	Authority  string  `json:"authority"`
@@ -102,13 +101,13 @@ type Health struct {
 	} `json:"warnings"`
 }
 
-// Local is a program that is installed beside it.
+// Local is a program that is installed on the same host.
 type Local struct {
 	Name    string `json:"program"` // loopx or node
 	Version string `json:"version"`
 }
 
-// Store is one that inspect read.
+// Store is a store that inspect read.
 type Store struct {
 	Authority    bool   `json:"authority"`
 	Bytes        int64  `json:"bytes"`
@@ -116,7 +115,7 @@ type Store struct {
 	Where        string `json:"where"` // in the runtime root
 }
 
-// Standing are the holds of a refusal that nobody accepted.
+// Standing returns the answer's holds that have not been accepted.
 func (a Answer) Standing() []hold.Hold {
 	holds := a.Facts.Holds
 	if len(holds) == 0 && a.Facts.Plan != nil {
@@ -125,12 +124,12 @@ func (a Answer) Standing() []hold.Hold {
 	return hold.Standing(holds)
 }
 
-// Seen reports whether a status says anything of the Goal. It does not when it was interrupted, or when the
-// program or a store is away.
+// Seen reports whether the answer of status describes the Goal. It does not if the command was interrupted, or if
+// the program or a store is unreachable.
 func (a Answer) Seen() bool { return a.Facts.State != "" }
 
-// Frozen reports whether a status says that a migration keeps agents out, or that a command did not
-// finish and has to be, before another one can run.
+// Frozen reports whether the answer of status shows that a migration keeps agents out, or that an interrupted
+// command must be finished before another can run.
 func (a Answer) Frozen() bool {
 	f := a.Facts
 	return f.State == "unfinished" || !f.Live && (f.FrozenFor != nil || f.Authority.Code == "migration_frozen")

@@ -1,5 +1,5 @@
-// Package child runs loopx-migrate as people do: a preview, then the line that it printed. A fleet has
-// no other way to a Goal.
+// Package child runs loopx-migrate as a child process, the way an operator does: first a preview, then the command
+// that the preview printed. A fleet changes Goals in no other way.
 package child
 
 import (
@@ -23,16 +23,17 @@ import (
 // Killed is the exit status of a process that a signal ended.
 const Killed = -1
 
-// interruptGrace is how long a command that was interrupted has to reach a safe point. One that is killed may
-// leave its Goal frozen, so this is much longer than any should need.
+// interruptGrace is how long an interrupted command may take to reach a safe point before it is killed. A killed
+// command may leave its Goal frozen, so this is much longer than any should need.
 const interruptGrace = 10 * time.Minute
 
-// Program is loopx-migrate with its global flags, which name a Goal and where it is.
+// Program is loopx-migrate with the global flags that select a Goal.
 type Program struct {
-	Path    string   // absolute: the lines that it prints begin with it
+	Path    string   // absolute, because the commands that it prints begin with it
 	Globals []string // as --flag=value
-	Env     []string // as NAME=VALUE; nil is that of this process
-	// Started, if set, is called with the id of each process. What it returns is called when that has ended.
+	Env     []string // as NAME=VALUE; nil inherits this process's environment
+	// Started, if set, is called with the id of each new process. The function that it returns is called when the
+	// process has ended.
 	Started func(pid int) (ended func())
 }
 
@@ -42,7 +43,7 @@ func (p Program) With(globals ...string) Program {
 	return p
 }
 
-// Run runs a command, and says in the answer too why there is none of its own.
+// Run runs a command and returns its answer. If the command gives none, the returned answer says why.
 func (p Program) Run(ctx context.Context, words ...string) Answer {
 	if r, answered := coprocess.Run(ctx, p.argv(words)); answered {
 		return parseAnswer(r.Stdout, r.Status)
@@ -54,8 +55,8 @@ func (p Program) argv(words []string) []string {
 	return slices.Concat([]string{p.Path, "--output=json"}, p.Globals, words)
 }
 
-// Execute runs a whole line. It is in a process group of its own, so that neither Ctrl-C nor the end of
-// this process ends it. When the context ends it is interrupted, and stops at a safe point.
+// Execute runs a complete command line in its own process group, so that neither Ctrl-C nor the end of this
+// process ends it. When the context ends, the command is interrupted and stops at a safe point.
 func (p Program) Execute(ctx context.Context, line []string) Answer {
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	var out bytes.Buffer
@@ -75,7 +76,7 @@ func (p Program) Execute(ctx context.Context, line []string) Answer {
 		return failureAnswer(hold.KindInterrupted, "interrupted", "the command was not begun")
 	case cmd.ProcessState == nil:
 		if at, is := errors.AsType[*fs.PathError](err); is {
-			err = at.Err // the fleet hears of it, and of no path
+			err = at.Err // drop the path, because this text is sent to the fleet's database
 		}
 		return failureAnswer(hold.KindUnreachable, "program_missing", "loopx-migrate cannot be run: "+err.Error())
 	case cmd.ProcessState.ExitCode() == Killed:
@@ -95,11 +96,11 @@ func failureAnswer(kind hold.Kind, code, sentence string) Answer {
 	return Answer{Exit: int(kind), Code: code, Sentence: sentence}
 }
 
-// LineUnexpected is the reason code of a preview that ended with another line than its own.
+// LineUnexpected is the reason code of a preview that printed a different command than the one previewed.
 const LineUnexpected = "line_unexpected"
 
-// Preview runs a command without --execute, and returns the line that does what the preview says: nil
-// where it is refused, and where that line does anything else.
+// Preview runs a command without --execute, and returns the command line that executes the previewed plan. That is
+// nil if the preview is refused, or if the printed command would do anything else.
 func (p Program) Preview(ctx context.Context, words ...string) (Answer, []string) {
 	a := p.Run(ctx, words...)
 	switch {
@@ -111,7 +112,7 @@ func (p Program) Preview(ctx context.Context, words ...string) (Answer, []string
 	return a, a.Next.Argv
 }
 
-// isPreviewedCommand reports whether a line is the previewed one with nothing but what a preview adds.
+// isPreviewedCommand reports whether line is the previewed command, with only the flags that a preview adds.
 func (p Program) isPreviewedCommand(line, words []string) bool {
 	asked := p.argv(words[:1])
 	if len(line) < len(asked) || !slices.Equal(line[:len(asked)], asked) {
@@ -134,7 +135,7 @@ func (p Program) isPreviewedCommand(line, words []string) bool {
 		switch flag.name {
 		case "--execute":
 			executed++
-		case "--operation-id", "--plan-digest", "--through", "--max-stall": // the last one, where none was asked for
+		case "--operation-id", "--plan-digest", "--through", "--max-stall": // a preview adds --max-stall if none was given
 		default:
 			return false
 		}
@@ -144,10 +145,10 @@ func (p Program) isPreviewedCommand(line, words []string) bool {
 
 type flag struct{ name, value string }
 
-// booleanFlags are the flags without a value.
+// booleanFlags are the flags that take no value.
 var booleanFlags = []string{"--execute", "--writers-stopped"}
 
-// parseFlags reads the words behind a command, which takes no arguments.
+// parseFlags parses the flags after a command's name. It rejects positional arguments.
 func parseFlags(words []string) (all []flag, ok bool) {
 	for len(words) > 0 {
 		f := flag{name: words[0]}
@@ -169,7 +170,7 @@ func parseFlags(words []string) (all []flag, ok bool) {
 	return all, true
 }
 
-// normalizeDuration spells a time in one way: 1m is 1m0s.
+// normalizeDuration returns a duration in Go's standard form, so that 1m equals 1m0s.
 func normalizeDuration(text string) string {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d.String()

@@ -39,7 +39,7 @@ func (p Part) String() string {
 	return strconv.Itoa(p.Wave)
 }
 
-// displayName are what people call it.
+// displayName returns "wave N" or the Goal's key, for messages.
 func (p Part) displayName() string {
 	if p.Goal != nil {
 		return p.Goal.String()
@@ -47,13 +47,14 @@ func (p Part) displayName() string {
 	return "wave " + strconv.Itoa(p.Wave)
 }
 
-// Back is what a rollback moves back.
+// Back is the preview of a rollback.
 type Back struct {
-	Digest string      `json:"digest"` // of the moves that it takes back
+	Digest string      `json:"digest"` // of the requests that it rolls back
 	Goals  []fleet.Key `json:"goals"`
-	// Stay are the others of the wave by their state: they have not moved, or are back already.
+	// Stay counts the wave's other Goals by state: they have not moved, or are already rolled back.
 	Stay map[fleet.State]int `json:"stay,omitempty"`
-	// Waiting are requests of other plans that wait to move some of the Goals. With any of them nothing moves back.
+	// Waiting are requests of other plans that wait to move some of the Goals. If there are any, the rollback is
+	// refused.
 	Waiting []fleet.Item `json:"waiting,omitempty"`
 	// Holds counts the Goals for each hold that their agents found when they last previewed a rollback.
 	Holds map[string]int `json:"holds,omitempty"`
@@ -61,7 +62,7 @@ type Back struct {
 	Plan string `json:"plan,omitempty"`
 }
 
-// LookBack says which Goals a rollback would move back: those that moved, and that no other plan has touched since.
+// LookBack previews a rollback. It lists the Goals that moved and that no other plan has touched since.
 func LookBack(ctx context.Context, l *ledger.Ledger, name string, part Part) (b Back, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) error {
 		_, err := b.selectGoals(ctx, v, part)
@@ -70,7 +71,8 @@ func LookBack(ctx context.Context, l *ledger.Ledger, name string, part Part) (b 
 	return b, err
 }
 
-// Rollback asks the agents to move them back, at once, where they are those that have this digest. A plan that runs is stopped.
+// Rollback asks the agents to roll back a wave or a Goal at once, provided that digest still matches the preview.
+// It stops the plan if that is running or paused.
 func Rollback(ctx context.Context, l *ledger.Ledger, name string, part Part, digest string) (b Back, err error) {
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
 		requests, err := b.selectGoals(ctx, &c.View, part)
@@ -118,7 +120,8 @@ func DraftRollback(ctx context.Context, l *ledger.Ledger, name string, part Part
 	return b, err
 }
 
-// countRollbackHolds counts the Goals by the holds of their rollbacks. A rollback that was tried knows better than an old preview.
+// countRollbackHolds counts the Goals by the holds of their rollbacks. The findings of an attempted rollback
+// replace those of an older preview.
 func countRollbackHolds(moved, held []fleet.Item) map[string]int {
 	found := map[fleet.Key][]string{}
 	for _, item := range held {

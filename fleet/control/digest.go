@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// planDigest names what a plan would do today. It is the SHA-256 of lines of JSON: the target with the limits,
-// then each Goal with what its agent found and what people accepted, in the order of their keys.
+// planDigest returns the digest of what a plan would do now. It is the SHA-256 of lines of JSON: the target with
+// the limits, then each Goal with its findings and accepted holds, ordered by key.
 func planDigest(ctx context.Context, v *ledger.View) (string, error) {
 	sum := sha256.New()
 	lines := json.NewEncoder(sum)
@@ -27,7 +27,7 @@ func planDigest(ctx context.Context, v *ledger.View) (string, error) {
 	return fmt.Sprintf("sha256:%x", sum.Sum(nil)), err
 }
 
-// normalizeFindings are findings in the order of their records, without the words for them.
+// normalizeFindings returns findings sorted by code and record, without their descriptions.
 func normalizeFindings(findings []fleet.Finding) []fleet.Finding {
 	all := slices.SortedFunc(slices.Values(findings), func(a, b fleet.Finding) int {
 		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Record, b.Record))
@@ -38,7 +38,7 @@ func normalizeFindings(findings []fleet.Finding) []fleet.Finding {
 	return all
 }
 
-// checkPlanDigest refuses a digest that is not the one of today, and returns that.
+// checkPlanDigest returns the plan's current digest, and a refusal if given differs from it.
 func checkPlanDigest(ctx context.Context, c *ledger.Change, given string) (string, error) {
 	today, err := planDigest(ctx, &c.View)
 	if err != nil {
@@ -47,7 +47,7 @@ func checkPlanDigest(ctx context.Context, c *ledger.Change, given string) (strin
 	return today, checkDigest(given, today, "plan "+c.Name)
 }
 
-// checkDigest refuses to execute what is not as it was previewed.
+// checkDigest refuses to execute something that has changed since its preview.
 func checkDigest(given, today, what string) error {
 	if given == today {
 		return nil

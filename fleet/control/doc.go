@@ -1,4 +1,4 @@
-// Package control is what people ask of a fleet, and what follows from it by itself. Each request is
-// checked first, refused with the reason, and goes on record with who asked. Nothing moves here: agents
-// do that, once Run has released a wave.
+// Package control implements the operators' commands on a fleet's plans, and the server loop that releases waves.
+// Each command is validated, refused with a reason if necessary, and logged with the role that gave it. It moves
+// no Goal: agents do that, once Run has released a wave.
 package control

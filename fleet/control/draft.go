@@ -17,14 +17,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Drafted is what became of the Goals that were chosen for a plan.
+// Drafted counts the selected Goals that were added to a plan, and those that were left out.
 type Drafted struct {
 	Goals int            `json:"goals"`
 	Left  map[string]int `json:"left_out"` // how many, by the reason
 }
 
-// Draft makes a plan for the Goals that a filter chooses, or for those that are named. Their agents
-// preview each one, and nothing moves.
+// Draft creates a plan for the Goals that a filter selects, or for the named ones. Their agents preview each one,
+// and nothing moves.
 func Draft(ctx context.Context, l *ledger.Ledger, plan fleet.Plan, filter fleet.Filter, named []fleet.Key) (Drafted, error) {
 	if err := validatePlan(plan); err != nil {
 		return Drafted{}, err
@@ -62,7 +62,7 @@ func Draft(ctx context.Context, l *ledger.Ledger, plan fleet.Plan, filter fleet.
 	return d, l.Draft(ctx, plan, goals)
 }
 
-// validatePlan refuses a name or waves that cannot be read.
+// validatePlan refuses an invalid name or invalid wave sizes.
 func validatePlan(plan fleet.Plan) error {
 	if !fleet.Name(plan.Name) {
 		return hold.Refuse(hold.KindUsage, "argument_value", "%q cannot name a plan: write up to 60 lower-case letters and digits, with single dots and hyphens between them", plan.Name)
@@ -73,7 +73,7 @@ func validatePlan(plan fleet.Plan) error {
 	return nil
 }
 
-// exclusionReason says why a Goal cannot be in a plan, "" where it can.
+// exclusionReason says why a Goal cannot be in a plan, or returns "" if it can.
 func exclusionReason(c fleet.Candidate, target string) string {
 	switch {
 	case c.Standing == fleet.GoalOrphan:
@@ -88,7 +88,7 @@ func exclusionReason(c fleet.Candidate, target string) string {
 	return ""
 }
 
-// Without says which Goals were left out.
+// Without returns a clause that says which Goals were left out, or "" if none were.
 func (d Drafted) Without() string {
 	if len(d.Left) == 0 {
 		return ""
@@ -96,7 +96,7 @@ func (d Drafted) Without() string {
 	return ", without " + formatCounts(d.Left)
 }
 
-// formatCounts lists numbers with what they count, the highest first.
+// formatCounts lists counts with their labels, the highest first.
 func formatCounts(counts map[string]int) string {
 	var words []string
 	for what := range counts {
@@ -114,7 +114,8 @@ func formatCounts(counts map[string]int) string {
 	return strings.Join(words, ", ")
 }
 
-// Look returns a plan with what its agents found. The digest is that of today, or the one that it was started with.
+// Look returns a plan with the results of its previews. Its digest is the current one for a draft, and otherwise
+// the one that it was started with.
 func Look(ctx context.Context, l *ledger.Ledger, name string) (plan fleet.Plan, found fleet.Forecast, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) (err error) {
 		if plan = v.Plan; plan.Began == nil {
@@ -122,7 +123,7 @@ func Look(ctx context.Context, l *ledger.Ledger, name string) (plan fleet.Plan, 
 				return err
 			}
 			if plan.Digest != v.Digest {
-				plan.Approved = "" // that was of something else
+				plan.Approved = "" // the approval was of an earlier version
 			}
 		}
 		found, err = v.Forecast(ctx)
@@ -131,7 +132,7 @@ func Look(ctx context.Context, l *ledger.Ledger, name string) (plan fleet.Plan, 
 	return plan, found, err
 }
 
-// Again lets the agents preview a plan anew.
+// Again has the agents preview a draft again.
 func Again(ctx context.Context, l *ledger.Ledger, name string) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
 		if err := requireDraft(c.Plan); err != nil {
@@ -144,7 +145,7 @@ func Again(ctx context.Context, l *ledger.Ledger, name string) error {
 	})
 }
 
-// Limit gives a plan that has not started other limits. Its agents preview it again.
+// Limit changes the limits of a draft. Its agents preview it again.
 func Limit(ctx context.Context, l *ledger.Ledger, name string, change func(fleet.Limits) (fleet.Limits, error)) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
 		if err := requireDraft(c.Plan); err != nil {
@@ -173,7 +174,7 @@ func Limit(ctx context.Context, l *ledger.Ledger, name string, change func(fleet
 	})
 }
 
-// requireDraft refuses what only a plan that has not started can do.
+// requireDraft refuses a plan that has been started.
 func requireDraft(p fleet.Plan) error {
 	if p.Phase == fleet.Draft {
 		return nil
@@ -181,13 +182,13 @@ func requireDraft(p fleet.Plan) error {
 	return hold.Refuse(hold.KindRefused, "plan_started", "plan %s has been started, and is %s; nothing was changed", p.Name, p.Phase)
 }
 
-// Accepted is how much was accepted.
+// Accepted counts the holds that Accept accepted, and their Goals.
 type Accepted struct {
 	Holds int `json:"holds"`
 	Goals int `json:"goals"`
 }
 
-// Accept accepts holds of some kinds for a plan: exactly those that its agents listed. They preview these Goals again.
+// Accept accepts a plan's holds with these codes, but only those that its agents listed. They preview these Goals again.
 func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, owner, reason string) (a Accepted, err error) {
 	if strings.TrimSpace(owner) == "" || strings.TrimSpace(reason) == "" {
 		return a, hold.Refuse(hold.KindUsage, "acceptance_incomplete", "--accept needs --owner and --reason: both go on record")
@@ -216,7 +217,7 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 	return a, err
 }
 
-// checkAcceptable refuses kinds of holds of which the agents listed none that can be accepted.
+// checkAcceptable refuses a code for which the agents listed no acceptable hold.
 func checkAcceptable(ctx context.Context, c *ledger.Change, codes []string) error {
 	listed, err := c.Acceptable(ctx)
 	if err != nil {
@@ -241,13 +242,15 @@ func checkAcceptable(ctx context.Context, c *ledger.Change, codes []string) erro
 	return nil
 }
 
-// isObsoleteHold reports whether loopx-migrate lets a hold be accepted that is not there, because earlier releases raised it.
+// isObsoleteHold reports whether only earlier releases raised a hold. loopx-migrate allows accepting such a hold
+// even if it is absent.
 func isObsoleteHold(code string) bool {
 	_, err := hold.Accept(nil, []manifest.Accepted{{Hold: code}})
 	return err == nil
 }
 
-// checkShareable refuses what no evidence may hold: agents pass it on to loopx-migrate, which would refuse it there.
+// checkShareable refuses placeholders, and labels with data that evidence must not contain. Agents pass the labels
+// to loopx-migrate, which would refuse them only later.
 func checkShareable(labels ...string) error {
 	for _, label := range labels {
 		if slices.Contains([]string{"YOUR NAME", "THE REASON"}, strings.ToUpper(strings.TrimSpace(label))) {

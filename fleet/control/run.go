@@ -22,8 +22,8 @@ type advanceJob struct{}
 // Kind is its name in River's tables.
 func (advanceJob) Kind() string { return "loopx_fleet_advance" }
 
-// InsertOpts keeps such jobs from piling up. They are unique within a period only, so that one whose server was
-// killed does not keep out the others until it is rescued.
+// InsertOpts keeps such jobs from piling up. They are unique only within a period, so that a job whose server was
+// killed does not block the others until it is rescued.
 func (advanceJob) InsertOpts() river.InsertOpts {
 	return river.InsertOpts{Queue: jobs.Control, MaxAttempts: 1, UniqueOpts: river.UniqueOpts{ByPeriod: 15 * time.Second, ByState: []rivertype.JobState{
 		rivertype.JobStateAvailable, rivertype.JobStatePending, rivertype.JobStateRunning, rivertype.JobStateScheduled,
@@ -34,13 +34,13 @@ type advancer struct {
 	river.WorkerDefaults[advanceJob]
 	ledger *ledger.Ledger
 	log    *slog.Logger
-	next   time.Time // its queue has one worker
+	next   time.Time // earliest next run; needs no lock, because the queue has one worker
 }
 
-// Timeout gives up on a dead connection.
+// Timeout limits a job, so that a dead connection does not block the queue.
 func (*advancer) Timeout(*river.Job[advanceJob]) time.Duration { return 5 * time.Minute }
 
-// Work skips turns in a large fleet, so that it takes at most a fifth of the database's time.
+// Work advances all plans. In a large fleet it skips runs, so that it takes at most a fifth of the database's time.
 func (a *advancer) Work(ctx context.Context, _ *river.Job[advanceJob]) error {
 	began := time.Now()
 	if began.Before(a.next) {
@@ -54,8 +54,8 @@ func (a *advancer) Work(ctx context.Context, _ *river.Job[advanceJob]) error {
 	return err
 }
 
-// hostJobPlaceholder stands for the workers of the hosts, which are elsewhere: River's leader throws away what nobody
-// seems to work on.
+// hostJobPlaceholder registers the agents' kind of job with the server's client. Without it, River's leader would
+// discard those jobs as unhandled.
 type hostJobPlaceholder struct {
 	river.WorkerDefaults[ledger.Job]
 }
@@ -65,8 +65,8 @@ func (hostJobPlaceholder) Work(context.Context, *river.Job[ledger.Job]) error {
 	return errors.New("jobs of hosts are for their agents")
 }
 
-// Run releases wave after wave, until its context ends. Several servers may do it at once: each plan is
-// locked while its next step is taken. One of them leads River.
+// Run releases the waves of all running plans, until its context ends. Several servers may run at once, because
+// each plan is locked while its next step is taken. One of them is River's leader.
 func Run(ctx context.Context, l *ledger.Ledger, log *slog.Logger) error {
 	workers := river.NewWorkers()
 	river.AddWorker(workers, hostJobPlaceholder{})
@@ -85,7 +85,7 @@ func Run(ctx context.Context, l *ledger.Ledger, log *slog.Logger) error {
 	}
 	if err := client.Start(ctx); err != nil {
 		if ctx.Err() != nil {
-			return nil // it was told to end before it had begun
+			return nil // asked to stop before it had started
 		}
 		return err
 	}
@@ -93,7 +93,7 @@ func Run(ctx context.Context, l *ledger.Ledger, log *slog.Logger) error {
 	return nil
 }
 
-// advanceAllPlans does for each plan what comes next.
+// advanceAllPlans runs the ledger's maintenance and then takes the next step of each running plan.
 func advanceAllPlans(ctx context.Context, l *ledger.Ledger, now time.Time) error {
 	err := l.Sweep(ctx)
 	running, other := l.Running(ctx)
@@ -104,7 +104,8 @@ func advanceAllPlans(ctx context.Context, l *ledger.Ledger, now time.Time) error
 	return err
 }
 
-// advancePlan takes the next step of a plan. It looks first without a lock, for which agents that report a surprise would have to wait.
+// advancePlan takes the next step of a plan. It first checks without the plan's lock, which would block agents
+// that report a failure.
 func advancePlan(ctx context.Context, l *ledger.Ledger, name string, now time.Time) error {
 	var next wave.Step
 	var gate fleet.Gate

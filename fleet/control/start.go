@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Start is how a plan starts.
+// Start describes how a plan starts.
 type Start struct {
 	Digest string      `json:"digest"`
 	Waves  []fleet.Lot `json:"waves"`
@@ -20,7 +20,7 @@ type Start struct {
 	sizes  []int
 }
 
-// Preview says how a plan would start, and refuses one that cannot. Empty waves are those of the plan.
+// Preview describes how a plan would start, and refuses one that cannot. If waves is empty, the plan's own sizes apply.
 func Preview(ctx context.Context, l *ledger.Ledger, name, waves string) (s Start, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) (err error) {
 		if s.Digest, err = planDigest(ctx, v); err != nil {
@@ -44,7 +44,7 @@ func Waves(ctx context.Context, l *ledger.Ledger, name string) (lots []fleet.Lot
 	return lots, err
 }
 
-// Execute starts a plan that has this digest. Its first wave begins by itself.
+// Execute starts a plan if it still has this digest. The server then releases its first wave.
 func Execute(ctx context.Context, l *ledger.Ledger, name, waves, digest string) (s Start, err error) {
 	err = l.Change(ctx, name, func(c *ledger.Change) (err error) {
 		if s.Digest, err = checkPlanDigest(ctx, c, digest); err != nil {
@@ -76,7 +76,7 @@ func (s *Start) computeSizes(ctx context.Context, v *ledger.View, waves string) 
 	return found, nil
 }
 
-// checkAndLayOut refuses a plan that cannot start, and lays out its waves.
+// checkAndLayOut refuses a plan that cannot start, and otherwise lays out its waves.
 func (s *Start) checkAndLayOut(ctx context.Context, v *ledger.View, waves string) error {
 	found, err := s.computeSizes(ctx, v, waves)
 	if err != nil {
@@ -118,7 +118,8 @@ func (s *Start) checkAndLayOut(ctx context.Context, v *ledger.View, waves string
 	return err
 }
 
-// checkGoalsReady refuses to start while a Goal is not ready or would undo its move, and says how many wait for what.
+// checkGoalsReady refuses to start while a Goal is not ready, clashes with another, or is expected to exceed the
+// stall limit.
 func checkGoalsReady(found fleet.Forecast) error {
 	missing := found.Goals - found.States[fleet.Ready]
 	switch {

@@ -11,17 +11,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Pause lets nothing more begin in a plan. What runs goes on.
+// Pause keeps any further move in a plan from starting. Running migrations finish.
 func Pause(ctx context.Context, l *ledger.Ledger, name string) error {
 	return changePhase(ctx, l, name, fleet.Paused, fleet.Moving)
 }
 
-// Stop does the same for good: jobs that wait are given up. Continue makes them anew.
+// Stop is like Pause, but waiting jobs are dropped. They are created again after Continue.
 func Stop(ctx context.Context, l *ledger.Ledger, name string) error {
 	return changePhase(ctx, l, name, fleet.Stopped, fleet.Moving, fleet.Paused)
 }
 
-// changePhase gives a plan another phase, where it has one of these.
+// changePhase sets a plan's phase to to, provided that it is in one of the phases from.
 func changePhase(ctx context.Context, l *ledger.Ledger, name string, to fleet.Phase, from ...fleet.Phase) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
 		for _, phase := range from {
@@ -40,8 +40,8 @@ func setPhaseAndLog(ctx context.Context, c *ledger.Change, phase fleet.Phase, wh
 	return c.Note(ctx, "%s: %s", phase, why)
 }
 
-// Continue lets a plan that is paused or stopped go on. Goals that ended in a surprise have to be retried or
-// skipped first: it refuses, and returns the first of them.
+// Continue resumes a paused or stopped plan. Goals that failed must be retried or skipped first; otherwise it
+// refuses, and returns the first of them.
 func Continue(ctx context.Context, l *ledger.Ledger, name string) (first *fleet.Item, err error) {
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
 		if c.Phase != fleet.Paused && c.Phase != fleet.Stopped {
@@ -69,8 +69,8 @@ func Continue(ctx context.Context, l *ledger.Ledger, name string) (first *fleet.
 	return first, err
 }
 
-// Retry asks the same again for a Goal that was held or ended in a surprise. It begins once its plan runs.
-// A Goal that failed its health check is checked again at once.
+// Retry repeats the request of a Goal that was held or failed. It begins once its plan runs. A Goal that failed
+// its health check is checked again at once.
 func Retry(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
 		item, err := findOpenRequest(ctx, c, goal)
@@ -93,8 +93,7 @@ func Retry(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key) e
 	})
 }
 
-// RetryHeld asks the same again for all Goals that are held, and returns how many. What went wrong is looked at
-// one by one.
+// RetryHeld repeats the requests of all held Goals, and returns their number. Failed Goals must be retried one by one.
 func RetryHeld(ctx context.Context, l *ledger.Ledger, name string) (goals int, err error) {
 	err = l.Change(ctx, name, func(c *ledger.Change) error {
 		ids, err := heldRequestIDs(ctx, c)
@@ -110,13 +109,14 @@ func RetryHeld(ctx context.Context, l *ledger.Ledger, name string) (goals int, e
 	return goals, err
 }
 
-// Skip takes a Goal out of its plan, as it is. It refuses one that has moved and is still being checked, and one
-// whose agent fell silent while it moved: SkipAnyway takes those out.
+// Skip takes a Goal out of its plan and leaves it as it is. It refuses a Goal that has moved and is still being
+// checked, and one whose agent stopped reporting during its move; use SkipAnyway for those.
 func Skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, reason string) error {
 	return skip(ctx, l, name, goal, reason, false)
 }
 
-// SkipAnyway does what Skip does, for these too. The next wave may begin without them.
+// SkipAnyway is like Skip, but also skips a Goal that is still being checked or whose agent is silent. The next
+// wave may then begin without it.
 func SkipAnyway(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, reason string) error {
 	return skip(ctx, l, name, goal, reason, true)
 }
@@ -155,8 +155,8 @@ func skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, re
 	})
 }
 
-// SkipRest takes all Goals out of a plan that have not begun to move, and returns how many. A plan where
-// none is left is done, and others can have its Goals.
+// SkipRest takes all Goals that have not begun to move out of a plan, and returns their number. A plan with no
+// Goals left is done, and other plans can take them.
 func SkipRest(ctx context.Context, l *ledger.Ledger, name, reason string) (goals int, err error) {
 	return skipSome(ctx, l, name, reason, func(c *ledger.Change) (int, error) {
 		if c.Phase == fleet.Moving {
@@ -166,7 +166,7 @@ func SkipRest(ctx context.Context, l *ledger.Ledger, name, reason string) (goals
 	})
 }
 
-// SkipHeld takes all Goals out of a plan that are held, and returns how many.
+// SkipHeld takes all held Goals out of a plan, and returns their number.
 func SkipHeld(ctx context.Context, l *ledger.Ledger, name, reason string) (goals int, err error) {
 	return skipSome(ctx, l, name, reason, func(c *ledger.Change) (int, error) {
 		ids, err := heldRequestIDs(ctx, c)
@@ -190,7 +190,7 @@ func skipSome(ctx context.Context, l *ledger.Ledger, name, reason string, skip f
 	return goals, err
 }
 
-// heldRequestIDs are the requests that wait for a person.
+// heldRequestIDs returns the ids of the plan's held requests, and refuses if there are none.
 func heldRequestIDs(ctx context.Context, c *ledger.Change) ([]string, error) {
 	items, err := c.Open(ctx, nil, fleet.Held)
 	if err != nil {
@@ -227,7 +227,7 @@ func logSkipAndFinishIfEmpty(ctx context.Context, c *ledger.Change, what, reason
 	return setPhaseAndLog(ctx, c, fleet.Done, "no Goal is left")
 }
 
-// findOpenRequest is the open request of a plan for a Goal, or else the one whose health check has not passed.
+// findOpenRequest returns the plan's open request for a Goal, or else the one whose health check has not passed.
 func findOpenRequest(ctx context.Context, c *ledger.Change, goal fleet.Key) (fleet.Item, error) {
 	items, err := c.Open(ctx, &goal)
 	if err == nil && len(items) == 0 {

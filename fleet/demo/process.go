@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// process is one that ends with this one.
+// process is a child process that is killed when this one ends.
 type process struct {
 	command *exec.Cmd
 	ended   chan struct{}
@@ -18,11 +18,11 @@ func startProcess(command *exec.Cmd) (*process, error) {
 	p := &process{command, make(chan struct{})}
 	started := make(chan error)
 	go func() {
-		runtime.LockOSThread() // the system looks at the thread that started it, not at the process
+		runtime.LockOSThread() // the parent-death signal follows the thread that started the child, not the process
 		err := command.Start()
 		started <- err
 		if err == nil {
-			_ = command.Wait() // how it ended matters to nobody
+			_ = command.Wait() // the exit status is not needed
 		}
 		close(p.ended)
 	}()

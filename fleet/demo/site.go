@@ -1,5 +1,5 @@
-// Package demo shows a fleet on one machine: folders that play hosts, each with disposable Goals and
-// an agent of its own, and a private PostgreSQL server.
+// Package demo runs a fleet on one machine: a private PostgreSQL server, and folders that simulate hosts, each
+// with disposable Goals and its own agent.
 package demo
 
 import (
@@ -24,28 +24,29 @@ import (
 // Operator is the role of the person who moves the Goals.
 const Operator = "loopx_fleet_demo"
 
-// Site is a fleet in a folder.
+// Site is a simulated fleet in a temporary folder.
 type Site struct {
 	Dir     string
 	Program string // loopx-fleet
 	Server  *pgserver.Cluster
 	Hosts   []*Host
-	Log     io.Writer // of agents and of the server of the page
+	Log     io.Writer // receives the logs of the agents and the server
 	page    *process
 }
 
-// Host is a folder that plays one.
+// Host is a simulated host.
 type Host struct {
 	Name       string
-	Registries []string // files, by their place among the host's
-	// Port is where the host reaches the server, 0 for the server's own. Flags are more of its agent's.
+	Registries []string // paths of its registry files
+	// Port is the port at which the host reaches PostgreSQL; 0 means the server's own. Flags are extra flags for
+	// its agent.
 	Port  int
 	Flags []string
 	site  *Site
 	agent *process
 }
 
-// New makes a site with hosts of these names, and their roles. The caller closes it, also when there is an error.
+// New creates a site with the named hosts and their roles. The caller must close it, even after an error.
 func New(ctx context.Context, program string, hosts ...string) (*Site, error) {
 	s := &Site{Program: program, Log: io.Discard}
 	programs := pgserver.Programs()
@@ -84,7 +85,8 @@ func New(ctx context.Context, program string, hosts ...string) (*Site, error) {
 	return s, nil
 }
 
-// URL addresses the fleet's database as a role, over the loopback. The password is in the environment of what the site starts.
+// URL returns the loopback address of the fleet's database for a role. The processes that the site starts get the
+// password from their environment.
 func (s *Site) URL(role string) string { return databaseURL(role, s.Server.Port) }
 
 func databaseURL(role string, port int) string {
@@ -109,7 +111,7 @@ func (s *Site) Close() error {
 	return errors.Join(errs...)
 }
 
-// Lay gives the host one more Goal: a copy of a real one, in a runtime root and with a registry of its own.
+// Lay adds a Goal to the host: a copy of a real one, with its own runtime root and registry.
 func (h *Host) Lay() error {
 	dir := filepath.Join(h.Dir(), fmt.Sprintf("pier-%d", len(h.Registries)+1))
 	if err := faultio.MkdirAll(dir, 0o700); err != nil {
@@ -119,7 +121,7 @@ func (h *Host) Lay() error {
 	return migration.UnpackTo(dir)
 }
 
-// Dir is the folder that plays the host.
+// Dir returns the host's folder.
 func (h *Host) Dir() string { return filepath.Join(h.site.Dir, h.Name) }
 
 func (h *Host) role() string {
@@ -140,7 +142,7 @@ func (h *Host) Start() (err error) {
 	return err
 }
 
-// Kill ends the agent as a crash would. What it had started goes on.
+// Kill kills the agent, as a crash would. The commands that it started keep running.
 func (h *Host) Kill() {
 	if h.agent != nil {
 		h.agent.kill()
@@ -148,7 +150,7 @@ func (h *Host) Kill() {
 	}
 }
 
-// Serve lets the waves begin, and returns the address of the page.
+// Serve starts the server that releases waves, and returns the address of its web page.
 func (s *Site) Serve() (page string, err error) {
 	command := s.command(context.Background(), "--database="+s.URL(Operator), "serve", "--listen=127.0.0.1:0")
 	said, write := io.Pipe()
@@ -161,12 +163,12 @@ func (s *Site) Serve() (page string, err error) {
 		_ = write.Close() // it never fails
 	}()
 	line, err := bufio.NewReader(said).ReadString('\n')
-	go func() { _, _ = io.Copy(io.Discard, said) }() // it says nothing else that matters
+	go func() { _, _ = io.Copy(io.Discard, said) }() // its later output is not needed
 	_, page, _ = strings.Cut(strings.TrimSpace(line), " at ")
 	return page, err
 }
 
-// command is loopx-fleet with the server's password.
+// command builds a loopx-fleet command with the database password in its environment.
 func (s *Site) command(ctx context.Context, args ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, s.Program, args...)
 	// The disposable Goals do not depend on the LoopX that happens to be installed.

@@ -15,16 +15,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 )
 
-// Story moves Goals on three hosts in waves, with an agent killed in the middle, and takes one wave back.
+// Story is the demo's scenario. It moves Goals on three hosts in waves, kills an agent midway, and rolls back one wave.
 type Story struct {
 	Goals  int
-	Out    io.Writer // where it is told
+	Out    io.Writer // receives the narration
 	site   *Site
 	ledger *ledger.Ledger // to follow the plan
 	began  time.Time
 }
 
-// Tell tells it with the program loopx-fleet. All that it made is gone afterwards.
+// Tell runs the scenario with program, the path of loopx-fleet. It removes everything that it created.
 func (s *Story) Tell(ctx context.Context, program string) (err error) {
 	s.began = time.Now()
 	if s.site, err = New(ctx, program, "north", "south", "west"); err != nil {
@@ -48,12 +48,12 @@ func (s *Story) Tell(ctx context.Context, program string) (err error) {
 	return nil
 }
 
-// narrate writes a sentence with the seconds since the beginning. A reader that went away stops nothing.
+// narrate prints a sentence with the seconds since the start. It ignores write errors.
 func (s *Story) narrate(format string, args ...any) {
 	_, _ = fmt.Fprintf(s.Out, "%4.0f s  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// showAndRun runs a command, shows it as people type it, and returns its answer.
+// showAndRun prints a command as an operator would type it, runs it, and returns its answer.
 func (s *Story) showAndRun(ctx context.Context, words ...string) (reply, error) {
 	_, _ = fmt.Fprintf(s.Out, "        $ loopx-fleet %s\n", strings.Join(words, " "))
 	r, err := s.runForJSON(ctx, words...)
@@ -94,7 +94,7 @@ func (s *Story) startFleet(context.Context) error {
 	return err
 }
 
-// planAndStart has the agents look at every Goal, and starts the first wave.
+// planAndStart waits until the agents have reported every Goal, then drafts the plan and starts it.
 func (s *Story) planAndStart(ctx context.Context) error {
 	if err := s.pollUntil(ctx, time.Minute, func(f fleet.Snapshot) (string, bool) {
 		seen := 0
@@ -105,7 +105,7 @@ func (s *Story) planAndStart(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	// Nobody works on these Goals: nobody writes again after the move, or minds when a busy machine takes longer.
+	// No agent uses these Goals, so the soak is short. The stall limit is long, for a busy machine.
 	if _, err := s.showAndRun(ctx, "plan", planName, "--to", "sqlite", "--soak", "1s", "--max-stall", "1m"); err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s *Story) planAndStart(ctx context.Context) error {
 	return s.previewAndExecute(ctx, "start", planName, "--waves", waves)
 }
 
-// previewAndExecute previews a command, and does what the preview says.
+// previewAndExecute previews a command, and then executes it with the preview's digest.
 func (s *Story) previewAndExecute(ctx context.Context, words ...string) error {
 	preview, err := s.showAndRun(ctx, words...)
 	if err != nil {
@@ -158,7 +158,7 @@ func (s *Story) followWaves(ctx context.Context) error {
 	return s.pollUntil(ctx, 3*time.Minute, func(f fleet.Snapshot) (string, bool) { return describeProgress(f), f.Plans[0].Phase == fleet.Done })
 }
 
-// rollBackFirstWave takes the first wave back.
+// rollBackFirstWave rolls back wave 1 and waits until that is complete.
 func (s *Story) rollBackFirstWave(ctx context.Context) error {
 	s.narrate("Somebody wants the first Goal back where it was.")
 	if err := s.previewAndExecute(ctx, "rollback", planName, "1"); err != nil {
@@ -174,7 +174,7 @@ func (s *Story) rollBackFirstWave(ctx context.Context) error {
 	})
 }
 
-// writeAndVerifyReport writes what happened, and has all of it checked.
+// writeAndVerifyReport writes the plan's report and verifies it.
 func (s *Story) writeAndVerifyReport(ctx context.Context) error {
 	dir := filepath.Join(s.site.Dir, "report")
 	if _, err := s.showAndRun(ctx, "report", planName, "--to", dir); err != nil {
@@ -201,7 +201,7 @@ func (s *Story) waitForPreviews(ctx context.Context) error {
 	})
 }
 
-// pollUntil looks at the fleet again and again, and tells what has changed.
+// pollUntil polls the fleet until look reports that it is done, and narrates the changes.
 func (s *Story) pollUntil(ctx context.Context, timeout time.Duration, look func(fleet.Snapshot) (words string, done bool)) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -226,7 +226,7 @@ func (s *Story) pollUntil(ctx context.Context, timeout time.Duration, look func(
 	}
 }
 
-// describeProgress is how far the waves are, in a line: "wave 2 of 3: 7 of 20 Goals moved, 6 of them checked".
+// describeProgress returns a line such as "wave 2 of 3: 7 of 20 Goals moved, 6 of them checked".
 func describeProgress(f fleet.Snapshot) string {
 	var goals, moved, checked, wave, waves int
 	for _, w := range f.Plans[0].Waves {

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Host is the host that this session speaks for, by its role.
+// Host returns the host that this session's role belongs to.
 func (l *Ledger) Host(ctx context.Context) (string, error) {
 	var host *string
 	if err := l.Pool.QueryRow(ctx, "SELECT loopx_fleet.my_host()").Scan(&host); err != nil {
@@ -23,9 +23,9 @@ func (l *Ledger) Host(ctx context.Context) (string, error) {
 	return *host, nil
 }
 
-// Report stores what an agent sees of itself and of its Goals. Goals that it no longer names go out of
-// the list. Rows that are as they were are not written. A wrong clock of the host is a problem of
-// its agent, and does not hide for how long a Goal is frozen.
+// Report stores an agent's report on itself and its Goals. Goals that it no longer lists are removed, and
+// unchanged rows are not written. A wrong clock on the host is reported as the agent's problem, and does not
+// distort how long a Goal has been frozen.
 func (l *Ledger) Report(ctx context.Context, a fleet.Agent, goals []fleet.Goal) error {
 	if goals == nil {
 		goals = []fleet.Goal{}
@@ -66,7 +66,7 @@ const reportGoals = `INSERT INTO loopx_fleet.goal AS g
 		(excluded.authority, excluded.phase, excluded.live, excluded.frozen_since, excluded.bytes, excluded.transactions, excluded.holds,
 		excluded.elsewhere, excluded.orphan, excluded.problem, excluded.agents_can_work)`
 
-// itemQuery is a request with its progress and what was accepted, as fleet.Item has it.
+// itemQuery selects requests with their progress and accepted holds, in the form of fleet.Item.
 const itemQuery = `SELECT to_jsonb(r) || jsonb_build_object(
 		'progress', coalesce(p.said, '{}') || jsonb_build_object('state', coalesce(p.state, 'waiting'), 'changed_at', coalesce(p.changed_at, r.asked_at)),
 		'state', ` + requestStateSQL + `,
@@ -97,11 +97,11 @@ func (l *Ledger) Retake(ctx context.Context, host string) error {
 	return toRefusal(err)
 }
 
-// maxProgressBytes is how many bytes Say sends at most. The database takes twice as many, since it writes JSON wider.
+// maxProgressBytes is the most that Say sends. The database allows twice as much, because its JSON is less compact.
 const maxProgressBytes = 2 << 20
 
-// Say stores how far a request of this host is. Of more findings than the database takes it stores the first
-// ones, and says how many are left out: once these are accepted or solved, the next preview lists the others.
+// Say stores the progress of one of this host's requests. If the findings are too large, it stores the first ones
+// and says how many are left out. Once those are accepted or resolved, the next preview lists the others.
 func (l *Ledger) Say(ctx context.Context, host string, p fleet.Progress) error {
 	text, err := json.Marshal(p)
 	for all := len(p.Findings); err == nil && len(text) > maxProgressBytes && len(p.Findings) > 0; text, err = json.Marshal(p) {
@@ -116,25 +116,25 @@ func (l *Ledger) Say(ctx context.Context, host string, p fleet.Progress) error {
 	return toRefusal(err)
 }
 
-// LargestBundle is how many bytes of evidence the database takes of a request.
+// LargestBundle is the size limit, in bytes, of a request's evidence in the database.
 const LargestBundle = 16 << 20
 
-// Keep stores the evidence of a request: a bundle of `loopx-migrate report`, packed as ZIP, and its seal. The
-// bundle is nil where it is larger, and its host has it.
+// Keep stores a request's evidence: the bundle of `loopx-migrate report` as a ZIP, and its seal. bundle is nil if
+// it exceeds LargestBundle and stays on its host.
 func (l *Ledger) Keep(ctx context.Context, host, request, seal string, bundle []byte) error {
 	_, err := l.Pool.Exec(ctx, `INSERT INTO loopx_fleet.evidence (request, host, seal, bundle) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (request) DO UPDATE SET (seal, bundle, made_at) = (excluded.seal, excluded.bundle, now())`, request, host, seal, bundle)
 	return toRefusal(err)
 }
 
-// Unseen are Goals that open requests of a host name and its reports do not.
+// Unseen returns the Goals that have an open request for this host but are missing from its agent's report.
 func (l *Ledger) Unseen(ctx context.Context, host string) ([]string, error) {
 	names, err := queryJSON[string](ctx, l.Pool, `SELECT DISTINCT to_jsonb(r.registry || '/' || r.goal_id) FROM loopx_fleet.request r WHERE r.host = $1 AND r.closed_at IS NULL
 		AND NOT EXISTS (SELECT FROM loopx_fleet.goal g WHERE (g.host, g.registry, g.goal_id) = (r.host, r.registry, r.goal_id)) ORDER BY 1`, host)
 	return names, toRefusal(err)
 }
 
-// Kept reports whether the evidence of a request is stored. A server that took over may lack it.
+// Kept reports whether the evidence of a request is stored. It may have been lost in a failover.
 func (l *Ledger) Kept(ctx context.Context, request string) (kept bool, err error) {
 	err = l.Pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM loopx_fleet.evidence WHERE request = $1)", request).Scan(&kept)
 	return kept, toRefusal(err)

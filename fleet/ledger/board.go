@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// requestStateSQL is that of a request in lists and counts: package fleet, States.
+// requestStateSQL is the state of request r with progress p in lists and counts, one of fleet.States.
 const requestStateSQL = `CASE WHEN p.state IN ('moved', 'settled') THEN CASE
 		WHEN r.verb = 'cutover' AND EXISTS (SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id JOIN loopx_fleet.plan o ON o.name = b.plan
 			WHERE b.verb = 'rollback' AND q.state IN ('moved', 'settled')
@@ -21,27 +21,27 @@ const requestStateSQL = `CASE WHEN p.state IN ('moved', 'settled') THEN CASE
 		WHEN EXISTS (SELECT FROM loopx_fleet.health f WHERE f.request = r.id AND f.failed) THEN 'unhealthy' ELSE p.state END
 	WHEN r.closed_at IS NULL THEN coalesce(p.state, 'waiting') ELSE 'skipped' END`
 
-// silentHostsSQL are the hosts for which fleet.HostState.Silent is true.
+// silentHostsSQL selects the hosts for which fleet.HostState.Silent is true.
 const silentHostsSQL = `(SELECT a.host FROM loopx_fleet.agent a WHERE a.seen_at < now() - interval '2 minutes' OR a.seen_at < now() - interval '45 seconds' AND EXISTS (
 	SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id
 	WHERE b.host = a.host AND b.closed_at IS NULL AND b.released_at IS NOT NULL AND q.state = 'running'))`
 
-// standingSQL is that of Goal g now. Where its store takes writes, loopx-migrate's answer decides. Old bad news still
-// stands, old good news does not.
+// standingSQL is the current standing of Goal g. If its store takes writes, loopx-migrate's answer decides. A
+// silent agent's last report still counts if it showed a problem, but no longer if it showed the Goal as live.
 const standingSQL = `CASE WHEN g.standing <> 'live' AND NOT (g.standing = 'unreadable' AND g.live AND g.agents_can_work <> '') THEN g.standing
 	WHEN g.agents_can_work = 'no' THEN 'blocked'
 	WHEN g.agents_can_work = 'unknown' OR g.host IN ` + silentHostsSQL + ` THEN 'unknown' WHEN g.live THEN 'live' END`
 
-// stallsSQL are the write stalls of all attempts in progress p, as column ms. Earlier agents report only the last one.
+// stallsSQL expands the write stalls of all attempts in progress p to column ms. Older agents report only the last one.
 const stallsSQL = `LATERAL (SELECT value::bigint AS ms FROM jsonb_array_elements_text(coalesce(p.said->'stalls_ms', jsonb_build_array(p.said->'stall_ms')))) s`
 
-// entriesQuery are Goals with their newest request in short, as fleet.Entry has them. They are chosen before their
-// requests are looked at: of a long list only the page that is shown.
+// entriesQuery selects Goals with a summary of their newest request, in the form of fleet.Entry. It applies the
+// limit first, so that requests are looked up only for the page that is shown.
 func entriesQuery(where, order string, offset, limit int) string {
 	return withNewestRequest(fmt.Sprintf("SELECT * FROM loopx_fleet.goal g %s ORDER BY %s LIMIT %d OFFSET %d", where, order, limit, offset), "", order)
 }
 
-// withNewestRequest adds to each of some Goals the newest of its requests r that meets a condition.
+// withNewestRequest extends a query of Goals with each one's newest request r that meets condition.
 func withNewestRequest(goals, condition, order string) string {
 	return `SELECT to_jsonb(g) || jsonb_build_object('standing', coalesce(` + standingSQL + `, 'unknown'), 'move', to_jsonb(m))
 		FROM (` + goals + `) g LEFT JOIN LATERAL (
@@ -54,26 +54,26 @@ func withNewestRequest(goals, condition, order string) string {
 		ORDER BY ` + order
 }
 
-// unknownGoalsQuery are the Goals of Snapshot.Unknown, those that may be frozen first.
+// unknownGoalsQuery selects the Goals of Snapshot.Unknown, beginning with those that may be frozen.
 const unknownGoalsQuery = `SELECT to_jsonb(r) FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
 	WHERE r.plan = ANY($1) AND r.host IN ` + silentHostsSQL + ` AND (r.closed_at IS NULL AND p.state IN ('running', 'moved')
 		OR r.id IN (SELECT request FROM loopx_fleet.health WHERE pending))
 	ORDER BY p.state <> 'running', r.host, r.registry, r.goal_id LIMIT $2`
 
-// orderByKey ends each order, so that pages do not overlap.
+// orderByKey ends every sort order, so that pages do not overlap.
 const orderByKey = "g.host, g.registry, g.goal_id"
 
 const fromPlanRequests = `FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE r.plan = ANY($1) AND r.replaced_by IS NULL `
 
-// readOnlySnapshot lets several statements see the same.
+// readOnlySnapshot makes all statements of a transaction see the same data.
 var readOnlySnapshot = pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 
-// maxDonePlans is how many plans that are over a snapshot has, so that its cost does not grow with them. One from which
-// Goals go back is not over.
+// maxDonePlans limits the finished plans in a snapshot, so that its cost does not grow with them. A plan whose
+// Goals are being rolled back does not count as finished.
 const maxDonePlans = 5
 
-// Snapshot looks at the whole fleet, at one moment. With a plan's name, its plans, stalls, trouble and
-// events are of that plan alone.
+// Snapshot reads the whole fleet in one transaction. If plan is not empty, the plans, stalls, trouble and events
+// are limited to that plan.
 func (l *Ledger) Snapshot(ctx context.Context, plan string) (fleet.Snapshot, error) {
 	var s fleet.Snapshot
 	err := pgx.BeginTxFunc(ctx, l.Pool, readOnlySnapshot, func(tx pgx.Tx) (err error) {
@@ -106,13 +106,13 @@ func (l *Ledger) Snapshot(ctx context.Context, plan string) (fleet.Snapshot, err
 	return s, toRefusal(err)
 }
 
-// queryInto reads the rows of a query of one column into a list.
+// queryInto is queryJSON that stores its result in list.
 func queryInto[T any](ctx context.Context, tx pgx.Tx, list *[]T, sql string, args ...any) (err error) {
 	*list, err = queryJSON[T](ctx, tx, sql, args...)
 	return err
 }
 
-// hostsQuery reads River's table, because River's API lists jobs and cannot count them.
+// hostsQuery reads River's table directly, because River's API can list jobs but not count them.
 const hostsQuery = `SELECT coalesce(to_jsonb(a), '{}') || jsonb_build_object('host', h.name, 'jobs', j.jobs, 'moving', coalesce(m.moving, 0))
 	FROM loopx_fleet.host h LEFT JOIN loopx_fleet.agent a ON a.host = h.name
 	LEFT JOIN (SELECT queue, jsonb_object_agg(state, n) AS jobs FROM (SELECT queue, state, count(*) AS n FROM loopx_fleet_river.river_job
@@ -121,7 +121,7 @@ const hostsQuery = `SELECT coalesce(to_jsonb(a), '{}') || jsonb_build_object('ho
 	LEFT JOIN (SELECT r.host, count(*) AS moving FROM loopx_fleet.progress p JOIN loopx_fleet.request r ON r.id = p.request
 		WHERE p.state = 'running' AND r.closed_at IS NULL AND r.released_at IS NOT NULL GROUP BY 1) m ON m.host = h.name ORDER BY h.name`
 
-// troubleQuery has the requests that did not end as asked for, or wait for somebody.
+// troubleQuery groups the requests that failed or are waiting, by plan, state and reason.
 const troubleQuery = `SELECT jsonb_build_object('plan', plan, 'state', state, 'reason_code', code, 'goals', goals,
 		'goal', jsonb_build_object('host', one[1], 'registry', one[2], 'goal_id', one[3]), 'sentence', one[4])
 	FROM (SELECT plan, state, code, count(*) AS goals, min(ARRAY[host, registry, goal_id, sentence]) AS one FROM (
@@ -134,7 +134,7 @@ const troubleQuery = `SELECT jsonb_build_object('plan', plan, 'state', state, 'r
 		SELECT r.*, 'unhealthy', h.reason_code, h.sentence ` + fromGatedRequests + `AND h.failed AND r.plan = ANY($1)) t GROUP BY 1, 2, 3) c
 	ORDER BY array_position(ARRAY['incident', 'unhealthy', 'differs', 'given_back', 'held', 'later'], state), goals DESC, plan, code`
 
-// loadPlanStates are the plans of a snapshot with their waves, the newest first.
+// loadPlanStates returns the plans of a snapshot with their waves, the newest first.
 func loadPlanStates(ctx context.Context, tx pgx.Tx, name string) ([]fleet.PlanState, error) {
 	plans, err := queryJSON[fleet.PlanState](ctx, tx, `SELECT loopx_fleet.shown(plan) || jsonb_build_object('gate', CASE WHEN phase <> 'done' THEN `+gateSQL+` END,
 			'released_at', (SELECT jsonb_object_agg(wave, at) FROM (SELECT wave, min(released_at) AS at FROM loopx_fleet.request r
@@ -195,12 +195,12 @@ func loadStalls(ctx context.Context, tx pgx.Tx, s *fleet.Stalls, plans []string)
 	return err
 }
 
-// sortOrderSQL are what fleet.Orders mean.
+// sortOrderSQL maps each of fleet.Orders to the start of an ORDER BY clause.
 var sortOrderSQL = map[string]string{
 	"goal": "", "frozen": "g.frozen_since, ", "size": "g.bytes DESC, ", "transactions": "g.transactions DESC, ", "changed": "g.changed_at DESC, ",
 }
 
-// Goals lists some of the Goals that a filter chooses, and says how many there are.
+// Goals returns one page of the Goals that a filter selects, and their total number.
 func (l *Ledger) Goals(ctx context.Context, f fleet.Filter, order string, offset, limit int) (list []fleet.Entry, total int, err error) {
 	by, known := sortOrderSQL[order]
 	if !known {
@@ -219,13 +219,13 @@ func (l *Ledger) Goals(ctx context.Context, f fleet.Filter, order string, offset
 	return list, total, toRefusal(err)
 }
 
-// newestRequestSQL chooses Goals by their newest request. It is one subquery for all that is said of that: the database
-// guesses badly how many Goals two of them leave.
+// newestRequestSQL begins a condition on a Goal's newest request; the caller closes its parenthesis. All
+// conditions on that request share one subquery, because the planner estimates the result of two badly.
 const newestRequestSQL = `(g.host, g.registry, g.goal_id) IN (SELECT r.host, r.registry, r.goal_id
 	FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE NOT EXISTS (
 		SELECT FROM loopx_fleet.request n WHERE n.host = r.host AND n.registry = r.registry AND n.goal_id = r.goal_id AND n.asked_at > r.asked_at)`
 
-// filterToSQL are what a filter means.
+// filterToSQL converts a filter to a WHERE clause and its arguments.
 func filterToSQL(f fleet.Filter) (where string, args []any, err error) {
 	add := func(to *string, value, condition string) {
 		if value != "" {
@@ -242,7 +242,7 @@ func filterToSQL(f fleet.Filter) (where string, args []any, err error) {
 	add(&where, strings.ToLower(f.Text), "strpos(lower(g.host || '/' || g.registry || '/' || g.goal_id), $%d) > 0")
 	requests := ""
 	add(&requests, f.Plan, "r.plan = $%d")
-	for _, s := range fleet.States { // as it is printed, too
+	for _, s := range fleet.States { // accept a state's display name too
 		if fleet.Word(s) == fleet.Word(f.State) {
 			f.State = string(s)
 		}
@@ -272,8 +272,8 @@ func filterStateNames() (words []string) {
 	return words
 }
 
-// History is a Goal with all that was asked for it, the newest first. The Goal is as its agent last saw
-// it; one that went out of the list since has its key alone.
+// History returns a Goal as its agent last reported it, and all of its requests, the newest first. A Goal that is
+// no longer reported has only its key.
 func (l *Ledger) History(ctx context.Context, key fleet.Key) (fleet.Entry, []fleet.Item, error) {
 	args := []any{key.Host, key.Registry, key.Goal}
 	found, err := queryJSON[fleet.Entry](ctx, l.Pool, entriesQuery("WHERE g.host = $1 AND g.registry = $2 AND g.goal_id = $3", orderByKey, 0, 1), args...)
@@ -292,7 +292,7 @@ func (l *Ledger) History(ctx context.Context, key fleet.Key) (fleet.Entry, []fle
 	return found[0], items, nil
 }
 
-// Record reads all that happened in a plan.
+// Record reads the complete history of a plan.
 func (l *Ledger) Record(ctx context.Context, plan string) (r fleet.Record, err error) {
 	err = pgx.BeginTxFunc(ctx, l.Pool, readOnlySnapshot, func(tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, "SELECT now()").Scan(&r.At); err != nil {
@@ -313,7 +313,7 @@ func (l *Ledger) Record(ctx context.Context, plan string) (r fleet.Record, err e
 	return r, toRefusal(err)
 }
 
-// Evidence returns the bundle of a request, packed as ZIP; nil where none was kept.
+// Evidence returns the bundle of a request as a ZIP, or nil if none is stored.
 func (l *Ledger) Evidence(ctx context.Context, request string) (bundle []byte, err error) {
 	err = l.Pool.QueryRow(ctx, "SELECT bundle FROM loopx_fleet.evidence WHERE request = $1", request).Scan(&bundle)
 	if errors.Is(err, pgx.ErrNoRows) {

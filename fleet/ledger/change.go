@@ -11,14 +11,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Change is a plan that nobody else can change before its transaction ends.
+// Change is a transaction that holds the lock on a plan and may modify it.
 type Change struct {
 	View
 	Me     string // the session user
 	ledger *Ledger
 }
 
-// Change changes a plan and what belongs to it, all or nothing.
+// Change locks a plan and calls change in one transaction.
 func (l *Ledger) Change(ctx context.Context, name string, change func(*Change) error) error {
 	return toRefusal(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
 		plan, err := loadPlan(ctx, tx, name, "FOR UPDATE")
@@ -68,7 +68,7 @@ func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []
 	return c.Note(ctx, "planned to %s", what)
 }
 
-// enqueueReturned makes jobs for the requests that a statement returns.
+// enqueueReturned runs a statement and enqueues a job for each request that it returns.
 func (c *Change) enqueueReturned(ctx context.Context, sql string, args ...any) error {
 	requests, err := queryJSON[task](ctx, c.tx, sql, args...)
 	if err != nil {
@@ -77,20 +77,20 @@ func (c *Change) enqueueReturned(ctx context.Context, sql string, args ...any) e
 	return c.ledger.enqueue(ctx, c.tx, requests)
 }
 
-// Note adds to what was decided on the plan.
+// Note adds an event to the plan's log.
 func (c *Change) Note(ctx context.Context, format string, args ...any) error {
 	_, err := c.tx.Exec(ctx, "INSERT INTO loopx_fleet.event (plan, what) VALUES ($1, $2)", c.Name, fmt.Sprintf(format, args...))
 	return err
 }
 
-// Become gives the plan a phase, and says why.
+// Become sets the plan's phase, with the reason.
 func (c *Change) Become(ctx context.Context, phase fleet.Phase, why string) error {
 	c.Phase, c.Why = phase, why
 	_, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET phase = $2, why = $3, gate_at = NULL WHERE name = $1", c.Name, phase, why)
 	return err
 }
 
-// Limit gives the plan other limits.
+// Limit replaces the plan's limits.
 func (c *Change) Limit(ctx context.Context, limits fleet.Limits) error {
 	text, err := json.Marshal(limits)
 	if err != nil {
@@ -112,25 +112,26 @@ func (c *Change) Approve(ctx context.Context, digest string) error {
 	return err
 }
 
-// Again closes requests and asks the same in new ones, with what was accepted. Agents look at them at once.
+// Again closes requests and replaces them with new ones that keep their accepted holds. Agents get jobs for those
+// at once.
 func (c *Change) Again(ctx context.Context, why string, requests ...string) error {
 	return c.enqueueReturned(ctx, "SELECT to_jsonb(r) FROM loopx_fleet.ask_again($1::uuid[], $2) r", requests, why)
 }
 
-// AgainAll does that for all open requests of the plan.
+// AgainAll calls Again for all open requests of the plan.
 func (c *Change) AgainAll(ctx context.Context, why string) error {
 	return c.enqueueReturned(ctx, `SELECT to_jsonb(r) FROM loopx_fleet.ask_again(
 		ARRAY (SELECT id FROM loopx_fleet.request WHERE plan = $1 AND closed_at IS NULL), $2) r`, c.Name, why)
 }
 
-// Accept asks again for the held requests whose agents listed acceptable holds of a kind, and accepts
-// exactly the listed ones. It returns how many holds and requests that were.
+// Accept accepts the holds with these codes, but only the acceptable ones that the agents listed. It replaces the
+// held requests with new ones, and returns the numbers of holds and requests.
 func (c *Change) Accept(ctx context.Context, codes []string, owner, reason string) (holds, requests int, err error) {
 	ids, err := queryJSON[string](ctx, c.tx, `SELECT DISTINCT to_jsonb(r.id) `+fromAcceptableHolds, c.Name, codes)
 	if err != nil || len(ids) == 0 {
 		return 0, 0, err
 	}
-	// An approval was of the plan without them.
+	// An earlier approval does not cover these holds.
 	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET approved_by = NULL WHERE name = $1 AND phase = 'draft' AND approved_by IS NOT NULL", c.Name); err != nil {
 		return 0, 0, err
 	}
@@ -144,13 +145,15 @@ func (c *Change) Accept(ctx context.Context, codes []string, owner, reason strin
 	return int(done.RowsAffected()), len(ids), err
 }
 
-// fromFindings has what the last answer for each request listed, which may be that for the request before it.
+// fromFindings joins each request with the findings of its last preview, which may belong to the request that it
+// replaced.
 const fromFindings = `FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = coalesce((SELECT o.request FROM loopx_fleet.progress o WHERE o.request = r.id), r.listed),
 	LATERAL jsonb_to_recordset(nullif(p.said->'findings', 'null')) AS f(code text, record text, acceptable boolean) `
 
 const fromAcceptableHolds = fromFindings + `WHERE r.plan = $1 AND r.closed_at IS NULL AND p.state = 'held' AND f.code = ANY ($2) AND f.acceptable`
 
-// Acceptable says of which kinds the agents listed holds in the open requests, and whether some can be accepted.
+// Acceptable returns the codes of the holds that agents listed for the open requests, each with whether any hold
+// of that code can be accepted.
 func (c *Change) Acceptable(ctx context.Context) (map[string]bool, error) {
 	type kind struct {
 		Code string
@@ -165,7 +168,7 @@ func (c *Change) Acceptable(ctx context.Context) (map[string]bool, error) {
 	return all, err
 }
 
-// Silent reports whether the agent of a host has said nothing for ten minutes.
+// Silent reports whether a host's agent has not reported for ten minutes.
 func (v *View) Silent(ctx context.Context, host string) (silent bool, err error) {
 	err = v.tx.QueryRow(ctx, "SELECT NOT EXISTS (SELECT FROM loopx_fleet.agent WHERE host = $1 AND seen_at > now() - interval '10 minutes')", host).Scan(&silent)
 	return silent, err

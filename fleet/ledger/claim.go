@@ -10,17 +10,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Claim is the right to speak for a host. One agent has it at a time, for as long as its connection lasts.
+// Claim is the exclusive right to act as a host's agent. It is an advisory lock, held for as long as its
+// connection lasts.
 type Claim struct {
 	conn *pgx.Conn
 	host string
 }
 
-// lockKey is that of a host's advisory lock.
+// lockKey is the SQL expression for the key of a host's advisory lock.
 const lockKey = "hashtextextended('loopx_fleet host ' || $1, 0)"
 
-// Claim takes the right to speak for a host. Process is a word that no other process has. Where another
-// agent has the right, it says since when and from where; a connection that this process lost is ended.
+// Claim acquires the right to act as a host's agent. process is a unique id of the calling process. If another
+// agent has the claim, the error says since when and from where. If a lost connection of this process has it, that
+// connection is terminated.
 func (l *Ledger) Claim(ctx context.Context, host, process string) (*Claim, error) {
 	settings := l.Pool.Config()
 	config := settings.ConnConfig
@@ -42,7 +44,7 @@ func (l *Ledger) Claim(ctx context.Context, host, process string) (*Claim, error
 	} else if own == other {
 		return nil, errors.Join(errSharedSession, c.Close())
 	}
-	// A host that lost its power does not say so: its server has to notice within half a minute.
+	// A host that loses power does not close its connection, so keepalives must detect that within half a minute.
 	if _, err := conn.Exec(ctx, "SET tcp_keepalives_idle = 15; SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 3"); err != nil {
 		return nil, errors.Join(toRefusal(err), c.Close())
 	}
@@ -56,7 +58,8 @@ func (l *Ledger) Claim(ctx context.Context, host, process string) (*Claim, error
 	return c, nil
 }
 
-// explainLockHolder says who has the lock.
+// explainLockHolder returns the refusal that says who holds the lock. If that is a lost connection of this
+// process, it terminates it.
 func (c *Claim) explainLockHolder(ctx context.Context, name string) error {
 	var other string
 	var pid int
@@ -79,16 +82,17 @@ func (c *Claim) explainLockHolder(ctx context.Context, name string) error {
 	return hold.Refuse(hold.KindUnreachable, "host_taken", "another agent speaks for %s, since %s and from %s", c.host, since.UTC().Format("2006-01-02 15:04 UTC"), where)
 }
 
-// Holds reports whether the connection lasts, and so the right.
+// Holds reports whether the connection, and with it the claim, is still alive.
 func (c *Claim) Holds(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	return c.conn.Ping(ctx) == nil
 }
 
-// Speak says on which machine the agent is: a digest that a copy of the machine has not, the turn that it
-// knows, and a step that was not used before. It returns the next turn. Whoever knows an older one than the
-// database is a copy, unless the step shows that the turn was its own and the answer was lost.
+// Speak identifies the agent's machine to the database, and returns the host's next turn. machine is a digest that
+// differs on a clone, turn is the last turn that the agent knows, and step is a new id for this increment. An
+// agent with an older turn than the database's is refused as a clone, unless step shows that it made the last
+// increment itself and lost the answer.
 func (c *Claim) Speak(ctx context.Context, machine string, turn int64, step string) (int64, error) {
 	var next *int64
 	if err := c.conn.QueryRow(ctx, "SELECT loopx_fleet.speak($1, $2, $3)", machine, turn, step).Scan(&next); err != nil {
@@ -101,7 +105,7 @@ func (c *Claim) Speak(ctx context.Context, machine string, turn int64, step stri
 	return *next, nil
 }
 
-// Close gives the right up.
+// Close releases the claim.
 func (c *Claim) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

@@ -12,7 +12,7 @@ func Ahead(t *testing.T, by time.Duration) {
 	t.Cleanup(func() { now = time.Now })
 }
 
-// Later makes this the next release until the test ends, or until it is taken back: one with another script.
+// Later simulates the next release by adding a schema script, until the test ends or back is called.
 func Later(t *testing.T, script string) (back func()) {
 	now := scripts
 	back = func() { scripts = now }

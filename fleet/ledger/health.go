@@ -6,36 +6,39 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 )
 
-// movedSinceSQL is whether a later request has moved the Goal of request r, or is moving it.
+// movedSinceSQL is true if a later request has moved the Goal of request r, or is moving it.
 const movedSinceSQL = `EXISTS (SELECT FROM loopx_fleet.request n JOIN loopx_fleet.progress q ON q.request = n.id
 	WHERE (n.host, n.registry, n.goal_id) = (r.host, r.registry, r.goal_id) AND n.released_at > r.released_at AND q.state IN ('running', 'moved', 'settled'))`
 
-// fromGatedRequests are the requests that answer for the health of their Goals: the last ones to move them, unless waived.
+// fromGatedRequests selects the requests whose Goals a gate checks: the last request that moved each Goal, unless
+// it is waived.
 const fromGatedRequests = `FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id LEFT JOIN loopx_fleet.health h ON h.request = r.id
 	WHERE p.state IN ('moved', 'settled') AND r.replaced_by IS NULL AND coalesce(h.waived, '') = '' AND NOT ` + movedSinceSQL + " "
 
-// withdrawStaleChecksSQL withdraws checks that would look for a Goal in a store that it has left. The new round voids an answer
-// that is on its way.
+// withdrawStaleChecksSQL withdraws checks that would look for a Goal in a store that it has left. Incrementing the
+// round discards an answer that is already in transit.
 const withdrawStaleChecksSQL = `UPDATE loopx_fleet.health h SET pending = false, round = round + 1 FROM loopx_fleet.request r
 	WHERE r.id = h.request AND h.pending AND ` + movedSinceSQL
 
-// reportedBrokenSQL narrows gated to Goals that the inventory has shown with a problem, or outside their plan's target, since
-// their last check. What it showed before the request's last report may predate the move, and gets time to be corrected.
+// reportedBrokenSQL narrows fromGatedRequests to Goals that the inventory has shown with a problem, or outside
+// their plan's target, since their last check. An inventory entry older than the request's last report may predate
+// the move, so it gets 30 seconds to be corrected.
 const reportedBrokenSQL = `AND (h.failed OR h.pending) IS NOT TRUE AND EXISTS (SELECT FROM loopx_fleet.goal g, loopx_fleet.plan n
 	WHERE (g.host, g.registry, g.goal_id, n.name) = (r.host, r.registry, r.goal_id, r.plan) AND g.problem <> 'inventory_outdated'
 		AND (g.standing IN ('unreadable', 'blocked', 'orphan') OR r.verb = 'cutover' AND g.standing = 'live' AND g.authority <> n.target)
 		AND g.changed_at > coalesce(h.checked_at, r.released_at)
 		AND (g.changed_at > p.changed_at OR p.changed_at < now() - interval '30 seconds'))`
 
-// requestHealthChecksSQL is a statement that requests a health check of some gated requests and returns them as tasks.
+// requestHealthChecksSQL returns a statement that requests a health check for the gated requests that match which,
+// and returns them as tasks.
 func requestHealthChecksSQL(which string) string {
 	return `WITH asked AS (INSERT INTO loopx_fleet.health AS old (request) SELECT r.id ` + fromGatedRequests + which + ` ORDER BY r.id
 			ON CONFLICT (request) DO UPDATE SET round = old.round + 1, pending = true RETURNING request, round)
 		SELECT to_jsonb(r) || jsonb_build_object('run', 'check ' || round) FROM asked JOIN loopx_fleet.request r ON r.id = asked.request`
 }
 
-// gateSQL is the fleet.Gate of the row named plan. A result stays fresh for a minute, plus twice the time that the busiest
-// host needs for its checks and their jobs: with a fixed limit a large plan could never pass.
+// gateSQL computes the fleet.Gate of the row named plan. A result stays fresh for a minute, plus twice the time
+// that the busiest host needs for its checks and their jobs: with a fixed limit a large plan could never pass.
 const gateSQL = `(SELECT jsonb_build_object('goals', sum(goals), 'passed', sum(passed), 'pending', sum(pending), 'failed', sum(failed),
 		'stale', min(oldest) < now() - interval '1 minute' - 2 * max(took) * interval '1 ms', 'blocker', (min(one))[2], 'sentence', (min(one))[3])
 	FROM (SELECT count(*) AS goals, count(*) FILTER (WHERE NOT h.pending AND NOT h.failed AND h.checked_at >= plan.gate_at) AS passed,
@@ -64,8 +67,8 @@ func (c *Change) IdleWave(ctx context.Context) (int, error) {
 	return waves[0], err
 }
 
-// skipLoopXSQL limits the checks of a plan that start LoopX to its last wave and to one earlier Goal of each host, chosen
-// at random. Asking about all would cost Goals times waves.
+// skipLoopXSQL limits the health checks that start LoopX to a plan's last wave and one random earlier Goal of each
+// host. Otherwise the cost would grow with Goals times waves.
 const skipLoopXSQL = `UPDATE loopx_fleet.health SET skip_loopx_round = round WHERE request IN (SELECT id FROM (
 	SELECT r.id, row_number() OVER (PARTITION BY r.host ORDER BY random()) AS n ` + fromGatedRequests + `AND r.plan = $1
 		AND r.wave < (SELECT max(wave) FROM loopx_fleet.request WHERE plan = $1 AND released_at IS NOT NULL)) earlier WHERE n > 1)`
@@ -94,7 +97,7 @@ func (c *Change) Waive(ctx context.Context, request, why string) error {
 	return err
 }
 
-// Unchecked are the plan's requests whose health check has failed or is pending.
+// Unchecked returns the plan's requests whose health check has failed or is pending.
 func (v *View) Unchecked(ctx context.Context) ([]fleet.Item, error) {
 	return queryJSON[fleet.Item](ctx, v.tx, itemQuery+"WHERE r.id IN (SELECT r.id "+fromGatedRequests+"AND r.plan = $1 AND (h.failed OR h.pending)) ORDER BY r.host, r.registry, r.goal_id", v.Name)
 }

@@ -2,7 +2,7 @@ package ledger
 
 import (
 	"context"
-	_ "embed" // the tables
+	_ "embed" // for the SQL scripts
 	"errors"
 	"slices"
 
@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// riverSchema has the tables of River, which its own migrations make.
+// riverSchema is the schema of River's tables, which River's own migrations create.
 const riverSchema = "loopx_fleet_river"
 
 //go:embed schema.sql
@@ -29,13 +29,13 @@ var schema3 string
 //go:embed schema4.sql
 var schema4 string
 
-// scripts make the tables, and bring them from each version to the next. Programs of the releases before go on
-// meanwhile and afterwards. A script that takes something away from them sets loopx_fleet.version.oldest.
+// scripts create the tables and upgrade them from each version to the next. Programs of earlier releases keep
+// running during and after an upgrade. A script that breaks them must set loopx_fleet.version.oldest.
 var scripts = []string{schema, schema2, schema3, schema4}
 
-// Install makes the tables, or brings them to the version of this release, as the owner of the database, who may
-// make roles. It returns both versions, and 0 where there were no tables. One that was interrupted can run again:
-// River's tables come first, since an enum of theirs grows in a transaction of its own.
+// Install creates the tables, or upgrades them to this release's version. It must run as the database's owner, who
+// needs CREATEROLE. It returns the old and the new version; from is 0 if there were no tables. An interrupted run
+// can be repeated. River's tables come first, because one of their enums is extended in a separate transaction.
 func Install(ctx context.Context, url string) (from, to int, err error) {
 	settings, err := parseConfig(url)
 	if err != nil {
@@ -55,7 +55,7 @@ func Install(ctx context.Context, url string) (from, to int, err error) {
 		return from, from, toRefusal(err)
 	}
 	err = pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error {
-		if from > 0 { // somebody else may be at it
+		if from > 0 { // lock the version, because another install may be running
 			if err := tx.QueryRow(ctx, "SELECT version FROM loopx_fleet.version FOR UPDATE").Scan(&from); err != nil {
 				return err
 			}
@@ -110,18 +110,20 @@ func (l *Ledger) AddHost(ctx context.Context, host, role string) error {
 	}))
 }
 
-// isTransientCode reports whether a code is one with which a server goes away, comes back or has no room for one more.
-// 25006 is that of a server that only reads, as one does after another took over.
+// isTransientCode reports whether a SQLSTATE means that the server is shutting down, starting, or out of
+// connections or resources. 25006 comes from a read-only server, as after a failover.
 func isTransientCode(code string) bool {
 	return slices.Contains([]string{"08", "53", "57"}, code[:2]) || code == "25006"
 }
 
 var errSharedSession = hold.Refuse(hold.KindRefused, "fleet_needs_session", "a connection pooler shares sessions of the fleet's database between clients; set pool_mode = session")
 
-// isSessionSwapCode reports whether a prepared statement exists already or is missing, as when a pooler swaps sessions.
+// isSessionSwapCode reports whether a SQLSTATE says that a prepared statement already exists or is missing, as
+// when a pooler swaps sessions.
 func isSessionSwapCode(code string) bool { return code == "42P05" || code == "26000" }
 
-// toRefusal puts an error of the server into words. The text of a server holds no secrets of ours.
+// toRefusal converts a database error to a refusal with a reason code. The server's message is safe to include,
+// because it contains none of our secrets.
 func toRefusal(err error) error {
 	var server *pgconn.PgError
 	var known *hold.Refusal

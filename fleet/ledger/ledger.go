@@ -1,5 +1,5 @@
-// Package ledger keeps a fleet in PostgreSQL: what agents report, what people ask for, and River's
-// queue of jobs. schema.sql says who may do what.
+// Package ledger stores a fleet in PostgreSQL: the agents' reports, the operators' plans and requests, and the
+// River job queue. schema.sql defines the tables and each role's privileges.
 package ledger
 
 import (
@@ -20,15 +20,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
-// Ledger is an open database of a fleet.
+// Ledger is a connection pool for a fleet's database.
 type Ledger struct {
 	Pool      *pgxpool.Pool
-	clockSkew atomic.Int64 // of the database's clock: this process's one, in nanoseconds and whole minutes
+	clockSkew atomic.Int64 // how far this process's clock is ahead of the database's, in nanoseconds, rounded to minutes
 }
 
-// Open connects, and refuses a database that this release does not know. The URL is libpq's, best
-// without a password: PGPASSFILE, PGPASSWORD and service files count. Several hosts may be named, with
-// target_session_attrs=read-write, for a server that fails over.
+// Open connects, and refuses a database whose tables this release cannot use. The URL is in libpq's format and
+// should contain no password: PGPASSFILE, PGPASSWORD and service files are honoured. For failover, it may name
+// several hosts with target_session_attrs=read-write.
 func Open(ctx context.Context, url string) (*Ledger, error) {
 	settings, err := parseConfig(url)
 	if err != nil {
@@ -37,7 +37,7 @@ func Open(ctx context.Context, url string) (*Ledger, error) {
 	return open(ctx, settings)
 }
 
-// OpenAgent is Open with a single connection. With that of its Claim an agent holds two.
+// OpenAgent is Open with a pool of one connection. An agent holds a second one for its Claim.
 func OpenAgent(ctx context.Context, url string) (*Ledger, error) {
 	settings, err := parseConfig(url)
 	if err != nil {
@@ -51,7 +51,7 @@ func OpenAgent(ctx context.Context, url string) (*Ledger, error) {
 func (l *Ledger) As(ctx context.Context, name, password string) (*Ledger, error) {
 	settings := l.Pool.Config()
 	setCredentials(settings.ConnConfig, name, password)
-	settings.BeforeConnect = nil // a person's password is in no file
+	settings.BeforeConnect = nil // do not reload the configuration, which has the server's own credentials
 	return open(ctx, settings)
 }
 
@@ -67,7 +67,7 @@ func open(ctx context.Context, settings *pgxpool.Config) (*Ledger, error) {
 	return l, nil
 }
 
-// Check refuses what is no address of a database. It asks no server.
+// Check validates a database address without connecting.
 func Check(url string) error {
 	_, err := parseConfig(url)
 	return err
@@ -91,14 +91,14 @@ func parseConfig(url string) (*pgxpool.Config, error) {
 	}
 	settings.ConnConfig.RuntimeParams["application_name"] = "loopx-fleet"
 	settings.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
-		// The files with the password and the certificates may have changed. If one is unreadable just now, its last content is still worth a try.
+		// Reload the password and certificate files, which may have changed. If that fails, try their last content.
 		if now, err := parseConfig(url); err == nil {
 			*next = *now.ConnConfig
 		}
 		return nil
 	}
-	// Whoever leaves a transaction open, as a stolen role can, keeps nobody waiting for ever; nor do we.
-	// The settings are sent as a statement, because PgBouncer refuses them as startup parameters.
+	// The timeouts keep an open transaction, ours or that of a stolen role, from blocking others forever. They are
+	// set by a statement, because PgBouncer refuses them as startup parameters.
 	lockTimeout := cmp.Or(settings.ConnConfig.RuntimeParams["lock_timeout"], "5s")
 	delete(settings.ConnConfig.RuntimeParams, "lock_timeout")
 	settings.ConnConfig.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
@@ -118,7 +118,8 @@ func connect(ctx context.Context, settings *pgxpool.Config) (_ *Ledger, err erro
 	return l, nil
 }
 
-// measureClockSkew compares the clocks, with each new connection: a pool makes one every hour at least.
+// measureClockSkew compares this process's clock with the database's. It runs for each new connection, which the
+// pool makes at least hourly.
 func (l *Ledger) measureClockSkew(ctx context.Context, conn *pgx.Conn) error {
 	var there time.Time
 	err := conn.QueryRow(ctx, "SELECT now()").Scan(&there)
@@ -134,7 +135,8 @@ var now = time.Now
 // Now is the time by the clock of the database.
 func (l *Ledger) Now() time.Time { return now().Add(-time.Duration(l.clockSkew.Load())) }
 
-// correctForClockSkew brings what a host says into the time of the database, where it stands.
+// correctForClockSkew converts the times in an agent's report to the database's clock, in place, and reports any
+// skew as the agent's problem.
 func (l *Ledger) correctForClockSkew(a *fleet.Agent, goals []fleet.Goal) {
 	ahead := time.Duration(l.clockSkew.Load())
 	if ahead == 0 {
@@ -148,7 +150,8 @@ func (l *Ledger) correctForClockSkew(a *fleet.Agent, goals []fleet.Goal) {
 	}
 }
 
-// checkSchemaVersion returns the version of the tables, 0 where there are none. The error says why this release cannot use them.
+// checkSchemaVersion returns the version of the tables, or 0 if there are none. The error says why this release
+// cannot use them.
 func (l *Ledger) checkSchemaVersion(ctx context.Context) (found int, err error) {
 	var oldest int
 	err = l.Pool.QueryRow(ctx, "SELECT version, oldest FROM loopx_fleet.version").Scan(&found, &oldest)
@@ -170,7 +173,7 @@ func schemaVersionError(found, oldest int, err error) error {
 		return unreachableError(err)
 	case oldest > len(scripts):
 		return hold.Refuse(hold.KindRefused, "fleet_newer", "the tables of this fleet need a newer loopx-fleet: one that knows version %d of them, and this one knows %d", oldest, len(scripts))
-	case found < len(scripts): // an agent waits for it
+	case found < len(scripts): // unreachable, so that an agent waits for the upgrade
 		return hold.Refuse(hold.KindUnreachable, "fleet_older",
 			"the tables of this fleet have version %d and this program needs %d; the owner of the database can run the loopx-fleet install of this release", found, len(scripts))
 	}
@@ -189,7 +192,7 @@ type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
-// queryJSON returns the rows of a query of one column, which is JSON with the names that T has.
+// queryJSON runs a query with one JSON column, and decodes each row into a T.
 func queryJSON[T any](ctx context.Context, q querier, sql string, args ...any) ([]T, error) {
 	rows, err := q.Query(ctx, sql, args...)
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Quiet is a log for whoever works with the database all the time, as River does. Its news are left out, and
-// the same complaint comes once a minute. While the database is away, every complaint has that one reason, so
-// there is one line when it goes and one when it is back. It works until the context ends.
+// Quiet returns a logger for code that uses the database constantly, as River does. It drops messages below the
+// warning level, and repeats a warning at most once a minute. While the database is unreachable it drops all
+// warnings, and logs one line when the outage begins and one when it ends. It works until the context ends.
 func (l *Ledger) Quiet(ctx context.Context, log *slog.Logger) *slog.Logger {
 	return slog.New(quietHandler{log.Handler(), &outageTracker{ctx: ctx, ledger: l, log: log, loggedAt: map[string]time.Time{}}})
 }
@@ -20,12 +20,12 @@ type quietHandler struct {
 	*outageTracker
 }
 
-// Enabled leaves out the news.
+// Enabled drops messages below the warning level.
 func (q quietHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= slog.LevelWarn && q.Handler.Enabled(ctx, level)
 }
 
-// Handle leaves out what was just said, and what the database is the reason of.
+// Handle drops a record that was logged within the last minute, or that arrives while the database is unreachable.
 func (q quietHandler) Handle(ctx context.Context, r slog.Record) error {
 	var text strings.Builder
 	text.WriteString(r.Message)
@@ -39,17 +39,17 @@ func (q quietHandler) Handle(ctx context.Context, r slog.Record) error {
 	return q.Handler.Handle(ctx, r)
 }
 
-// WithAttrs keeps the rest as it is.
+// WithAttrs returns a handler that shares the outage tracker.
 func (q quietHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return quietHandler{q.Handler.WithAttrs(attrs), q.outageTracker}
 }
 
-// WithGroup keeps the rest as it is.
+// WithGroup returns a handler that shares the outage tracker.
 func (q quietHandler) WithGroup(name string) slog.Handler {
 	return quietHandler{q.Handler.WithGroup(name), q.outageTracker}
 }
 
-// outageTracker knows whether the database is away.
+// outageTracker tracks whether the database is unreachable, and which warnings were logged recently.
 type outageTracker struct {
 	ctx    context.Context //nolint:containedctx // a log has no other way to learn that its program ends
 	ledger *Ledger
@@ -75,7 +75,7 @@ func (o *outageTracker) isRepeat(text string, now time.Time) bool {
 	return told
 }
 
-// isDatabaseDown asks the database, unless it is known to be away.
+// isDatabaseDown pings the database, unless it is already known to be down. It logs the start of an outage.
 func (o *outageTracker) isDatabaseDown() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -86,7 +86,7 @@ func (o *outageTracker) isDatabaseDown() bool {
 	if err == nil || o.ctx.Err() != nil {
 		return err != nil
 	}
-	first, _, _ := strings.Cut(err.Error(), "\n") // a driver lists each address that it tried in a line of its own
+	first, _, _ := strings.Cut(err.Error(), "\n") // the driver lists each address that it tried on its own line
 	o.log.Warn("the database does not answer", "cause", first)
 	o.down = true
 	go o.waitForRecovery()
@@ -100,7 +100,7 @@ func (o *outageTracker) ping() error {
 }
 
 func (o *outageTracker) waitForRecovery() {
-	for pause := time.Second / 4; ; pause = min(2*pause, 5*time.Second) { // many hosts may ask a server that starts
+	for pause := time.Second / 4; ; pause = min(2*pause, 5*time.Second) { // back off, because many hosts may be waiting for a server that is starting
 		select {
 		case <-o.ctx.Done():
 			return

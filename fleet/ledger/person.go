@@ -12,19 +12,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Person is a role of the database that may look at the fleet.
+// Person is a database role that may view the fleet.
 type Person struct {
 	Name     string
-	Operator bool // may change something, too
+	Operator bool // may also change plans
 }
 
 var errWrongPassword = hold.Refuse(hold.KindRefused, "sign_in_refused", "the database does not know this name with this password")
 
-// SignIn connects as somebody, to see whether the database lets this name in with this password. A server
-// that asks for none, as many do on a Unix socket, proves nothing, and so nobody can sign in there.
+// SignIn checks a name and password by connecting with them. It refuses everybody if the server asks for no
+// password, as many do on a Unix socket, because that would authenticate nobody.
 func (l *Ledger) SignIn(ctx context.Context, name, password string) (Person, error) {
-	// An empty password proves nothing to some directories that a server may ask; a zero byte would end the
-	// name in the message to the server, and begin a setting.
+	// Some directory services that a server may use accept an empty password without checking it. A zero byte
+	// would end the name in the startup message and inject a setting.
 	if name == "" || password == "" || strings.ContainsRune(name+password, 0) {
 		return Person{}, errWrongPassword
 	}
@@ -33,7 +33,7 @@ func (l *Ledger) SignIn(ctx context.Context, name, password string) (Person, err
 	conn, err := pgx.ConnectConfig(ctx, config)
 	var server *pgconn.PgError
 	switch {
-	case errors.As(err, &server) && (server.Code[:2] == "28" || server.Code == "08P01"): // wrong, or no such role; PgBouncer answers 08P01
+	case errors.As(err, &server) && (server.Code[:2] == "28" || server.Code == "08P01"): // wrong password or unknown role; PgBouncer answers 08P01
 		return Person{}, errWrongPassword
 	case err != nil && strings.Contains(err.Error(), "require_auth"):
 		return Person{}, hold.Refuse(hold.KindRefused, "sign_in_impossible",
@@ -52,7 +52,7 @@ func setCredentials(config *pgx.ConnConfig, name, password string) {
 	config.User, config.Password, config.RequireAuth = name, password, "scram-sha-256,md5,password"
 }
 
-// Me is who uses the ledger.
+// Me returns the session's own role and its privileges.
 func (l *Ledger) Me(ctx context.Context) (Person, error) {
 	var name string
 	if err := l.Pool.QueryRow(ctx, "SELECT session_user").Scan(&name); err != nil {
@@ -61,7 +61,7 @@ func (l *Ledger) Me(ctx context.Context) (Person, error) {
 	return l.Person(ctx, name)
 }
 
-// Person says what a role may do now.
+// Person returns the current privileges of a role.
 func (l *Ledger) Person(ctx context.Context, name string) (Person, error) {
 	p := Person{Name: name}
 	var viewer bool

@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 )
 
-// Job asks an agent to look at a request. What is asked for is in the
-// request, which agents cannot write.
+// Job asks an agent to process a request. It holds only the request's id; the work is described by the request,
+// which agents cannot modify.
 type Job struct {
 	Request string `json:"request" river:"unique"`
 	// Run tells apart jobs of one request that must not wait for each other: a health check, or the successor of
@@ -30,15 +30,16 @@ func (Job) Kind() string { return "loopx_fleet_request" }
 // Client is River's client for this database.
 type Client = river.Client[pgx.Tx]
 
-// Client makes one. A config without queues can only insert. It listens to no notifications: every role of the
-// database can send them, and one of them pauses the queues of all hosts.
+// Client creates a River client. With a config without queues it can only insert jobs. It polls instead of
+// listening, because any database role can send a notification, and one kind pauses the queues of all hosts.
 func (l *Ledger) Client(config river.Config) (*Client, error) {
 	config.Schema, config.PollOnly = riverSchema, true
 	config.Hooks = append(slices.Clone(config.Hooks), river.HookWorkEndFunc(l.correctSnooze))
 	return river.NewClient(riverpgxv5.New(l.Pool), &config)
 }
 
-// correctSnooze corrects a snooze for a wrong clock: River computes its end on the host and compares it in the database.
+// correctSnooze adjusts a snooze for clock skew, because River computes its end on the host and compares it in the
+// database.
 func (l *Ledger) correctSnooze(_ context.Context, _ *rivertype.JobRow, err error) error {
 	if snooze, is := errors.AsType[*rivertype.JobSnoozeError](err); is {
 		return &rivertype.JobSnoozeError{Duration: snooze.Duration - time.Duration(l.clockSkew.Load())}
@@ -46,7 +47,7 @@ func (l *Ledger) correctSnooze(_ context.Context, _ *rivertype.JobRow, err error
 	return err
 }
 
-// pausedQueues are the names of the paused queues.
+// pausedQueues returns the names of the paused queues.
 func (l *Ledger) pausedQueues(ctx context.Context, tx pgx.Tx) (names []string, err error) {
 	client, err := l.Client(river.Config{})
 	if err != nil {
@@ -68,10 +69,10 @@ func (l *Ledger) pausedQueues(ctx context.Context, tx pgx.Tx) (names []string, e
 type task struct {
 	fleet.Request
 	Run       string `json:"run"`
-	Cancelled bool   `json:"cancelled"` // its last job was
+	Cancelled bool   `json:"cancelled"` // its last job was cancelled
 }
 
-// enqueue makes a job for each request that has none under way.
+// enqueue creates a job for each request that has no unfinished one.
 func (l *Ledger) enqueue(ctx context.Context, tx pgx.Tx, requests []task) error {
 	if len(requests) == 0 {
 		return nil
@@ -87,7 +88,7 @@ func (l *Ledger) enqueue(ctx context.Context, tx pgx.Tx, requests []task) error 
 		}}
 	}
 	for batch := range slices.Chunk(jobs, 5000) {
-		// Not the fast way: it uses COPY, which row-level security does not allow.
+		// InsertManyFastTx would use COPY, which row-level security does not allow.
 		if _, err := client.InsertManyTx(ctx, tx, batch); err != nil {
 			return err
 		}
@@ -95,8 +96,8 @@ func (l *Ledger) enqueue(ctx context.Context, tx pgx.Tx, requests []task) error 
 	return nil
 }
 
-// jobPriority is that of a request's job, 1 for the most urgent. The previews of a large plan take a host hours, and a
-// way back must not wait for them.
+// jobPriority returns the priority of a request's job, 1 being the most urgent. The previews of a large plan take
+// a host hours, and a rollback must not wait for them.
 func jobPriority(r fleet.Request) int {
 	switch {
 	case r.Verb == fleet.Rollback:
@@ -107,7 +108,7 @@ func jobPriority(r fleet.Request) int {
 	return 3
 }
 
-// unfinishedJobStates are the states of a job that will still run, or runs.
+// unfinishedJobStates are the states of a job that is running or will run.
 var unfinishedJobStates = []rivertype.JobState{
 	rivertype.JobStateAvailable, rivertype.JobStatePending, rivertype.JobStateRetryable, rivertype.JobStateRunning, rivertype.JobStateScheduled,
 }

@@ -15,13 +15,14 @@ func (l *Ledger) Plan(ctx context.Context, name string) (fleet.Plan, error) {
 	return plan, toRefusal(err)
 }
 
-// Knows reports whether the fleet has a host.
+// Knows reports whether a host is registered in the fleet.
 func (l *Ledger) Knows(ctx context.Context, host string) (known bool, err error) {
 	err = l.Pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM loopx_fleet.host WHERE name = $1)", host).Scan(&known)
 	return known, toRefusal(err)
 }
 
-// Candidates are the Goals that a filter chooses, or those that are named, in the order of their keys.
+// Candidates returns the Goals that a filter selects, ordered by key. If named is not nil, it returns only those
+// among them.
 func (l *Ledger) Candidates(ctx context.Context, f fleet.Filter, named []fleet.Key) ([]fleet.Candidate, error) {
 	where, args, err := filterToSQL(f)
 	if err != nil {
@@ -43,8 +44,8 @@ func (l *Ledger) Candidates(ctx context.Context, f fleet.Filter, named []fleet.K
 	return list, toRefusal(err)
 }
 
-// waveLayoutQuery gives each open request of a plan its wave: the smallest Goal of each host comes first, then the
-// second smallest, so that a wave has Goals of as many hosts as it can. $2 are the places at which waves end.
+// waveLayoutQuery assigns each open request of a plan to a wave. The smallest Goal of each host comes first, then
+// the second smallest, so that a wave spans as many hosts as possible. $2 holds the positions at which waves end.
 const waveLayoutQuery = `SELECT id, host, registry, goal_id, bytes, place, (SELECT count(*) + 1 FROM unnest($2::int[]) AS ends WHERE ends < place) AS wave
 	FROM (SELECT *, row_number() OVER (ORDER BY turn, bytes, host COLLATE "C") AS place
 		FROM (SELECT *, row_number() OVER (PARTITION BY host ORDER BY bytes, registry COLLATE "C", goal_id COLLATE "C") AS turn
@@ -59,15 +60,15 @@ func cumulativeSizes(sizes []int) []int {
 	return all
 }
 
-// Lots are the waves that Begin would make.
+// Lots previews the waves that Begin would make.
 func (v *View) Lots(ctx context.Context, sizes []int) ([]fleet.Lot, error) {
 	return queryJSON[fleet.Lot](ctx, v.tx, `SELECT jsonb_build_object('wave', wave, 'goals', count(*), 'hosts', count(DISTINCT host), 'bytes', sum(bytes),
 			'first', to_jsonb((array_agg(host || '/' || registry || '/' || goal_id ORDER BY place))[1:3]))
 		FROM (`+waveLayoutQuery+`) l GROUP BY wave ORDER BY wave`, v.Name, cumulativeSizes(sizes))
 }
 
-// serverRunsSQL is whether a server of the fleet runs: one that was killed counts for some seconds more. River has
-// no stable API that names its leader.
+// serverRunsSQL is true if a server of the fleet runs, and for a few seconds after one was killed. It reads
+// River's table, because River has no stable API that names its leader.
 const serverRunsSQL = "EXISTS (SELECT FROM loopx_fleet_river.river_leader WHERE expires_at > now())"
 
 // Served reports whether a server of the fleet runs.
@@ -76,7 +77,7 @@ func (v *View) Served(ctx context.Context) (runs bool, err error) {
 	return runs, err
 }
 
-// Rivals are how many Goals of this plan other plans move already, by the name of the plan.
+// Rivals counts, by plan name, the Goals of this plan that other plans are already moving.
 func (v *View) Rivals(ctx context.Context) (map[string]int, error) {
 	type rival struct {
 		Plan  string
@@ -93,7 +94,7 @@ func (v *View) Rivals(ctx context.Context) (map[string]int, error) {
 	return goals, err
 }
 
-// Begin lays out the waves of a plan and starts it. The digest is that of what starts.
+// Begin assigns the waves of a plan and starts it. digest is the plan's current digest.
 func (c *Change) Begin(ctx context.Context, sizes []int, digest string) error {
 	// Goals that are still being watched pass from their plan to the one that rolls them back.
 	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.request r SET closed_at = now(), closed_why = 'moved back' WHERE r.closed_at IS NULL AND "+revertedRequestsSQL, c.Name, c.Reverts); err != nil {
@@ -102,14 +103,15 @@ func (c *Change) Begin(ctx context.Context, sizes []int, digest string) error {
 	if _, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.request r SET wave = l.wave FROM (`+waveLayoutQuery+`) l WHERE l.id = r.id`, c.Name, cumulativeSizes(sizes)); err != nil {
 		return err
 	}
-	// An approval of another digest, in a plan that asks for none, is taken off the record.
+	// An approval of another digest is removed. That can happen only in a plan that requires none.
 	_, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.plan SET phase = 'running', why = '', digest = $2, began_at = now(), began_by = session_user,
 		approved_by = CASE WHEN digest = $2 THEN approved_by END WHERE name = $1`, c.Name, digest)
 	return err
 }
 
-// Returning are the newest requests that moved a Goal, of a wave or of one Goal, where nothing has
-// moved it since, or is about to. An immediate rollback that is held does not count: a new one replaces it.
+// Returning returns the requests of a wave, or of one Goal, that can be rolled back: they moved their Goal, and no
+// later request has moved it or is about to. A held immediate rollback does not count as one, because a new one
+// replaces it.
 func (v *View) Returning(ctx context.Context, wave int, goal *fleet.Key) ([]fleet.Item, error) {
 	where, args := "AND r.wave = $2", []any{v.Name, wave}
 	if goal != nil {
@@ -121,19 +123,19 @@ func (v *View) Returning(ctx context.Context, wave int, goal *fleet.Key) ([]flee
 			AND (n.closed_at IS NULL AND (n.plan = r.plan AND q.state = 'held') IS NOT TRUE OR q.state IN ('running', 'moved', 'settled'))) ORDER BY r.host, r.registry, r.goal_id`, args...)
 }
 
-// Waiting are the requests of other plans that wait for their wave to move the Goals of these.
+// Waiting returns the requests of other plans that are waiting to move the same Goals as the given requests.
 func (v *View) Waiting(ctx context.Context, requests []string) ([]fleet.Item, error) {
 	return queryJSON[fleet.Item](ctx, v.tx, itemQuery+`WHERE r.plan <> $1 AND r.closed_at IS NULL AND r.wave > 0 AND (r.host, r.registry, r.goal_id) IN (
 			SELECT host, registry, goal_id FROM loopx_fleet.request WHERE id = ANY ($2::uuid[])) ORDER BY r.plan, r.host, r.registry, r.goal_id`, v.Name, requests)
 }
 
-// Staying counts by state what a wave has beside some of its requests.
+// Staying counts a wave's migrations by state, except the requests in but.
 func (v *View) Staying(ctx context.Context, wave int, but []string) (map[fleet.State]int, error) {
 	return v.queryStateCounts(ctx, `SELECT `+requestStateSQL+`, count(*) FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id
 		WHERE r.plan = $1 AND r.wave = $2 AND $2 > 0 AND r.replaced_by IS NULL AND r.verb = 'cutover' AND r.id <> ALL ($3::uuid[]) GROUP BY 1`, v.Name, wave, but)
 }
 
-// Return asks for Goals to be moved back, at once.
+// Return requests an immediate rollback of the Goals that the given requests moved.
 func (c *Change) Return(ctx context.Context, requests []string) error {
 	if err := errors.Join(c.Skip(ctx, "moved back", requests...), c.closeHeldRollbacks(ctx, requests, "requested again")); err != nil {
 		return err
@@ -142,7 +144,7 @@ func (c *Change) Return(ctx context.Context, requests []string) error {
 		SELECT plan, 'rollback', host, registry, goal_id, wave, now() FROM loopx_fleet.request WHERE id = ANY ($1::uuid[]) RETURNING to_jsonb(n)`, requests)
 }
 
-// closeHeldRollbacks closes the plan's held rollbacks of the Goals of some requests.
+// closeHeldRollbacks closes the plan's held rollbacks of the Goals of the given requests.
 func (c *Change) closeHeldRollbacks(ctx context.Context, requests []string, why string) error {
 	_, err := c.tx.Exec(ctx, `UPDATE loopx_fleet.request SET closed_at = now(), closed_why = $3 WHERE plan = $1 AND verb = 'rollback' AND closed_at IS NULL
 		AND (host, registry, goal_id) IN (SELECT host, registry, goal_id FROM loopx_fleet.request WHERE id = ANY ($2::uuid[]))`, c.Name, requests, why)
@@ -157,18 +159,18 @@ func (c *Change) DraftRollback(ctx context.Context, plan fleet.Plan, requests []
 	return c.ledger.draft(ctx, c.tx, plan, goals)
 }
 
-// RollbackName is an unused name for a plan that rolls back a part of this one.
+// RollbackName returns an unused name for a plan that rolls back a part of this one.
 func (v *View) RollbackName(ctx context.Context) (name string, err error) {
 	err = v.tx.QueryRow(ctx, `SELECT free FROM generate_series(1, (SELECT count(*) FROM loopx_fleet.plan)) i, concat(rtrim(left($1, 44), '.-'), '-rollback-', i) free
 		WHERE free NOT IN (SELECT name FROM loopx_fleet.plan) ORDER BY i LIMIT 1`, v.Name).Scan(&name)
 	return name, err
 }
 
-// revertedRequestsSQL narrows requests r to the migrations that rollback plan $1 undoes in plan $2.
+// revertedRequestsSQL narrows requests r to the migrations of plan $2 that rollback plan $1 undoes.
 const revertedRequestsSQL = `r.plan = $2 AND r.verb = 'cutover' AND r.replaced_by IS NULL AND (r.host, r.registry, r.goal_id) IN (
 	SELECT host, registry, goal_id FROM loopx_fleet.request WHERE plan = $1 AND closed_at IS NULL)`
 
-// Overtaken are the Goals of a rollback plan that have moved since it was drafted.
+// Overtaken returns the Goals of a rollback plan that have moved since it was drafted.
 func (v *View) Overtaken(ctx context.Context) ([]fleet.Key, error) {
 	return queryJSON[fleet.Key](ctx, v.tx, "SELECT to_jsonb(r) FROM loopx_fleet.request r WHERE "+revertedRequestsSQL+" AND "+movedSinceSQL+" ORDER BY host, registry, goal_id", v.Name, v.Reverts)
 }

@@ -10,16 +10,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 )
 
-// Running are the names of the plans that run.
+// Running returns the names of the running plans.
 func (l *Ledger) Running(ctx context.Context) ([]string, error) {
 	names, err := queryJSON[string](ctx, l.Pool, "SELECT to_jsonb(name) FROM loopx_fleet.plan WHERE phase = 'running' ORDER BY began_at, name")
 	return names, toRefusal(err)
 }
 
-// Sweep stops plans that ran in an earlier life of the database, closes the requests that are settled, and has moved
-// Goals checked that their agents report as broken. It then makes jobs for requests that need one and have none,
-// as after a failover, unless an operator cancelled the last one.
-// Each of that is done by itself: a role that keeps a lock must not hold up the rest.
+// Sweep does the periodic maintenance. It stops plans that were running before a failover or restore of the
+// database, closes settled requests, and requests a health check of moved Goals that their agents report as
+// broken. It then creates jobs for requests that need one and have none, as after a failover, unless an operator
+// cancelled the last one. Each step has its own transaction, so that a role that holds a lock does not block the
+// others.
 func (l *Ledger) Sweep(ctx context.Context) error {
 	var errs []error
 	run := func(sql string, args ...any) {
@@ -49,7 +50,8 @@ func (l *Ledger) Sweep(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// deleteAdvanceJobsSQL removes the server's own jobs, one each second, which would bury those of the Goals in River's list.
+// deleteAdvanceJobsSQL removes the server's completed jobs. At one per second, they would bury the Goals' jobs in
+// River's list.
 const deleteAdvanceJobsSQL = `DELETE FROM loopx_fleet_river.river_job WHERE kind = 'loopx_fleet_advance' AND state = 'completed'`
 
 const stopPlansAfterFailoverSQL = `WITH older AS (UPDATE loopx_fleet.plan p SET phase = 'stopped', why = loopx_fleet.shown(p)->>'why'
@@ -60,12 +62,13 @@ const closeSettledSQL = `UPDATE loopx_fleet.request SET closed_at = now(), close
 	SELECT r.id FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
 	WHERE p.state = 'settled' AND r.closed_at IS NULL AND r.released_at IS NOT NULL FOR NO KEY UPDATE OF r SKIP LOCKED)`
 
-// missingJobsQuery are the requests that need a job and have none. In a stopped plan these are immediate rollbacks and Goals that
-// have begun to move: agents begin nothing else there. In a draft they are those that no preview has answered for.
+// missingJobsQuery selects the requests that need a job and have none. In a stopped plan these are immediate
+// rollbacks and Goals that have begun to move, because agents start nothing else there. In a draft they are the
+// requests without a preview result.
 //
-// It reads River's table, because River's API cannot list the jobs that are missing. A job that was running before its
-// agent's session began counts as missing: River rescues it only after the job timeout, which has to outlast the
-// longest migration. A cancellation does not apply to a Goal that may be frozen.
+// It reads River's table, because River's API cannot list missing jobs. A job that was running before its agent's
+// session began counts as missing: River rescues it only after the job timeout, which must outlast the longest
+// migration. A cancellation does not apply to a Goal that may be frozen.
 const missingJobsQuery = `SELECT to_jsonb(r) || jsonb_build_object('run', 'session ' || extract(epoch FROM a.since),
 		'cancelled', r.state NOT IN ('running', 'incident') AND (SELECT j.state = 'cancelled' FROM loopx_fleet_river.river_job j
 			WHERE j.args->>'request' = r.id::text AND j.kind = 'loopx_fleet_request' ORDER BY j.id DESC LIMIT 1))
@@ -85,8 +88,8 @@ const missingJobsQuery = `SELECT to_jsonb(r) || jsonb_build_object('run', 'sessi
 			AND j.state IN ('available', 'pending', 'retryable', 'running', 'scheduled') AND (j.state = 'running' AND j.attempted_at < a.since) IS NOT TRUE)
 	ORDER BY r.id` // two servers that make the same jobs in different orders would wait for each other
 
-// Begun are the open requests of all waves that were released, by state; waiting is the first wave that
-// was not, 0 where all were.
+// Begun counts the open requests of all released waves by state. waiting is the first wave that has not been
+// released, or 0 if there is none.
 func (v *View) Begun(ctx context.Context) (begun map[fleet.State]int, waiting int, err error) {
 	if err := v.tx.QueryRow(ctx, `SELECT coalesce(min(wave), 0) FROM loopx_fleet.request
 		WHERE plan = $1 AND closed_at IS NULL AND released_at IS NULL`, v.Name).Scan(&waiting); err != nil {
@@ -102,7 +105,7 @@ func (v *View) Left(ctx context.Context) (left bool, err error) {
 	return left, err
 }
 
-// Release lets the Goals of a wave move, and returns how many they are.
+// Release lets the Goals of a wave move, and returns their number.
 func (c *Change) Release(ctx context.Context, wave int) (int, error) {
 	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET gate_at = NULL WHERE name = $1", c.Name); err != nil {
 		return 0, err

@@ -11,13 +11,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// View is a plan at one moment.
+// View is a consistent, read-only view of a plan.
 type View struct {
 	fleet.Plan
 	tx pgx.Tx
 }
 
-// View reads a plan and what belongs to it, in one transaction.
+// View calls look with a view of a plan, in one read-only transaction.
 func (l *Ledger) View(ctx context.Context, name string, look func(*View) error) error {
 	return toRefusal(pgx.BeginTxFunc(ctx, l.Pool, readOnlySnapshot, func(tx pgx.Tx) error {
 		plan, err := loadPlan(ctx, tx, name, "")
@@ -39,7 +39,7 @@ func loadPlan(ctx context.Context, q querier, name, lock string) (fleet.Plan, er
 	return plans[0], nil
 }
 
-// fromOpenRequests are the open requests of a plan, with their progress.
+// fromOpenRequests is the FROM and WHERE of the open requests r of plan $1, with their progress p.
 const fromOpenRequests = `FROM loopx_fleet.request r LEFT JOIN loopx_fleet.progress p ON p.request = r.id WHERE r.plan = $1 AND r.closed_at IS NULL `
 
 // Forecast sums up what the agents found when they previewed the plan.
@@ -63,7 +63,8 @@ const acceptancesQuery = `SELECT to_jsonb(c) FROM (SELECT code, owner, reason, a
 const clashesQuery = `SELECT to_jsonb(c) FROM (SELECT r.host, r.registry, r.goal_id, count(*) OVER (PARTITION BY r.goal_id, p.said->>'destination') AS n
 	` + fromOpenRequests + `AND p.said ? 'destination') c WHERE n > 1 ORDER BY goal_id, host, registry`
 
-// holdCountsQuery has a row for each hold that agents found, and for each other reason not to be ready.
+// holdCountsQuery has one row for each kind of hold that agents found, and for each other reason why a Goal is not
+// ready.
 const holdCountsQuery = `SELECT jsonb_build_object('code', code, 'acceptable', acceptable, 'goals', count(DISTINCT id), 'records', count(record), 'sentence', min(sentence))
 	FROM (SELECT r.id, coalesce(f.detail, p.said->>'sentence', '') AS sentence, coalesce(f.code, p.said->>'reason_code', '') AS code, coalesce(f.acceptable, false) AS acceptable, f.record
 		FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
@@ -71,12 +72,12 @@ const holdCountsQuery = `SELECT jsonb_build_object('code', code, 'acceptable', a
 		WHERE r.plan = $1 AND r.closed_at IS NULL AND p.state NOT IN ('ready', 'running', 'moved', 'settled')) h
 	GROUP BY code, acceptable ORDER BY count(DISTINCT id) DESC, code, acceptable`
 
-// countOpenByState counts open requests by state.
+// countOpenByState counts the plan's open requests by state. more is an additional SQL condition.
 func (v *View) countOpenByState(ctx context.Context, more string) (map[fleet.State]int, error) {
 	return v.queryStateCounts(ctx, `SELECT coalesce(p.state, 'waiting'), count(*) `+fromOpenRequests+more+` GROUP BY 1`, v.Name)
 }
 
-// queryStateCounts reads rows of a state and a number.
+// queryStateCounts runs a query whose rows are a state and a count.
 func (v *View) queryStateCounts(ctx context.Context, sql string, args ...any) (map[fleet.State]int, error) {
 	rows, err := v.tx.Query(ctx, sql, args...)
 	if err != nil {
@@ -92,7 +93,7 @@ func (v *View) queryStateCounts(ctx context.Context, sql string, args ...any) (m
 	return states, err
 }
 
-// Open are the open requests of a plan for one Goal, or all whose state is one of these.
+// Open returns the plan's open requests for one Goal or, if goal is nil, all that are in one of states.
 func (v *View) Open(ctx context.Context, goal *fleet.Key, states ...fleet.State) ([]fleet.Item, error) {
 	where, args := "WHERE r.plan = $1 AND r.closed_at IS NULL ", []any{v.Name}
 	if goal != nil {
@@ -103,8 +104,8 @@ func (v *View) Open(ctx context.Context, goal *fleet.Key, states ...fleet.State)
 	return queryJSON[fleet.Item](ctx, v.tx, itemQuery+where+"ORDER BY p.changed_at, r.id", args...)
 }
 
-// Listed calls each with the open requests of a plan, in the order of their Goals. Of their progress
-// they have the findings alone.
+// Listed calls each for the plan's open requests, ordered by Goal. The items have only their key, findings and
+// accepted holds.
 func (v *View) Listed(ctx context.Context, each func(fleet.Item) error) error {
 	rows, err := v.tx.Query(ctx, `SELECT r.host, r.registry, r.goal_id, p.said->'findings',
 			(SELECT jsonb_agg(jsonb_build_object('code', code, 'record', record, 'owner', owner, 'reason', reason)) FROM loopx_fleet.accepted a WHERE a.request = r.id)

@@ -17,20 +17,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Checked is what checking a report has shown.
+// Checked is the result of verifying a report.
 type Checked struct {
 	Index    Index `json:"index"`
-	Evidence int   `json:"evidence"` // bundles
-	// Unproved are pages of evidence that this release does not make of the same bundle. Another release may have, or
-	// they say something else than it.
+	Evidence int   `json:"evidence"` // number of evidence bundles
+	// Unproved lists the evidence pages that differ from what this release renders from the same bundle. Either
+	// another release rendered them, or they misrepresent their bundle.
 	Unproved []string `json:"unproved_pages,omitempty"`
 }
 
-// Check proves a report by nothing but its own files. What is not as it was written it returns, each as an
-// *AlteredError.
+// Check verifies a report using only its own files. It returns an *AlteredError for each part that has changed.
 func Check(dir string) (c Checked, altered []error, err error) {
 	if _, err := os.Stat(dir); err != nil {
-		return c, nil, err // a mistyped name is no altered report
+		return c, nil, err // a mistyped folder name is not an altered report
 	}
 	text, err := system.ReadFile(filepath.Join(dir, indexName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +53,7 @@ func Check(dir string) (c Checked, altered []error, err error) {
 	return c, append(altered, unlistedFiles(dir, c.Index.Parts)...), nil
 }
 
-// loadRequests are the requests of the record by the folder of their evidence.
+// loadRequests returns the requests in the report's record, keyed by the folder of their evidence.
 func loadRequests(dir string) (map[string]fleet.Item, error) {
 	text, err := system.ReadFile(filepath.Join(dir, recordName))
 	if err != nil {
@@ -99,7 +98,7 @@ func (c *Checked) verifyPart(dir string, part Part, items map[string]fleet.Item)
 	return nil
 }
 
-// pageMatchesBundle reports whether the page of a bundle is the one that this release makes of it.
+// pageMatchesBundle reports whether a bundle's page is the one that this release renders from it.
 func pageMatchesBundle(bundle string, index evidence.Index) bool {
 	contents, err := evidence.Read(bundle, index)
 	if err != nil {
@@ -113,7 +112,7 @@ func pageMatchesBundle(bundle string, index evidence.Index) bool {
 	return err == nil && bytes.Equal(text, want)
 }
 
-// verifyBundle checks the evidence of a request with all its files.
+// verifyBundle verifies a request's evidence bundle, and that it has the Goal and the seal that the agent reported.
 func verifyBundle(dir string, part Part, item fleet.Item) (evidence.Index, error) {
 	folder := path.Dir(part.Name)
 	checked, err := evidence.Verify(filepath.Join(dir, filepath.FromSlash(folder)))
@@ -131,7 +130,8 @@ func verifyBundle(dir string, part Part, item fleet.Item) (evidence.Index, error
 	return checked.Index, nil
 }
 
-// unlistedFiles names what lies in a report and is no part of it. What lies in a bundle, its own check has seen.
+// unlistedFiles returns an error for each file or folder that the index does not list. It does not look inside
+// bundles, which verifyBundle has checked.
 func unlistedFiles(dir string, parts []Part) (found []error) {
 	known := []string{indexName, goalsDir}
 	for _, p := range parts {

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// Schema names the shape of an index.
+// Schema is the schema version of a report's index.
 const Schema = "loopx_fleet_report_v1"
 
-// Index lists the parts of a report. Its seal is the SHA-256 of all the rest; kept elsewhere, it tells this
-// report from one that was made anew.
+// Index lists the parts of a report. Seal is the SHA-256 of all other fields. If it is kept elsewhere, it reveals
+// a report that was rebuilt as a whole.
 type Index struct {
 	Schema string    `json:"schema_version"`
 	Plan   string    `json:"plan"`
@@ -22,14 +22,13 @@ type Index struct {
 	Seal   string    `json:"seal"`
 }
 
-// Part is a file with its SHA-256. The index of a bundle of evidence stands for the whole bundle, whose
-// files it lists.
+// Part is a file with its SHA-256. An evidence bundle is represented by its own index, which lists its files.
 type Part struct {
 	Name   string `json:"name"` // relative, with slashes
 	SHA256 string `json:"sha256"`
 }
 
-// AlteredError names what of a report is not as it was written.
+// AlteredError names a part of a report that has changed since it was written.
 type AlteredError struct{ Part, Detail string }
 
 // Error names the part.
@@ -40,7 +39,7 @@ func digest(text []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// sealAndEncode returns the text of an index and sets its seal.
+// sealAndEncode sets the seal of an index and returns its JSON.
 func (x *Index) sealAndEncode() ([]byte, error) {
 	x.Seal = ""
 	text, err := json.Marshal(x)
@@ -52,7 +51,7 @@ func (x *Index) sealAndEncode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// parseIndex proves an index by itself.
+// parseIndex parses an index and verifies its seal.
 func parseIndex(text []byte) (Index, error) {
 	var x Index
 	if err := json.Unmarshal(text, &x); err != nil {

@@ -1,7 +1,7 @@
-// Package report writes what happened in a plan into a folder, and checks it there without a network: a page
-// for people, the same as JSON, and the evidence of each Goal as its host made it.
+// Package report writes the report of a fleet's plan into a folder, and verifies it offline. A report has an HTML
+// page, the same data as JSON, and each Goal's evidence bundle as its host made it.
 //
-// It holds no absolute path and no address: where a text had one, it is left out.
+// It contains no absolute path and no address: a text that had one is left out.
 package report
 
 import (
@@ -33,27 +33,27 @@ const (
 	goalsDir   = "goals"
 )
 
-// maxBundleBytes is how much is unpacked of a bundle at most. Agents pack them, and a host may have been broken into.
+// maxBundleBytes limits the unpacked size of a bundle, because the host that packed it may be compromised.
 const maxBundleBytes = 1 << 30
 
-// maxNameBytes is that of a file in a bundle, in bytes. File systems take 255.
+// maxNameBytes limits the name of a file in a bundle. File systems allow 255 bytes.
 const maxNameBytes = 200
 
-// Source is where a report comes from: the ledger.
+// Source provides the data of a report. The ledger implements it.
 type Source interface {
 	Record(ctx context.Context, plan string) (fleet.Record, error)
 	Evidence(ctx context.Context, request string) (bundle []byte, err error)
 }
 
-// Written is what a report holds.
+// Written describes a report that was written.
 type Written struct {
 	Index Index `json:"index"`
 	Goals int   `json:"goals"`
-	// Missing are the requests that say they are done and have no evidence that verifies.
+	// Missing lists the finished requests that have no valid evidence.
 	Missing []Missing `json:"missing,omitempty"`
 }
 
-// Missing is a request without evidence. A Goal that moved and went back has two.
+// Missing is a request without evidence. A Goal that moved and was rolled back can have two.
 type Missing struct {
 	fleet.Key
 	Verb fleet.Verb `json:"verb"`
@@ -64,8 +64,8 @@ func (w *Written) addMissing(item fleet.Item, why string) {
 	w.Missing = append(w.Missing, Missing{item.Key, item.Verb, why})
 }
 
-// Write writes the report of a plan into a folder that is empty or not there. The index comes last: what a
-// crash leaves is no report.
+// Write writes the report of a plan into an empty or missing folder. The index is written last, so that a crash
+// never leaves something that verifies.
 func Write(ctx context.Context, from Source, plan, dir string) (w Written, err error) {
 	record, err := from.Record(ctx, plan)
 	if err != nil {
@@ -109,7 +109,7 @@ func Write(ctx context.Context, from Source, plan, dir string) (w Written, err e
 	return w, w.writeSummaryAndIndex(dir, record, pages)
 }
 
-// writeSummaryAndIndex writes the files of the whole, and the index.
+// writeSummaryAndIndex writes the report's page and JSON record, and then the index.
 func (w *Written) writeSummaryAndIndex(dir string, record fleet.Record, pages map[string]string) error {
 	page, err := board.Report(record, pages)
 	if err != nil {
@@ -151,7 +151,8 @@ func createFile(dir, name string, content []byte) error {
 	return atomicfile.Create(to, 0o600, content)
 }
 
-// evidenceFolder is a name that every file system takes, and that people find a Goal by.
+// evidenceFolder returns the folder name for a request's evidence. It begins with the Goal's id, and is valid on
+// every file system.
 func evidenceFolder(item fleet.Item) string {
 	plain := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' {
@@ -162,7 +163,7 @@ func evidenceFolder(item fleet.Item) string {
 	return plain[:min(len(plain), 60)] + "-" + item.ID
 }
 
-// unpackBundle writes the bundle of a request into a folder of its own, and checks it there.
+// unpackBundle extracts the bundle of a request into its own folder, and verifies it there.
 func unpackBundle(ctx context.Context, from Source, item fleet.Item, dir, folder string) (Part, error) {
 	bundle, err := from.Evidence(ctx, item.ID)
 	if err != nil {
@@ -215,7 +216,7 @@ func readZipFile(f *zip.File, limit int64) ([]byte, error) {
 	return text, err
 }
 
-// redact takes out of a record what must not leave the organisation.
+// redact removes private data, such as paths and addresses, from the free texts of a record.
 func redact(r *fleet.Record) {
 	r.Plan.Why = redactText(r.Plan.Why)
 	for i := range r.Events {
@@ -223,7 +224,7 @@ func redact(r *fleet.Record) {
 	}
 	r.Plan.Gate.Sentence = redactText(r.Plan.Gate.Sentence)
 	for i, g := range r.Goals {
-		r.Goals[i].AgentsCanWork = "" // the standing says it, and the report's format has no such key
+		r.Goals[i].AgentsCanWork = "" // Standing already says this, and the report's format has no such key
 		if g.Move != nil {
 			g.Move.Sentence = redactText(g.Move.Sentence)
 		}

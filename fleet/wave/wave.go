@@ -1,5 +1,5 @@
-// Package wave says in which waves the Goals of a plan move, and what comes next. It looks at numbers
-// alone: it opens nothing, and the time is given to it.
+// Package wave divides the Goals of a plan into waves, and decides a plan's next step. It does no I/O and reads no
+// clock.
 package wave
 
 import (
@@ -11,11 +11,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 )
 
-// Default begins with one Goal and then takes more and more.
+// Default is the default list of wave sizes: one Goal first, then growing waves.
 const Default = "1,10,25%,rest"
 
-// Sizes reads waves such as "1,10,25%,rest" for a number of Goals, and returns how many each wave has.
-// A percentage is of all Goals, rounded up. Waves for which no Goal is left are left out.
+// Sizes parses wave sizes such as "1,10,25%,rest" and returns the number of Goals in each wave. A percentage
+// refers to all Goals and is rounded up. Empty waves are omitted.
 func Sizes(text string, goals int) ([]int, error) {
 	var sizes []int
 	left := goals
@@ -54,7 +54,7 @@ func parseSize(word string, goals, left int) (int, error) {
 	return int(n), nil
 }
 
-// Act is what can come next.
+// Act is the kind of a plan's next step.
 type Act int
 
 // The acts.
@@ -62,18 +62,18 @@ const (
 	Wait    Act = iota
 	Release     // the Goals of a wave may begin to move
 	Finish      // nothing is left to do
-	Stop        // something is not as it should be
+	Stop        // a request has failed
 )
 
-// Step is what comes next in a plan.
+// Step is the next step of a plan.
 type Step struct {
 	Act
-	Wave int    // the one to release
-	Why  string // it stops
+	Wave int    // the wave to release
+	Why  string // why the plan stops
 }
 
-// Next says what comes next. Begun are the open requests of all waves that were released, by state;
-// waiting is the first wave that was not, 0 where all were.
+// Next decides a plan's next step. begun counts the open requests of all released waves by state. waiting is the
+// first wave that has not been released, or 0 if there is none.
 func Next(p fleet.Plan, begun map[fleet.State]int, waiting int, now time.Time) Step {
 	if p.Phase != fleet.Moving {
 		return Step{Act: Wait}

@@ -1,4 +1,4 @@
-// Package jobs has the settings of River on which the server and the agents must agree.
+// Package jobs holds the settings of the River job queue on which the server and the agents must agree.
 package jobs
 
 import (

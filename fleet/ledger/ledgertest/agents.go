@@ -8,10 +8,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 )
 
-// Agents are pretended ones: each says what a test wants, as the role of its host.
+// Agents are fake agents, by host. Each reports what a test wants, under its host's role.
 type Agents map[string]*ledger.Ledger
 
-// Agents opens the ledger for hosts, until the test ends.
+// Agents opens the ledger under the role of each host, until the test ends.
 func (s *Site) Agents(t testing.TB, hosts ...string) Agents {
 	t.Helper()
 	a := Agents{}
@@ -21,7 +21,7 @@ func (s *Site) Agents(t testing.TB, hosts ...string) Agents {
 	return a
 }
 
-// Report says which Goals a host has.
+// Report reports the Goals of a host.
 func (a Agents) Report(t testing.TB, host string, goals ...fleet.Goal) {
 	t.Helper()
 	if err := a[host].Report(t.Context(), fleet.Agent{Host: host, Started: time.Now()}, goals); err != nil {
@@ -29,7 +29,7 @@ func (a Agents) Report(t testing.TB, host string, goals ...fleet.Goal) {
 	}
 }
 
-// Open are the open requests of all hosts, as their agents see them.
+// Open returns the open requests of all hosts, as their agents see them.
 func (a Agents) Open(t testing.TB) (items []fleet.Item) {
 	t.Helper()
 	for _, l := range a {
@@ -59,7 +59,7 @@ func (a Agents) Open(t testing.TB) (items []fleet.Item) {
 	return items
 }
 
-// Say says the same of some open requests.
+// Say reports the same progress for every open request that which selects.
 func (a Agents) Say(t testing.TB, p fleet.Progress, which func(fleet.Item) bool) {
 	t.Helper()
 	for _, item := range a.Open(t) {

@@ -2,11 +2,11 @@ package ledgertest
 
 import "testing"
 
-// Fill pretends that the agents have reported and that the plan spring is under way: Goal number i, from 1,
-// lies on host i modulo the number of hosts. Wave 1 has one Goal and wave 2 ten, all settled with write
-// stalls of 40 to 480 ms; wave 3 has a quarter of all, and of each 100 there 80 are settled, 9 moved, 4 run,
-// 4 are held, 2 wait for a lock and 1 was given back, which has stopped the plan. Wave 4 is ready. Each 97th
-// Goal has holds; number 90 has been frozen for as long as the caller says.
+// Fill fills the database as if the agents had reported and the plan "spring" were under way. Goal number i, from
+// 1, is on host i modulo the number of hosts. Wave 1 has one Goal and wave 2 has ten, all settled with write
+// stalls of 40 to 480 ms. Wave 3 has a quarter of all Goals. Of every 100 in it, 80 are settled, 9 moved, 4
+// running, 4 held, 2 waiting for a lock and 1 reverted, which has stopped the plan. Wave 4 is ready. Every 97th
+// Goal has holds. Goal 90 has been frozen for the SQL interval frozen.
 func (s *Site) Fill(t testing.TB, goals int, frozen string) {
 	t.Helper()
 	ctx := t.Context()
@@ -19,7 +19,7 @@ func (s *Site) Fill(t testing.TB, goals int, frozen string) {
 		args []any
 	}{
 		{`INSERT INTO loopx_fleet.agent (host, version, program, loopx, node, slots, problem, started_at, seen_at)
-			SELECT name, '1.0.0', '1.0.0', '2.1.1', '22.11.0', 2, '', now() - interval '3 days', now() + interval '1 hour' FROM loopx_fleet.host`, nil}, // not silent in a slow test
+			SELECT name, '1.0.0', '1.0.0', '2.1.1', '22.11.0', 2, '', now() - interval '3 days', now() + interval '1 hour' FROM loopx_fleet.host`, nil}, // never silent, even in a slow test
 		{`CREATE TEMP TABLE filled AS SELECT i, h.name AS host, 'harbour' AS registry, kind[1 + i % 8] || '-' || to_char(i, 'FM000000') AS goal_id
 			FROM generate_series(1, $1::int) i, (SELECT array_agg(name ORDER BY name) AS names FROM loopx_fleet.host) n,
 			(SELECT ARRAY['crane', 'quay', 'pilot', 'anchor', 'buoy', 'billing', 'search', 'mail'] AS kind) k,

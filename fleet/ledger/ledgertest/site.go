@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-// Who takes part in a Site, beside its hosts.
+// The users of a Site, besides its hosts.
 const (
 	Owner    = "owner"    // of the tables
 	Operator = "operator" // plans and starts
@@ -20,16 +20,16 @@ const (
 	Viewer   = "viewer"
 )
 
-// Site is the installed database of a fleet. Each who takes part has a role.
+// Site is the installed database of a fleet, with one role for each user and each host.
 type Site struct {
 	DB    *pgtest.Database
-	roles map[string]string // name of the role by who
+	roles map[string]string // role names by user or host
 }
 
 // installing keeps parallel tests from creating the server's roles at the same time.
 var installing sync.Mutex
 
-// New installs one with these hosts.
+// New installs a fleet with these hosts in a new database.
 func New(t testing.TB, hosts ...string) *Site {
 	t.Helper()
 	db := pgtest.New(t)
@@ -56,13 +56,13 @@ func New(t testing.TB, hosts ...string) *Site {
 	return s
 }
 
-// URL is the database as somebody addresses it: one of the constants, or a host.
+// URL returns the database's address for who, which is one of the user constants or a host.
 func (s *Site) URL(who string) string { return s.DB.DSN(s.roles[who]) }
 
-// Role is the name with which somebody signs in. The password is that of DB.
+// Role returns the role name of a user or a host. Its password is that of DB.
 func (s *Site) Role(who string) string { return s.roles[who] }
 
-// As opens the ledger as somebody, until the test ends.
+// As opens the ledger as a user or a host, until the test ends.
 func (s *Site) As(t testing.TB, who string) *ledger.Ledger {
 	t.Helper()
 	l, err := ledger.Open(t.Context(), s.URL(who))
