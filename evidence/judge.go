@@ -23,7 +23,7 @@ func (r *Rehearsal) Judge() (Result, []string) {
 	}
 	for _, w := range r.WayBack {
 		if !w.Proved {
-			failed = append(failed, "the way back of arm "+w.Arm+" was not proved")
+			failed = append(failed, "the rollback of arm "+w.Arm+" was not verified")
 		}
 	}
 	missing := r.incompleteParts()
@@ -79,8 +79,8 @@ func (r *Rehearsal) Lacks() []string {
 	}{
 		{len(r.Arms) >= 2, "fewer than two arms"},
 		{len(r.Verdicts) > 0, "no check was made"},
-		{len(r.Planted) > 0, "no difference was planted: the verifier did not prove itself"},
-		{len(r.WayBack) > 0, "the way back was not rehearsed"},
+		{len(r.Planted) > 0, "no difference was planted: the verifier was not tested"},
+		{len(r.WayBack) > 0, "the rollback was not rehearsed"},
 		{!r.FinishedAt.IsZero(), "it did not finish"},
 		{!r.Source.TreeBefore.IsZero(), "the source's tree was not hashed"},
 	} {

@@ -110,7 +110,7 @@ func (r *Reading) testCorruption(ctx context.Context, p corruption, rows []*row,
 	case err != nil:
 		return err
 	case at == 0:
-		proof.Unplanted = append(proof.Unplanted, Unplanted{p.name, "the copied rows have nothing to spoil that way"})
+		proof.Unplanted = append(proof.Unplanted, Unplanted{p.name, "the copied rows have nothing to change in this way"})
 	default:
 		proof.Planted = append(proof.Planted, p.matchFinding(authority.Cursor(at), found))
 	}

@@ -54,7 +54,7 @@ func ProveFiles(r *FilesReading, stale *Files, store *Reading) (Proof, error) {
 		spoilt := Files{Goal: r.files.Goal, State: r.files.State, Leases: maps.Clone(r.files.Leases)}
 		field := planting.corrupt(&spoilt, &p)
 		if field == "" {
-			proof.Unplanted = append(proof.Unplanted, Unplanted{planting.name, "the files have nothing to spoil that way"})
+			proof.Unplanted = append(proof.Unplanted, Unplanted{planting.name, "the files have nothing to change in this way"})
 			continue
 		}
 		found, err := p.checkCopy(spoilt)

@@ -117,12 +117,12 @@ func (r migrationData) result() (badge string, kind severity, summary string) {
 		badge, kind = "moved", good
 		summary = fmt.Sprintf("The Goal moved from %s to %s at %s UTC.", from, to, formatTime(r.Promotion.PublishedAt))
 	case r.Phase == manifest.PhaseRolledBack && r.Rollback != nil:
-		badge, kind = "moved back", needsReview
+		badge, kind = "rolled back", needsReview
 		summary = fmt.Sprintf("The Goal went to %s and came back to %s at %s UTC, with %s from there.", to, from,
 			formatTime(r.Rollback.RestoredAt), pluralize(r.Rollback.Exported, "new transaction"))
 	case r.Phase == manifest.PhaseAborted:
-		badge, kind = "given up", needsReview
-		summary = fmt.Sprintf("The move from %s to %s was given up at %s UTC.", from, to, formatTime(lastStepTime(r.Manifest)))
+		badge, kind = "aborted", needsReview
+		summary = fmt.Sprintf("The move from %s to %s was aborted at %s UTC.", from, to, formatTime(lastStepTime(r.Manifest)))
 	case r.Phase == manifest.PhasePlanned || r.Phase == manifest.PhaseNone:
 		badge, kind = "not moved", needsReview
 		summary = fmt.Sprintf("The Goal is still in %s. It has not moved to %s.", from, to)
@@ -165,12 +165,12 @@ func (r migrationData) stalls() (all []stall) {
 	case r.Promotion != nil:
 		add("move to "+storeNameWithArticle(r.Target.Kind), r.Promotion.OperationID, f.FrozenAt, r.Promotion.PublishedAt)
 	case r.Phase == manifest.PhaseAborted:
-		add("move that was given up", "", f.FrozenAt, lastStepTime(r.Manifest))
+		add("move that was aborted", "", f.FrozenAt, lastStepTime(r.Manifest))
 	default:
 		add("move that is not finished", "", f.FrozenAt, time.Time{})
 	}
 	if back := r.Rollback; back != nil {
-		add("way back to "+storeNameWithArticle(r.Source.Kind), back.OperationID, back.FrozenAt, back.RestoredAt)
+		add("rollback to "+storeNameWithArticle(r.Source.Kind), back.OperationID, back.FrozenAt, back.RestoredAt)
 	}
 	return all
 }
@@ -241,7 +241,7 @@ func (r migrationData) listUnchecked(p *part) {
 	}
 	moved := r.Promotion != nil
 	copied := r.Target.Cursor != 0
-	leave(copied && compared == 0, "Whether both stores say the same", "no comparison that passed is on record")
+	leave(copied && compared == 0, "Whether both stores match", "no comparison that passed is on record")
 	if end := r.Source.Cursor; moved && compared != 0 && end > compared {
 		leave(true, "The last "+pluralize(uint64(end-compared), "transaction")+", field by field", "they were committed after the comparison; their digests agree")
 	}
@@ -252,8 +252,8 @@ func (r migrationData) listUnchecked(p *part) {
 		leave(len(r.Fence.Probes) > 0 && !byLoopX, "Whether the freeze keeps LoopX itself out", "a stand-in that writes as LoopX does tried instead")
 	}
 	rehearsed := slices.ContainsFunc(r.Steps, func(s manifest.Step) bool { return s.Evidence["rehearsal"] != "" })
-	leave(moved && !rehearsed, "The move and the way back, on copies", "no rehearsal was given to the command that moved the Goal")
-	leave(copied, "Both stores, by a second reader with code of its own", "the record keeps no result of one")
+	leave(moved && !rehearsed, "The migration and its rollback, on copies", "no rehearsal was given to the command that moved the Goal")
+	leave(copied, "Both stores, by a second reader with code of its own", "the manifest has no result of one")
 	if o := r.observed; o != nil {
 		leave(o.Unread != "", "Whether somebody wrote to the retired store", "it could not be read: "+codeToWords(o.Unread))
 	}

@@ -80,9 +80,9 @@ func TestMigrationPages(t *testing.T) {
 			behind(c)
 			c.Manifest.Promotion = &manifest.Promotion{PublishedAt: after(1), FullReread: true}
 			c.Manifest.Rollback = &manifest.Rollback{FrozenAt: after(10), RestoredAt: after(13), Exported: 4, RolledBackFrom: manifest.Binding{Cursor: 235, Receipts: 235}}
-		}, frozen), []string{`<span class="badge open">moved back</span>`, "at 2026-11-03 09:30:13 UTC, with 4 new transactions from there", `<dd class="value">3 s</dd>`, "way back to the file journal", ">235<"}, nil},
+		}, frozen), []string{`<span class="badge open">rolled back</span>`, "at 2026-11-03 09:30:13 UTC, with 4 new transactions from there", `<dd class="value">3 s</dd>`, "rollback to the file journal", ">235<"}, nil},
 		{"given-up", ofRecord(manifest.PhaseAborted, behind, frozen, manifest.Step{Command: "abort", StartedAt: after(20), FinishedAt: after(21)}),
-			[]string{`<span class="badge open">given up</span>`, `<dd class="value">21 s</dd>`, "no comparison that passed is on record", "nobody tried to write"}, []string{"on copies"}},
+			[]string{`<span class="badge open">aborted</span>`, `<dd class="value">21 s</dd>`, "no comparison that passed is on record", "nobody tried to write"}, []string{"on copies"}},
 		{"frozen", ofRecord(manifest.PhaseFrozen, func(c *evidence.Contents) {
 			behind(c)
 			c.Manifest.Intent = &manifest.Intent{Command: "import", OperationID: "op-import", At: after(30)}
@@ -95,7 +95,7 @@ func TestMigrationPages(t *testing.T) {
 			c.Manifest.Promotion = &manifest.Promotion{PublishedAt: after(1), FullReread: true}
 			c.Manifest.Undone = []manifest.Undone{{Command: "rollback", Why: manifest.GivenUp, At: after(9)}, {Command: "abort", Why: manifest.GivenUp, FrozenAt: after(5), At: after(11)},
 				{Command: "resume", Why: "record_outdated", FrozenAt: after(20), At: after(21)}}
-		}, frozen), []string{`<span class="badge good">moved</span>`, `<dd class="value">6 s</dd><dd class="note">the way back was given up</dd>`, "rollback did not finish and was given up", "frozen without a record"},
+		}, frozen), []string{`<span class="badge good">moved</span>`, `<dd class="value">6 s</dd><dd class="note">the rollback was aborted</dd>`, "rollback did not finish and was aborted", "frozen without a record"},
 			[]string{"abort did", "abort was", "resume was"}},
 		{"incidents", ofRecord(manifest.PhasePromoted, func(c *evidence.Contents) {
 			behind(c)

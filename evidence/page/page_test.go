@@ -50,7 +50,7 @@ func TestProblemsComeFirst(t *testing.T) {
 	checks := strings.Index(page, `id="checks"`)
 	for _, wrong := range []string{"arm postgresql failed check receipts", "receipt differs", "commit: 2917, operation op-2917", "receipts[0].targets",
 		"check lineage, run with loopx-migrate", "planted repeated operation id was not found", "Failed: rollback of arm", "A write went through while the Goal was frozen",
-		"the real Goal changed", "7.1 s instead of 5 s", "the way back was not proved"} {
+		"the real Goal changed", "7.1 s instead of 5 s", "the rollback was not verified"} {
 		if at := strings.Index(page, wrong); at < 0 || at > checks {
 			t.Errorf("%q stands at %d, the checks at %d", wrong, at, checks)
 		}
@@ -59,7 +59,7 @@ func TestProblemsComeFirst(t *testing.T) {
 	if row := page[checks+first:]; !strings.HasPrefix(row, `<th scope="row">lineage`) {
 		t.Errorf("the first check is %.60s", row)
 	}
-	assertContains(t, "failed", page, `<span class="badge bad">failed</span>`, ">failed</span>", "NOT proved", "too long", ">MISSED<", "NOT refused")
+	assertContains(t, "failed", page, `<span class="badge bad">failed</span>`, ">failed</span>", "NOT verified", "too long", ">MISSED<", "NOT refused")
 	if strings.Contains(page, "was not touched") {
 		t.Error("the page says that a source which changed was not touched")
 	}
@@ -79,7 +79,7 @@ func TestPassedPageSaysSo(t *testing.T) {
 func TestIncompleteRehearsal(t *testing.T) {
 	c := sample()
 	c.Rehearsal.WayBack, c.Rehearsal.Stalls = nil, nil
-	assertContains(t, "incomplete", mustRender(t, "incomplete", c), `<span class="badge open">incomplete</span>`, "<strong>the way back was not rehearsed</strong>", "no copy came so far")
+	assertContains(t, "incomplete", mustRender(t, "incomplete", c), `<span class="badge open">incomplete</span>`, "<strong>the rollback was not rehearsed</strong>", "no copy got that far")
 }
 
 // A phase that failed is among the problems, with the reason on record, and not among what was not checked.

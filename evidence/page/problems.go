@@ -45,11 +45,11 @@ func (r migrationData) problems() []problem {
 func describeUndo(u manifest.Undone) string {
 	switch {
 	case u.Command == "abort":
-		return "the way back was given up"
+		return "the rollback was aborted"
 	case u.Command == "resume":
-		return "the Goal was frozen without a record of it, and was given back"
+		return "the Goal was frozen without a record of it, and was unfrozen"
 	case u.Why == manifest.GivenUp:
-		return u.Command + " did not finish and was given up"
+		return u.Command + " did not finish and was aborted"
 	}
 	return u.Command + " was undone: " + codeToWords(u.Why)
 }

@@ -119,7 +119,7 @@ func exceedsLimit(s evidence.Stall) bool {
 
 func longestRehearsedStall(r *evidence.Rehearsal) fact {
 	if len(r.Stalls) == 0 {
-		return fact{Value: "none", Note: "no copy came so far", Kind: needsReview}
+		return fact{Value: "none", Note: "no copy got that far", Kind: needsReview}
 	}
 	s := slices.MaxFunc(r.Stalls, func(a, b evidence.Stall) int { return cmp.Compare(a.DurationMillis, b.DurationMillis) })
 	f := fact{Value: formatMillis(s.DurationMillis), Note: storeName(s.Arm) + ", " + s.Phase, Kind: neutral}
@@ -158,7 +158,7 @@ func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 	}
 	for _, w := range r.WayBack {
 		if !w.Proved {
-			all = append(all, problem{"the way back was not proved", storeName(w.Arm), "", bad})
+			all = append(all, problem{"the rollback was not verified", storeName(w.Arm), "", bad})
 		}
 	}
 	all = append(all, unrefusedWrites(r.Probes)...)
