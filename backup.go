@@ -25,41 +25,41 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
 	}
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
-		return nil, typed(err)
+		return nil, asAPIError(err)
 	}
-	around, err := o.look()
+	around, err := o.environment()
 	if err != nil {
-		return nil, typed(err)
+		return nil, asAPIError(err)
 	}
 	if path, err = backup.Abs(path); err != nil {
-		return nil, typed(err)
+		return nil, asAPIError(err)
 	}
 	file, err := backup.Open(ctx, path)
 	if err != nil {
-		return nil, typed(err)
+		return nil, asAPIError(err)
 	}
 	home, err := transfer.Locate(file, goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, around)
 	if err != nil {
-		return nil, typed(err)
+		return nil, asAPIError(err)
 	}
 	goal := At(home, o)
 	goal.backup, goal.Found = file, goals.Choice{GoalID: home.Place.GoalID(), Registry: home.Registration.Path, RuntimeRoot: home.Place.Root()}
 	return goal, nil
 }
 
-// transfers reports whether a request is about a backup, a restore or a hand-over.
-func transfers(flow *cutover.Flow, r Request) bool {
+// isTransferRequest reports whether a request is about a backup, a restore or a hand-over.
+func isTransferRequest(flow *cutover.Flow, r Request) bool {
 	return r.Command == Restore || r.Command == Export || (r.Command == Resume || r.Command == Abort) && transfer.Pending(flow)
 }
 
-func (g *Goal) transfer(ctx context.Context, flow *cutover.Flow, r Request) (result Result, err error) {
+func (g *Goal) runTransfer(ctx context.Context, flow *cutover.Flow, r Request) (result Result, err error) {
 	switch r.Command {
 	case Abort:
 		return transfer.Abort(ctx, flow, r)
 	case Resume:
 		result, err = transfer.Resume(ctx, flow, r)
 	default:
-		result, err = g.withBackup(ctx, flow, r)
+		result, err = g.exportOrRestore(ctx, flow, r)
 	}
 	if flow.Registration.StateFile != g.Flow.Registration.StateFile { // a restore has registered the Goal
 		g.Flow.Registration = flow.Registration
@@ -67,7 +67,7 @@ func (g *Goal) transfer(ctx context.Context, flow *cutover.Flow, r Request) (res
 	return result, err
 }
 
-func (g *Goal) withBackup(ctx context.Context, flow *cutover.Flow, r Request) (_ Result, err error) {
+func (g *Goal) exportOrRestore(ctx context.Context, flow *cutover.Flow, r Request) (_ Result, err error) {
 	if r.Backup == "" {
 		return Result{}, hold.Refuse(hold.KindUsage, "target_required", "%s needs the path of a backup", r.Command)
 	}

@@ -63,7 +63,7 @@ type Options struct {
 	Surroundings *fence.Surroundings
 }
 
-func (o Options) look() (fence.Surroundings, error) {
+func (o Options) environment() (fence.Surroundings, error) {
 	if o.Surroundings == nil {
 		return goals.Environment()
 	}
@@ -113,10 +113,10 @@ func Open(o Options) (*Goal, error) {
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
 	}
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
-		return nil, typed(err)
+		return nil, asAPIError(err)
 	}
 	set, home, err := o.locate()
-	if project := o.enclosing(); err != nil && project != "" {
+	if project := o.enclosingRegistry(); err != nil && project != "" {
 		o.Registry = project
 		if inSet, inHome, inErr := o.locate(); inErr == nil || o.GoalID == "" {
 			set, home, err = inSet, inHome, inErr
@@ -126,7 +126,7 @@ func Open(o Options) (*Goal, error) {
 		return nil, &Error{Kind: hold.KindUsage, Reason: goals.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
 	}
 	if err != nil {
-		return nil, typed(err)
+		return nil, asAPIError(err)
 	}
 	goal := At(home, o)
 	goal.Found = set.Choice
@@ -135,7 +135,7 @@ func Open(o Options) (*Goal, error) {
 }
 
 func (o Options) locate() (*goals.Set, goals.Home, error) {
-	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.look)
+	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.environment)
 	if err != nil {
 		return nil, goals.Home{}, err
 	}
@@ -143,12 +143,12 @@ func (o Options) locate() (*goals.Set, goals.Home, error) {
 	return set, home, err
 }
 
-// enclosing is the registry of the project around the working directory, unless a place was named.
-func (o Options) enclosing() string {
+// enclosingRegistry is the registry of the project around the working directory, unless a place was named.
+func (o Options) enclosingRegistry() string {
 	if o.Registry != "" || o.RuntimeRoot != "" {
 		return ""
 	}
-	around, err := o.look()
+	around, err := o.environment()
 	if err != nil || around.Registry != "" {
 		return ""
 	}
@@ -180,12 +180,12 @@ func (g *Goal) Check(ctx context.Context) (Status, error) {
 }
 
 func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.Context) (Status, error)) (Status, error) {
-	flow, release := g.connect()
+	flow, release := g.pooledFlow()
 	defer release()
 	flow.Stores = store.Memoized(flow.Stores)
 	s, err := examine(flow, ctx)
 	if err != nil {
-		return s, typed(err)
+		return s, asAPIError(err)
 	}
 	if newest := s.Position.Newest(); newest.Cursor != 0 {
 		_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
@@ -193,8 +193,8 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 	return s, nil
 }
 
-// typed makes an error match *Error and keeps its cause.
-func typed(err error) error {
+// asAPIError makes an error match *Error and keeps its cause.
+func asAPIError(err error) error {
 	if _, is := errors.AsType[*Error](err); is || err == nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // including the original store if the hold rollback_given_up is accepted.
 const Prune = beside.CommandPrune
 
-func prune(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
+func runPrune(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
 	if len(r.Free) > 0 || r.Execute { // only a preview chooses: nothing is removed unseen
 		return beside.Prune(ctx, flow, r, r.Free)
 	}

@@ -58,7 +58,7 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	}
 	at, err := store.Parse(text)
 	if err = cmp.Or(err, hold.Selectable(at.Kind)); err != nil {
-		return Target{}, typed(err)
+		return Target{}, asAPIError(err)
 	}
 	if at.Server != "" {
 		return Target{Kind: at.Kind, Server: at.Server, Tenant: g.Flow.Tenant}, nil
@@ -68,7 +68,7 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	if ref.Path == place.Database() || ref.Path == place.Journal() {
 		ref.Path = "" // the default location, however it was spelled
 	}
-	return Target{Kind: at.Kind, Path: ref.Path}, typed(err)
+	return Target{Kind: at.Kind, Path: ref.Path}, asAPIError(err)
 }
 
 func (g *Goal) completeTarget(t Target) (Target, error) {
@@ -99,8 +99,8 @@ func checkServer(url string) error {
 	return err
 }
 
-// complete fills in the defaults of a request and validates it.
-func (g *Goal) complete(r Request) (_ Request, err error) {
+// completeRequest fills in the defaults of a request and validates it.
+func (g *Goal) completeRequest(r Request) (_ Request, err error) {
 	if r.To, err = g.completeTarget(r.To); err != nil {
 		return r, err
 	}

@@ -63,11 +63,11 @@ func (g *Goal) Execute(ctx context.Context, plan Plan) (Result, error) {
 // Run previews a request, or executes it if it has Execute set. It is for callers that preview
 // and execute in different processes: the request to execute is Next[0].Do of the preview.
 func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
-	r, err := g.complete(r)
+	r, err := g.completeRequest(r)
 	if err != nil {
-		return Result{}, typed(err)
+		return Result{}, asAPIError(err)
 	}
-	flow, release := g.connect()
+	flow, release := g.pooledFlow()
 	defer release()
 	flow.Server = cmp.Or(r.To.Server, flow.Server)
 	var warnings []string
@@ -83,16 +83,16 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
-	if destination(result) == PostgreSQL {
+	if destinationKind(result) == PostgreSQL {
 		for _, note := range sharedgoal.Consequences() {
 			result.Notes = append(result.Notes, cutover.Note(note))
 		}
 	}
-	return result, typed(err)
+	return result, asAPIError(err)
 }
 
-// connect returns a copy of the flow for one command, with a pool of connections that release closes.
-func (g *Goal) connect() (_ *cutover.Flow, release func()) {
+// pooledFlow returns a copy of the flow for one command, with a pool of connections that release closes.
+func (g *Goal) pooledFlow() (_ *cutover.Flow, release func()) {
 	flow := *g.Flow
 	if g.OnProgress != nil {
 		flow.Watch = g.OnProgress
@@ -106,8 +106,8 @@ func (g *Goal) connect() (_ *cutover.Flow, release func()) {
 	return &flow, pooled.Close
 }
 
-// destination is the store that a previewed or finished move ends in.
-func destination(result Result) authority.Kind {
+// destinationKind is the store that a previewed or finished move ends in.
+func destinationKind(result Result) authority.Kind {
 	switch {
 	case result.Plan == nil:
 		return result.Authority()
@@ -120,8 +120,8 @@ func destination(result Result) authority.Kind {
 }
 
 func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
-	if transfers(flow, r) {
-		return g.transfer(ctx, flow, r)
+	if isTransferRequest(flow, r) {
+		return g.runTransfer(ctx, flow, r)
 	}
 	switch r.Command {
 	case Resume:
@@ -129,7 +129,7 @@ func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Res
 	case cutover.CommandAdopt:
 		return beside.Adopt(ctx, flow, r)
 	case Prune:
-		return prune(ctx, flow, r)
+		return runPrune(ctx, flow, r)
 	case cutover.CommandGrant, cutover.CommandRevoke:
 		return flow.ChangeGrants(ctx, r)
 	case cutover.CommandUpgradeHead, cutover.CommandRebind:
@@ -144,11 +144,11 @@ func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Res
 			return beside.Adopt(ctx, flow, r)
 		}
 	}
-	if err := beside.AwaitQuiet(ctx, flow, r, optional(g.OnWait)); err != nil {
+	if err := beside.AwaitQuiet(ctx, flow, r, orNoOp(g.OnWait)); err != nil {
 		return Result{}, err
 	}
 	if r.Follow {
-		return follow.Import(ctx, flow, r, optional(g.OnFollow))
+		return follow.Import(ctx, flow, r, orNoOp(g.OnFollow))
 	}
 	return flow.Run(ctx, r)
 }
@@ -159,7 +159,7 @@ func isRollbackFromLostServer(ctx context.Context, flow *cutover.Flow) (bool, er
 	return lost != nil, err
 }
 
-func optional[T any](callback func(T)) func(T) {
+func orNoOp[T any](callback func(T)) func(T) {
 	if callback == nil {
 		return func(T) {}
 	}

@@ -15,97 +15,99 @@ import (
 // BrokenEnv names the defect of an import in a build with the tag brokenimport.
 const BrokenEnv = "LOOPX_MIGRATE_BROKEN_IMPORT"
 
-// seen shows the source with the defect that the environment names. The import believes
+// injectDefect shows the source with the defect that the environment names. The import believes
 // what it sees: its own proofs pass, and only a comparison with the source can tell.
-func seen(source authority.Auditor) authority.Auditor {
+func injectDefect(source authority.Auditor) authority.Auditor {
 	defect, known := defects[os.Getenv(BrokenEnv)]
 	if !known {
 		return source
 	}
-	return &broken{source, defect}
+	return &brokenSource{source, defect}
 }
 
-// middle is the row at which a defect strikes.
-const middle = 7
+// defectCursor is the row at which a defect strikes.
+const defectCursor = 7
 
 // defects are ways to get an import wrong. Each is shown the rows in order and returns
 // those that the import shall see instead; it may keep one back for later.
-var defects = map[string]func(b *bench, row authority.Row) []authority.Row{
-	"drops_a_row":    func(b *bench, row authority.Row) []authority.Row { return unless(row.Cursor == middle, row) },
-	"stops_early":    func(b *bench, row authority.Row) []authority.Row { return unless(row.Cursor > middle, row) },
-	"swaps_two_rows": swap,
-	"repeats_a_row":  repeat,
-	"renames_an_operation": func(b *bench, row authority.Row) []authority.Row {
-		return at(row, func(r *authority.Row) { r.OperationID += "-again" })
+var defects = map[string]func(b *defectState, row authority.Row) []authority.Row{
+	"drops_a_row": func(b *defectState, row authority.Row) []authority.Row {
+		return dropIf(row.Cursor == defectCursor, row)
 	},
-	"alters_a_receipt": func(b *bench, row authority.Row) []authority.Row {
-		return at(row, func(r *authority.Row) { r.Receipts = marked(r.Receipts) })
+	"stops_early":    func(b *defectState, row authority.Row) []authority.Row { return dropIf(row.Cursor > defectCursor, row) },
+	"swaps_two_rows": swapRows,
+	"repeats_a_row":  repeatRow,
+	"renames_an_operation": func(b *defectState, row authority.Row) []authority.Row {
+		return corruptAtDefectCursor(row, func(r *authority.Row) { r.OperationID += "-again" })
 	},
-	"loses_a_receipt": func(b *bench, row authority.Row) []authority.Row {
-		return at(row, func(r *authority.Row) { r.Receipts = []byte("[]") })
+	"alters_a_receipt": func(b *defectState, row authority.Row) []authority.Row {
+		return corruptAtDefectCursor(row, func(r *authority.Row) { r.Receipts = addMarkerField(r.Receipts) })
 	},
-	"alters_an_event": func(b *bench, row authority.Row) []authority.Row {
-		return at(row, func(r *authority.Row) { r.Events = marked(r.Events) })
+	"loses_a_receipt": func(b *defectState, row authority.Row) []authority.Row {
+		return corruptAtDefectCursor(row, func(r *authority.Row) { r.Receipts = []byte("[]") })
 	},
-	"keeps_an_old_state": stale,
-	"turns_a_list_round": func(b *bench, row authority.Row) []authority.Row {
-		return at(row, func(r *authority.Row) { r.Projection = turned(r.Projection) })
+	"alters_an_event": func(b *defectState, row authority.Row) []authority.Row {
+		return corruptAtDefectCursor(row, func(r *authority.Row) { r.Events = addMarkerField(r.Events) })
+	},
+	"keeps_an_old_state": keepPreviousState,
+	"turns_a_list_round": func(b *defectState, row authority.Row) []authority.Row {
+		return corruptAtDefectCursor(row, func(r *authority.Row) { r.Projection = reverseTodos(r.Projection) })
 	},
 }
 
-// bench is what a defect remembers between rows.
-type bench struct{ held, before *authority.Row }
+// defectState is what a defect remembers between rows.
+type defectState struct{ held, before *authority.Row }
 
-func unless(drop bool, row authority.Row) []authority.Row {
+func dropIf(drop bool, row authority.Row) []authority.Row {
 	if drop {
 		return nil
 	}
 	return []authority.Row{row}
 }
 
-func at(row authority.Row, spoil func(*authority.Row)) []authority.Row {
-	if row.Cursor == middle {
+func corruptAtDefectCursor(row authority.Row, spoil func(*authority.Row)) []authority.Row {
+	if row.Cursor == defectCursor {
 		spoil(&row)
 	}
 	return []authority.Row{row}
 }
 
-func swap(b *bench, row authority.Row) []authority.Row {
+func swapRows(b *defectState, row authority.Row) []authority.Row {
 	switch row.Cursor {
-	case middle:
-		b.held = kept(row)
+	case defectCursor:
+		b.held = cloneRow(row)
 		return nil
-	case middle + 1:
+	case defectCursor + 1:
 		return []authority.Row{row, *b.held}
 	}
 	return []authority.Row{row}
 }
 
-func repeat(_ *bench, row authority.Row) []authority.Row {
-	if row.Cursor != middle {
+func repeatRow(_ *defectState, row authority.Row) []authority.Row {
+	if row.Cursor != defectCursor {
 		return []authority.Row{row}
 	}
-	again := *kept(row)
+	again := *cloneRow(row)
 	again.OperationID += "-repeated"
 	return []authority.Row{row, again}
 }
 
-func stale(b *bench, row authority.Row) []authority.Row {
+func keepPreviousState(b *defectState, row authority.Row) []authority.Row {
 	before := b.before
-	b.before = kept(row)
-	if row.Cursor == middle {
+	b.before = cloneRow(row)
+	if row.Cursor == defectCursor {
 		row.Projection = before.Projection
 	}
 	return []authority.Row{row}
 }
 
-func kept(row authority.Row) *authority.Row {
+func cloneRow(row authority.Row) *authority.Row {
 	row.Events, row.Projection, row.Receipts = slices.Clone(row.Events), slices.Clone(row.Projection), slices.Clone(row.Receipts)
 	return &row
 }
 
-// marked adds a member to the first object of a list.
-func marked(list authority.Canonical) authority.Canonical {
+// addMarkerField adds a member to the first object of a list.
+func addMarkerField(list authority.Canonical) authority.Canonical {
 	text, err := canonical.Append(nil, bytes.Replace(list, []byte("[{"), []byte(`[{"zz_broken":true,`), 1))
 	if err != nil {
 		panic("bootstrap: " + err.Error()) // a list of no object, which no fixture has
@@ -113,8 +115,8 @@ func marked(list authority.Canonical) authority.Canonical {
 	return text
 }
 
-// turned puts the last Todo first.
-func turned(projection authority.Canonical) authority.Canonical {
+// reverseTodos puts the last Todo first.
+func reverseTodos(projection authority.Canonical) authority.Canonical {
 	for key, value := range canonical.Members(projection) {
 		if key != "todos" {
 			continue
@@ -126,18 +128,18 @@ func turned(projection authority.Canonical) authority.Canonical {
 	return projection
 }
 
-// broken is a source as a broken import sees it.
-type broken struct {
+// brokenSource is a source as a broken import sees it.
+type brokenSource struct {
 	authority.Auditor
-	defect func(*bench, authority.Row) []authority.Row
+	defect func(*defectState, authority.Row) []authority.Row
 }
 
 // Audit shows the spoilt rows, numbered anew, and sums them up as if they were the source's.
-func (b *broken) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+func (b *brokenSource) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	sum := authority.NewLogicalHash()
 	var cursor authority.Cursor
 	var last authority.Row
-	state := &bench{}
+	state := &defectState{}
 	lineage, err := b.Auditor.Audit(ctx, nil, func(row authority.Row) error {
 		for _, spoilt := range b.defect(state, row) {
 			cursor++

@@ -42,11 +42,11 @@ type Agent struct {
 	// Wait waits, or returns early with the context's error.
 	Wait func(ctx context.Context, d time.Duration) error
 
-	sent []sent
+	sent []sentOperation
 }
 
-// sent is an operation that was acknowledged.
-type sent struct {
+// sentOperation is an operation that was acknowledged.
+type sentOperation struct {
 	envelope coordination.Envelope
 	receipt  authority.Canonical
 }
@@ -54,15 +54,15 @@ type sent struct {
 // Work works until every Todo is done, and then asks for each of its own operations again.
 func (a *Agent) Work(ctx context.Context) error {
 	for {
-		left, todo, err := a.pick(ctx)
+		left, todo, err := a.pickTodo(ctx)
 		if err != nil {
 			return err
 		}
 		if left == 0 {
-			return a.replays(ctx)
+			return a.replayOperations(ctx)
 		}
 		if todo.ID != "" {
-			err = a.take(ctx, todo)
+			err = a.claimAndWork(ctx, todo)
 		} else {
 			err = a.Wait(ctx, a.Pace/4)
 		}
@@ -72,11 +72,11 @@ func (a *Agent) Work(ctx context.Context) error {
 	}
 }
 
-// pick looks for a Todo that is free, or whose lease has ended, and counts what is left.
-func (a *Agent) pick(ctx context.Context) (left int, free coordination.Todo, err error) {
+// pickTodo looks for a Todo that is free, or whose lease has ended, and counts what is left.
+func (a *Agent) pickTodo(ctx context.Context) (left int, free coordination.Todo, err error) {
 	now := a.Authority.Clock()
 	for _, id := range a.Todos {
-		todo, err := a.look(ctx, id)
+		todo, err := a.readTodoWithRetry(ctx, id)
 		if err != nil {
 			return 0, free, err
 		}
@@ -92,29 +92,29 @@ func (a *Agent) pick(ctx context.Context) (left int, free coordination.Todo, err
 	return left, free, nil
 }
 
-// look waits out a store that cannot be asked.
-func (a *Agent) look(ctx context.Context, id string) (coordination.Todo, error) {
+// readTodoWithRetry waits out a store that cannot be asked.
+func (a *Agent) readTodoWithRetry(ctx context.Context, id string) (coordination.Todo, error) {
 	for told := false; ; told = true {
 		todo, err := a.Authority.Look(ctx, id)
 		if class, _ := authority.ReasonOf(err); err == nil || class == "" || class == authority.ClassMissing {
 			return todo, err
 		}
-		if err := a.outage(ctx, told); err != nil {
+		if err := a.waitDuringOutage(ctx, told); err != nil {
 			return todo, err
 		}
 	}
 }
 
-func (a *Agent) outage(ctx context.Context, told bool) error {
+func (a *Agent) waitDuringOutage(ctx context.Context, told bool) error {
 	if !told {
-		if err := a.note(Entry{Kind: Unreachable}); err != nil {
+		if err := a.appendToLedger(Entry{Kind: Unreachable}); err != nil {
 			return err
 		}
 	}
 	return a.Wait(ctx, a.Pace/4)
 }
 
-func (a *Agent) note(e Entry) error {
+func (a *Agent) appendToLedger(e Entry) error {
 	e.Agent, e.At = a.Name, a.Authority.Clock().UTC()
 	return a.Ledger.Append(e)
 }
@@ -128,27 +128,27 @@ func (a *Agent) send(ctx context.Context, c coordination.Command) (coordination.
 		result := a.Authority.Apply(ctx, e)
 		switch result.Outcome {
 		case coordination.Failed:
-			if err := a.outage(ctx, told); err != nil {
+			if err := a.waitDuringOutage(ctx, told); err != nil {
 				return result, errors.Join(err, result.Err)
 			}
 			continue
 		case coordination.Applied, coordination.AlreadyApplied:
-			a.sent = append(a.sent, sent{e, result.ReceiptText})
-			return result, a.note(acknowledged(Operation, e, result))
+			a.sent = append(a.sent, sentOperation{e, result.ReceiptText})
+			return result, a.appendToLedger(acknowledgedEntry(Operation, e, result))
 		}
 		// A refusal has no receipt; the id is free, but an attempt has one id.
-		a.sent = append(a.sent, sent{envelope: e})
+		a.sent = append(a.sent, sentOperation{envelope: e})
 		return result, nil
 	}
 }
 
-func acknowledged(kind Kind, e coordination.Envelope, r coordination.Result) Entry {
+func acknowledgedEntry(kind Kind, e coordination.Envelope, r coordination.Result) Entry {
 	return Entry{Kind: kind, TodoID: e.Command.TodoID, Operation: e.OperationID, Command: string(e.Command.Type),
 		LeaseID: r.Receipt.LeaseID, LeaseEpoch: r.Receipt.LeaseEpoch, Receipt: authority.DigestOf(r.ReceiptText).String()}
 }
 
-// take claims or reclaims a Todo and works on it.
-func (a *Agent) take(ctx context.Context, todo coordination.Todo) error {
+// claimAndWork claims or reclaims a Todo and works on it.
+func (a *Agent) claimAndWork(ctx context.Context, todo coordination.Todo) error {
 	c := coordination.Command{Type: coordination.ClaimWork, TodoID: todo.ID, ExpectedRevision: &todo.Revision,
 		Preconditions: canonical.Map{}, TTLSeconds: a.TTLSeconds, Scopes: []string{"canary/" + todo.ID}}
 	if todo.Lease.ID != "" {
@@ -159,41 +159,41 @@ func (a *Agent) take(ctx context.Context, todo coordination.Todo) error {
 		return err
 	}
 	if result.Refusal != nil {
-		return a.note(Entry{Kind: TakenFirst, TodoID: todo.ID})
+		return a.appendToLedger(Entry{Kind: TakenFirst, TodoID: todo.ID})
 	}
-	return a.perform(ctx, result.Receipt)
+	return a.performSteps(ctx, result.Receipt)
 }
 
-// perform performs what is left of a Todo, one effect after another, each only under a
+// performSteps performs what is left of a Todo, one effect after another, each only under a
 // fence that is in force for longer than the effect takes.
-func (a *Agent) perform(ctx context.Context, lease coordination.Receipt) error {
-	step, err := a.Ledger.performed(lease.TodoID)
+func (a *Agent) performSteps(ctx context.Context, lease coordination.Receipt) error {
+	step, err := a.Ledger.countPerformedSteps(lease.TodoID)
 	if err != nil {
 		return err
 	}
 	for ; step < a.Steps; step++ {
-		held, err := a.keep(ctx, &lease)
+		held, err := a.renewIfNeeded(ctx, &lease)
 		if err != nil || !held {
 			return err
 		}
-		if err := a.note(Entry{Kind: Effect, TodoID: lease.TodoID, Step: step, LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch}); err != nil {
+		if err := a.appendToLedger(Entry{Kind: Effect, TodoID: lease.TodoID, Step: step, LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch}); err != nil {
 			return err
 		}
-		if err := a.rest(ctx, lease); err != nil {
+		if err := a.waitAfterStep(ctx, lease); err != nil {
 			return err
 		}
 	}
-	return a.complete(ctx, lease)
+	return a.completeTodo(ctx, lease)
 }
 
-// rest is the time an effect takes; a sleepy agent oversleeps once.
-func (a *Agent) rest(ctx context.Context, lease coordination.Receipt) error {
+// waitAfterStep is the time an effect takes; a sleepy agent oversleeps once.
+func (a *Agent) waitAfterStep(ctx context.Context, lease coordination.Receipt) error {
 	if a.Habit != Sleepy {
 		return a.Wait(ctx, a.Pace)
 	}
 	a.Habit = Steady
 	for {
-		todo, err := a.look(ctx, lease.TodoID)
+		todo, err := a.readTodoWithRetry(ctx, lease.TodoID)
 		if err != nil || todo.Watermark > lease.LeaseEpoch {
 			return err
 		}
@@ -203,47 +203,47 @@ func (a *Agent) rest(ctx context.Context, lease coordination.Receipt) error {
 	}
 }
 
-// keep renews a lease that ends soon. Without proof that it is in force there is no
+// renewIfNeeded renews a lease that ends soon. Without proof that it is in force there is no
 // effect: the agent stops and says so.
-func (a *Agent) keep(ctx context.Context, lease *coordination.Receipt) (held bool, err error) {
+func (a *Agent) renewIfNeeded(ctx context.Context, lease *coordination.Receipt) (held bool, err error) {
 	half := time.Duration(a.TTLSeconds) * time.Second / 2
-	for !a.lasts(*lease, half) {
+	for !a.leaseOutlasts(*lease, half) {
 		result, err := a.send(ctx, coordination.Command{Type: coordination.RenewWork, TodoID: lease.TodoID, LeaseID: lease.LeaseID,
 			LeaseEpoch: lease.LeaseEpoch, TTLSeconds: a.TTLSeconds})
 		if err != nil {
 			return false, err
 		}
 		if result.Refusal != nil {
-			return false, a.lost(*lease)
+			return false, a.recordLostLease(*lease)
 		}
 		*lease = result.Receipt
 	}
 	return true, nil
 }
 
-func (a *Agent) lasts(lease coordination.Receipt, d time.Duration) bool {
+func (a *Agent) leaseOutlasts(lease coordination.Receipt, d time.Duration) bool {
 	end, ok := lease.ExpiresAt.Time()
 	return ok && end.Sub(a.Authority.Clock()) > d
 }
 
-func (a *Agent) lost(lease coordination.Receipt) error {
-	return a.note(Entry{Kind: FenceLost, TodoID: lease.TodoID, LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch})
+func (a *Agent) recordLostLease(lease coordination.Receipt) error {
+	return a.appendToLedger(Entry{Kind: FenceLost, TodoID: lease.TodoID, LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch})
 }
 
-func (a *Agent) complete(ctx context.Context, lease coordination.Receipt) error {
-	if held, err := a.keep(ctx, &lease); err != nil || !held {
+func (a *Agent) completeTodo(ctx context.Context, lease coordination.Receipt) error {
+	if held, err := a.renewIfNeeded(ctx, &lease); err != nil || !held {
 		return err
 	}
 	result, err := a.send(ctx, coordination.Command{Type: coordination.CompleteWork, TodoID: lease.TodoID, LeaseID: lease.LeaseID,
 		LeaseEpoch: lease.LeaseEpoch, NoFollowup: true, Successors: []string{}})
 	if err == nil && result.Refusal != nil {
-		return a.lost(lease)
+		return a.recordLostLease(lease)
 	}
 	return err
 }
 
-// replays asks for every acknowledged operation again: the receipt must be the one it got.
-func (a *Agent) replays(ctx context.Context) error {
+// replayOperations asks for every acknowledged operation again: the receipt must be the one it got.
+func (a *Agent) replayOperations(ctx context.Context) error {
 	for _, s := range a.sent {
 		if s.receipt == nil {
 			continue
@@ -252,7 +252,7 @@ func (a *Agent) replays(ctx context.Context) error {
 		if result.Outcome != coordination.AlreadyApplied || string(result.ReceiptText) != string(s.receipt) {
 			return fmt.Errorf("operation %s, asked again, got %s", s.envelope.OperationID, result.Outcome)
 		}
-		if err := a.note(acknowledged(Replayed, s.envelope, result)); err != nil {
+		if err := a.appendToLedger(acknowledgedEntry(Replayed, s.envelope, result)); err != nil {
 			return err
 		}
 	}

@@ -18,10 +18,10 @@ import (
 // all of a Todo outlives the lease it began with.
 const (
 	// Steps are the effects of each Todo.
-	Steps      = 3
-	ttlSeconds = 2
-	pace       = 750 * time.Millisecond
-	patience   = 3 * time.Minute
+	Steps        = 3
+	ttlSeconds   = 2
+	stepDuration = 750 * time.Millisecond
+	runTimeout   = 3 * time.Minute
 )
 
 // Arm is a Goal in a store, ready for its agents.
@@ -54,27 +54,27 @@ type Errand struct {
 // Fly creates Todos, sets two agents on them and judges what they did. run is in every
 // operation id.
 func (a Arm) Fly(ctx context.Context, run string, todos int) (Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	plan, err := a.plan(ctx, run, todos)
+	plan, err := a.createTodos(ctx, run, todos)
 	if err != nil {
 		return Report{}, err
 	}
 	ledger := Ledger{Path: filepath.Join(a.Dir, run+".jsonl")}
-	if err := a.work(ctx, plan, ledger); err != nil {
+	if err := a.runAgents(ctx, plan, ledger); err != nil {
 		return Report{}, err
 	}
 	entries, err := ledger.Entries()
 	if err != nil {
 		return Report{}, err
 	}
-	history, err := a.history(ctx)
+	history, err := a.readHistory(ctx)
 	return Judge(plan, entries, history, Expect{Outage: a.Server != nil}), err
 }
 
-// plan creates the Todos that the agents share.
-func (a Arm) plan(ctx context.Context, run string, todos int) (plan Plan, err error) {
-	plan = Plan{Run: run, Goal: a.Goal, Steps: Steps, Pace: pace, TTLSeconds: ttlSeconds}
+// createTodos creates the Todos that the agents share.
+func (a Arm) createTodos(ctx context.Context, run string, todos int) (plan Plan, err error) {
+	plan = Plan{Run: run, Goal: a.Goal, Steps: Steps, Pace: stepDuration, TTLSeconds: ttlSeconds}
 	store, err := a.Open(ctx)
 	if err != nil {
 		return plan, err
@@ -95,8 +95,8 @@ func (a Arm) plan(ctx context.Context, run string, todos int) (plan Plan, err er
 	return plan, nil
 }
 
-// work lets two processes work, and stops the server in the middle.
-func (a Arm) work(ctx context.Context, plan Plan, ledger Ledger) error {
+// runAgents lets two processes work, and stops the server in the middle.
+func (a Arm) runAgents(ctx context.Context, plan Plan, ledger Ledger) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // an agent that is left alone is killed with its context
 	ended := make(chan error, 2)
@@ -104,24 +104,24 @@ func (a Arm) work(ctx context.Context, plan Plan, ledger Ledger) error {
 		go func() { ended <- a.Agent(ctx, Errand{Plan: plan, Name: name, Habit: habit, Ledger: ledger.Path}) }()
 	}
 	if a.Server != nil {
-		if err := a.outage(ctx, ledger); err != nil {
+		if err := a.simulateOutage(ctx, ledger); err != nil {
 			return err
 		}
 	}
 	return errors.Join(<-ended, <-ended)
 }
 
-// outage stops the server once an effect was performed, and starts it again when an agent
+// simulateOutage stops the server once an effect was performed, and starts it again when an agent
 // has met the silence.
-func (a Arm) outage(ctx context.Context, ledger Ledger) error {
-	if err := ledger.await(ctx, Effect); err != nil {
+func (a Arm) simulateOutage(ctx context.Context, ledger Ledger) error {
+	if err := ledger.waitForEntry(ctx, Effect); err != nil {
 		return err
 	}
 	a.Server.Stop()
-	return errors.Join(ledger.await(ctx, Unreachable), a.Server.Start())
+	return errors.Join(ledger.waitForEntry(ctx, Unreachable), a.Server.Start())
 }
 
-func (l Ledger) await(ctx context.Context, kind Kind) error {
+func (l Ledger) waitForEntry(ctx context.Context, kind Kind) error {
 	for {
 		entries, err := l.Entries()
 		if err != nil {
@@ -132,14 +132,14 @@ func (l Ledger) await(ctx context.Context, kind Kind) error {
 				return nil
 			}
 		}
-		if err := lockfile.Pause(ctx, pace/10); err != nil {
+		if err := lockfile.Pause(ctx, stepDuration/10); err != nil {
 			return err
 		}
 	}
 }
 
-// history reads every transaction of the store.
-func (a Arm) history(ctx context.Context) (all []authority.Transaction, err error) {
+// readHistory reads every transaction of the store.
+func (a Arm) readHistory(ctx context.Context) (all []authority.Transaction, err error) {
 	store, err := a.Open(ctx)
 	if err != nil {
 		return nil, err

@@ -40,27 +40,27 @@ const (
 // Expect is what has to come up for a verdict of Proved.
 type Expect struct{ Outage bool }
 
-type fenceKey struct {
+type leaseKey struct {
 	todo, lease string
 	epoch       int64
 }
 
-type trial struct {
-	plan     Plan
-	report   Report
-	until    map[fenceKey]time.Time // how long each lease was in force at most
-	owner    map[fenceKey]string    // whose it was
-	receipts map[string]string      // by operation id, the digest of its receipt
-	done     map[string]int         // completions by Todo
-	epochs   map[string]int64       // newest fence of an effect so far, by Todo
-	steps    map[string][]int       // steps performed, by Todo, in order
-	agents   map[string]bool
+type checker struct {
+	plan        Plan
+	report      Report
+	expiry      map[leaseKey]time.Time // how long each lease was in force at most
+	owner       map[leaseKey]string    // whose it was
+	receipts    map[string]string      // by operation id, the digest of its receipt
+	completions map[string]int         // completions by Todo
+	epochs      map[string]int64       // newest fence of an effect so far, by Todo
+	steps       map[string][]int       // steps performed, by Todo, in order
+	agents      map[string]bool
 }
 
 // Judge holds ledger and history against each other. The history is every transaction of
 // the store.
 func Judge(plan Plan, ledger []Entry, history []authority.Transaction, expect Expect) Report {
-	t := &trial{plan: plan, until: map[fenceKey]time.Time{}, owner: map[fenceKey]string{}, receipts: map[string]string{}, done: map[string]int{},
+	t := &checker{plan: plan, expiry: map[leaseKey]time.Time{}, owner: map[leaseKey]string{}, receipts: map[string]string{}, completions: map[string]int{},
 		epochs: map[string]int64{}, steps: map[string][]int{}, agents: map[string]bool{}}
 	for _, row := range history {
 		t.readRow(row)
@@ -68,27 +68,27 @@ func Judge(plan Plan, ledger []Entry, history []authority.Transaction, expect Ex
 	for _, e := range ledger {
 		t.readEntry(e)
 	}
-	t.close(expect)
+	t.finishReport(expect)
 	return t.report
 }
 
-func (t *trial) fault(format string, args ...any) {
+func (t *checker) addFault(format string, args ...any) {
 	t.report.Faults = append(t.report.Faults, fmt.Sprintf(format, args...))
 }
 
-func (t *trial) readRow(row authority.Transaction) {
+func (t *checker) readRow(row authority.Transaction) {
 	for text := range canonical.Elements(row.Receipts) {
 		r, err := coordination.ParseReceipt(text)
 		if err != nil || !slices.Contains(t.plan.Todos, r.TodoID) {
 			continue // of LoopX, or of other work on the Goal
 		}
 		if _, twice := t.receipts[r.OperationID]; twice {
-			t.fault("operation %s has two receipts", r.OperationID)
+			t.addFault("operation %s has two receipts", r.OperationID)
 		}
 		t.receipts[r.OperationID] = authority.DigestOf(text).String()
-		key := fenceKey{r.TodoID, r.LeaseID, r.LeaseEpoch}
+		key := leaseKey{r.TodoID, r.LeaseID, r.LeaseEpoch}
 		if end, ok := r.ExpiresAt.Time(); ok {
-			t.until[key], t.owner[key] = end, r.Actor.AgentID
+			t.expiry[key], t.owner[key] = end, r.Actor.AgentID
 		}
 		switch r.Command {
 		case coordination.RenewWork:
@@ -96,12 +96,12 @@ func (t *trial) readRow(row authority.Transaction) {
 		case coordination.ReclaimWork:
 			t.report.Reclaims++
 		case coordination.CompleteWork:
-			t.done[r.TodoID]++
+			t.completions[r.TodoID]++
 		}
 	}
 }
 
-func (t *trial) readEntry(e Entry) {
+func (t *checker) readEntry(e Entry) {
 	t.agents[e.Agent] = true
 	switch e.Kind {
 	case Effect:
@@ -113,7 +113,7 @@ func (t *trial) readEntry(e Entry) {
 			t.report.Replays++
 		}
 		if t.receipts[e.Operation] != e.Receipt {
-			t.fault("operation %s was acknowledged (%s), and the history does not have that receipt", e.Operation, e.Kind)
+			t.addFault("operation %s was acknowledged (%s), and the history does not have that receipt", e.Operation, e.Kind)
 		}
 	case FenceLost:
 		t.report.FencesLost++
@@ -124,41 +124,41 @@ func (t *trial) readEntry(e Entry) {
 	}
 }
 
-func (t *trial) readEffect(e Entry) {
+func (t *checker) readEffect(e Entry) {
 	t.report.Effects++
-	key := fenceKey{e.TodoID, e.LeaseID, e.LeaseEpoch}
-	end, known := t.until[key]
+	key := leaseKey{e.TodoID, e.LeaseID, e.LeaseEpoch}
+	end, known := t.expiry[key]
 	switch {
 	case !known || t.owner[key] != e.Agent:
-		t.fault("effect %d of %s has a fence that %s never had", e.Step, e.TodoID, e.Agent)
+		t.addFault("effect %d of %s has a fence that %s never had", e.Step, e.TodoID, e.Agent)
 	case !e.At.Before(end):
-		t.fault("effect %d of %s came after the end of its lease", e.Step, e.TodoID)
+		t.addFault("effect %d of %s came after the end of its lease", e.Step, e.TodoID)
 	case e.LeaseEpoch < t.epochs[e.TodoID]:
-		t.fault("effect %d of %s came under epoch %d after one under epoch %d", e.Step, e.TodoID, e.LeaseEpoch, t.epochs[e.TodoID])
+		t.addFault("effect %d of %s came under epoch %d after one under epoch %d", e.Step, e.TodoID, e.LeaseEpoch, t.epochs[e.TodoID])
 	}
 	t.epochs[e.TodoID] = max(t.epochs[e.TodoID], e.LeaseEpoch)
 	t.steps[e.TodoID] = append(t.steps[e.TodoID], e.Step)
 }
 
-// close counts what must be whole, and names what did not come up.
-func (t *trial) close(expect Expect) {
+// finishReport counts what must be whole, and names what did not come up.
+func (t *checker) finishReport(expect Expect) {
 	whole := make([]int, t.plan.Steps)
 	for i := range whole {
 		whole[i] = i
 	}
 	for _, todo := range t.plan.Todos {
-		if t.done[todo] != 1 {
-			t.fault("%s was completed %d times", todo, t.done[todo])
+		if t.completions[todo] != 1 {
+			t.addFault("%s was completed %d times", todo, t.completions[todo])
 		}
 		if !slices.Equal(t.steps[todo], whole) {
-			t.fault("%s has the effects %v and should have %v", todo, t.steps[todo], whole)
+			t.addFault("%s has the effects %v and should have %v", todo, t.steps[todo], whole)
 		}
-		t.report.Todos += t.done[todo]
+		t.report.Todos += t.completions[todo]
 	}
 	r := &t.report
 	r.Agents = len(t.agents)
 	if r.Replays != r.Operations {
-		t.fault("%d operations were acknowledged, %d were asked for again", r.Operations, r.Replays)
+		t.addFault("%d operations were acknowledged, %d were asked for again", r.Operations, r.Replays)
 	}
 	for _, lived := range []struct {
 		what string

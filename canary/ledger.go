@@ -78,8 +78,8 @@ func (l Ledger) Entries() ([]Entry, error) {
 	return all, nil
 }
 
-// performed is how many steps of a Todo were performed, by whomever.
-func (l Ledger) performed(todo string) (int, error) {
+// countPerformedSteps is how many steps of a Todo were performed, by whomever.
+func (l Ledger) countPerformedSteps(todo string) (int, error) {
 	all, err := l.Entries()
 	n := 0
 	for _, e := range all {

@@ -40,24 +40,24 @@ func OpenArchive(path string) (*Archive, error) {
 		err = &fs.PathError{Op: "open", Path: path, Err: errors.New("not a regular file")}
 	}
 	if err != nil {
-		return nil, unreadable("open", "", err)
+		return nil, wrapReadError("open", "", err)
 	}
 	file, err := system.Open(path)
 	if err != nil {
-		return nil, unreadable("open", "", err)
+		return nil, wrapReadError("open", "", err)
 	}
 	a := &Archive{content: file, closer: file}
-	if err := a.open(); err != nil {
+	if err := a.verifyHeader(); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return a, nil
 }
 
-// open proves the first line.
-func (a *Archive) open() error {
-	w := &walk{verb: "open", lines: a.lines()}
-	w.next = w.lines.parse
-	err := w.takeHeader()
+// verifyHeader proves the first line.
+func (a *Archive) verifyHeader() error {
+	w := &verifier{verb: "open", lines: a.newLineReader()}
+	w.next = w.lines.parseNext
+	err := w.verifyHeader()
 	a.header = w.header
 	return err
 }
@@ -101,7 +101,7 @@ func (a *Archive) Audit(ctx context.Context, from *authority.Bookmark, visit fun
 }
 
 func (a *Archive) audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (Seal, error) {
-	w, err := newWalk(a, from, visit)
+	w, err := newVerifier(a, from, visit)
 	if err == nil {
 		err = w.run(ctx)
 	}
@@ -111,7 +111,7 @@ func (a *Archive) audit(ctx context.Context, from *authority.Bookmark, visit fun
 	return Seal{Header: w.header, SHA256: w.digest, Lineage: w.lineage()}, nil
 }
 
-func (a *Archive) lines() *lineReader {
+func (a *Archive) newLineReader() *lineReader {
 	return &lineReader{in: bufio.NewReaderSize(io.NewSectionReader(a.content, 0, math.MaxInt64), 64<<10)}
 }
 
@@ -134,7 +134,7 @@ func (r *lineReader) next() ([]byte, error) {
 		r.bytes += int64(len(piece))
 		switch {
 		case len(bytes.TrimSuffix(r.line, []byte{'\n'})) > maxLine:
-			return nil, violation("", fmt.Sprintf("the line is longer than %d bytes", maxLine))
+			return nil, formatViolation("", fmt.Sprintf("the line is longer than %d bytes", maxLine))
 		case err == nil:
 			return r.line[:len(r.line)-1], nil
 		case errors.Is(err, bufio.ErrBufferFull):
@@ -142,7 +142,7 @@ func (r *lineReader) next() ([]byte, error) {
 		case errors.Is(err, io.EOF) && len(r.line) == 0:
 			return nil, io.EOF
 		case errors.Is(err, io.EOF):
-			return nil, violation("", "the archive is cut short: the last line has no line feed")
+			return nil, formatViolation("", "the archive is cut short: the last line has no line feed")
 		}
 		return nil, err
 	}

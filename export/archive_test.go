@@ -23,10 +23,10 @@ const journal = "goal-file-v1/runtime/authority/file-v0/authority-store-090edaf8
 // TestSameBytesAsLoopX writes each history again and compares with LoopX's archive.
 func TestSameBytesAsLoopX(t *testing.T) {
 	for name, s := range map[string]*source{
-		"archive-goal-file-v1": replayed(t, journal),
-		"archive-traps-file":   scanned(t, "archive-traps-file", "goal-traps-～😀", authority.KindFile, "file:99aa8302c78b4339b162253303119a61"),
+		"archive-goal-file-v1": sourceFromJournal(t, journal),
+		"archive-traps-file":   sourceFromScan(t, "archive-traps-file", "goal-traps-～😀", authority.KindFile, "file:99aa8302c78b4339b162253303119a61"),
 		"archive-traps-sqlite": trapsSQLite(t),
-		"archive-tampered":     tiny(t),
+		"archive-tampered":     tinySource(t),
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := fixture.Read(t, name, "archive.jsonl")
@@ -73,7 +73,7 @@ func alone(t *testing.T, path string) {
 // TestLoopXArchivesProve reads LoopX's archives and compares each row with the
 // history they were made of.
 func TestLoopXArchivesProve(t *testing.T) {
-	for name, s := range map[string]*source{"archive-goal-file-v1": replayed(t, journal), "archive-traps-sqlite": trapsSQLite(t)} {
+	for name, s := range map[string]*source{"archive-goal-file-v1": sourceFromJournal(t, journal), "archive-traps-sqlite": trapsSQLite(t)} {
 		t.Run(name, func(t *testing.T) {
 			path := fixture.Path(t, name, "archive.jsonl")
 			archive := open(t, path)

@@ -37,47 +37,47 @@ func (e *LineError) Error() string {
 // Unwrap returns the *authority.Error.
 func (e *LineError) Unwrap() error { return e.Refusal }
 
-// defect is a refusal under construction: the place is filled in by the walk or the
+// formatError is a refusal under construction: the place is filled in by the walk or the
 // transcript that meets it.
-type defect authority.Error
+type formatError authority.Error
 
 // Error is that of the error under construction.
-func (d *defect) Error() string { return (*authority.Error)(d).Error() }
+func (d *formatError) Error() string { return (*authority.Error)(d).Error() }
 
-// violation is what a line that breaks the rules of the format comes to.
-func violation(field, detail string) *defect {
-	return &defect{Class: authority.ClassFailed, Reason: authority.ReasonProtocolViolation, Field: field, Detail: detail}
+// formatViolation is what a line that breaks the rules of the format comes to.
+func formatViolation(field, detail string) *formatError {
+	return &formatError{Class: authority.ClassFailed, Reason: authority.ReasonProtocolViolation, Field: field, Detail: detail}
 }
 
-func (d *defect) because(err error) *defect {
+func (d *formatError) withCause(err error) *formatError {
 	d.Err = err
 	return d
 }
 
-// ofJSON says what an error of the canonical package means for a field, empty for a whole line.
-func ofJSON(field string, err error) *defect {
+// jsonViolation says what an error of the canonical package means for a field, empty for a whole line.
+func jsonViolation(field string, err error) *formatError {
 	var depth *canonical.DepthError
 	var delta *canonical.DeltaError
 	switch {
 	case errors.As(err, &depth):
-		d := violation(field, "JSON is nested deeper than LoopX can read back").because(err)
+		d := formatViolation(field, "JSON is nested deeper than LoopX can read back").withCause(err)
 		d.Reason = authority.ReasonDepth
 		return d
 	case errors.As(err, &delta):
-		return violation(field, "the delta does not lead to a state").because(err)
+		return formatViolation(field, "the delta does not lead to a state").withCause(err)
 	}
-	return violation(field, "the line is not JSON that LoopX reads").because(err)
+	return formatViolation(field, "the line is not JSON that LoopX reads").withCause(err)
 }
 
-func (d *defect) at(verb, goal string, line int, cursor authority.Cursor, operation string) error {
+func (d *formatError) toLineError(verb, goal string, line int, cursor authority.Cursor, operation string) error {
 	refusal := authority.Error(*d)
 	refusal.Verb, refusal.Kind, refusal.Goal = verb, KindArchive, goal
 	refusal.Cursor, refusal.OperationID = cursor, operation
 	return &LineError{Line: line, Refusal: &refusal}
 }
 
-// unreadable is an archive whose file gives no answer.
-func unreadable(verb, goal string, err error) error {
+// wrapReadError is an archive whose file gives no answer.
+func wrapReadError(verb, goal string, err error) error {
 	refusal := &authority.Error{
 		Verb: verb, Kind: KindArchive, Goal: goal, Class: authority.ClassUnavailable,
 		Reason: authority.ReasonReadUnavailable, Detail: "the archive could not be read", Err: err,

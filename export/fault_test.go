@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	if path == "" {
 		os.Exit(m.Run())
 	}
-	_, err := export.WriteArchive(context.Background(), path, tiny(child{}))
+	_, err := export.WriteArchive(context.Background(), path, tinySource(child{}))
 	switch {
 	case errors.Is(err, atomicfile.ErrUnsettled):
 		os.Exit(statusUnsettled)
@@ -95,7 +95,7 @@ func whole(t *testing.T, path string) bool {
 // again repeats the export, which either succeeds or finds the archive in place.
 func again(t *testing.T, path string, there bool) {
 	t.Helper()
-	_, err := export.WriteArchive(t.Context(), path, tiny(t))
+	_, err := export.WriteArchive(t.Context(), path, tinySource(t))
 	if _, reason := authority.ReasonOf(err); there && reason != export.ReasonExists || !there && err != nil {
 		t.Errorf("again: %v", err)
 	}

@@ -2,36 +2,36 @@ package export
 
 import "slices"
 
-// parsed is a line as it was read and parsed, and where the reader stood after it.
-type parsed struct {
-	line    *line
-	unread  error // of reading it; io.EOF after the last one
-	invalid error // of parsing it
-	number  int
-	bytes   int64
+// parsedLine is a line as it was read and parsed, and where the reader stood after it.
+type parsedLine struct {
+	line     *line
+	readErr  error // of reading it; io.EOF after the last one
+	parseErr error // of parsing it
+	number   int
+	bytes    int64
 }
 
-func (r *lineReader) parse() parsed {
+func (r *lineReader) parseNext() parsedLine {
 	text, err := r.next()
-	p := parsed{unread: err, number: r.number, bytes: r.bytes}
+	p := parsedLine{readErr: err, number: r.number, bytes: r.bytes}
 	if err == nil {
-		p.line, p.invalid = parseLine(slices.Clone(text))
+		p.line, p.parseErr = parseLine(slices.Clone(text))
 	}
 	return p
 }
 
 // readAhead parses lines on a second core, which is a third of an audit's work. It holds at most
 // two batches. After stop the file is no longer read.
-func (r *lineReader) readAhead() (next func() parsed, stop func()) {
+func (r *lineReader) readAhead() (next func() parsedLine, stop func()) {
 	const batchBytes = 256 << 10
-	batches, stopped := make(chan []parsed), make(chan struct{})
+	batches, stopped := make(chan []parsedLine), make(chan struct{})
 	go func() {
 		defer close(batches)
 		for last := false; !last; {
-			var batch []parsed
+			var batch []parsedLine
 			for start := r.bytes; !last && r.bytes-start < batchBytes; {
-				p := r.parse()
-				batch, last = append(batch, p), p.unread != nil || p.invalid != nil
+				p := r.parseNext()
+				batch, last = append(batch, p), p.readErr != nil || p.parseErr != nil
 			}
 			select {
 			case batches <- batch:
@@ -40,8 +40,8 @@ func (r *lineReader) readAhead() (next func() parsed, stop func()) {
 			}
 		}
 	}()
-	var batch []parsed
-	next = func() parsed {
+	var batch []parsedLine
+	next = func() parsedLine {
 		if len(batch) == 0 {
 			batch = <-batches // the caller stops at the first error, which ends the last batch
 		}

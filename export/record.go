@@ -39,9 +39,9 @@ type Seal struct {
 	Lineage authority.Lineage
 }
 
-// members are the keys of each kind of line, in the order LoopX writes them, without
+// keysByLineKind are the keys of each kind of line, in the order LoopX writes them, without
 // sha256, which is always last.
-var members = map[string][]string{
+var keysByLineKind = map[string][]string{
 	"header": {"kind", "schema_version", "goal_id", "source_provider", "store_identity", "cursor", "provider_revision", "projection_sha256"},
 	"transaction": {
 		"kind", "cursor", "provider_revision", "operation_id", "events", "receipts", "delta", "projection_sha256", "previous_sha256",
@@ -51,60 +51,60 @@ var members = map[string][]string{
 
 // A record is one line about to be written. Its members are given in LoopX's order,
 // each as JSON text; the text is built on the way.
-type record struct{ text []byte }
+type lineEncoder struct{ text []byte }
 
-func (r *record) begin(kind string) {
+func (r *lineEncoder) begin(kind string) {
 	r.text = append(r.text[:0], `{"kind":"`...)
 	r.text = append(append(r.text, kind...), '"')
 }
 
-func (r *record) json(key string, value []byte) {
+func (r *lineEncoder) addJSON(key string, value []byte) {
 	r.text = append(append(append(r.text, `,"`...), key...), `":`...)
 	r.text = append(r.text, value...)
 }
 
-func (r *record) string(key, value string) {
-	r.json(key, nil)
+func (r *lineEncoder) addString(key, value string) {
+	r.addJSON(key, nil)
 	r.text = canonical.AppendString(r.text, value)
 }
 
-func (r *record) end(digest authority.Digest) {
-	r.string("sha256", digest.String())
+func (r *lineEncoder) end(digest authority.Digest) {
+	r.addString("sha256", digest.String())
 	r.text = append(r.text, '}', '\n')
 }
 
-// signature computes the digest of a line: SHA-256 of its members in canonical order.
+// lineHasher computes the digest of a line: SHA-256 of its members in canonical order.
 // They must be given in that order.
-type signature struct {
-	sum   hash.Hash
-	after bool
+type lineHasher struct {
+	sum        hash.Hash
+	hasMembers bool
 	// buffer spares an allocation for each member.
 	buffer [128]byte
 }
 
-func newSignature() *signature { return &signature{sum: sha256.New()} }
+func newLineHasher() *lineHasher { return &lineHasher{sum: sha256.New()} }
 
-// member begins a member in the buffer.
-func (s *signature) member(key string) []byte {
+// beginMember begins a member in the buffer.
+func (s *lineHasher) beginMember(key string) []byte {
 	opening := byte('{')
-	if s.after {
+	if s.hasMembers {
 		opening = ','
 	}
-	s.after = true
+	s.hasMembers = true
 	return append(canonical.AppendString(append(s.buffer[:0], opening), key), ':')
 }
 
-func (s *signature) json(key string, value []byte) {
-	s.sum.Write(s.member(key))
+func (s *lineHasher) addJSON(key string, value []byte) {
+	s.sum.Write(s.beginMember(key))
 	s.sum.Write(value)
 }
 
-func (s *signature) string(key, value string) {
-	s.sum.Write(canonical.AppendString(s.member(key), value))
+func (s *lineHasher) addString(key, value string) {
+	s.sum.Write(canonical.AppendString(s.beginMember(key), value))
 }
 
-func (s *signature) digest() (d authority.Digest) {
-	if !s.after {
+func (s *lineHasher) digest() (d authority.Digest) {
+	if !s.hasMembers {
 		s.sum.Write([]byte{'{'})
 	}
 	s.sum.Write([]byte{'}'})
@@ -112,77 +112,77 @@ func (s *signature) digest() (d authority.Digest) {
 	return d
 }
 
-func (r *record) header(h Header) authority.Digest {
-	s := newSignature()
-	s.string("cursor", h.Cursor.String())
-	s.string("goal_id", h.Goal)
-	s.string("kind", "header")
-	s.string("projection_sha256", h.Projection.String())
-	s.string("provider_revision", string(h.Revision))
-	s.string("schema_version", archiveSchema)
-	s.string("source_provider", string(h.Kind))
-	s.string("store_identity", string(h.Identity))
+func (r *lineEncoder) encodeHeader(h Header) authority.Digest {
+	s := newLineHasher()
+	s.addString("cursor", h.Cursor.String())
+	s.addString("goal_id", h.Goal)
+	s.addString("kind", "header")
+	s.addString("projection_sha256", h.Projection.String())
+	s.addString("provider_revision", string(h.Revision))
+	s.addString("schema_version", archiveSchema)
+	s.addString("source_provider", string(h.Kind))
+	s.addString("store_identity", string(h.Identity))
 	digest := s.digest()
 	r.begin("header")
-	r.string("schema_version", archiveSchema)
-	r.string("goal_id", h.Goal)
-	r.string("source_provider", string(h.Kind))
-	r.string("store_identity", string(h.Identity))
-	r.string("cursor", h.Cursor.String())
-	r.string("provider_revision", string(h.Revision))
-	r.string("projection_sha256", h.Projection.String())
+	r.addString("schema_version", archiveSchema)
+	r.addString("goal_id", h.Goal)
+	r.addString("source_provider", string(h.Kind))
+	r.addString("store_identity", string(h.Identity))
+	r.addString("cursor", h.Cursor.String())
+	r.addString("provider_revision", string(h.Revision))
+	r.addString("projection_sha256", h.Projection.String())
 	r.end(digest)
 	return digest
 }
 
-// transaction writes one row, whose projection it takes as the delta from the row before.
-func (r *record) transaction(row authority.Row, delta canonical.Delta, previous authority.Digest) authority.Digest {
-	s := newSignature()
-	s.string("cursor", row.Cursor.String())
-	s.json("delta", delta.AppendSorted(nil))
-	s.json("events", row.Events)
-	s.string("kind", "transaction")
-	s.string("operation_id", row.OperationID)
-	s.string("previous_sha256", previous.String())
-	s.string("projection_sha256", row.StateDigest.String())
-	s.string("provider_revision", string(row.Revision))
-	s.json("receipts", row.Receipts)
+// encodeTransaction writes one row, whose projection it takes as the delta from the row before.
+func (r *lineEncoder) encodeTransaction(row authority.Row, delta canonical.Delta, previous authority.Digest) authority.Digest {
+	s := newLineHasher()
+	s.addString("cursor", row.Cursor.String())
+	s.addJSON("delta", delta.AppendSorted(nil))
+	s.addJSON("events", row.Events)
+	s.addString("kind", "transaction")
+	s.addString("operation_id", row.OperationID)
+	s.addString("previous_sha256", previous.String())
+	s.addString("projection_sha256", row.StateDigest.String())
+	s.addString("provider_revision", string(row.Revision))
+	s.addJSON("receipts", row.Receipts)
 	digest := s.digest()
 	r.begin("transaction")
-	r.string("cursor", row.Cursor.String())
-	r.string("provider_revision", string(row.Revision))
-	r.string("operation_id", row.OperationID)
-	r.json("events", row.Events)
-	r.json("receipts", row.Receipts)
-	r.json("delta", nil)
+	r.addString("cursor", row.Cursor.String())
+	r.addString("provider_revision", string(row.Revision))
+	r.addString("operation_id", row.OperationID)
+	r.addJSON("events", row.Events)
+	r.addJSON("receipts", row.Receipts)
+	r.addJSON("delta", nil)
 	r.text = delta.AppendBuilt(r.text)
-	r.string("projection_sha256", row.StateDigest.String())
-	r.string("previous_sha256", previous.String())
+	r.addString("projection_sha256", row.StateDigest.String())
+	r.addString("previous_sha256", previous.String())
 	r.end(digest)
 	return digest
 }
 
-func (r *record) seal(h Header, previous authority.Digest) authority.Digest {
-	s := newSignature()
-	s.string("cursor", h.Cursor.String())
-	s.string("kind", "seal")
-	s.string("previous_sha256", previous.String())
-	s.string("projection_sha256", h.Projection.String())
+func (r *lineEncoder) encodeSeal(h Header, previous authority.Digest) authority.Digest {
+	s := newLineHasher()
+	s.addString("cursor", h.Cursor.String())
+	s.addString("kind", "seal")
+	s.addString("previous_sha256", previous.String())
+	s.addString("projection_sha256", h.Projection.String())
 	digest := s.digest()
 	r.begin("seal")
-	r.string("cursor", h.Cursor.String())
-	r.string("projection_sha256", h.Projection.String())
-	r.string("previous_sha256", previous.String())
+	r.addString("cursor", h.Cursor.String())
+	r.addString("projection_sha256", h.Projection.String())
+	r.addString("previous_sha256", previous.String())
 	r.end(digest)
 	return digest
 }
 
-// revisionFault says why a row cannot have the revision it claims, "" when it can.
+// revisionProblem says why a row cannot have the revision it claims, "" when it can.
 // Which part of a revision is determined depends on the kind of store: a file store's
 // is a digest of the row and of the revision before, and NoKV's of the tenant too, whom a
 // header does not name; SQLite's counts, and PostgreSQL's
 // counts in a column of its own that a rotation of the identity leaves alone.
-func revisionFault(h Header, tenant string, previous authority.Revision, t authority.Transaction) string {
+func revisionProblem(h Header, tenant string, previous authority.Revision, t authority.Transaction) string {
 	switch h.Kind {
 	case authority.KindFile, authority.KindNoKV:
 		unknown := h.Kind == authority.KindNoKV && tenant == ""
@@ -213,24 +213,24 @@ func digestRevision(h Header, tenant string, previous authority.Revision, t auth
 	if previous != "" {
 		before = canonical.AppendString(nil, string(previous))
 	}
-	s := newSignature()
-	s.string("goal_id", h.Goal)
-	s.json("previous_provider_revision", before)
+	s := newLineHasher()
+	s.addString("goal_id", h.Goal)
+	s.addJSON("previous_provider_revision", before)
 	if h.Kind == authority.KindNoKV {
-		s.string("provider", string(h.Kind))
-		s.json("storage_generation", []byte(t.Cursor.String()))
+		s.addString("provider", string(h.Kind))
+		s.addJSON("storage_generation", []byte(t.Cursor.String()))
 	}
-	s.string("store_identity", string(h.Identity))
+	s.addString("store_identity", string(h.Identity))
 	if h.Kind == authority.KindNoKV {
-		s.string("tenant_id", tenant)
+		s.addString("tenant_id", tenant)
 	}
-	row := &signature{sum: s.sum}
-	s.json("transaction", nil)
-	row.string("cursor", t.Cursor.String())
-	row.json("events", t.Events)
-	row.string("operation_id", t.OperationID)
-	row.json("projection", t.Projection)
-	row.json("receipts", t.Receipts)
+	row := &lineHasher{sum: s.sum}
+	s.addJSON("transaction", nil)
+	row.addString("cursor", t.Cursor.String())
+	row.addJSON("events", t.Events)
+	row.addString("operation_id", t.OperationID)
+	row.addJSON("projection", t.Projection)
+	row.addJSON("receipts", t.Receipts)
 	s.sum.Write([]byte{'}'})
 	return authority.Revision(fmt.Sprintf("%s:%s:%s", h.Kind, t.Cursor, s.digest().String()[:24]))
 }

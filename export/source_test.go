@@ -59,8 +59,8 @@ func (s *source) Audit(ctx context.Context, _ *authority.Bookmark, visit func(au
 	return lineage, nil
 }
 
-// scanned is a fixture's rows.jsonl: rows as LoopX's own scan gave them.
-func scanned(t testing.TB, name, goal string, kind authority.Kind, identity authority.Identity) *source {
+// sourceFromScan is a fixture's rows.jsonl: rows as LoopX's own scan gave them.
+func sourceFromScan(t testing.TB, name, goal string, kind authority.Kind, identity authority.Identity) *source {
 	t.Helper()
 	type answer struct {
 		Cursor     string          `json:"cursor"`
@@ -84,9 +84,9 @@ func rowOf(t authority.Transaction) authority.Row {
 	return authority.Row{Transaction: t, StateDigest: authority.DigestOf(t.Projection)}
 }
 
-// replayed reads a file journal in format v1 a second, naive way: encoding/json,
+// sourceFromJournal reads a file journal in format v1 a second, naive way: encoding/json,
 // maps and slices.
-func replayed(t testing.TB, elem ...string) *source {
+func sourceFromJournal(t testing.TB, elem ...string) *source {
 	t.Helper()
 	var document struct {
 		Goal      string             `json:"goal_id"`
@@ -150,11 +150,11 @@ func (o operation) apply(state map[string]any) {
 	}
 }
 
-// tiny is the history of four transactions behind the fixture archive-tampered.
-func tiny(t testing.TB) *source {
-	return scanned(t, "archive-tampered", "goal-tiny", authority.KindFile, "file:964bd2d8438e4553b74f3bf6cffd2513")
+// tinySource is the history of four transactions behind the fixture archive-tampered.
+func tinySource(t testing.TB) *source {
+	return sourceFromScan(t, "archive-tampered", "goal-tiny", authority.KindFile, "file:964bd2d8438e4553b74f3bf6cffd2513")
 }
 
 func trapsSQLite(t testing.TB) *source {
-	return scanned(t, "archive-traps-sqlite", "goal-traps-～😀", authority.KindSQLite, "sqlite:6c8276c4e5dc4980aca7ab8ed17fcd12")
+	return sourceFromScan(t, "archive-traps-sqlite", "goal-traps-～😀", authority.KindSQLite, "sqlite:6c8276c4e5dc4980aca7ab8ed17fcd12")
 }

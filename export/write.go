@@ -41,28 +41,28 @@ func WriteArchive(ctx context.Context, path string, source Source) (Seal, error)
 		if err == nil {
 			err = fs.ErrExist
 		}
-		return Seal{}, unwritten(source, err)
+		return Seal{}, wrapWriteError(source, err)
 	}
-	header, err := capture(ctx, source)
+	header, err := headerFromSource(ctx, source)
 	if err != nil {
 		return Seal{}, err
 	}
-	staged, seal, err := stage(ctx, path, source, header)
+	staged, seal, err := writeAndVerifyTemp(ctx, path, source, header)
 	if err != nil {
 		if ctx.Err() != nil {
 			return Seal{}, err
 		}
-		return Seal{}, unwritten(source, err)
+		return Seal{}, wrapWriteError(source, err)
 	}
 	if err := atomicfile.Move(staged, path); err != nil {
-		return Seal{}, unwritten(source, errors.Join(err, discard(staged)))
+		return Seal{}, wrapWriteError(source, errors.Join(err, removeTemp(staged)))
 	}
 	return seal, nil
 }
 
-// stage writes the archive to a temporary file beside path and reads it back. There is none after an error.
-func stage(ctx context.Context, path string, source Source, header Header) (staged string, seal Seal, err error) {
-	t := &transcript{header: header, projection: authority.Canonical("{}")}
+// writeAndVerifyTemp writes the archive to a temporary file beside path and reads it back. There is none after an error.
+func writeAndVerifyTemp(ctx context.Context, path string, source Source, header Header) (staged string, seal Seal, err error) {
+	t := &archiveWriter{header: header, projection: authority.Canonical("{}")}
 	if staged, err = atomicfile.Stage(path+".partial", 0o600, func(out io.Writer) error { return t.write(ctx, out, source) }); err != nil {
 		return "", Seal{}, err
 	}
@@ -70,13 +70,13 @@ func stage(ctx context.Context, path string, source Source, header Header) (stag
 		err = fmt.Errorf("the seal is %s, written was %s", seal.SHA256, t.digest)
 	}
 	if err != nil {
-		return "", Seal{}, errors.Join(fmt.Errorf("read back: %w", err), discard(staged))
+		return "", Seal{}, errors.Join(fmt.Errorf("read back: %w", err), removeTemp(staged))
 	}
 	return staged, seal, nil
 }
 
-// capture pins the head.
-func capture(ctx context.Context, source Source) (Header, error) {
+// headerFromSource pins the head.
+func headerFromSource(ctx context.Context, source Source) (Header, error) {
 	head, err := source.Load(ctx)
 	if err != nil {
 		return Header{}, err
@@ -88,17 +88,17 @@ func capture(ctx context.Context, source Source) (Header, error) {
 	}, err
 }
 
-// discard removes what was staged; a move that succeeded left nothing.
-func discard(staged string) error {
+// removeTemp removes what was staged; a move that succeeded left nothing.
+func removeTemp(staged string) error {
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return faultio.Remove(staged)
 }
 
-// unwritten is the refusal for an archive that could not be written. Refusals of the
+// wrapWriteError is the refusal for an archive that could not be written. Refusals of the
 // source and of a record keep their own words.
-func unwritten(source Source, err error) error {
+func wrapWriteError(source Source, err error) error {
 	var refusal *authority.Error
 	if errors.As(err, &refusal) {
 		return err
@@ -116,7 +116,7 @@ func unwritten(source Source, err error) error {
 	return refusal
 }
 
-type transcript struct {
+type archiveWriter struct {
 	header     Header
 	out        io.Writer
 	lines      int
@@ -125,16 +125,16 @@ type transcript struct {
 	revision   authority.Revision
 	state      authority.Digest
 	projection authority.Canonical
-	record     record
+	encoder    lineEncoder
 }
 
-func (t *transcript) write(ctx context.Context, out io.Writer, source Source) error {
+func (t *archiveWriter) write(ctx context.Context, out io.Writer, source Source) error {
 	t.out = out
-	t.digest = t.record.header(t.header)
-	if err := t.put(); err != nil {
+	t.digest = t.encoder.encodeHeader(t.header)
+	if err := t.writeLine(); err != nil {
 		return err
 	}
-	if _, err := source.Audit(ctx, nil, t.row); err != nil {
+	if _, err := source.Audit(ctx, nil, t.writeRow); err != nil {
 		return err
 	}
 	identity, err := source.Identity(ctx)
@@ -142,46 +142,46 @@ func (t *transcript) write(ctx context.Context, out io.Writer, source Source) er
 		return err
 	}
 	if identity != t.header.Identity || t.revision != t.header.Revision || t.state != t.header.Projection {
-		d := violation("", "the source's history changed while it was read")
+		d := formatViolation("", "the source's history changed while it was read")
 		d.Reason = authority.ReasonRewritten
-		return t.refuse(d, t.header.Cursor, "")
+		return t.wrapError(d, t.header.Cursor, "")
 	}
-	t.digest = t.record.seal(t.header, t.digest)
-	return t.put()
+	t.digest = t.encoder.encodeSeal(t.header, t.digest)
+	return t.writeLine()
 }
 
-func (t *transcript) row(row authority.Row) error {
+func (t *archiveWriter) writeRow(row authority.Row) error {
 	if row.Cursor > t.header.Cursor {
 		return nil
 	}
 	if row.Cursor != t.cursor+1 {
-		return t.refuse(violation("cursor", fmt.Sprintf("cursor %s after %s", row.Cursor, t.cursor)), row.Cursor, row.OperationID)
+		return t.wrapError(formatViolation("cursor", fmt.Sprintf("cursor %s after %s", row.Cursor, t.cursor)), row.Cursor, row.OperationID)
 	}
-	if !belongsTo(row.Projection, t.header.Goal) {
-		d := violation("projection.goal_id", "the state does not name this Goal, and LoopX then takes no archive")
-		return t.refuse(d, row.Cursor, row.OperationID)
+	if !stateBelongsToGoal(row.Projection, t.header.Goal) {
+		d := formatViolation("projection.goal_id", "the state does not name this Goal, and LoopX then takes no archive")
+		return t.wrapError(d, row.Cursor, row.OperationID)
 	}
 	delta, err := canonical.Diff(t.projection, row.Projection)
 	if err != nil {
-		return t.refuse(ofJSON("projection", err), row.Cursor, row.OperationID)
+		return t.wrapError(jsonViolation("projection", err), row.Cursor, row.OperationID)
 	}
-	t.digest = t.record.transaction(row, delta, t.digest)
-	if len(t.record.text) > maxLine {
-		d := violation("", fmt.Sprintf("the line would be longer than %d bytes", maxLine))
+	t.digest = t.encoder.encodeTransaction(row, delta, t.digest)
+	if len(t.encoder.text) > maxLine {
+		d := formatViolation("", fmt.Sprintf("the line would be longer than %d bytes", maxLine))
 		d.Reason = authority.ReasonCapacity
-		return t.refuse(d, row.Cursor, row.OperationID)
+		return t.wrapError(d, row.Cursor, row.OperationID)
 	}
 	t.cursor, t.revision, t.state = row.Cursor, row.Revision, row.StateDigest
 	t.projection = append(t.projection[:0], row.Projection...)
-	return t.put()
+	return t.writeLine()
 }
 
-func (t *transcript) put() error {
+func (t *archiveWriter) writeLine() error {
 	t.lines++
-	_, err := t.out.Write(t.record.text)
+	_, err := t.out.Write(t.encoder.text)
 	return err
 }
 
-func (t *transcript) refuse(d *defect, cursor authority.Cursor, operation string) error {
-	return d.at("export", t.header.Goal, t.lines+1, cursor, operation)
+func (t *archiveWriter) wrapError(d *formatError, cursor authority.Cursor, operation string) error {
+	return d.toLineError("export", t.header.Goal, t.lines+1, cursor, operation)
 }

@@ -43,7 +43,7 @@ func TestWriteNeverOverwrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := fixture.TreeHash(t, filepath.Dir(path))
-		_, err := export.WriteArchive(t.Context(), path, tiny(t))
+		_, err := export.WriteArchive(t.Context(), path, tinySource(t))
 		if _, reason := authority.ReasonOf(err); reason != export.ReasonExists || !errors.Is(err, fs.ErrExist) {
 			t.Errorf("over %s: %v", name, err)
 		}
@@ -57,7 +57,7 @@ func TestWriteNeverOverwrites(t *testing.T) {
 // TestWriteNeverOverwritesALateComer: the place is taken while the archive is written.
 func TestWriteNeverOverwritesALateComer(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "archive.jsonl")
-	s := tiny(t)
+	s := tinySource(t)
 	s.loaded = func() {
 		if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
 			t.Fatal(err)
@@ -74,7 +74,7 @@ func TestWriteNeverOverwritesALateComer(t *testing.T) {
 }
 
 func TestWriteIntoNoFolder(t *testing.T) {
-	_, err := export.WriteArchive(t.Context(), filepath.Join(t.TempDir(), "none", "archive.jsonl"), tiny(t))
+	_, err := export.WriteArchive(t.Context(), filepath.Join(t.TempDir(), "none", "archive.jsonl"), tinySource(t))
 	if _, reason := authority.ReasonOf(err); reason != authority.ReasonWriteUnavailable || !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}
@@ -99,32 +99,32 @@ func TestHistoriesThatNoArchiveHolds(t *testing.T) {
 		refused(t, &source{goal: "g", kind: authority.KindFile}, authority.ReasonNone, 0, "")
 	})
 	t.Run("state of another goal", func(t *testing.T) {
-		s := tiny(t)
+		s := tinySource(t)
 		s.rows[1] = rowOf(changed(s.rows[1], `{"goal_id":"other"}`))
 		refused(t, s, authority.ReasonProtocolViolation, 2, "projection.goal_id")
 	})
 	t.Run("state of no goal", func(t *testing.T) {
-		s := tiny(t)
+		s := tinySource(t)
 		s.rows[2] = rowOf(changed(s.rows[2], `{}`))
 		refused(t, s, authority.ReasonProtocolViolation, 3, "projection.goal_id")
 	})
 	t.Run("gap", func(t *testing.T) {
-		s := tiny(t)
+		s := tinySource(t)
 		s.rows = slices.Delete(s.rows, 1, 2)
 		refused(t, s, authority.ReasonProtocolViolation, 3, "cursor")
 	})
 	t.Run("rewritten on the way", func(t *testing.T) {
-		s := tiny(t)
+		s := tinySource(t)
 		s.loaded = func() { s.rows[3] = rowOf(changed(s.rows[3], `{"goal_id":"goal-tiny"}`)) }
 		refused(t, s, authority.ReasonRewritten, 4, "")
 	})
 	t.Run("another store on the way", func(t *testing.T) {
-		s := tiny(t)
+		s := tinySource(t)
 		s.loaded = func() { s.rows = s.rows[:3] }
 		refused(t, s, authority.ReasonRewritten, 4, "")
 	})
 	t.Run("line over the limit", func(t *testing.T) {
-		s := tiny(t)
+		s := tinySource(t)
 		long := append([]byte(`{"goal_id":"goal-tiny","text":"`), make([]byte, 64<<20)...)
 		for i := range long {
 			if long[i] == 0 {
@@ -135,7 +135,7 @@ func TestHistoriesThatNoArchiveHolds(t *testing.T) {
 		refused(t, s, authority.ReasonCapacity, 4, "")
 	})
 	t.Run("revision of another row", func(t *testing.T) {
-		s := tiny(t)
+		s := tinySource(t)
 		s.rows[1].Revision = s.rows[2].Revision
 		refused(t, s, authority.ReasonProtocolViolation, 2, "provider_revision")
 	})
@@ -154,7 +154,7 @@ func changed(row authority.Row, projection string) authority.Transaction {
 // TestPostgreSQLRevisions: their count is a column of its own.
 func TestPostgreSQLRevisions(t *testing.T) {
 	const identity = "postgresql:00112233445566778899aabbccddeeff"
-	s := tiny(t)
+	s := tinySource(t)
 	s.kind, s.identity = authority.KindPostgreSQL, identity
 	for i := range s.rows {
 		s.rows[i].Revision = authority.Revision(identity + ":" + authority.Cursor(i+7).String())
@@ -171,7 +171,7 @@ func TestPostgreSQLRevisions(t *testing.T) {
 // TestWriteCancelled leaves nothing.
 func TestWriteCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s := tiny(t)
+	s := tinySource(t)
 	s.loaded = cancel
 	dir := t.TempDir()
 	if _, err := export.WriteArchive(ctx, filepath.Join(dir, "a"), s); !errors.Is(err, context.Canceled) {

@@ -21,8 +21,8 @@ func TestRegistryEntryThatCanMeanTwoPlacesIsRefused(t *testing.T) {
 		dir := t.TempDir()
 		project := filepath.Join(dir, "project")
 		own, global := filepath.Join(project, ".loopx", "registry.json"), filepath.Join(dir, "registry.global.json")
-		put(t, own, fmt.Sprintf(entry, filepath.Join(dir, "runtime"), project, "STATE.md", ""))
-		put(t, global, fmt.Sprintf(entry, filepath.Join(dir, c.root), project, c.stateFile, own))
+		writeFile(t, own, fmt.Sprintf(entry, filepath.Join(dir, "runtime"), project, "STATE.md", ""))
+		writeFile(t, global, fmt.Sprintf(entry, filepath.Join(dir, c.root), project, c.stateFile, own))
 		_, err := ReadRegistry(global, "g")
 		if refusal, is := errors.AsType[*RegistryError](err); c.refused && (!is || refusal.Reason != "registry_ambiguous") || !c.refused && err != nil {
 			t.Errorf("%s: got %v", name, err)
@@ -33,9 +33,9 @@ func TestRegistryEntryThatCanMeanTwoPlacesIsRefused(t *testing.T) {
 func TestRelativeRepoWithTwoStateFilesIsRefused(t *testing.T) {
 	project, here := t.TempDir(), t.TempDir()
 	path := filepath.Join(project, ".loopx", "registry.json")
-	put(t, path, `{"goals": [{"id": "g", "repo": ".", "state_file": "STATE.md"}]}`)
-	put(t, filepath.Join(project, "STATE.md"), "the project's")
-	put(t, filepath.Join(here, "STATE.md"), "another")
+	writeFile(t, path, `{"goals": [{"id": "g", "repo": ".", "state_file": "STATE.md"}]}`)
+	writeFile(t, filepath.Join(project, "STATE.md"), "the project's")
+	writeFile(t, filepath.Join(here, "STATE.md"), "another")
 	t.Chdir(here)
 	_, err := ReadRegistry(path, "g")
 	if refusal, is := errors.AsType[*RegistryError](err); !is || refusal.Reason != "registry_ambiguous" {

@@ -35,7 +35,7 @@ type Remark struct {
 // registration may be empty when no registry is given.
 func Around(place authority.Place, registered Registration) ([]Remark, error) {
 	var remarks []Remark
-	for _, look := range []func(authority.Place) ([]Remark, error){shadowOutbox, shadowManagement, coldImports, localProvider} {
+	for _, look := range []func(authority.Place) ([]Remark, error){checkShadowOutbox, checkShadowManagement, checkColdImports, checkProviderMigrations} {
 		found, err := look(place)
 		if err != nil {
 			return nil, err
@@ -49,15 +49,15 @@ func Around(place authority.Place, registered Registration) ([]Remark, error) {
 		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Detail: "the registry says that another host has this goal's authority: migrate it there"})
 	}
 	if registered.StateFile != "" && ReadWriterFence(place).State == WriterFenceAbsent {
-		remarks = slices.Concat(remarks, sharedID(place, registered), displayOnly(registered))
+		remarks = slices.Concat(remarks, checkSharedGoalID(place, registered), checkStateFileWatermarks(registered))
 	}
-	second, err := secondHome(place, registered)
+	second, err := checkSecondStateFile(place, registered)
 	return append(remarks, second...), err
 }
 
 // sharedID: fence and store belong to a runtime root and an id, so a migration of one project's
 // files would take over every other project that uses the same id.
-func sharedID(place authority.Place, registered Registration) []Remark {
+func checkSharedGoalID(place authority.Place, registered Registration) []Remark {
 	machine, err := OpenRegistry(filepath.Join(place.Root(), globalRegistry))
 	if err != nil {
 		return nil // LoopX works without it
@@ -76,7 +76,7 @@ func sharedID(place authority.Place, registered Registration) []Remark {
 
 // displayOnly: a state file with watermarks was rendered from a store. Without a fence, the
 // project was cloned or the runtime root was restored from an older backup.
-func displayOnly(registered Registration) []Remark {
+func checkStateFileWatermarks(registered Registration) []Remark {
 	state, err := legacy.ReadState(registered.StateFile)
 	if err != nil {
 		return nil // reported when the files are loaded
@@ -94,10 +94,10 @@ func displayOnly(registered Registration) []Remark {
 }
 
 // shadowOutbox: captured writes that were not drained build a second lineage.
-func shadowOutbox(place authority.Place) ([]Remark, error) {
+func checkShadowOutbox(place authority.Place) ([]Remark, error) {
 	var remarks []Remark
 	for _, partition := range []string{"todos", "leases"} {
-		names, err := list(filepath.Join(place.ShadowOutbox(), partition))
+		names, err := listVisibleNames(filepath.Join(place.ShadowOutbox(), partition))
 		if err != nil {
 			return nil, err
 		}
@@ -110,8 +110,8 @@ func shadowOutbox(place authority.Place) ([]Remark, error) {
 	return remarks, nil
 }
 
-func shadowManagement(place authority.Place) ([]Remark, error) {
-	state, found, err := document(filepath.Join(place.ShadowManagement(), "state.json"))
+func checkShadowManagement(place authority.Place) ([]Remark, error) {
+	state, found, err := readJSONObject(filepath.Join(place.ShadowManagement(), "state.json"))
 	if err != nil || !found {
 		return nil, err
 	}
@@ -119,21 +119,21 @@ func shadowManagement(place authority.Place) ([]Remark, error) {
 	case "inactive":
 		return nil, nil
 	case "active":
-		return activeShadow(place)
+		return checkActiveShadow(place)
 	default:
 		return []Remark{{Code: "shadow_management_in_progress", Record: "state.json", Detail: fmt.Sprintf("LoopX's shadow management is %q", status)}}, nil
 	}
 }
 
-// activeShadow tells a running capture from a promoted one: LoopX leaves the status at "active" for good.
+// checkActiveShadow tells a running capture from a promoted one: LoopX leaves the status at "active" for good.
 // Its promotion engages the writer fence and then makes the store's first commit, so a fence without a
 // store is an interrupted promotion. A selected store without a commit is refused when it is read.
-func activeShadow(place authority.Place) ([]Remark, error) {
+func checkActiveShadow(place authority.Place) ([]Remark, error) {
 	remark := Remark{Code: "shadow_capture_active", Record: "state.json", Detail: "LoopX's shadow capture of this goal is active"}
 	if ReadWriterFence(place).State != WriterFenceEngaged {
 		return []Remark{remark}, nil
 	}
-	if journal, err := present(place.Journal()); err != nil || journal || ReadSelector(place).State != SelectorAbsent {
+	if journal, err := pathExists(place.Journal()); err != nil || journal || ReadSelector(place).State != SelectorAbsent {
 		return nil, err
 	}
 	remark.Detail = "LoopX's promotion of its shadow did not finish; run its coordination-shadow promote again"
@@ -142,14 +142,14 @@ func activeShadow(place authority.Place) ([]Remark, error) {
 
 // coldImports: LoopX fences the files for an import, fills the store, and then puts a marker beside
 // the plan. A plan that was prepared and never applied has no fence, and holds nothing up.
-func coldImports(place authority.Place) ([]Remark, error) {
+func checkColdImports(place authority.Place) ([]Remark, error) {
 	writers := ReadWriterFence(place)
 	operation, imported := strings.CutPrefix(writers.ID, "cold-import:")
 	if !imported || writers.Schema != ColdImportFenceSchema {
 		return nil, nil
 	}
 	plan := authority.DigestOf(canonical.AppendString(nil, operation)).String() + ".json"
-	names, err := list(filepath.Join(place.ShadowManagement(), "cold-imports"))
+	names, err := listVisibleNames(filepath.Join(place.ShadowManagement(), "cold-imports"))
 	if err != nil || !slices.Contains(names, plan) || slices.Contains(names, plan+".completed.json") {
 		return nil, err
 	}
@@ -157,14 +157,14 @@ func coldImports(place authority.Place) ([]Remark, error) {
 		Detail: "LoopX's own import of this goal is not completed; finish it with its coordination-shadow recover-import"}}, nil
 }
 
-func localProvider(place authority.Place) ([]Remark, error) {
-	names, err := list(place.LocalProvider())
+func checkProviderMigrations(place authority.Place) ([]Remark, error) {
+	names, err := listVisibleNames(place.LocalProvider())
 	if err != nil {
 		return nil, err
 	}
 	var remarks []Remark
 	for _, name := range names {
-		record, found, err := document(filepath.Join(place.LocalProvider(), name, "recovery.json"))
+		record, found, err := readJSONObject(filepath.Join(place.LocalProvider(), name, "recovery.json"))
 		if err != nil {
 			return nil, err
 		}
@@ -181,7 +181,7 @@ func localProvider(place authority.Place) ([]Remark, error) {
 
 // secondHome: newer LoopX keeps state under .loopx/goals, older under .codex/goals.
 // Only the registry's file counts; another copy is a trap.
-func secondHome(place authority.Place, registered Registration) ([]Remark, error) {
+func checkSecondStateFile(place authority.Place, registered Registration) ([]Remark, error) {
 	if registered.Project == "" || registered.StateFile == "" {
 		return nil, nil
 	}
@@ -204,9 +204,9 @@ func secondHome(place authority.Place, registered Registration) ([]Remark, error
 	return remarks, nil
 }
 
-// document reads a JSON object. One that is there and cannot be understood is an
+// readJSONObject reads a JSON object. One that is there and cannot be understood is an
 // error: it may say that something is going on.
-func document(path string) (map[string]any, bool, error) {
+func readJSONObject(path string) (map[string]any, bool, error) {
 	text, err := system.ReadAtMost(path, system.MaxRecord)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, false, nil
@@ -221,7 +221,7 @@ func document(path string) (map[string]any, bool, error) {
 	return fields, true, nil
 }
 
-func list(dir string) ([]string, error) {
+func listVisibleNames(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -15,7 +15,7 @@ import (
 
 const goal = "harbour-crane"
 
-func place(t *testing.T) authority.Place {
+func newPlace(t *testing.T) authority.Place {
 	t.Helper()
 	root := filepath.Join(fixture.Copy(t, "goal-file-v0"), "runtime")
 	p, err := authority.NewPlace(root, goal)
@@ -25,7 +25,7 @@ func place(t *testing.T) authority.Place {
 	return p
 }
 
-func put(t *testing.T, path, text string) {
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestWhoIsTheAuthority(t *testing.T) {
 }
 
 func TestObserveReadsAGoalMadeByLoopX(t *testing.T) {
-	p := place(t)
+	p := newPlace(t)
 	before := fixture.TreeHash(t, p.Root())
 	o, err := Observe(context.Background(), p, nil)
 	if err != nil {
@@ -130,9 +130,9 @@ func TestSelectionIsSpelledAsLoopXDoes(t *testing.T) {
 func TestFreezeAndRestore(t *testing.T) {
 	odd := "{\"goal_id\":\"harbour-crane\",\"provider\":\"file\",\n\"schema_version\":\"loopx_local_authority_provider_v0\",\"store_identity\":\"" + string(identityF) + "\"}"
 	for name, original := range map[string]string{"absent": "", "a selection in another spelling": odd} {
-		p := place(t)
+		p := newPlace(t)
 		if original != "" {
-			put(t, p.Selector(), original)
+			writeFile(t, p.Selector(), original)
 		}
 		before := fixture.TreeHash(t, p.Root())
 		was := ReadSelector(p).Original()
@@ -175,13 +175,13 @@ func TestWriterFences(t *testing.T) {
 		"unknown schema":        {strings.Replace(cold, "cold_source", "warm_source", 1), WriterFenceUnreadable},
 		"empty":                 {"", WriterFenceUnreadable},
 	} {
-		p := place(t)
-		put(t, p.WriterFence(), c.text)
+		p := newPlace(t)
+		writeFile(t, p.WriterFence(), c.text)
 		if f := ReadWriterFence(p); f.State != c.state {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}
-	p := place(t)
+	p := newPlace(t)
 	if err := os.Remove(p.WriterFence()); err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func TestWriterFences(t *testing.T) {
 }
 
 func TestAround(t *testing.T) {
-	p := place(t)
+	p := newPlace(t)
 	registered := Registration{}
 	codes := func() string {
 		remarks, err := Around(p, registered)
@@ -214,26 +214,26 @@ func TestAround(t *testing.T) {
 		t.Errorf("a quiet goal: %q", got)
 	}
 	outbox := filepath.Join(p.ShadowOutbox(), "todos", "0000000001-local-shadow-tx-x.prepared.json")
-	put(t, outbox, "{}")
-	put(t, filepath.Join(p.ShadowManagement(), "cold-imports", "aa.json"), "{}") // prepared, never applied
+	writeFile(t, outbox, "{}")
+	writeFile(t, filepath.Join(p.ShadowManagement(), "cold-imports", "aa.json"), "{}") // prepared, never applied
 	imports := filepath.Join(p.ShadowManagement(), "cold-imports", fixture.SHA256([]byte(`"import-1"`))+".json")
-	put(t, imports, "{}")
+	writeFile(t, imports, "{}")
 	if err := errors.Join(os.Remove(p.WriterFence()), (ColdImport{OperationID: "import-1"}).Engage(p)); err != nil {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(p.ShadowManagement(), "state.json"), `{"status":"bootstrapping"}`)
-	put(t, filepath.Join(p.LocalProvider(), "cc", "recovery.json"), `{"phase":"prepared","goal_id":"harbour-crane"}`)
-	put(t, filepath.Join(p.LocalProvider(), "dd", "recovery.json"), `{"phase":"completed","goal_id":"harbour-crane"}`)
-	put(t, filepath.Join(p.LocalProvider(), "ee", "recovery.json"), `{"phase":"prepared","goal_id":"other"}`)
+	writeFile(t, filepath.Join(p.ShadowManagement(), "state.json"), `{"status":"bootstrapping"}`)
+	writeFile(t, filepath.Join(p.LocalProvider(), "cc", "recovery.json"), `{"phase":"prepared","goal_id":"harbour-crane"}`)
+	writeFile(t, filepath.Join(p.LocalProvider(), "dd", "recovery.json"), `{"phase":"completed","goal_id":"harbour-crane"}`)
+	writeFile(t, filepath.Join(p.LocalProvider(), "ee", "recovery.json"), `{"phase":"prepared","goal_id":"other"}`)
 	want := "shadow_outbox_pending shadow_management_in_progress cold_import_unfinished loopx_migration_unfinished"
 	if got := codes(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	put(t, imports+".completed.json", "{}") // as LoopX 2.1.1 calls it
+	writeFile(t, imports+".completed.json", "{}") // as LoopX 2.1.1 calls it
 	if got := codes(); strings.Contains(got, "cold_import") {
 		t.Errorf("an import that is completed: %q", got)
 	}
-	put(t, filepath.Join(p.LocalProvider(), "ff", "recovery.json"), `{`)
+	writeFile(t, filepath.Join(p.LocalProvider(), "ff", "recovery.json"), `{`)
 	if _, err := Around(p, registered); err == nil {
 		t.Error("a record that cannot be read was passed over")
 	}
@@ -254,7 +254,7 @@ func TestRegistry(t *testing.T) {
 	if _, err := ReadRegistry(path, "another"); !errors.As(err, &refused) || refused.Reason != "goal_not_registered" {
 		t.Errorf("another goal: %v", err)
 	}
-	put(t, filepath.Join(root, "project", ".loopx", "goals", goal, "ACTIVE_GOAL_STATE.md"), "x")
+	writeFile(t, filepath.Join(root, "project", ".loopx", "goals", goal, "ACTIVE_GOAL_STATE.md"), "x")
 	p, err := authority.NewPlace(r.RuntimeRoot, goal)
 	if err != nil {
 		t.Fatal(err)
@@ -267,11 +267,11 @@ func TestRegistry(t *testing.T) {
 	if remarks, err = Around(p, r); err != nil || !slices.ContainsFunc(remarks, func(r Remark) bool { return r.Code == "remote_authority" }) {
 		t.Errorf("another host's: %+v %v", remarks, err)
 	}
-	put(t, path, `[{"schema_version": "loopx_project_registry_envelope_v2", "minimum_writer_protocol": "goal_instance_v2", "payload_sha256": "sha256:0"}, {"goals": []}]`)
+	writeFile(t, path, `[{"schema_version": "loopx_project_registry_envelope_v2", "minimum_writer_protocol": "goal_instance_v2", "payload_sha256": "sha256:0"}, {"goals": []}]`)
 	if _, err := ReadRegistry(path, goal); !errors.As(err, &refused) || refused.Reason != "registry_schema_unknown" {
 		t.Errorf("an envelope: %v", err)
 	}
-	put(t, path, "{")
+	writeFile(t, path, "{")
 	if _, err := ReadRegistry(path, goal); !errors.As(err, &refused) || refused.Reason != "registry_unreadable" {
 		t.Errorf("broken: %v", err)
 	}

@@ -106,10 +106,10 @@ func GoalsUnder(root string) ([]string, error) {
 			return nil, fmt.Errorf("the runtime root cannot be searched: %w", err)
 		}
 		for _, path := range paths {
-			ids = append(ids, goalNamedIn(filepath.Join(root, path)))
+			ids = append(ids, readGoalID(filepath.Join(root, path)))
 		}
 	}
-	folders, err := list(filepath.Join(root, "goals"))
+	folders, err := listVisibleNames(filepath.Join(root, "goals"))
 	if err != nil {
 		return nil, err
 	}
@@ -121,9 +121,9 @@ func GoalsUnder(root string) ([]string, error) {
 	return slices.Compact(ids), nil
 }
 
-// goalNamedIn is the Goal that a selector or a fence names, "" when it cannot be read: the commands
+// readGoalID is the Goal that a selector or a fence names, "" when it cannot be read: the commands
 // on that Goal say so.
-func goalNamedIn(path string) string {
+func readGoalID(path string) string {
 	var named struct {
 		GoalID string `json:"goal_id"`
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// lay makes files below a folder, each with what stands behind its name.
-func lay(t *testing.T, dir string, files map[string]string) {
+// writeFiles makes files below a folder, each with what stands behind its name.
+func writeFiles(t *testing.T, dir string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
 		path := filepath.Join(dir, name)
@@ -41,7 +41,7 @@ func TestDefaultRegistry(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			for _, name := range c.there {
-				lay(t, dir, map[string]string{name: "{}"})
+				writeFiles(t, dir, map[string]string{name: "{}"})
 			}
 			got, err := DefaultRegistry(Surroundings{Registry: c.variable, Folder: filepath.Join(dir, "work"), Home: filepath.Join(dir, "home")})
 			if refused, is := errors.AsType[*RegistryError](err); is {
@@ -61,7 +61,7 @@ func TestDefaultRegistry(t *testing.T) {
 
 func TestGoalsUnder(t *testing.T) {
 	root := t.TempDir()
-	lay(t, root, map[string]string{
+	writeFiles(t, root, map[string]string{
 		"registry.global.json":                                    `{"goals": [{"id": "registered"}, {"id": "../out"}]}`,
 		"authority/provider-1.json":                               `{"goal_id": "selected"}`,
 		"authority/provider-2.json":                               `{"goal_`,

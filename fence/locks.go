@@ -74,12 +74,12 @@ type LegacyLocks struct {
 func Lock(ctx context.Context, place authority.Place, request LockRequest) (*Held, error) {
 	for end := time.Now().Add(request.Wait); ; {
 		held, failed, err := lockAll(ctx, lockOrder(place, request), request)
-		if _, busy := errors.AsType[*lockfile.BusyError](err); !busy || !failed.atOnce || time.Now().After(end) {
+		if _, busy := errors.AsType[*lockfile.BusyError](err); !busy || !failed.noWait || time.Now().After(end) {
 			return held, err
 		}
 		// The migration of another Goal may have the registry. Waiting without the Goal's locks cannot
 		// deadlock, and keeps none of its writers out.
-		failed.atOnce = false
+		failed.noWait = false
 		if held, _, err = lockAll(ctx, []lockStep{failed}, LockRequest{Wait: time.Until(end), Operation: request.Operation}); err != nil {
 			return nil, err
 		}
@@ -93,7 +93,7 @@ func Lock(ctx context.Context, place authority.Place, request LockRequest) (*Hel
 func lockAll(ctx context.Context, steps []lockStep, request LockRequest) (*Held, lockStep, error) {
 	held := &Held{}
 	for _, step := range steps {
-		if err := held.take(ctx, step, request); err != nil {
+		if err := held.acquire(ctx, step, request); err != nil {
 			return nil, step, errors.Join(err, held.Release())
 		}
 	}
@@ -103,7 +103,7 @@ func lockAll(ctx context.Context, steps []lockStep, request LockRequest) (*Held,
 type lockStep struct {
 	target string
 	kernel bool // also the kernel family
-	atOnce bool // never waited for while other locks are held
+	noWait bool // never waited for while other locks are held
 }
 
 func lockOrder(place authority.Place, request LockRequest) []lockStep {
@@ -121,19 +121,19 @@ func lockOrder(place authority.Place, request LockRequest) []lockStep {
 	}
 	if request.Legacy != nil {
 		if registry := request.Legacy.Registry; registry != "" {
-			steps = append(steps, lockStep{target: registry, kernel: true, atOnce: true})
+			steps = append(steps, lockStep{target: registry, kernel: true, noWait: true})
 		}
 		steps = append(steps, lockStep{target: place.WriterFence()})
 	}
 	return append(steps, lockStep{target: place.Journal()})
 }
 
-func (h *Held) take(ctx context.Context, step lockStep, request LockRequest) error {
+func (h *Held) acquire(ctx context.Context, step lockStep, request LockRequest) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(step.target), 0o700); err != nil {
 		return fmt.Errorf("make the folder of a lock: %w", err)
 	}
 	wait := request.Wait
-	if step.atOnce {
+	if step.noWait {
 		wait = 0
 	}
 	marker, err := lockfile.AcquireMarker(ctx, step.target, wait)

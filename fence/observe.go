@@ -32,10 +32,10 @@ type Identities func(ctx context.Context, selected Selection) (authority.Identit
 func Observe(ctx context.Context, place authority.Place, identities Identities) (Observation, error) {
 	var o Observation
 	var err error
-	if o.Journal, err = present(place.Journal()); err != nil {
+	if o.Journal, err = pathExists(place.Journal()); err != nil {
 		return o, err
 	}
-	if o.Database, err = present(place.Database()); err != nil {
+	if o.Database, err = pathExists(place.Database()); err != nil {
 		return o, err
 	}
 	o.WriterFence = ReadWriterFence(place)
@@ -46,7 +46,7 @@ func Observe(ctx context.Context, place authority.Place, identities Identities) 
 	return o, nil
 }
 
-func present(path string) (bool, error) {
+func pathExists(path string) (bool, error) {
 	_, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -74,34 +74,34 @@ type Verdict struct {
 func (o Observation) Authority() Verdict {
 	switch {
 	case o.WriterFence.State == WriterFenceUnreadable:
-		return blocked("fence unreadable", "fence_unreadable", "the writer fence: "+o.WriterFence.Problem)
+		return blockedVerdict("fence unreadable", "fence_unreadable", "the writer fence: "+o.WriterFence.Problem)
 	case o.Selector.State == SelectorFrozen:
-		v := blocked("selector frozen by loopx-migrate", "migration_frozen",
+		v := blockedVerdict("selector frozen by loopx-migrate", "migration_frozen",
 			"the Goal is frozen by "+o.Selector.Frozen.MigrationID)
 		v.Migration = o.Selector.Frozen.MigrationID
 		return v
 	case o.Selector.State == SelectorUnreadable:
-		return blocked("selector unreadable", "selector_unreadable", "the selector: "+o.Selector.Problem)
+		return blockedVerdict("selector unreadable", "selector_unreadable", "the selector: "+o.Selector.Problem)
 	case o.WriterFence.State == WriterFenceAbsent:
-		return o.legacy()
+		return o.markdownVerdict()
 	case o.Selector.State == SelectorSelection:
-		return o.selected()
+		return o.selectedStoreVerdict()
 	case o.Database:
-		return blocked("fence engaged, no selector, a database", "selector_missing",
+		return blockedVerdict("fence engaged, no selector, a database", "selector_missing",
 			"there is a SQLite database at LoopX's place, and no selector says whether it counts")
 	case o.Journal:
 		return Verdict{Row: "fence engaged, no selector, a journal", Kind: authority.KindFile}
 	}
-	return blocked("fence engaged, no store", "authority_missing", "the writer fence is engaged and there is no store")
+	return blockedVerdict("fence engaged, no store", "authority_missing", "the writer fence is engaged and there is no store")
 }
 
-func blocked(row, reason, detail string) Verdict {
+func blockedVerdict(row, reason, detail string) Verdict {
 	return Verdict{Row: row, Blocked: true, Reason: reason, Detail: detail}
 }
 
 // legacy: without a writer fence the files before any store are the authority, and
 // whatever else stands there has no effect yet.
-func (o Observation) legacy() Verdict {
+func (o Observation) markdownVerdict() Verdict {
 	v := Verdict{Row: "no fence", Kind: authority.KindLegacy}
 	if o.Journal {
 		v.Findings = append(v.Findings, "journal_not_authority")
@@ -115,14 +115,14 @@ func (o Observation) legacy() Verdict {
 	return v
 }
 
-func (o Observation) selected() Verdict {
+func (o Observation) selectedStoreVerdict() Verdict {
 	s := o.Selector.Selection
 	name := string(s.Provider)
 	if s.TenantID == storename.ServiceTenant {
 		name = "a service"
 	}
 	if s.Provider == authority.KindFile && !o.Journal || s.Provider == authority.KindSQLite && !o.Database {
-		return blocked("fence engaged, selector names "+name, "selected_store_missing",
+		return blockedVerdict("fence engaged, selector names "+name, "selected_store_missing",
 			"the selector names a "+name+" store that is not there")
 	}
 	if o.SelectedErr != nil {
@@ -130,10 +130,10 @@ func (o Observation) selected() Verdict {
 		if errors.Is(o.SelectedErr, authority.ErrMissing) {
 			reason = "selected_store_missing"
 		}
-		return blocked("fence engaged, selector names "+name, reason, diagnosis.Describe(o.SelectedErr))
+		return blockedVerdict("fence engaged, selector names "+name, reason, diagnosis.Describe(o.SelectedErr))
 	}
 	if o.Selected != s.StoreIdentity {
-		return blocked("fence engaged, selector names "+name, "selected_store_mismatch",
+		return blockedVerdict("fence engaged, selector names "+name, "selected_store_mismatch",
 			fmt.Sprintf("the selector names %s, the store says %s", s.StoreIdentity, o.Selected))
 	}
 	return Verdict{Row: "fence engaged, selector names " + name, Kind: s.Provider, Identity: o.Selected}

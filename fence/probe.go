@@ -38,9 +38,9 @@ type CommandProbe struct {
 	Dir string
 }
 
-// probeTime is how long a writer may take to be refused. LoopX waits up to 30 s for a
+// probeTimeout is how long a writer may take to be refused. LoopX waits up to 30 s for a
 // lock of its own.
-const probeTime = time.Minute
+const probeTimeout = time.Minute
 
 // ProbeError says that a probe could not be run, which proves nothing either way.
 type ProbeError struct {
@@ -70,45 +70,45 @@ func (p CommandProbe) Probe(ctx context.Context) (manifest.Probe, error) {
 	if p.Run == nil {
 		return p.start(ctx).Probe(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	out, err := p.Run(ctx, p.Command)
 	if ctx.Err() != nil {
 		return manifest.Probe{}, &ProbeError{By: p.By, Detail: "it did not answer in time", Err: ctx.Err()}
 	}
-	return p.judged(out, err)
+	return p.interpretOutput(out, err)
 }
 
-// started is a probe whose process runs.
-type started struct {
+// runningProbe is a probe whose process runs.
+type runningProbe struct {
 	CommandProbe
-	said  printed
-	input io.WriteCloser // nil for a process that does not wait
-	kill  context.CancelFunc
-	ended chan struct{} // closed when the process is gone and err is set
-	err   error
+	output probeOutput
+	input  io.WriteCloser // nil for a process that does not wait
+	kill   context.CancelFunc
+	ended  chan struct{} // closed when the process is gone and err is set
+	err    error
 }
 
-// printed is what a process has printed. first is closed when that begins.
-type printed struct {
+// probeOutput is what a process has printed. first is closed when that begins.
+type probeOutput struct {
 	text  bytes.Buffer // not embedded: its ReadFrom would pass Write by
 	begun sync.Once
 	first chan struct{}
 }
 
 // Write takes more of it.
-func (p *printed) Write(text []byte) (int, error) {
+func (p *probeOutput) Write(text []byte) (int, error) {
 	p.begun.Do(func() { close(p.first) })
 	return p.text.Write(text)
 }
 
 // start returns when a process that waits is ready, or is gone.
-func (p CommandProbe) start(ctx context.Context) *started {
+func (p CommandProbe) start(ctx context.Context) *runningProbe {
 	ctx, kill := context.WithCancel(ctx)
-	s := &started{CommandProbe: p, kill: kill, ended: make(chan struct{}), said: printed{first: make(chan struct{})}}
+	s := &runningProbe{CommandProbe: p, kill: kill, ended: make(chan struct{}), output: probeOutput{first: make(chan struct{})}}
 	cmd := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
 	system.Group(cmd) // Ctrl-Z must not stop a process that the stall waits for
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Dir, p.Environment, &s.said, time.Second
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Dir, p.Environment, &s.output, time.Second
 	if p.Wait != "" {
 		cmd.Args = append(cmd.Args, p.Wait)
 		s.input, s.err = cmd.StdinPipe()
@@ -126,7 +126,7 @@ func (p CommandProbe) start(ctx context.Context) *started {
 	}()
 	if p.Wait != "" {
 		select {
-		case <-s.said.first:
+		case <-s.output.first:
 		case <-s.ended:
 		}
 	}
@@ -134,8 +134,8 @@ func (p CommandProbe) start(ctx context.Context) *started {
 }
 
 // Probe lets the process try, and waits for its end.
-func (s *started) Probe(ctx context.Context) (manifest.Probe, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
+func (s *runningProbe) Probe(ctx context.Context) (manifest.Probe, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.kill)()
 	if s.input != nil {
@@ -147,11 +147,11 @@ func (s *started) Probe(ctx context.Context) (manifest.Probe, error) {
 	if ctx.Err() != nil {
 		return manifest.Probe{}, &ProbeError{By: s.By, Detail: "it did not answer in time", Err: ctx.Err()}
 	}
-	return s.judged(s.said.text.Bytes(), s.err)
+	return s.interpretOutput(s.output.text.Bytes(), s.err)
 }
 
-// judged says what a writer's answer and end mean.
-func (p CommandProbe) judged(out []byte, runErr error) (manifest.Probe, error) {
+// interpretOutput says what a writer's answer and end mean.
+func (p CommandProbe) interpretOutput(out []byte, runErr error) (manifest.Probe, error) {
 	probe := manifest.Probe{By: p.By, Arm: p.Arm, At: p.Clock().UTC()}
 	var answer struct {
 		ReasonCode string `json:"reason_code"`

@@ -34,7 +34,7 @@ func TestAProcessThatIsNotAskedEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ready := Ready(ctx, waiting(file))
 	cancel()
-	<-ready.(*started).ended
+	<-ready.(*runningProbe).ended
 	if _, err := ready.Probe(t.Context()); err == nil {
 		t.Error("a process that is gone gave an answer")
 	}

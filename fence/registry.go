@@ -56,8 +56,8 @@ type Registry struct {
 	ids     []string
 	entries map[string][]registryEntry
 
-	byState func() map[string][]string // Goal ids by state file
-	sources sync.Map                   // *Registry by path, for the entries of a global registry
+	byState           func() map[string][]string // Goal ids by state file
+	projectRegistries sync.Map                   // *Registry by path, for the entries of a global registry
 }
 
 // OpenRegistry reads a project's or a machine's registry. Its error is a *RegistryError.
@@ -122,10 +122,10 @@ func (r *Registry) Goal(id string) (Registration, error) {
 	found.Path, found.RuntimeRoot, found.Remote = r.path, r.RuntimeRoot(""), entry.remote
 	for _, twin := range entries[1:] {
 		if other, err := r.locate(twin); err != nil || !pathname.Same(other.StateFile, found.StateFile) {
-			return Registration{}, cmp.Or(err, ambiguous(id, "has two entries with different state files: remove one", found.StateFile, other.StateFile))
+			return Registration{}, cmp.Or(err, ambiguousEntryError(id, "has two entries with different state files: remove one", found.StateFile, other.StateFile))
 		}
 	}
-	if err := cmp.Or(r.foreignPaths(entry, found), r.agreesWithSource(entry, found)); err != nil {
+	if err := cmp.Or(r.checkForeignPaths(entry, found), r.checkAgainstProjectRegistry(entry, found)); err != nil {
 		return Registration{}, err
 	}
 	if more, ok := legacy.RegistryEntry(fmt.Appendf(nil, `{"goals":[%s]}`, entry.text), id, found.Project); ok {
@@ -157,19 +157,19 @@ func (r *Registry) locate(entry registryEntry) (Registration, error) {
 	case pathname.Same(here.StateFile, inProject.StateFile) || !pathname.Exists(here.StateFile):
 		return inProject, nil
 	case pathname.Exists(inProject.StateFile):
-		return Registration{}, ambiguous(entry.id, "has a relative repo that names one state file from here and another from its project: make repo absolute",
+		return Registration{}, ambiguousEntryError(entry.id, "has a relative repo that names one state file from here and another from its project: make repo absolute",
 			here.StateFile, inProject.StateFile)
 	default:
 		return here, nil
 	}
 }
 
-// agreesWithSource refuses a stale entry of a global registry: agents follow the project's own.
-func (r *Registry) agreesWithSource(entry registryEntry, found Registration) error {
+// checkAgainstProjectRegistry refuses a stale entry of a global registry: agents follow the project's own.
+func (r *Registry) checkAgainstProjectRegistry(entry registryEntry, found Registration) error {
 	if entry.source == "" || filepath.Base(r.path) != globalRegistry {
 		return nil
 	}
-	source := r.source(pathname.Resolve(entry.source, r.base))
+	source := r.projectRegistry(pathname.Resolve(entry.source, r.base))
 	if source == nil || len(source.entries[entry.id]) == 0 {
 		return nil
 	}
@@ -179,30 +179,30 @@ func (r *Registry) agreesWithSource(entry registryEntry, found Registration) err
 	case err != nil:
 		return err
 	case !pathname.Same(own.StateFile, found.StateFile):
-		return ambiguous(entry.id, fmt.Sprintf(stale, "state file"), source.path, r.path)
+		return ambiguousEntryError(entry.id, fmt.Sprintf(stale, "state file"), source.path, r.path)
 	case root != "" && found.RuntimeRoot != "" && !pathname.Same(root, found.RuntimeRoot):
-		return ambiguous(entry.id, fmt.Sprintf(stale, "runtime root"), source.path, r.path)
+		return ambiguousEntryError(entry.id, fmt.Sprintf(stale, "runtime root"), source.path, r.path)
 	}
 	return nil
 }
 
-// source reads a project's registry once. It is nil where the project is gone or unreadable.
-func (r *Registry) source(path string) *Registry {
-	known, _ := r.sources.Load(path)
+// projectRegistry reads a project's registry once. It is nil where the project is gone or unreadable.
+func (r *Registry) projectRegistry(path string) *Registry {
+	known, _ := r.projectRegistries.Load(path)
 	source, read := known.(*Registry)
 	if !read {
 		source, _ = OpenRegistry(path)
-		r.sources.Store(path, source)
+		r.projectRegistries.Store(path, source)
 	}
 	return source
 }
 
-func ambiguous(id, why, first, second string) error {
+func ambiguousEntryError(id, why, first, second string) error {
 	return &RegistryError{Reason: "registry_ambiguous", Detail: fmt.Sprintf("goal %q %s", id, why), Err: fmt.Errorf("%s\n%s", first, second)}
 }
 
-// foreignPaths refuses a registry that was committed on another operating system.
-func (r *Registry) foreignPaths(entry registryEntry, found Registration) error {
+// checkForeignPaths refuses a registry that was committed on another operating system.
+func (r *Registry) checkForeignPaths(entry registryEntry, found Registration) error {
 	var keys []string
 	var family string
 	for _, p := range []struct{ key, written, resolved string }{

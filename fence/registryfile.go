@@ -23,14 +23,14 @@ type registryEntry struct {
 func (r *Registry) read() error {
 	text, err := system.ReadFile(r.path)
 	if err != nil {
-		return &RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read: " + cause(err), Err: err}
+		return &RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read: " + errorWithoutPath(err), Err: err}
 	}
 	if filepath.Base(r.path) == globalRegistry { // the only one in which LoopX allows the mark
 		text = bytes.TrimPrefix(text, []byte(byteOrderMark))
 	}
 	parsed, err := registry.Parse(text)
 	if err != nil || !utf8.Valid(text) || bytes.HasPrefix(text, []byte(byteOrderMark)) {
-		return r.malformed(text)
+		return r.malformedError(text)
 	}
 	r.root = parsed.Root()
 	for id, entry := range parsed.Entries {
@@ -45,9 +45,9 @@ func (r *Registry) read() error {
 
 const byteOrderMark = "\ufeff"
 
-// malformed names why a text is no registry. Newer releases of LoopX can wrap one in an envelope,
+// malformedError names why a text is no registry. Newer releases of LoopX can wrap one in an envelope,
 // an array, whose Goals are bound to more than this tool knows.
-func (r *Registry) malformed(text []byte) error {
+func (r *Registry) malformedError(text []byte) error {
 	var envelope [1]struct {
 		Schema string `json:"schema_version"`
 	}

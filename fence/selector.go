@@ -72,12 +72,12 @@ func (v SelectorView) Original() manifest.Selector {
 // ReadSelector reads what stands at the selector's place. Only absence is absence:
 // whatever cannot be read or understood is SelectorUnreadable.
 func ReadSelector(place authority.Place) SelectorView {
-	text, err := selectorText(place)
+	text, err := readSelectorText(place)
 	if errors.Is(err, fs.ErrNotExist) {
 		return SelectorView{State: SelectorAbsent}
 	}
 	if err != nil {
-		return SelectorView{State: SelectorUnreadable, Problem: "it cannot be read: " + cause(err)}
+		return SelectorView{State: SelectorUnreadable, Problem: "it cannot be read: " + errorWithoutPath(err)}
 	}
 	return parseSelector(place.GoalID(), text)
 }
@@ -107,7 +107,7 @@ func parseSelector(goal string, text []byte) SelectorView {
 		if s.GoalID != goal {
 			return unreadable("it names another goal")
 		}
-		if !s.StoreIdentity.Valid(s.Provider) || !selectable(s) {
+		if !s.StoreIdentity.Valid(s.Provider) || !isValidSelection(s) {
 			return unreadable("its provider or store identity is malformed")
 		}
 		return SelectorView{State: SelectorSelection, Selection: &s, Text: text}
@@ -115,29 +115,29 @@ func parseSelector(goal string, text []byte) SelectorView {
 	return unreadable(fmt.Sprintf("its schema %q is unknown", peek.SchemaVersion))
 }
 
-// tenants are the stores that LoopX's selector takes, and whether it names a tenant with them. A Goal
+// needsTenant are the stores that LoopX's selector takes, and whether it names a tenant with them. A Goal
 // that was promoted to any other could be opened by nobody. NoKV is missing: LoopX 2.1.1 has the store
 // and no selection of it. Its line here opens the way for it.
-var tenants = map[authority.Kind]bool{authority.KindFile: false, authority.KindSQLite: false, authority.KindPostgreSQL: true}
+var needsTenant = map[authority.Kind]bool{authority.KindFile: false, authority.KindSQLite: false, authority.KindPostgreSQL: true}
 
 // Selects reports whether LoopX's selector takes such a store.
 func Selects(kind authority.Kind) bool {
-	_, selects := tenants[kind]
+	_, selects := needsTenant[kind]
 	return selects
 }
 
-func selectable(s Selection) bool {
-	return Selects(s.Provider) && tenants[s.Provider] == (s.TenantID != "")
+func isValidSelection(s Selection) bool {
+	return Selects(s.Provider) && needsTenant[s.Provider] == (s.TenantID != "")
 }
 
 // SelectionText spells a selection as LoopX does: one-space indented JSON in the
 // order schema_version, provider, goal_id, store_identity, and a newline.
 func SelectionText(s Selection) ([]byte, error) {
 	s.SchemaVersion = SelectorSchema
-	return indented(s, " ")
+	return marshalIndented(s, " ")
 }
 
-func indented(v any, indent string) ([]byte, error) {
+func marshalIndented(v any, indent string) ([]byte, error) {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -149,11 +149,11 @@ func indented(v any, indent string) ([]byte, error) {
 // Freeze publishes a frozen selector and reads it back. Writing the same one again changes nothing.
 func Freeze(place authority.Place, f Frozen) error {
 	f.SchemaVersion, f.GoalID = FrozenSchema, place.GoalID()
-	text, err := indented(f, " ")
+	text, err := marshalIndented(f, " ")
 	if err != nil {
 		return err
 	}
-	return publish(place, text)
+	return publishSelector(place, text)
 }
 
 // Select publishes a selection and reads it back. Writing the same one again changes nothing.
@@ -162,20 +162,20 @@ func Select(place authority.Place, s Selection) error {
 	if err != nil {
 		return err
 	}
-	return publish(place, text)
+	return publishSelector(place, text)
 }
 
-func publish(place authority.Place, text []byte) error {
+func publishSelector(place authority.Place, text []byte) error {
 	if bytes.Equal(ReadSelector(place).Text, text) {
 		return nil
 	}
 	if err := atomicfile.Replace(place.Selector(), 0o600, text); err != nil {
 		return fmt.Errorf("publish selector: %w", err)
 	}
-	return readsBack(place, text)
+	return verifySelectorText(place, text)
 }
 
-func readsBack(place authority.Place, text []byte) error {
+func verifySelectorText(place authority.Place, text []byte) error {
 	if !bytes.Equal(ReadSelector(place).Text, text) {
 		return errors.New("publish selector: it does not read back as it was written")
 	}
@@ -186,7 +186,7 @@ func readsBack(place authority.Place, text []byte) error {
 // included, and reads it back.
 func Restore(place authority.Place, original manifest.Selector) error {
 	if original.Present {
-		return publish(place, []byte(original.Text))
+		return publishSelector(place, []byte(original.Text))
 	}
 	if ReadSelector(place).State == SelectorAbsent {
 		return nil
@@ -200,7 +200,7 @@ func Restore(place authority.Place, original manifest.Selector) error {
 	return nil
 }
 
-func cause(err error) string {
+func errorWithoutPath(err error) string {
 	if pe, is := errors.AsType[*fs.PathError](err); is {
 		return pe.Err.Error()
 	}

@@ -18,8 +18,8 @@ func TestActiveShadowHoldsUntilPromoted(t *testing.T) {
 		"capturing":   {authority.Place.WriterFence, "is active"},
 		"interrupted": {authority.Place.Journal, "did not finish"},
 	} {
-		p := place(t)
-		put(t, filepath.Join(p.ShadowManagement(), "state.json"), `{"status":"active"}`)
+		p := newPlace(t)
+		writeFile(t, filepath.Join(p.ShadowManagement(), "state.json"), `{"status":"active"}`)
 		if c.missing != nil {
 			if err := os.Remove(c.missing(p)); err != nil {
 				t.Fatal(err)
@@ -36,7 +36,7 @@ func TestActiveShadowHoldsUntilPromoted(t *testing.T) {
 func TestDisabledRemoteAuthorityIsNoHold(t *testing.T) {
 	for value, want := range map[string]bool{`null`: false, `{"enabled": false, "endpoint": "x"}`: false, `{"enabled": true}`: true, `{"host": "b"}`: true} {
 		path := filepath.Join(t.TempDir(), "registry.json")
-		put(t, path, `{"goals": [{"id": "g", "remote_authority": `+value+`}]}`)
+		writeFile(t, path, `{"goals": [{"id": "g", "remote_authority": `+value+`}]}`)
 		if r, err := ReadRegistry(path, "g"); err != nil || r.Remote != want {
 			t.Errorf("%s: %+v, %v", value, r, err)
 		}

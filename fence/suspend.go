@@ -15,9 +15,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// longestWait ends before LoopX's shortest request timeout of 10 s, after which it could not tell an agent
+// maxReaderWait ends before LoopX's shortest request timeout of 10 s, after which it could not tell an agent
 // whether the request had an effect.
-var longestWait = 8 * time.Second
+var maxReaderWait = 8 * time.Second
 
 // FrozenBy is the frozen selector of a migration: that of its rollback once the promotion is settled.
 func FrozenBy(m *manifest.Manifest) (Frozen, error) {
@@ -31,12 +31,12 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 	return f, err
 }
 
-func frozenText(m *manifest.Manifest) ([]byte, error) {
+func frozenSelectorText(m *manifest.Manifest) ([]byte, error) {
 	f, err := FrozenBy(m)
 	if err != nil {
 		return nil, err
 	}
-	return indented(f, " ")
+	return marshalIndented(f, " ")
 }
 
 // Suspend publishes the frozen selector of a saved manifest, and makes programs that open it wait, where the
@@ -46,7 +46,7 @@ func frozenText(m *manifest.Manifest) ([]byte, error) {
 // passes the selector that the waiting programs are to read. With nil they read the frozen one and are refused, as
 // they are after 8 seconds or when this process dies. Only the first call counts.
 func Suspend(place authority.Place, m *manifest.Manifest) (resume func(selector []byte), err error) {
-	text, err := frozenText(m)
+	text, err := frozenSelectorText(m)
 	if err != nil {
 		return func([]byte) {}, err
 	}
@@ -54,7 +54,7 @@ func Suspend(place authority.Place, m *manifest.Manifest) (resume func(selector 
 	held := lease.Holds(place.Selector(), text)
 	var once sync.Once
 	release := func(selector []byte) { once.Do(func() { lease.Release(selector) }) }
-	timer := time.AfterFunc(longestWait, func() { release(nil) })
+	timer := time.AfterFunc(maxReaderWait, func() { release(nil) })
 	resume = func(selector []byte) {
 		timer.Stop()
 		release(selector)
@@ -66,19 +66,19 @@ func Suspend(place authority.Place, m *manifest.Manifest) (resume func(selector 
 		return resume, nil
 	}
 	resume(nil)
-	return resume, readsBack(place, text)
+	return resume, verifySelectorText(place, text)
 }
 
-// selectorText reads the selector. One that is suspended cannot be opened, so its text is derived from the
+// readSelectorText reads the selector. One that is suspended cannot be opened, so its text is derived from the
 // manifest, as Suspend derived it.
-func selectorText(place authority.Place) (text []byte, err error) {
+func readSelectorText(place authority.Place) (text []byte, err error) {
 	for range 3 { // the migration may end between the steps of an attempt
 		if text, err = system.ReadAtMost(place.Selector(), system.MaxMarker); !system.Leased(err) {
 			return text, err
 		}
 		snap, unreadable := manifest.Open(place).Load()
 		if m := snap.Manifest; unreadable == nil && m != nil && m.Intent != nil && (m.Fence != nil || m.Rollback != nil) {
-			text, malformed := frozenText(m)
+			text, malformed := frozenSelectorText(m)
 			if file, missing := os.Stat(place.Selector()); errors.Join(malformed, missing) == nil && file.Size() == int64(len(text)) {
 				return text, nil
 			}

@@ -19,9 +19,9 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// moving is a Goal with the manifest of a cutover that is about to freeze it.
-func moving(t *testing.T) (authority.Place, *manifest.Manifest) {
-	p := place(t)
+// migrationInProgress is a Goal with the manifest of a cutover that is about to freeze it.
+func migrationInProgress(t *testing.T) (authority.Place, *manifest.Manifest) {
+	p := newPlace(t)
 	m := &manifest.Manifest{SchemaVersion: manifest.SchemaVersion, MigrationID: "mig-1", GoalID: goal, Phase: manifest.PhasePlanned,
 		Source: manifest.Binding{Kind: authority.KindFile, Identity: identityF}, Target: manifest.Binding{Kind: authority.KindSQLite, Identity: identityA},
 		Fence: &manifest.Fence{ID: "loopx-migrate:mig-1"}, Intent: &manifest.Intent{Command: "cutover", OperationID: "op-1"}}
@@ -41,7 +41,7 @@ func TestASuspendedSelectorChangesOnlyWhenItHasNoName(t *testing.T) {
 		"hard link":    {func(selector string) error { return os.Rename(selector, selector+".backup") }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, m := moving(t)
+			p, m := migrationInProgress(t)
 			resume, err := Suspend(p, m)
 			defer resume(nil)
 			check(t, err)
@@ -60,9 +60,9 @@ func TestASuspendedSelectorChangesOnlyWhenItHasNoName(t *testing.T) {
 }
 
 func TestReadersAreRefusedAfterTheLongestWait(t *testing.T) {
-	defer func(d time.Duration) { longestWait = d }(longestWait)
-	longestWait = 20 * time.Millisecond
-	p, m := moving(t)
+	defer func(d time.Duration) { maxReaderWait = d }(maxReaderWait)
+	maxReaderWait = 20 * time.Millisecond
+	p, m := migrationInProgress(t)
 	resume, err := Suspend(p, m)
 	defer resume(nil)
 	check(t, err)
@@ -79,7 +79,7 @@ func TestReadersAreRefusedAfterTheLongestWait(t *testing.T) {
 
 // A file server can hold a lease too.
 func TestAForeignLeaseIsNotTakenForAFreeze(t *testing.T) {
-	p, _ := moving(t)
+	p, _ := migrationInProgress(t)
 	text, err := SelectionText(*selection(authority.KindFile, identityF).Selection)
 	check(t, err)
 	lease, err := atomicfile.ReplaceLeased(p.Selector(), 0o600, text)

@@ -49,7 +49,7 @@ func ReadWriterFence(place authority.Place) WriterFence {
 		return WriterFence{State: WriterFenceUnreadable, Problem: why}
 	}
 	if err != nil {
-		return unreadable("it cannot be read: " + cause(err))
+		return unreadable("it cannot be read: " + errorWithoutPath(err))
 	}
 	var fields map[string]any
 	if err := json.Unmarshal(text, &fields); err != nil {
@@ -100,8 +100,8 @@ type ColdImport struct {
 // FenceID is the id that LoopX's answers to a fenced writer name.
 func (c ColdImport) FenceID() string { return "cold-import:" + c.OperationID }
 
-func (c ColdImport) text(goal string) ([]byte, error) {
-	return indented(struct {
+func (c ColdImport) encode(goal string) ([]byte, error) {
+	return marshalIndented(struct {
 		Schema    string           `json:"schema_version"`
 		State     string           `json:"state"`
 		Goal      string           `json:"goal_id"`
@@ -111,10 +111,10 @@ func (c ColdImport) text(goal string) ([]byte, error) {
 	}{ColdImportFenceSchema, "engaged", goal, c.FenceID(), c.OperationID, c.Plan}, "  ")
 }
 
-// oldestText is the same fence in the schema that LoopX has read since 1.0.0. That schema
+// encodeInOldestSchema is the same fence in the schema that LoopX has read since 1.0.0. That schema
 // allows further keys. LoopX compares its source members only during its own promotion.
-func (c ColdImport) oldestText(goal string) ([]byte, error) {
-	return indented(map[string]string{"schema_version": WriterFenceSchema, "state": "engaged", "goal_id": goal, "fence_id": c.FenceID(),
+func (c ColdImport) encodeInOldestSchema(goal string) ([]byte, error) {
+	return marshalIndented(map[string]string{"schema_version": WriterFenceSchema, "state": "engaged", "goal_id": goal, "fence_id": c.FenceID(),
 		"import_operation_id": c.OperationID, "import_plan_sha256": c.Plan.String(),
 		"source_version": c.FenceID(), "source_projection_sha256": c.Plan.String(), "expected_shadow_provider_revision": "none"}, "  ")
 }
@@ -124,11 +124,11 @@ var ErrForeignFence = errors.New("there is another writer fence")
 
 // Standing reports whether exactly this fence stands, in either schema; any other one is ErrForeignFence.
 func (c ColdImport) Standing(place authority.Place) (bool, error) {
-	want, err := c.text(place.GoalID())
+	want, err := c.encode(place.GoalID())
 	if err != nil {
 		return false, err
 	}
-	oldest, err := c.oldestText(place.GoalID())
+	oldest, err := c.encodeInOldestSchema(place.GoalID())
 	if err != nil {
 		return false, err
 	}
@@ -163,10 +163,12 @@ func StandingImport(place authority.Place) (ColdImport, bool) {
 }
 
 // Engage puts the fence up, durably, and reads it back. Writing the same one again changes nothing.
-func (c ColdImport) Engage(place authority.Place) error { return c.engage(place, c.text) }
+func (c ColdImport) Engage(place authority.Place) error { return c.engage(place, c.encode) }
 
 // EngageOldest is Engage in the schema that LoopX releases before 1.4.0 can read too.
-func (c ColdImport) EngageOldest(place authority.Place) error { return c.engage(place, c.oldestText) }
+func (c ColdImport) EngageOldest(place authority.Place) error {
+	return c.engage(place, c.encodeInOldestSchema)
+}
 
 func (c ColdImport) engage(place authority.Place, spell func(goal string) ([]byte, error)) error {
 	if standing, err := c.Standing(place); err != nil || standing {

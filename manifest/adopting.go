@@ -9,12 +9,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// adopting is an empty file that exists while adopt switches stores. The manifest cannot say so: there may be
+// adoptingPath is an empty file that exists while adopt switches stores. The manifest cannot say so: there may be
 // none, and a half-finished switch can look like a step of the migration that it describes.
-func (f *Folder) adopting() string { return filepath.Join(f.dir, "adopting") }
+func (f *Folder) adoptingPath() string { return filepath.Join(f.dir, "adopting") }
 
 func (f *Folder) isAdopting() (bool, error) {
-	_, err := os.Lstat(f.adopting())
+	_, err := os.Lstat(f.adoptingPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -22,12 +22,12 @@ func (f *Folder) isAdopting() (bool, error) {
 }
 
 // BeginAdoption sets Known.Adopting, durably.
-func (f *Folder) BeginAdoption() error { return atomicfile.Replace(f.adopting(), 0o600, nil) }
+func (f *Folder) BeginAdoption() error { return atomicfile.Replace(f.adoptingPath(), 0o600, nil) }
 
 // EndAdoption clears it, if it is set.
 func (f *Folder) EndAdoption() error {
 	if is, err := f.isAdopting(); !is {
 		return err
 	}
-	return atomicfile.Remove(f.adopting())
+	return atomicfile.Remove(f.adoptingPath())
 }

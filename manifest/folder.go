@@ -108,16 +108,16 @@ func (f *Folder) LoadClosed(migration string) (Snapshot, error) {
 
 // Closed lists the ids of earlier migrations.
 func (f *Folder) Closed() ([]string, error) {
-	names, err := f.documents("closed")
+	names, err := f.listDocuments("closed")
 	for i, name := range names {
 		names[i] = strings.TrimSuffix(name, ".json")
 	}
 	return names, err
 }
 
-// documents are the names of the documents in a folder of the folder, sorted. One that is
+// listDocuments are the names of the documents in a folder of the folder, sorted. One that is
 // not there holds none; one that cannot be read is an error, and not an empty one.
-func (f *Folder) documents(sub string) ([]string, error) {
+func (f *Folder) listDocuments(sub string) ([]string, error) {
 	entries, err := os.ReadDir(filepath.Join(f.dir, sub))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -162,7 +162,7 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 		}
 	}
 	if m.Phase == PhasePlanned && (now.Manifest == nil || now.Manifest.MigrationID != m.MigrationID) {
-		if err := f.unsee(m.Target.Identity); err != nil {
+		if err := f.clearSeenCommit(m.Target.Identity); err != nil {
 			return now, err
 		}
 	}
@@ -170,7 +170,7 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 		m.SchemaVersion = m.oldestSchema()
 	}
 	before := m.Lead
-	m.Lead = before.recorded()
+	m.Lead = before.nextForManifest()
 	if err := manifestFormat.write(filepath.Join(f.dir, "manifest.json"), m); err != nil {
 		m.Lead = before // a step that is not on record must reach no server
 		return now, err
@@ -234,11 +234,11 @@ func (f *Folder) Verify() (documents int, err error) {
 		"seen.json":   func(string) error { _, err := f.Seen(); return err },
 		"grants.json": func(string) error { _, _, err := f.LoadGrants(); return err },
 		"closed":      func(path string) error { return manifestFormat.read(path, new(Manifest)) },
-		"outcomes":    func(path string) error { _, err := f.outcomeAt(path); return err },
+		"outcomes":    func(path string) error { _, err := f.readOutcome(path); return err },
 	}
 	var errs []error
 	for _, sub := range []string{"", "closed", "outcomes"} {
-		names, err := f.documents(sub)
+		names, err := f.listDocuments(sub)
 		errs = append(errs, err)
 		for _, name := range names {
 			read := readers[sub]

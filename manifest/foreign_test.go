@@ -9,8 +9,8 @@ import (
 )
 
 func TestManifestOfAnotherGoalIsRefused(t *testing.T) {
-	f := folder(t)
-	save(t, f, Snapshot{}, sample())
+	f := newFolder(t)
+	save(t, f, Snapshot{}, sampleManifest())
 	place, err := authority.NewPlace(t.TempDir(), "another")
 	if err != nil {
 		t.Fatal(err)
@@ -26,9 +26,9 @@ func TestManifestOfAnotherGoalIsRefused(t *testing.T) {
 }
 
 func TestCloseKeepsAManifestThatChangedSinceItWasRead(t *testing.T) {
-	f := folder(t)
-	old := save(t, f, Snapshot{}, sample())
-	frozen := sample()
+	f := newFolder(t)
+	old := save(t, f, Snapshot{}, sampleManifest())
+	frozen := sampleManifest()
 	frozen.Phase = PhaseFrozen
 	newer := save(t, f, old, frozen)
 	if err := f.Close(old); !errors.Is(err, ErrStale) {
@@ -41,10 +41,10 @@ func TestCloseKeepsAManifestThatChangedSinceItWasRead(t *testing.T) {
 
 // A replayed abort names a migration that is no longer the current one.
 func TestReinstateKeepsALaterMigration(t *testing.T) {
-	f := folder(t)
+	f := newFolder(t)
 	var current Snapshot
 	for _, id := range []string{"mig-1", "mig-3"} {
-		m := sample()
+		m := sampleManifest()
 		m.MigrationID = id
 		current = save(t, f, current, m)
 	}

@@ -87,8 +87,8 @@ func (g Grants) With(c GrantChange) Grants {
 	return g
 }
 
-// check refuses a list that no sequence of commands has left.
-func (g Grants) check() error {
+// validate refuses a list that no sequence of commands has left.
+func (g Grants) validate() error {
 	holds := map[string]bool{}
 	for i, c := range g.Changes {
 		switch {
@@ -124,7 +124,7 @@ func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 	if g.GoalID != f.goal {
 		return tampered("it belongs to another goal")
 	}
-	if err := g.check(); err != nil {
+	if err := g.validate(); err != nil {
 		return tampered("%v", err)
 	}
 	digest, err := DigestOf(g)
@@ -142,7 +142,7 @@ func (f *Folder) SaveGrants(old authority.Digest, g Grants) (authority.Digest, e
 	if now != old {
 		return now, ErrGrantsStale
 	}
-	if err := g.check(); err != nil {
+	if err := g.validate(); err != nil {
 		return now, err
 	}
 	if err := grantsFormat.write(f.grantsPath(), g); err != nil {

@@ -47,7 +47,7 @@ func TestGrantsStandUntilTheyAreWithdrawn(t *testing.T) {
 }
 
 func TestSaveGrantsIsCompareAndSet(t *testing.T) {
-	f := folder(t)
+	f := newFolder(t)
 	first, err := f.SaveGrants(authority.Digest{}, granted("os:a"))
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +77,7 @@ func TestGrantsThatCannotBeAreRefused(t *testing.T) {
 	}
 	for name, spoil := range cases {
 		t.Run(name, func(t *testing.T) {
-			f, g := folder(t), granted("os:a", "os:b")
+			f, g := newFolder(t), granted("os:a", "os:b")
 			spoil(&g)
 			path := filepath.Join(f.Dir(), "grants.json")
 			if err := grantsFormat.write(path, g); err != nil { // sealed as if it were right
@@ -125,7 +125,7 @@ func TestOutcomesThatCannotBeAreRefused(t *testing.T) {
 		"without a command":   func(o *Outcome) { o.Command = "" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, o := folder(t), good
+			f, o := newFolder(t), good
 			spoil(&o)
 			path := f.outcomePath(command)
 			if err := outcomeFormat.write(path, o); err != nil {
@@ -150,7 +150,7 @@ func TestOutcomesThatCannotBeAreRefused(t *testing.T) {
 			}
 		})
 	}
-	f := folder(t)
+	f := newFolder(t)
 	if err := f.StoreOutcome(command, Outcome{Exit: 6, ReasonCode: "unproved"}); err == nil {
 		t.Error("an outcome that is not proved was stored")
 	}

@@ -27,8 +27,8 @@ const (
 	PhaseAborted      Phase = "aborted"
 )
 
-// meanings say where a migration is, for people.
-var meanings = map[Phase]string{
+// phaseDescriptions say where a migration is, for people.
+var phaseDescriptions = map[Phase]string{
 	PhaseNone:         "no migration of this goal is open",
 	PhasePlanned:      "nothing is frozen yet",
 	PhaseFrozen:       "the source is frozen, and its copy is not complete",
@@ -42,7 +42,7 @@ var meanings = map[Phase]string{
 }
 
 // Means says in words where a migration in this phase is.
-func (p Phase) Means() string { return meanings[p] }
+func (p Phase) Means() string { return phaseDescriptions[p] }
 
 // Closed reports whether a migration in this phase is over, so that another may
 // begin. A promoted one is over too, as far as a new migration is concerned; it

@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-func folder(t *testing.T) *Folder {
+func newFolder(t *testing.T) *Folder {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "a[b]*c?") // no pattern, whatever it looks like
 	if err := os.Mkdir(root, 0o700); err != nil {
@@ -23,7 +23,7 @@ func folder(t *testing.T) *Folder {
 	return Open(place)
 }
 
-func sample() *Manifest {
+func sampleManifest() *Manifest {
 	m := &Manifest{SchemaVersion: SchemaVersion, MigrationID: "mig-1", GoalID: "goal", Phase: PhasePlanned,
 		Source: Binding{Kind: authority.KindFile, Identity: "file:00"}, Target: Binding{Kind: authority.KindSQLite}}
 	for _, op := range []string{"op-1", "op-2"} {
@@ -47,8 +47,8 @@ func save(t *testing.T, f *Folder, old Snapshot, m *Manifest) Snapshot {
 
 // Every byte of every document: one that changed is refused and the file is named.
 func TestAnyChangedByteIsRefused(t *testing.T) {
-	f := folder(t)
-	save(t, f, Snapshot{}, sample())
+	f := newFolder(t)
+	save(t, f, Snapshot{}, sampleManifest())
 	if err := f.SaveHost(Host{SchemaVersion: "loopx_migrate_host_v1", RuntimeRoot: "/r"}); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestStepsAreChained(t *testing.T) {
 		"one dropped":  func(m *Manifest) { m.Steps = m.Steps[1:] },
 		"both swapped": func(m *Manifest) { m.Steps[0], m.Steps[1] = m.Steps[1], m.Steps[0] },
 	} {
-		m := sample()
+		m := sampleManifest()
 		if err := m.VerifySteps(); err != nil {
 			t.Fatal(err)
 		}
@@ -122,8 +122,8 @@ func TestStepsAreChained(t *testing.T) {
 }
 
 func TestSaveIsCompareAndSet(t *testing.T) {
-	f := folder(t)
-	first := save(t, f, Snapshot{}, sample())
+	f := newFolder(t)
+	first := save(t, f, Snapshot{}, sampleManifest())
 	m := *first.Manifest
 	m.Phase = PhaseFrozen
 	save(t, f, first, &m)
@@ -134,8 +134,8 @@ func TestSaveIsCompareAndSet(t *testing.T) {
 
 // A new migration keeps the record of the one before.
 func TestAnEarlierMigrationIsKept(t *testing.T) {
-	f := folder(t)
-	first := save(t, f, Snapshot{}, sample())
+	f := newFolder(t)
+	first := save(t, f, Snapshot{}, sampleManifest())
 	next := &Manifest{SchemaVersion: SchemaVersion, MigrationID: "mig-2", GoalID: "goal", Phase: PhasePlanned}
 	save(t, f, first, next)
 	kept, err := f.LoadClosed("mig-1")
@@ -148,7 +148,7 @@ func TestAnEarlierMigrationIsKept(t *testing.T) {
 }
 
 func TestAnOutcomeIsStoredOnce(t *testing.T) {
-	f := folder(t)
+	f := newFolder(t)
 	c := Command{Kind: "freeze", OperationID: "op", Principal: "os:a", GoalID: "goal"}
 	o := Outcome{SchemaVersion: OutcomeSchema, Command: "freeze", Fingerprint: authority.DigestOf([]byte("x")), OperationID: "op", Principal: "os:a", GoalID: "goal", Exit: 3}
 	for _, reason := range []string{"first", "second"} {
@@ -196,7 +196,7 @@ func TestFingerprintCoversContentOnly(t *testing.T) {
 
 // A server must never be told a step that is not on record: after a kill the record would be outdated.
 func TestAStepThatWasNotSavedIsNotUsed(t *testing.T) {
-	f, m := folder(t), sample()
+	f, m := newFolder(t), sampleManifest()
 	m.Lead = NewLead()
 	snap := save(t, f, Snapshot{}, m)
 	step := snap.Manifest.Lead.Step

@@ -37,7 +37,7 @@ func (c Command) Fingerprint() (authority.Digest, error) {
 	}{c.Kind, c.Principal, c.GoalID, c.Arguments})
 }
 
-func (c Command) key() string {
+func (c Command) fileKey() string {
 	sum := sha256.New()
 	for _, part := range []string{c.Principal, c.GoalID, c.OperationID} {
 		fmt.Fprintf(sum, "%d:%s", len(part), part)
@@ -79,9 +79,9 @@ type Hold struct {
 	Local string `json:"-"`
 }
 
-// check refuses an outcome that contradicts itself: only success and decided refusals
+// validate refuses an outcome that contradicts itself: only success and decided refusals
 // are ever stored.
-func (o *Outcome) check() error {
+func (o *Outcome) validate() error {
 	switch {
 	case o.Exit != 0 && (o.Exit < 3 || o.Exit > 5):
 		return fmt.Errorf("exit status %d is never stored", o.Exit)
@@ -102,15 +102,15 @@ const Done = "done"
 // unknown schema, of something else or in contradiction to itself is refused
 // (*TamperedError); no other place is looked at.
 func (f *Folder) Outcome(c Command) (*Outcome, error) {
-	o, err := f.outcomeAt(f.outcomePath(c))
+	o, err := f.readOutcome(f.outcomePath(c))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return o, err
 }
 
-// outcomeAt reads and proves the outcome that stands in a file.
-func (f *Folder) outcomeAt(path string) (*Outcome, error) {
+// readOutcome reads and proves the outcome that stands in a file.
+func (f *Folder) readOutcome(path string) (*Outcome, error) {
 	var o Outcome
 	if err := outcomeFormat.read(path, &o); err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (f *Folder) outcomeAt(path string) (*Outcome, error) {
 	if o.GoalID != f.goal || f.outcomePath(owner) != path {
 		return tampered("it is the outcome of something else")
 	}
-	if err := o.check(); err != nil {
+	if err := o.validate(); err != nil {
 		return tampered("%v", err)
 	}
 	return &o, nil
@@ -136,19 +136,19 @@ func (f *Folder) StoreOutcome(c Command, o Outcome) error {
 	if err != nil || there != nil {
 		return err
 	}
-	if err := o.check(); err != nil {
+	if err := o.validate(); err != nil {
 		return fmt.Errorf("the outcome of operation %s cannot be stored: %w", c.OperationID, err)
 	}
 	return outcomeFormat.write(f.outcomePath(c), o)
 }
 
 func (f *Folder) outcomePath(c Command) string {
-	return filepath.Join(f.dir, "outcomes", c.key()+".json")
+	return filepath.Join(f.dir, "outcomes", c.fileKey()+".json")
 }
 
 // Outcomes reads every stored outcome, in the order they were given.
 func (f *Folder) Outcomes() ([]Outcome, error) {
-	names, err := f.documents("outcomes")
+	names, err := f.listDocuments("outcomes")
 	if err != nil {
 		return nil, err
 	}

@@ -29,8 +29,8 @@ type Place struct {
 	At    time.Time `json:"at"`
 }
 
-// marker is the file that a place is known by. It is empty, and written once.
-func (f *Folder) marker() string { return filepath.Join(f.dir, "place") }
+// markerPath is the file that a place is known by. It is empty, and written once.
+func (f *Folder) markerPath() string { return filepath.Join(f.dir, "place") }
 
 // Here reports whether the folder is where it was bound, and not a copy. One that was never bound is
 // where it is.
@@ -38,7 +38,7 @@ func (f *Folder) Here(h Host) (bool, error) {
 	if h.Place == nil {
 		return true, nil
 	}
-	inode, born, err := system.Born(f.marker())
+	inode, born, err := system.Born(f.markerPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -64,10 +64,10 @@ func (f *Folder) Bind(h *Host, at time.Time) error {
 	if err := atomicfile.MkdirAll(f.dir, 0o700); err != nil {
 		return err
 	}
-	if err := atomicfile.Create(f.marker(), 0o600, nil); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := atomicfile.Create(f.markerPath(), 0o600, nil); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	inode, born, err := system.Born(f.marker())
+	inode, born, err := system.Born(f.markerPath())
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ type Lead struct {
 	Epoch uint64 `json:"epoch,string"`
 	Step  string `json:"step"`
 
-	done uint64 // a change that was made and is not on record yet
+	unsavedEpoch uint64 // a change that was made and is not on record yet
 }
 
 // Served reports whether a migration touches a database server, which other hosts may use, too.
@@ -162,12 +162,12 @@ func (l *Lead) Knows(epoch uint64, step string) bool {
 }
 
 // Done takes the epoch of a change that was made.
-func (l *Lead) Done(epoch uint64) { l.done = epoch }
+func (l *Lead) Done(epoch uint64) { l.unsavedEpoch = epoch }
 
-// recorded is the lead as the next record has it.
-func (l *Lead) recorded() *Lead {
-	if l == nil || l.done == 0 {
+// nextForManifest is the lead as the next record has it.
+func (l *Lead) nextForManifest() *Lead {
+	if l == nil || l.unsavedEpoch == 0 {
 		return l
 	}
-	return &Lead{Epoch: l.done, Step: randomID()}
+	return &Lead{Epoch: l.unsavedEpoch, Step: randomID()}
 }

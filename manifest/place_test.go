@@ -11,7 +11,7 @@ import (
 // A folder is where it was bound only with the file that it was bound by, on the machine it was bound on.
 func TestAFolderKnowsItsPlace(t *testing.T) {
 	t.Setenv(system.HostVariable, "host-a")
-	f := folder(t)
+	f := newFolder(t)
 	host := Host{RuntimeRoot: "/r"}
 	if here, err := f.Here(host); err != nil || !here {
 		t.Errorf("before it is bound: %t, %v", here, err)
@@ -30,7 +30,7 @@ func TestAFolderKnowsItsPlace(t *testing.T) {
 	is("on another machine", false)
 	t.Setenv(system.HostVariable, "host-a")
 	is("back again", true)
-	if err := os.Remove(f.marker()); err != nil {
+	if err := os.Remove(f.markerPath()); err != nil {
 		t.Fatal(err)
 	}
 	is("without the file beside it", false)

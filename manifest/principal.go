@@ -33,7 +33,7 @@ func OwnerOf(path string) (string, error) {
 	return fileOwner(path, info)
 }
 
-var roleShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$-]{0,62}$`) })
+var rolePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$-]{0,62}$`) })
 
 // PrincipalError is a text that names no principal, or none that this host knows.
 type PrincipalError struct {
@@ -50,7 +50,7 @@ func (e *PrincipalError) Error() string { return fmt.Sprintf("%q %s", e.Text, e.
 // name. A user that this host does not know is refused: a grant to a misspelt name
 // would wait for whoever gets that name.
 func ParsePrincipal(text string) (string, error) {
-	if role, ok := strings.CutPrefix(text, principalRole); ok && roleShape().MatchString(role) {
+	if role, ok := strings.CutPrefix(text, principalRole); ok && rolePattern().MatchString(role) {
 		return text, nil
 	}
 	name, ok := strings.CutPrefix(text, principalUser)

@@ -11,8 +11,8 @@ import (
 
 // A step that is not on record must not go on to change a store.
 func TestSaveFailsWhenTheDiskLosesTheNewManifest(t *testing.T) {
-	f := folder(t)
-	old := save(t, f, Snapshot{}, sample())
+	f := newFolder(t)
+	old := save(t, f, Snapshot{}, sampleManifest())
 	faultio.Interpose(func(e faultio.Effect) error {
 		if e.Kind == "rename" {
 			return nil
@@ -20,7 +20,7 @@ func TestSaveFailsWhenTheDiskLosesTheNewManifest(t *testing.T) {
 		return e.Do()
 	})
 	defer faultio.Interpose(nil)
-	frozen := sample()
+	frozen := sampleManifest()
 	frozen.Phase = PhaseFrozen
 	_, err := f.Save(old, frozen)
 	if _, is := errors.AsType[*TamperedError](err); !is {

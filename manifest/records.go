@@ -50,7 +50,7 @@ func exportError(err error) error {
 // format is that of a document in a Goal's folder. All of them are sealed.
 type format struct{ versioned.Format }
 
-func sealed(schema string, older ...string) format {
+func sealedFormat(schema string, older ...string) format {
 	return format{versioned.Format{Schema: schema, Older: older, Encoding: versioned.Sealed}}
 }
 

@@ -63,7 +63,7 @@ func (f *Folder) Known() (k Known, err error) {
 
 const seenFile = "seen.json"
 
-func (f *Folder) seen() string { return filepath.Join(f.dir, seenFile) }
+func (f *Folder) seenPath() string { return filepath.Join(f.dir, seenFile) }
 
 // seenDocument is seen.json. Earlier releases wrote it without a version.
 type seenDocument struct {
@@ -74,7 +74,7 @@ type seenDocument struct {
 // Seen reads what was remembered last, the zero value for nothing.
 func (f *Folder) Seen() (Seen, error) {
 	var d seenDocument
-	err := seenFormat.read(f.seen(), &d)
+	err := seenFormat.read(f.seenPath(), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return Seen{}, nil
@@ -97,13 +97,15 @@ func (f *Folder) Remember(s Seen) error {
 }
 
 // Forget replaces the record of the last seen commit with s, even if a later commit was seen before.
-func (f *Folder) Forget(s Seen) error { return seenFormat.write(f.seen(), seenDocument{seenSchema, s}) }
+func (f *Folder) Forget(s Seen) error {
+	return seenFormat.write(f.seenPath(), seenDocument{seenSchema, s})
+}
 
-// unsee drops what was seen in a store that a new migration is about to fill again. That happens where the Goal
+// clearSeenCommit drops what was seen in a store that a new migration is about to fill again. That happens where the Goal
 // was in legacy files meanwhile, of which nothing is remembered.
-func (f *Folder) unsee(target authority.Identity) error {
+func (f *Folder) clearSeenCommit(target authority.Identity) error {
 	if seen, err := f.Seen(); err == nil && seen.Cursor != 0 && seen.Identity == target {
-		return atomicfile.Remove(f.seen())
+		return atomicfile.Remove(f.seenPath())
 	}
 	return nil
 }

@@ -16,34 +16,34 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-func currentUser() string { return userName(strconv.Itoa(os.Geteuid())) }
+func currentUser() string { return uidPrincipal(strconv.Itoa(os.Geteuid())) }
 
 func fileOwner(_ string, info fs.FileInfo) (string, error) {
 	file, ok := system.Of(info)
 	if !ok {
 		return "", errors.New("this platform does not tell who owns a file")
 	}
-	return userName(strconv.Itoa(file.UID)), nil
+	return uidPrincipal(strconv.Itoa(file.UID)), nil
 }
 
-// userName is the principal of a user id. A user without a name is known by number. The
+// uidPrincipal is the principal of a user id. A user without a name is known by number. The
 // names are those of /etc/passwd, and not os/user's: without cgo that package takes $USER
 // for the name of a process whose user id has none there, so that anybody could be the owner.
-func userName(uid string) string {
+func uidPrincipal(uid string) string {
 	number, err := strconv.Atoi(uid)
 	if err != nil {
 		return principalUser + "#" + uid
 	}
-	u, err := lookup(func(u user.User) bool { return u.Uid == number })
+	u, err := findUser(func(u user.User) bool { return u.Uid == number })
 	if err != nil || u.Name == "" {
 		return principalUser + "#" + uid
 	}
 	return principalUser + u.Name
 }
 
-// lookup finds the first user that fits, or user.ErrNoPasswdEntries. A system without the file has no
+// findUser finds the first user that fits, or user.ErrNoPasswdEntries. A system without the file has no
 // names: its users are known by number.
-func lookup(fits func(user.User) bool) (user.User, error) {
+func findUser(fits func(user.User) bool) (user.User, error) {
 	found, err := user.ParsePasswdFileFilter("/etc/passwd", fits)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(found) == 0 {
 		return user.User{}, user.ErrNoPasswdEntries
@@ -54,24 +54,24 @@ func lookup(fits func(user.User) bool) (user.User, error) {
 	return found[0], nil
 }
 
-var uidShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(0|[1-9][0-9]{0,9})$`) })
+var uidPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(0|[1-9][0-9]{0,9})$`) })
 
 func parseUser(name string) (string, error) {
 	if uid, ok := strings.CutPrefix(name, "#"); ok {
-		if number, err := strconv.ParseUint(uid, 10, 32); err != nil || !uidShape().MatchString(uid) || number == 1<<32-1 {
+		if number, err := strconv.ParseUint(uid, 10, 32); err != nil || !uidPattern().MatchString(uid) || number == 1<<32-1 {
 			return "", &PrincipalError{Text: principalUser + name, Detail: "is no user id"}
 		}
-		return userName(uid), nil
+		return uidPrincipal(uid), nil
 	}
 	if uid := system.DirectoryID(name); uid != "" {
-		return userName(uid), nil
+		return uidPrincipal(uid), nil
 	}
-	u, err := lookup(func(u user.User) bool { return u.Name == name })
+	u, err := findUser(func(u user.User) bool { return u.Name == name })
 	switch {
 	case errors.Is(err, user.ErrNoPasswdEntries):
 		return "", &PrincipalError{Text: name, Detail: "is no user that this host knows; give its number as os:#UID", Unknown: true}
 	case err != nil:
 		return "", err
 	}
-	return userName(strconv.Itoa(u.Uid)), nil
+	return uidPrincipal(strconv.Itoa(u.Uid)), nil
 }

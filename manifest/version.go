@@ -25,10 +25,10 @@ const TranslationSchema = "loopx_migrate_translation_v1"
 
 // The formats of the documents in a Goal's folder.
 var (
-	manifestFormat = sealed(schemaV2, SchemaVersion)
-	outcomeFormat  = sealed(OutcomeSchema)
-	grantsFormat   = sealed(GrantsSchema)
+	manifestFormat = sealedFormat(schemaV2, SchemaVersion)
+	outcomeFormat  = sealedFormat(OutcomeSchema)
+	grantsFormat   = sealedFormat(GrantsSchema)
 	// Earlier releases could store these two without a version.
-	hostFormat = sealed(hostSchema, "")
-	seenFormat = sealed(seenSchema, "")
+	hostFormat = sealedFormat(hostSchema, "")
+	seenFormat = sealedFormat(seenSchema, "")
 )

@@ -15,14 +15,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
-// entry is one line of a consumer's list: a Todo id and the fields the consumer reads.
-type entry struct {
+// listEntry is one line of a consumer's list: a Todo id and the fields the consumer reads.
+type listEntry struct {
 	id     string
 	fields []byte // a canonical object
 }
 
-// lists are what the consumers of a head see, by name of the list.
-type lists map[string][]entry
+// consumerLists are what the consumers of a head see, by name of the list.
+type consumerLists map[string][]listEntry
 
 // Fields that a consumer reads.
 var (
@@ -39,17 +39,17 @@ var (
 // lists by role and status in order of priority, claims, leases, archive, gates,
 // monitors, handoff mode, and the read model that goes with them.
 func (c *comparison) compareConsumers(context.Context) {
-	if c.broken {
+	if c.incomplete {
 		c.skip(CheckConsumers, "not every arm has a head that can be read")
 		return
 	}
-	seen := make([]lists, len(c.sides))
+	seen := make([]consumerLists, len(c.sides))
 	names := map[string]bool{}
 	for i, s := range c.sides {
 		if i > 0 && bytes.Equal(s.head.Projection, c.sides[0].head.Projection) {
 			seen[i] = seen[0]
 		} else {
-			seen[i] = consumersOf(s.head.Projection)
+			seen[i] = buildConsumerLists(s.head.Projection)
 		}
 		if seen[i] == nil {
 			c.skip(CheckConsumers, fmt.Sprintf("the head of arm %s has no list of Todos; it is compared by its bytes alone", s.Name))
@@ -58,8 +58,8 @@ func (c *comparison) compareConsumers(context.Context) {
 		for name := range seen[i] {
 			names[name] = true
 		}
-		if !s.described { // LoopX's stores never judge it, so alone it is not a difference
-			c.note(CheckConsumers, fmt.Sprintf("%s: the read model of arm %s does not describe its records", authority.FindingReadModel, s.Name))
+		if !s.readModelMatches { // LoopX's stores never judge it, so alone it is not a difference
+			c.addNote(CheckConsumers, fmt.Sprintf("%s: the read model of arm %s does not describe its records", authority.FindingReadModel, s.Name))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
@@ -69,40 +69,40 @@ func (c *comparison) compareConsumers(context.Context) {
 }
 
 // compareList compares one list over all arms and reports its first difference.
-func (c *comparison) compareList(name string, seen []lists) {
+func (c *comparison) compareList(name string, seen []consumerLists) {
 	printed := make([][]byte, len(seen))
 	for i := range seen {
-		printed[i] = printList(seen[i][name])
+		printed[i] = encodeList(seen[i][name])
 	}
-	left, right := apart(printed)
+	left, right := findDifferingPair(printed)
 	if left < 0 {
 		return
 	}
 	a, b := seen[left][name], seen[right][name]
-	d := Difference{Code: "list_differs", Arm: oddOf(c.sides, printed), Cursor: c.sides[left].head.Cursor,
-		Values: map[string]string{c.sides[left].Name: valueOf(printed[left]), c.sides[right].Name: valueOf(printed[right])}}
+	d := Difference{Code: "list_differs", Arm: findOutlier(c.sides, printed), Cursor: c.sides[left].head.Cursor,
+		Values: map[string]string{c.sides[left].Name: digestOrAbsent(printed[left]), c.sides[right].Name: digestOrAbsent(printed[right])}}
 	for i := range max(len(a), len(b)) {
 		if i < len(a) && i < len(b) && a[i].id == b[i].id && bytes.Equal(a[i].fields, b[i].fields) {
 			continue
 		}
-		d.Field, d.TodoID = where(name, i, a, b)
+		d.Field, d.TodoID = locateListDifference(name, i, a, b)
 		break
 	}
-	c.differs(CheckConsumers, d)
+	c.recordDifference(CheckConsumers, d)
 }
 
-// where names the first difference of two lists at an index.
-func where(name string, i int, a, b []entry) (field, todo string) {
+// locateListDifference names the first difference of two lists at an index.
+func locateListDifference(name string, i int, a, b []listEntry) (field, todo string) {
 	switch {
 	case i >= len(a):
 		return fmt.Sprintf("%s[%d]", name, i), b[i].id
 	case i >= len(b) || a[i].id != b[i].id:
 		return fmt.Sprintf("%s[%d]", name, i), a[i].id
 	}
-	return joined(name+"["+jsondiff.Segment(a[i].id)+"]", jsondiff.First(a[i].fields, b[i].fields).Path), a[i].id
+	return joinPath(name+"["+jsondiff.Segment(a[i].id)+"]", jsondiff.First(a[i].fields, b[i].fields).Path), a[i].id
 }
 
-func printList(list []entry) []byte {
+func encodeList(list []listEntry) []byte {
 	out := []byte{'['}
 	for _, e := range list {
 		out = canonical.AppendString(out, e.id)
@@ -112,18 +112,18 @@ func printList(list []entry) []byte {
 	return append(out, ']')
 }
 
-// consumersOf reads the lists out of a projection; nil when it has no list of Todos.
-func consumersOf(head []byte) lists {
+// buildConsumerLists reads the lists out of a projection; nil when it has no list of Todos.
+func buildConsumerLists(head []byte) consumerLists {
 	m := canonical.MapOf(head)
 	if canonical.Kind(m["todos"]) != canonical.Array {
 		return nil
 	}
-	seen := lists{
+	seen := consumerLists{
 		"handoff_mode":    {{fields: m.Pick("handoff_mode").Spell()}},
 		"todo_read_model": {{fields: canonical.MapOf(m["todo_read_model"]).Pick(modelFields...).Spell()}},
 	}
-	for _, todo := range inOrder(m["todos"]) {
-		seen.todo(todo)
+	for _, todo := range sortTodos(m["todos"]) {
+		seen.addTodo(todo)
 	}
 	for lease := range canonical.Elements(m["leases"]) {
 		seen.add("leases", canonical.MapOf(lease), leaseFields)
@@ -131,12 +131,12 @@ func consumersOf(head []byte) lists {
 	return seen
 }
 
-func (l lists) add(name string, record canonical.Map, fields []string) {
-	l[name] = append(l[name], entry{record.Text("todo_id"), record.Pick(fields...).Spell()})
+func (l consumerLists) add(name string, record canonical.Map, fields []string) {
+	l[name] = append(l[name], listEntry{record.Text("todo_id"), record.Pick(fields...).Spell()})
 }
 
-// todo files one Todo under every list it belongs to.
-func (l lists) todo(todo canonical.Map) {
+// addTodo files one Todo under every list it belongs to.
+func (l consumerLists) addTodo(todo canonical.Map) {
 	if todo.Text("archive_state") == "archive" {
 		l.add("archive", todo, archiveFields)
 	} else {
@@ -154,32 +154,32 @@ func (l lists) todo(todo canonical.Map) {
 	}
 }
 
-// inOrder sorts Todos as a list shows them: by priority, then by index, then by
+// sortTodos sorts Todos as a list shows them: by priority, then by index, then by
 // id in code points.
-func inOrder(todos []byte) []canonical.Map {
+func sortTodos(todos []byte) []canonical.Map {
 	var all []canonical.Map
 	for todo := range canonical.Elements(todos) {
 		all = append(all, canonical.MapOf(todo))
 	}
 	slices.SortStableFunc(all, func(a, b canonical.Map) int {
 		return cmp.Or(
-			cmp.Compare(rank(a.Text("priority")), rank(b.Text("priority"))),
-			cmp.Compare(index(a), index(b)),
+			cmp.Compare(priorityRank(a.Text("priority")), priorityRank(b.Text("priority"))),
+			cmp.Compare(todoIndex(a), todoIndex(b)),
 			canonical.CompareKeys(a.Text("todo_id"), b.Text("todo_id")))
 	})
 	return all
 }
 
-// rank orders priorities as LoopX does: P0 to P4 by their digit, also when more
+// priorityRank orders priorities as LoopX does: P0 to P4 by their digit, also when more
 // text follows, and everything else behind.
-func rank(priority string) int {
+func priorityRank(priority string) int {
 	if len(priority) >= 2 && priority[0] == 'P' && priority[1] >= '0' && priority[1] <= '4' {
 		return int(priority[1] - '0')
 	}
 	return 50
 }
 
-func index(todo canonical.Map) int {
+func todoIndex(todo canonical.Map) int {
 	n, err := strconv.Atoi(string(todo["index"]))
 	if err != nil {
 		return math.MaxInt

@@ -11,10 +11,10 @@ import (
 // eventKindLimit bounds the kinds a report lists.
 const eventKindLimit = 256
 
-// lived counts an operation that all arms hold alike, and the kinds of its
+// countCoverage counts an operation that all arms hold alike, and the kinds of its
 // events. An event has the kinds it names in schema_version, kind, event_kind
 // and mutation_kinds, each counted once.
-func (c *comparison) lived(row *authority.Transaction) {
+func (c *comparison) countCoverage(row *authority.Transaction) {
 	if row.Cursor <= c.options.Since {
 		return
 	}
@@ -29,12 +29,12 @@ func (c *comparison) lived(row *authority.Transaction) {
 		}
 		slices.Sort(kinds)
 		for _, kind := range slices.Compact(kinds) {
-			c.count(kind)
+			c.countEventKind(kind)
 		}
 	}
 }
 
-func (c *comparison) count(kind string) {
+func (c *comparison) countEventKind(kind string) {
 	if kind == "" {
 		return
 	}
@@ -46,8 +46,8 @@ func (c *comparison) count(kind string) {
 	}
 }
 
-// gate says which of the kinds asked for were not met.
-func (c *comparison) gate() CoverageFacts {
+// coverageResult says which of the kinds asked for were not met.
+func (c *comparison) coverageResult() CoverageFacts {
 	facts := c.coverage
 	for _, kind := range c.options.RequireEventKinds {
 		if facts.EventKinds[jsondiff.Segment(kind)] == 0 && !slices.Contains(facts.MissingEventKinds, kind) {

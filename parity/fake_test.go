@@ -35,7 +35,7 @@ func history(kind authority.Kind, n int) *fake {
 		f.rows = append(f.rows, authority.Transaction{Cursor: authority.Cursor(step.Cursor), OperationID: step.OperationID,
 			Revision: authority.Revision(fmt.Sprintf("%s:%d", kind, step.Cursor)), Events: step.Events, Projection: step.Projection, Receipts: step.Receipts})
 	}
-	f.prove()
+	f.computeLineage()
 	return f
 }
 
@@ -54,8 +54,8 @@ func steps(n int) []fixture.Step {
 	return made[n]
 }
 
-// prove works out lineage, receipts and ids anew, as an honest audit of the rows would.
-func (f *fake) prove() {
+// computeLineage works out lineage, receipts and ids anew, as an honest audit of the rows would.
+func (f *fake) computeLineage() {
 	f.receipts, f.ids = map[string]authority.Receipt{}, nil
 	f.lineage = authority.Lineage{Format: authority.FormatFileV0, Identity: f.identity, Transactions: uint64(len(f.rows))}
 	hash := authority.NewLogicalHash()
@@ -200,9 +200,9 @@ func compare(t *testing.T, options Options, fakes ...*fake) Report {
 	return report
 }
 
-// has fails the test when a check lacks a difference like the one wanted; empty
+// requireDifference fails the test when a check lacks a difference like the one wanted; empty
 // fields of it are not compared.
-func has(t *testing.T, report Report, name CheckName, want Difference) {
+func requireDifference(t *testing.T, report Report, name CheckName, want Difference) {
 	t.Helper()
 	check := report.Check(name)
 	if check.Outcome != Differs {

@@ -14,7 +14,7 @@ import (
 // compareHeads compares the newest states. Where they differ it lists Todo by
 // Todo and lease by lease which fields do.
 func (c *comparison) compareHeads(context.Context) {
-	if c.broken {
+	if c.incomplete {
 		c.skip(CheckHead, "not every arm has a head that can be read")
 		return
 	}
@@ -22,99 +22,99 @@ func (c *comparison) compareHeads(context.Context) {
 	values := make([][]byte, len(c.sides))
 	for i, s := range c.sides {
 		values[i] = s.head.Projection
-		if !s.journal() {
-			c.note(CheckHead, fmt.Sprintf("arm %s has no journal; it is compared through %s", s.Name, s.Projection))
+		if !s.hasHistory() {
+			c.addNote(CheckHead, fmt.Sprintf("arm %s has no journal; it is compared through %s", s.Name, s.Projection))
 		}
 	}
-	left, right := apart(values)
+	left, right := findDifferingPair(values)
 	if left < 0 {
 		return
 	}
-	h := headPair{comparison: c, left: c.sides[left], right: c.sides[right], odd: oddOf(c.sides, values)}
+	h := headPair{comparison: c, left: c.sides[left], right: c.sides[right], odd: findOutlier(c.sides, values)}
 	h.compare(values[left], values[right])
-	c.show(h.left.Name, h.right.Name, jsondiff.First(values[left], values[right]))
+	c.keepFirstDiff(h.left.Name, h.right.Name, jsondiff.First(values[left], values[right]))
 }
 
 type headPair struct {
 	*comparison
-	left, right *side
+	left, right *armState
 	odd         string
 }
 
-func (h headPair) add(code, todo, field string, left, right []byte) {
-	h.differs(CheckHead, Difference{Code: code, Arm: h.odd, Cursor: h.left.head.Cursor, TodoID: todo, Field: field,
-		Values:   map[string]string{h.left.Name: valueOf(left), h.right.Name: valueOf(right)},
+func (h headPair) addDifference(code, todo, field string, left, right []byte) {
+	h.recordDifference(CheckHead, Difference{Code: code, Arm: h.odd, Cursor: h.left.head.Cursor, TodoID: todo, Field: field,
+		Values:   map[string]string{h.left.Name: digestOrAbsent(left), h.right.Name: digestOrAbsent(right)},
 		Readable: map[string]string{h.left.Name: jsondiff.Readable(left), h.right.Name: jsondiff.Readable(right)}})
 }
 
 func (h headPair) compare(left, right []byte) {
 	l, r := canonical.MapOf(left), canonical.MapOf(right)
-	for _, key := range differing(l, r) {
+	for _, key := range differingKeys(l, r) {
 		if key == "todos" || key == "leases" {
-			h.records(key, l[key], r[key])
+			h.compareRecords(key, l[key], r[key])
 		} else {
-			h.first(key, l[key], r[key])
+			h.reportFirstDifference(key, l[key], r[key])
 		}
 	}
 }
 
-// first reports the first difference below a key.
-func (h headPair) first(key string, left, right []byte) {
+// reportFirstDifference reports the first difference below a key.
+func (h headPair) reportFirstDifference(key string, left, right []byte) {
 	if left == nil || right == nil {
-		h.add("field_differs", "", jsondiff.Segment(key), left, right)
+		h.addDifference("field_differs", "", jsondiff.Segment(key), left, right)
 		return
 	}
 	where := jsondiff.First(left, right)
-	h.add("field_differs", where.Todo, joined(jsondiff.Segment(key), where.Path), where.Left, where.Right)
+	h.addDifference("field_differs", where.Todo, joinPath(jsondiff.Segment(key), where.Path), where.Left, where.Right)
 }
 
-// records compares two lists of Todos or leases by Todo id.
-func (h headPair) records(key string, left, right []byte) {
-	l, lOrder := byTodo(left)
-	r, rOrder := byTodo(right)
+// compareRecords compares two lists of Todos or leases by Todo id.
+func (h headPair) compareRecords(key string, left, right []byte) {
+	l, lOrder := indexByTodoID(left)
+	r, rOrder := indexByTodoID(right)
 	if l == nil || r == nil {
-		h.first(key, left, right)
+		h.reportFirstDifference(key, left, right)
 		return
 	}
 	for _, id := range lOrder {
 		name := key + "[" + jsondiff.Segment(id) + "]"
 		switch other, there := r[id]; {
 		case !there:
-			h.add("record_missing", id, name, l[id], nil)
+			h.addDifference("record_missing", id, name, l[id], nil)
 		case !bytes.Equal(l[id], other):
-			h.fields(name, id, l[id], other)
+			h.compareFields(name, id, l[id], other)
 		}
 	}
 	for _, id := range rOrder {
 		if _, there := l[id]; !there {
-			h.add("record_missing", id, key+"["+jsondiff.Segment(id)+"]", nil, r[id])
+			h.addDifference("record_missing", id, key+"["+jsondiff.Segment(id)+"]", nil, r[id])
 		}
 	}
 	if len(lOrder) == len(rOrder) && !slices.Equal(lOrder, rOrder) {
-		h.order(key, lOrder, rOrder)
+		h.reportOrderDifference(key, lOrder, rOrder)
 	}
 }
 
-// fields lists every field in which two records of one Todo differ.
-func (h headPair) fields(name, id string, left, right []byte) {
+// compareFields lists every field in which two records of one Todo differ.
+func (h headPair) compareFields(name, id string, left, right []byte) {
 	l, r := canonical.MapOf(left), canonical.MapOf(right)
-	for _, key := range differing(l, r) {
-		h.add("record_differs", id, name+"."+jsondiff.Segment(key), l[key], r[key])
+	for _, key := range differingKeys(l, r) {
+		h.addDifference("record_differs", id, name+"."+jsondiff.Segment(key), l[key], r[key])
 	}
 }
 
-func (h headPair) order(key string, left, right []string) {
+func (h headPair) reportOrderDifference(key string, left, right []string) {
 	for i := range left {
 		if left[i] != right[i] {
-			h.add("order_differs", left[i], fmt.Sprintf("%s[%d].todo_id", key, i), []byte(left[i]), []byte(right[i]))
+			h.addDifference("order_differs", left[i], fmt.Sprintf("%s[%d].todo_id", key, i), []byte(left[i]), []byte(right[i]))
 			return
 		}
 	}
 }
 
-// byTodo indexes a list of records by Todo id; nil when an element has none or
+// indexByTodoID indexes a list of records by Todo id; nil when an element has none or
 // an id stands twice.
-func byTodo(list []byte) (records map[string][]byte, order []string) {
+func indexByTodoID(list []byte) (records map[string][]byte, order []string) {
 	if canonical.Kind(list) != canonical.Array {
 		return nil, nil
 	}
@@ -130,8 +130,8 @@ func byTodo(list []byte) (records map[string][]byte, order []string) {
 	return records, order
 }
 
-// differing are the keys under which two objects have different values, or one has none.
-func differing(left, right canonical.Map) []string {
+// differingKeys are the keys under which two objects have different values, or one has none.
+func differingKeys(left, right canonical.Map) []string {
 	both := maps.Clone(left)
 	maps.Copy(both, right)
 	maps.DeleteFunc(both, func(key string, _ []byte) bool {

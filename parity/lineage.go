@@ -12,53 +12,53 @@ import (
 // compareLineages holds what each view proved against what it answers, and the
 // histories against each other.
 func (c *comparison) compareLineages(ctx context.Context) {
-	if c.broken {
+	if c.incomplete {
 		c.skip(CheckLineage, "an arm could not be read to its end")
 		return
 	}
-	for _, s := range c.journals {
-		c.ownLineage(ctx, s)
+	for _, s := range c.withHistory {
+		c.verifyLineage(ctx, s)
 	}
-	if len(c.journals) < 2 {
-		c.note(CheckLineage, "one journal; there is no other to compare it with")
+	if len(c.withHistory) < 2 {
+		c.addNote(CheckLineage, "one journal; there is no other to compare it with")
 		return
 	}
-	if !c.whole() {
-		c.note(CheckLineage, "a store has more rows than were compared: counts and logical digests of whole histories are not compared")
+	if !c.comparedWholeHistories() {
+		c.addNote(CheckLineage, "a store has more rows than were compared: counts and logical digests of whole histories are not compared")
 		return
 	}
 	for _, fact := range lineageFacts {
 		c.checks[CheckLineage].Compared++
-		c.sameAnswers(CheckLineage, Difference{Code: "lineage_differs", Field: fact.field}, c.journals,
-			func(i int) string { return fact.of(c.journals[i]) })
+		c.compareAnswers(CheckLineage, Difference{Code: "lineage_differs", Field: fact.field}, c.withHistory,
+			func(i int) string { return fact.of(c.withHistory[i]) })
 	}
-	for _, s := range c.journals {
-		c.ownOperations(ctx, s)
+	for _, s := range c.withHistory {
+		c.verifyOperationList(ctx, s)
 	}
 }
 
 // lineageFacts are what a whole history is counted by.
 var lineageFacts = []struct {
 	field string
-	of    func(*side) string
+	of    func(*armState) string
 }{
-	{"cursor", func(s *side) string { return s.end.String() }},
-	{"transactions", func(s *side) string { return strconv.FormatUint(s.lineage.Transactions, 10) }},
-	{"events", func(s *side) string { return strconv.FormatUint(s.lineage.Events, 10) }},
-	{"receipts", func(s *side) string { return strconv.FormatUint(s.lineage.Receipts, 10) }},
-	{"logical_sha256", func(s *side) string { return s.lineage.Logical.String() }},
+	{"cursor", func(s *armState) string { return s.end.String() }},
+	{"transactions", func(s *armState) string { return strconv.FormatUint(s.lineage.Transactions, 10) }},
+	{"events", func(s *armState) string { return strconv.FormatUint(s.lineage.Events, 10) }},
+	{"receipts", func(s *armState) string { return strconv.FormatUint(s.lineage.Receipts, 10) }},
+	{"logical_sha256", func(s *armState) string { return s.lineage.Logical.String() }},
 }
 
-// whole says whether the walk went from the first row to the head of every arm.
-func (c *comparison) whole() bool {
-	return c.options.Through == 0 || !slices.ContainsFunc(c.journals, func(s *side) bool { return s.end != c.options.Through })
+// comparedWholeHistories says whether the walk went from the first row to the head of every arm.
+func (c *comparison) comparedWholeHistories() bool {
+	return c.options.Through == 0 || !slices.ContainsFunc(c.withHistory, func(s *armState) bool { return s.end != c.options.Through })
 }
 
 // ownLineage: one incarnation, and a head that is the end of what was proved.
-func (c *comparison) ownLineage(ctx context.Context, s *side) {
+func (c *comparison) verifyLineage(ctx context.Context, s *armState) {
 	c.checks[CheckLineage].Compared++
 	identity, err := s.View.Identity(ctx)
-	if c.unread(CheckLineage, s, err) {
+	if c.recordReadError(CheckLineage, s, err) {
 		return
 	}
 	proved := s.lineage.End
@@ -66,56 +66,56 @@ func (c *comparison) ownLineage(ctx context.Context, s *side) {
 	switch {
 	case identity != s.lineage.Identity || !identity.Valid(s.View.Kind()):
 		code, field = "identity_differs", "store_identity"
-	case proved.Cursor != s.tip.Cursor || uint64(proved.Cursor) != s.lineage.Transactions:
+	case proved.Cursor != s.latest.Cursor || uint64(proved.Cursor) != s.lineage.Transactions:
 		code, field = "head_not_the_end", "cursor"
-	case proved.Revision != s.tip.Revision:
+	case proved.Revision != s.latest.Revision:
 		code, field = "head_not_the_end", "provider_revision"
-	case proved.StateDigest != authority.DigestOf(s.tip.Projection):
+	case proved.StateDigest != authority.DigestOf(s.latest.Projection):
 		code, field = "head_not_the_end", "projection"
 	default:
 		return
 	}
-	c.differs(CheckLineage, Difference{Code: code, Arm: s.Name, Cursor: s.tip.Cursor, Field: field})
+	c.recordDifference(CheckLineage, Difference{Code: code, Arm: s.Name, Cursor: s.latest.Cursor, Field: field})
 }
 
 // ownOperations: the view's list of operations is that of its rows, and rows that were compared by the digests of
 // their states are those that its audit proved.
-func (c *comparison) ownOperations(ctx context.Context, s *side) {
+func (c *comparison) verifyOperationList(ctx context.Context, s *armState) {
 	c.checks[CheckLineage].Compared++
 	ids, err := s.View.Operations(ctx)
-	if c.unread(CheckLineage, s, err) {
+	if c.recordReadError(CheckLineage, s, err) {
 		return
 	}
-	listed := chainedIDs{sum: sha256.New()}
+	listed := idListHash{sum: sha256.New()}
 	for _, id := range ids {
 		listed.add(id)
 	}
 	if listed.String() != s.operations.String() {
-		c.differs(CheckLineage, Difference{Code: "operations_differ", Arm: s.Name, Field: "operation_id",
+		c.recordDifference(CheckLineage, Difference{Code: "operations_differ", Arm: s.Name, Field: "operation_id",
 			Values: map[string]string{"listed": listed.String(), "rows": s.operations.String()}})
 	}
-	if s.outlined != nil && s.outlined.Digest() != s.lineage.Logical {
-		c.differs(CheckLineage, Difference{Code: "rows_not_as_proved", Arm: s.Name, Field: "logical_sha256"})
+	if s.outlineHash != nil && s.outlineHash.Digest() != s.lineage.Logical {
+		c.recordDifference(CheckLineage, Difference{Code: "rows_not_as_proved", Arm: s.Name, Field: "logical_sha256"})
 	}
 }
 
-// sameAnswers compares one short answer over the arms that have one; d says what differs
+// compareAnswers compares one short answer over the arms that have one; d says what differs
 // where it does.
-func (c *comparison) sameAnswers(name CheckName, d Difference, sides []*side, of func(i int) string) {
+func (c *comparison) compareAnswers(name CheckName, d Difference, sides []*armState, of func(i int) string) {
 	values := make([][]byte, len(sides))
 	for i := range sides {
 		if answer := of(i); answer != "" {
 			values[i] = []byte(answer)
 		}
 	}
-	if left, _ := apart(values); left < 0 {
+	if left, _ := findDifferingPair(values); left < 0 {
 		return
 	}
-	d.Arm, d.Values = oddOf(sides, values), map[string]string{}
+	d.Arm, d.Values = findOutlier(sides, values), map[string]string{}
 	for i, s := range sides {
 		if values[i] != nil {
 			d.Values[s.Name] = string(values[i])
 		}
 	}
-	c.differs(name, d)
+	c.recordDifference(name, d)
 }

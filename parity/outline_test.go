@@ -37,7 +37,7 @@ func mustAgree(t *testing.T, want Report, spoiled *fake) {
 	a := history(authority.KindFile, rows)
 	got, err := compareOutlined(outlined{a, a}, outlined{spoiled, spoiled})
 	if spoiled.lineage.Logical == authority.DigestOf(nil) { // the rows are held against it as well
-		has(t, got, CheckLineage, Difference{Code: "rows_not_as_proved", Arm: "b"})
+		requireDifference(t, got, CheckLineage, Difference{Code: "rows_not_as_proved", Arm: "b"})
 		return
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
@@ -49,19 +49,19 @@ func mustAgree(t *testing.T, want Report, spoiled *fake) {
 func TestDigestsAreThoseProved(t *testing.T) {
 	a, b := history(authority.KindFile, rows), history(authority.KindSQLite, rows)
 	b.edit(66, projection, `"priority":"P1"`, `"priority":"P2"`)
-	b.prove()
+	b.computeLineage()
 	report, err := compareOutlined(outlined{a, a}, outlined{b, a})
 	if err != nil || report.Verdict != Drifted {
 		t.Errorf("%v, verdict %s", err, report.Verdict)
 	}
-	has(t, report, CheckLineage, Difference{Code: "rows_not_as_proved", Arm: "b"})
+	requireDifference(t, report, CheckLineage, Difference{Code: "rows_not_as_proved", Arm: "b"})
 }
 
 // States that differ and cannot be read are no equal ones.
 func TestDifferentStateUnreadable(t *testing.T) {
 	a, b := history(authority.KindFile, rows), history(authority.KindSQLite, rows)
 	b.edit(66, projection, `"priority":"P1"`, `"priority":"P2"`)
-	b.prove()
+	b.computeLineage()
 	b.scan = func(page authority.Page, after authority.Cursor, _ int, err error) (authority.Page, error) {
 		if after == 65 {
 			return page, b.refuse(authority.ClassFailed, authority.ReasonReadUnavailable)

@@ -53,8 +53,8 @@ type Options struct {
 // Gated reports whether a coverage is asked for.
 func (o Options) Gated() bool { return o.MinimumOperations > 0 || len(o.RequireEventKinds) > 0 }
 
-// listed is how many differences of a check a report lists; all are counted.
-const listed = 20
+// maxListedDifferences is how many differences of a check a report lists; all are counted.
+const maxListedDifferences = 20
 
 // ErrArms: a comparison needs two or three arms, at least one with a View, with different names.
 var ErrArms = errors.New("a comparison needs two or three arms with different names, each with a view or a head")
@@ -70,11 +70,11 @@ func Compare(ctx context.Context, arms []Arm, options Options) (Report, error) {
 		return Report{}, err
 	}
 	for _, step := range []func(context.Context){
-		c.hashBefore, c.load, c.compareHeads, c.walkRows, c.askAbsent,
-		c.tryPages, c.tryRefusals, c.offerKnownIDs, c.compareLineages, c.compareConsumers, c.hashAfter,
+		c.hashBefore, c.loadHeads, c.compareHeads, c.compareAllRows, c.checkUnknownIDs,
+		c.checkPageSizes, c.checkInvalidScans, c.checkReusedIDs, c.compareLineages, c.compareConsumers, c.hashAfter,
 	} {
 		if ctx.Err() != nil {
-			c.cutShort()
+			c.markInterrupted()
 			break
 		}
 		step(ctx)
@@ -82,33 +82,33 @@ func Compare(ctx context.Context, arms []Arm, options Options) (Report, error) {
 	return c.report(), errors.Join(ctx.Err(), errors.Join(c.unreadable...))
 }
 
-// side is an arm and what was learnt of it.
-type side struct {
+// armState is an arm and what was learnt of it.
+type armState struct {
 	Arm
-	tip        authority.Head // of its history, whatever the window
-	head       authority.Head // at the end of the window
-	described  bool           // its read model is that of its records
-	lineage    authority.Lineage
-	end        authority.Cursor // the tip's
-	before     authority.Digest
-	operations chainedIDs                   // ids as the walk met them
-	outlined   *authority.LogicalHash       // over its rows, nil where the walk read their projections
-	receipts   map[string]authority.Receipt // what the view said about the page at hand, by operation
-	reading    sync.WaitGroup               // a page is being read ahead; a view is asked one thing at a time
+	latest           authority.Head // of its history, whatever the window
+	head             authority.Head // at the end of the window
+	readModelMatches bool           // its read model is that of its records
+	lineage          authority.Lineage
+	end              authority.Cursor // the tip's
+	digestBefore     authority.Digest
+	operations       idListHash                   // ids as the walk met them
+	outlineHash      *authority.LogicalHash       // over its rows, nil where the walk read their projections
+	receipts         map[string]authority.Receipt // what the view said about the page at hand, by operation
+	reading          sync.WaitGroup               // a page is being read ahead; a view is asked one thing at a time
 }
 
-func (s *side) journal() bool { return s.View != nil }
+func (s *armState) hasHistory() bool { return s.View != nil }
 
 type comparison struct {
-	options    Options
-	sides      []*side
-	journals   []*side // those of them that have a history
-	checks     map[CheckName]*Check
-	coverage   CoverageFacts
-	readable   string
-	unreadable []error
-	broken     bool // an arm cannot be walked; later checks would only repeat it
-	rowsAlike  bool // the walk met no difference, so that a row which differs in a small page is news
+	options      Options
+	sides        []*armState
+	withHistory  []*armState // those of them that have a history
+	checks       map[CheckName]*Check
+	coverage     CoverageFacts
+	readableDiff string
+	unreadable   []error
+	incomplete   bool // an arm cannot be walked; later checks would only repeat it
+	rowsEqual    bool // the walk met no difference, so that a row which differs in a small page is news
 }
 
 func newComparison(arms []Arm, options Options) (*comparison, error) {
@@ -119,12 +119,12 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 			return nil, fmt.Errorf("%w: %q has neither", ErrArms, arm.Name)
 		}
 		names[arm.Name] = true
-		s := &side{Arm: arm, before: arm.Before}
-		if c.sides = append(c.sides, s); s.journal() {
-			c.journals = append(c.journals, s)
+		s := &armState{Arm: arm, digestBefore: arm.Before}
+		if c.sides = append(c.sides, s); s.hasHistory() {
+			c.withHistory = append(c.withHistory, s)
 		}
 	}
-	if len(arms) < 2 || len(arms) > 3 || len(names) != len(arms) || len(c.journals) == 0 {
+	if len(arms) < 2 || len(arms) > 3 || len(names) != len(arms) || len(c.withHistory) == 0 {
 		return nil, ErrArms
 	}
 	for _, name := range checkOrder {
@@ -134,40 +134,40 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 	return c, nil
 }
 
-// load takes the head of every arm. An arm without one is a failure: an empty
+// loadHeads takes the head of every arm. An arm without one is a failure: an empty
 // answer can stand for a tenant that was not set.
-func (c *comparison) load(ctx context.Context) {
+func (c *comparison) loadHeads(ctx context.Context) {
 	for _, s := range c.sides {
-		if !s.journal() {
+		if !s.hasHistory() {
 			projection, err := s.Head(ctx)
 			s.head.Projection = projection
-			if !c.unread(CheckHead, s, err) {
-				s.project()
+			if !c.recordReadError(CheckHead, s, err) {
+				s.normalizeHead()
 			}
 			continue
 		}
 		s.lineage = s.View.Lineage()
 		head, err := s.View.Load(ctx)
-		s.tip, s.end = head, head.Cursor
+		s.latest, s.end = head, head.Cursor
 		if errors.Is(err, authority.ErrMissing) {
-			c.differs(CheckHead, Difference{Code: "arm_empty", Arm: s.Name})
-			c.broken = true
+			c.recordDifference(CheckHead, Difference{Code: "arm_empty", Arm: s.Name})
+			c.incomplete = true
 			continue
 		}
 		if err == nil && c.options.Through != 0 {
 			head, err = headAt(ctx, s, c.options.Through)
 		}
 		s.head = head
-		if !c.unread(CheckHead, s, err) {
-			s.project()
+		if !c.recordReadError(CheckHead, s, err) {
+			s.normalizeHead()
 		}
 	}
 }
 
-// project brings a head into the form in which it is compared. Its read model is judged
+// normalizeHead brings a head into the form in which it is compared. Its read model is judged
 // before: what is compared through legacy files has fewer fields, and no read model.
-func (s *side) project() {
-	s.described = head.Of(s.head.Projection).Described()
+func (s *armState) normalizeHead() {
+	s.readModelMatches = head.Of(s.head.Projection).Described()
 	if s.Compatible != nil {
 		s.head.Projection = s.Compatible(s.head.Projection)
 	}
@@ -175,7 +175,7 @@ func (s *side) project() {
 
 // headAt is the state at the end of the window, which stands in for the head of
 // a source that went on.
-func headAt(ctx context.Context, s *side, cursor authority.Cursor) (authority.Head, error) {
+func headAt(ctx context.Context, s *armState, cursor authority.Cursor) (authority.Head, error) {
 	s.reading.Wait()
 	page, err := s.View.Scan(ctx, cursor-1, 1)
 	if err != nil {
@@ -189,74 +189,76 @@ func headAt(ctx context.Context, s *side, cursor authority.Cursor) (authority.He
 	return authority.Head{Cursor: row.Cursor, Revision: row.Revision, Projection: row.Projection}, nil
 }
 
-// unread records that an arm refused to be read for a check. It says whether it did.
-func (c *comparison) unread(name CheckName, s *side, err error) bool {
+// recordReadError records that an arm refused to be read for a check. It says whether it did.
+func (c *comparison) recordReadError(name CheckName, s *armState, err error) bool {
 	if err == nil {
 		return false
 	}
-	c.failed(name, s, Difference{Code: "arm_unreadable"}, err)
-	c.broken = true
+	c.recordFailure(name, s, Difference{Code: "arm_unreadable"}, err)
+	c.incomplete = true
 	return true
 }
 
 // failed: a check got no answer from an arm.
-func (c *comparison) failed(name CheckName, s *side, d Difference, err error) {
-	d.Arm, d.Values = s.Name, map[string]string{s.Name: answerOf(err)}
+func (c *comparison) recordFailure(name CheckName, s *armState, d Difference, err error) {
+	d.Arm, d.Values = s.Name, map[string]string{s.Name: errorCode(err)}
 	c.checks[name].Outcome = Failed
-	c.add(c.checks[name], d)
+	c.addDifferenceOnce(c.checks[name], d)
 	if !errors.Is(err, authority.ErrFailed) {
 		c.unreadable = append(c.unreadable, fmt.Errorf("arm %s: %w", s.Name, err))
 	}
 }
 
-func (c *comparison) differs(name CheckName, d Difference) {
+func (c *comparison) recordDifference(name CheckName, d Difference) {
 	check := c.checks[name]
 	if check.Outcome != Failed {
 		check.Outcome = Differs
 	}
-	c.add(check, d)
+	c.addDifferenceOnce(check, d)
 }
 
-// add counts a difference once: several small pages meet the same row.
-func (c *comparison) add(check *Check, d Difference) {
+// addDifferenceOnce counts a difference once: several small pages meet the same row.
+func (c *comparison) addDifferenceOnce(check *Check, d Difference) {
 	for _, known := range check.Differences {
 		if known.Code == d.Code && known.Arm == d.Arm && known.Cursor == d.Cursor && known.Field == d.Field && known.OperationID == d.OperationID {
 			return
 		}
 	}
 	check.Total++
-	if len(check.Differences) < listed {
+	if len(check.Differences) < maxListedDifferences {
 		check.Differences = append(check.Differences, d)
 	}
 }
 
-// wanted says whether another difference of the check would still be listed, so
+// listsMoreDifferences says whether another difference of the check would still be listed, so
 // that the costly parts of one are not worked out for nothing.
-func (c *comparison) wanted(name CheckName) bool { return len(c.checks[name].Differences) < listed }
+func (c *comparison) listsMoreDifferences(name CheckName) bool {
+	return len(c.checks[name].Differences) < maxListedDifferences
+}
 
-func (c *comparison) note(name CheckName, text string) {
+func (c *comparison) addNote(name CheckName, text string) {
 	check := c.checks[name]
 	check.Notes = append(check.Notes, text)
 }
 
 // skip says that a check was not made, unless it found something already.
 func (c *comparison) skip(name CheckName, why string) {
-	c.note(name, why)
+	c.addNote(name, why)
 	if c.checks[name].Outcome == Equal {
 		c.checks[name].Outcome = NotCompared
 	}
 }
 
-// cutShort takes back every verdict that a comparison which did not end would give.
-func (c *comparison) cutShort() {
+// markInterrupted takes back every verdict that a comparison which did not end would give.
+func (c *comparison) markInterrupted() {
 	for name := range c.checks {
 		c.skip(name, "the comparison was interrupted")
 	}
-	c.broken = true
+	c.incomplete = true
 }
 
-// answerOf names a refusal without its text, which may hold a path.
-func answerOf(err error) string {
+// errorCode names a refusal without its text, which may hold a path.
+func errorCode(err error) string {
 	if err == nil {
 		return "ok"
 	}
@@ -272,7 +274,7 @@ func answerOf(err error) string {
 
 func (c *comparison) report() Report {
 	r := Report{SchemaVersion: ReportSchema, Through: c.options.Through,
-		Verdict: Qualified, Coverage: c.gate(), Readable: c.readable}
+		Verdict: Qualified, Coverage: c.coverageResult(), Readable: c.readableDiff}
 	for _, s := range c.sides {
 		r.Arms = append(r.Arms, s.facts())
 	}
@@ -284,7 +286,7 @@ func (c *comparison) report() Report {
 		if check.Outcome == Differs || check.Outcome == Failed {
 			r.Verdict = Drifted
 		}
-		if c.broken && r.Verdict == Qualified {
+		if c.incomplete && r.Verdict == Qualified {
 			r.Verdict = InsufficientEvidence
 		}
 		r.Checks = append(r.Checks, check)
@@ -292,12 +294,12 @@ func (c *comparison) report() Report {
 	return r
 }
 
-func (s *side) facts() ArmFacts {
+func (s *armState) facts() ArmFacts {
 	facts := ArmFacts{Name: s.Name, Kind: authority.KindLegacy, Projection: s.Projection}
 	if len(s.head.Projection) > 0 {
 		facts.Head = new(authority.DigestOf(s.head.Projection))
 	}
-	if !s.journal() {
+	if !s.hasHistory() {
 		return facts
 	}
 	facts.Kind, facts.Format, facts.Identity = s.View.Kind(), s.lineage.Format, s.lineage.Identity

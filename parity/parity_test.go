@@ -56,29 +56,29 @@ type planted struct {
 }
 
 var plants = map[string]planted{
-	"a row dropped in the middle": {func(f *fake) { f.rows = slices.Delete(f.rows, 69, 70); f.prove() },
+	"a row dropped in the middle": {func(f *fake) { f.rows = slices.Delete(f.rows, 69, 70); f.computeLineage() },
 		CheckLineage, Difference{Code: "cursor_not_contiguous", Arm: "b", Cursor: 71}},
-	"a row dropped, as the other arm sees it": {func(f *fake) { f.rows = slices.Delete(f.rows, 69, 70); f.prove() },
+	"a row dropped, as the other arm sees it": {func(f *fake) { f.rows = slices.Delete(f.rows, 69, 70); f.computeLineage() },
 		CheckScans, Difference{Code: "row_missing", Arm: "b", Cursor: 70, OperationID: "turn-000070"}},
-	"the tail cut off": {func(f *fake) { f.rows = f.rows[:100]; f.prove() },
+	"the tail cut off": {func(f *fake) { f.rows = f.rows[:100]; f.computeLineage() },
 		CheckScans, Difference{Code: "row_missing", Arm: "b", Cursor: 101}},
-	"a shorter history": {func(f *fake) { f.rows = f.rows[:100]; f.prove() },
+	"a shorter history": {func(f *fake) { f.rows = f.rows[:100]; f.computeLineage() },
 		CheckLineage, Difference{Code: "lineage_differs", Field: "transactions"}},
 	"two operations swapped": {func(f *fake) {
 		f.rows[9].OperationID, f.rows[10].OperationID = f.rows[10].OperationID, f.rows[9].OperationID
-		f.prove()
+		f.computeLineage()
 	}, CheckScans, Difference{Code: "row_differs", Cursor: 10, Field: "operation_id"}},
 	"two operations swapped, by their receipts": {func(f *fake) {
 		f.rows[9].OperationID, f.rows[10].OperationID = f.rows[10].OperationID, f.rows[9].OperationID
-		f.prove()
+		f.computeLineage()
 	}, CheckReceipts, Difference{Code: "receipt_elsewhere", Cursor: 10, Field: "cursor"}},
-	"a receipt's field altered": {func(f *fake) { f.edit(50, receipts, `"targets":["`, `"targets":["x`); f.prove() },
+	"a receipt's field altered": {func(f *fake) { f.edit(50, receipts, `"targets":["`, `"targets":["x`); f.computeLineage() },
 		CheckReceipts, Difference{Code: "row_differs", Cursor: 50, Field: "receipts[0].targets[0]"}},
-	"an event altered": {func(f *fake) { f.edit(77, events, `mutation_event_v0`, `mutation_event_v1`); f.prove() },
+	"an event altered": {func(f *fake) { f.edit(77, events, `mutation_event_v0`, `mutation_event_v1`); f.computeLineage() },
 		CheckScans, Difference{Code: "row_differs", Cursor: 77, Field: "events[0].schema_version"}},
-	"a state altered in the middle": {func(f *fake) { f.edit(66, projection, `"priority":"P1"`, `"priority":"P2"`); f.prove() },
+	"a state altered in the middle": {func(f *fake) { f.edit(66, projection, `"priority":"P1"`, `"priority":"P2"`); f.computeLineage() },
 		CheckScans, Difference{Code: "row_differs", Cursor: 66, Field: "projection.todos[todo_0003].priority", TodoID: "todo_0003"}},
-	"an operation id repeated": {func(f *fake) { f.rows[29].OperationID = f.rows[19].OperationID; f.prove() },
+	"an operation id repeated": {func(f *fake) { f.rows[29].OperationID = f.rows[19].OperationID; f.computeLineage() },
 		CheckReceipts, Difference{Code: "receipt_not_of_row", Arm: "b", Cursor: 30, Field: "cursor"}},
 	"a receipt that cannot be found": {func(f *fake) { delete(f.receipts, "turn-000033") },
 		CheckReceipts, Difference{Code: "receipt_missing", Arm: "b", Cursor: 33, OperationID: "turn-000033"}},
@@ -95,7 +95,7 @@ var plants = map[string]planted{
 		stale.Projection = f.rows[rows-2].Projection
 		f.head = &stale
 	}, CheckLineage, Difference{Code: "head_not_the_end", Arm: "b", Field: "projection"}},
-	"a revision that does not change": {func(f *fake) { f.rows[41].Revision = f.rows[40].Revision; f.prove() },
+	"a revision that does not change": {func(f *fake) { f.rows[41].Revision = f.rows[40].Revision; f.computeLineage() },
 		CheckLineage, Difference{Code: "revision_not_new", Arm: "b", Cursor: 42}},
 	"an identity of another incarnation": {func(f *fake) { f.identity = "sqlite:ffffffffffffffffffffffffffffffff" },
 		CheckLineage, Difference{Code: "identity_differs", Arm: "b"}},
@@ -115,13 +115,13 @@ func TestPlantedDifferences(t *testing.T) {
 			if report.Verdict != Drifted {
 				t.Errorf("verdict %s", report.Verdict)
 			}
-			has(t, report, plant.check, plant.want)
+			requireDifference(t, report, plant.check, plant.want)
 			mustAgree(t, report, spoiled)
 
 			three := compare(t, Options{}, history(authority.KindFile, rows), spoiled, history(authority.KindPostgreSQL, rows))
 			want := plant.want
 			want.Arm = "b"
-			has(t, three, plant.check, want)
+			requireDifference(t, three, plant.check, want)
 		})
 	}
 }
@@ -129,7 +129,7 @@ func TestPlantedDifferences(t *testing.T) {
 // TestPlantedHeads: differences of the newest state, found by the head's and by
 // the consumers' check.
 func TestPlantedHeads(t *testing.T) {
-	last := func(change func(f *fake)) func(f *fake) { return func(f *fake) { change(f); f.prove() } }
+	last := func(change func(f *fake)) func(f *fake) { return func(f *fake) { change(f); f.computeLineage() } }
 	reverse := func(list [][]byte) [][]byte { slices.Reverse(list); return list }
 	first := func(list [][]byte) [][]byte { return list[1:] }
 	for name, plant := range map[string]struct {
@@ -165,14 +165,14 @@ func TestPlantedHeads(t *testing.T) {
 			plant.spoil(spoiled)
 			mustCanonical(t, spoiled)
 			report := compare(t, Options{}, history(authority.KindFile, rows), spoiled)
-			has(t, report, CheckHead, plant.head)
+			requireDifference(t, report, CheckHead, plant.head)
 			if plant.consumersUnmoved {
 				if check := report.Check(CheckConsumers); check.Outcome != Equal {
 					t.Errorf("a list sorted by its reader differs: %+v", check)
 				}
 				return
 			}
-			has(t, report, CheckConsumers, plant.consumers)
+			requireDifference(t, report, CheckConsumers, plant.consumers)
 			if report.Readable == "" {
 				t.Error("no readable diff")
 			}
@@ -230,7 +230,7 @@ func TestPagesOfOtherSizes(t *testing.T) {
 		spoiled := history(authority.KindSQLite, rows)
 		spoiled.scan = plant.scan
 		t.Run(name, func(t *testing.T) {
-			has(t, compare(t, Options{}, history(authority.KindFile, rows), spoiled), CheckScans, plant.want)
+			requireDifference(t, compare(t, Options{}, history(authority.KindFile, rows), spoiled), CheckScans, plant.want)
 		})
 	}
 }
@@ -242,7 +242,7 @@ func TestAbsentIDFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	has(t, report, CheckReceipts, Difference{Code: "receipt_unexpected", Arm: "b"})
+	requireDifference(t, report, CheckReceipts, Difference{Code: "receipt_unexpected", Arm: "b"})
 }
 
 // anyReceipt finds a receipt under every id.
@@ -268,7 +268,7 @@ func TestKnownIDTaken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	has(t, report, CheckIdentity, Difference{Code: "known_id_not_refused", Arm: "b", Cursor: 5, OperationID: "turn-000005"})
+	requireDifference(t, report, CheckIdentity, Difference{Code: "known_id_not_refused", Arm: "b", Cursor: 5, OperationID: "turn-000005"})
 }
 
 // TestReadOnlyHandleProvesNothing: a store that will not judge a commit fails the check.
@@ -295,7 +295,7 @@ func TestSourceTouched(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	has(t, report, CheckSourceUntouched, Difference{Code: "arm_changed", Arm: "a"})
+	requireDifference(t, report, CheckSourceUntouched, Difference{Code: "arm_changed", Arm: "a"})
 }
 
 func TestUnreadableArmIsFailure(t *testing.T) {
@@ -307,7 +307,7 @@ func TestUnreadableArmIsFailure(t *testing.T) {
 	}
 	empty := history(authority.KindSQLite, 0)
 	report = compare(t, Options{}, history(authority.KindFile, 9), empty)
-	has(t, report, CheckHead, Difference{Code: "arm_empty", Arm: "b"})
+	requireDifference(t, report, CheckHead, Difference{Code: "arm_empty", Arm: "b"})
 	for _, check := range report.Checks {
 		if check.Outcome == Equal && check.Name != CheckSourceUntouched {
 			t.Errorf("check %s is equal beside an empty arm", check.Name)
@@ -334,7 +334,7 @@ func TestInterruptedNeverQualifies(t *testing.T) {
 func TestWindow(t *testing.T) {
 	a, b := history(authority.KindFile, rows), history(authority.KindSQLite, rows)
 	b.rows = b.rows[:100]
-	b.prove()
+	b.computeLineage()
 	report := compare(t, Options{Through: 100}, a, b)
 	if report.Verdict != Qualified || report.Coverage.Operations != 100 || *report.Arms[0].Head != *report.Arms[1].Head {
 		t.Errorf("a prefix: %s, %+v", report.Verdict, report.Checks)
@@ -362,7 +362,7 @@ func TestReportIsPrivate(t *testing.T) {
 	spoiled := history(authority.KindSQLite, rows)
 	spoiled.edit(rows, projection, `"text":"`, `"text":"SECRET `)
 	spoiled.edit(rows-1, projection, `"todos":[{`, `"todos":[{"SECRET key":1,`)
-	spoiled.prove()
+	spoiled.computeLineage()
 	report := compare(t, Options{}, history(authority.KindFile, rows), spoiled)
 	text, err := json.Marshal(report)
 	if err != nil {

@@ -11,18 +11,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// valueOf is what a report says of a value: its digest.
-func valueOf(value []byte) string {
+// digestOrAbsent is what a report says of a value: its digest.
+func digestOrAbsent(value []byte) string {
 	if value == nil {
 		return "absent"
 	}
 	return authority.DigestOf(value).String()
 }
 
-// readable is a diff of two records by lines, for the terminal.
-func readable(leftName, rightName string, left, right []byte) string {
+// lineDiff is a diff of two records by lines, for the terminal.
+func lineDiff(leftName, rightName string, left, right []byte) string {
 	engine := diffmatchpatch.New()
-	a, b, lines := engine.DiffLinesToChars(indented(left), indented(right))
+	a, b, lines := engine.DiffLinesToChars(indentJSON(left), indentJSON(right))
 	var out strings.Builder
 	fmt.Fprintf(&out, "--- %s\n+++ %s\n", leftName, rightName)
 	for _, part := range engine.DiffCharsToLines(engine.DiffMain(a, b, false), lines) {
@@ -36,7 +36,7 @@ func readable(leftName, rightName string, left, right []byte) string {
 	return out.String()
 }
 
-func indented(value []byte) string {
+func indentJSON(value []byte) string {
 	var out bytes.Buffer
 	if value == nil {
 		return ""

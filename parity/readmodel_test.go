@@ -32,7 +32,7 @@ func TestReadModelBehindAProjection(t *testing.T) {
 		t.Errorf("of heads whose read models fit: %v", got)
 	}
 	store.edit(rows, projection, `"records_sha256":"`, `"records_sha256":"0`)
-	store.prove()
+	store.computeLineage()
 	if got := notes(store); len(got) != 1 || !strings.Contains(got[0], "read_model_mismatch: the read model of arm sqlite ") {
 		t.Errorf("of one that does not: %v", got)
 	}

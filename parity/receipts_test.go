@@ -37,6 +37,6 @@ func TestManyReceiptsAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	has(t, report, CheckReceipts, Difference{Code: "receipt_not_of_row", Arm: "b", Cursor: 12, Field: "cursor"})
-	has(t, report, CheckReceipts, Difference{Code: "receipt_elsewhere", Cursor: 12})
+	requireDifference(t, report, CheckReceipts, Difference{Code: "receipt_not_of_row", Arm: "b", Cursor: 12, Field: "cursor"})
+	requireDifference(t, report, CheckReceipts, Difference{Code: "receipt_elsewhere", Cursor: 12})
 }

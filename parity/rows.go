@@ -12,48 +12,48 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
-// met is one cursor of the walk: the row of every journal there, nil where it has none.
-type met struct {
+// rowSet is one cursor of the walk: the row of every journal there, nil where it has none.
+type rowSet struct {
 	cursor authority.Cursor
-	sides  []*side
+	sides  []*armState
 	rows   []*authority.Transaction
 	states []authority.Digest // of the projections that were left out, zero for those that were read
 }
 
-// walkRows goes through the histories once, all arms in step.
-func (c *comparison) walkRows(ctx context.Context) {
-	if c.broken || len(c.journals) < 2 {
+// compareAllRows goes through the histories once, all arms in step.
+func (c *comparison) compareAllRows(ctx context.Context) {
+	if c.incomplete || len(c.withHistory) < 2 {
 		for _, name := range []CheckName{CheckReceipts, CheckScans} {
 			c.skip(name, "fewer than two journals that can be read")
 		}
 		return
 	}
-	streams := c.streams()
+	streams := c.openStreams()
 	for _, s := range streams {
 		defer s.reading.Wait()
 	}
 	previous := make([]authority.Transaction, len(streams))
 	for {
-		fillAll(ctx, streams)
-		if c.stopped(streams) {
+		fetchNextPages(ctx, streams)
+		if c.recordStreamErrors(streams) {
 			return
 		}
-		cursor, found := lowest(streams)
+		cursor, found := lowestCursor(streams)
 		if !found {
 			return
 		}
 		m := takeRows(streams, cursor)
-		m.tell()
-		c.chained(m, previous)
+		m.reportProgress()
+		c.checkRowContinuity(m, previous)
 		c.compareRow(ctx, m)
-		if c.broken {
+		if c.incomplete {
 			return
 		}
 	}
 }
 
-// tell gives a sign of life every few rows.
-func (m met) tell() {
+// reportProgress gives a sign of life every few rows.
+func (m rowSet) reportProgress() {
 	const everyRows = 256
 	for _, s := range m.sides {
 		if s.Watch != nil && m.cursor%everyRows == 0 {
@@ -62,32 +62,32 @@ func (m met) tell() {
 	}
 }
 
-// stopped records what ended a stream before its time.
-func (c *comparison) stopped(streams []*stream) bool {
+// recordStreamErrors records what ended a stream before its time.
+func (c *comparison) recordStreamErrors(streams []*rowStream) bool {
 	for _, s := range streams {
-		if s.broken != "" {
-			c.differs(CheckScans, Difference{Code: s.broken, Arm: s.Name, Cursor: s.after})
-			s.broken = ""
+		if s.violation != "" {
+			c.recordDifference(CheckScans, Difference{Code: s.violation, Arm: s.Name, Cursor: s.after})
+			s.violation = ""
 		}
-		if c.unread(CheckScans, s.side, s.err) {
+		if c.recordReadError(CheckScans, s.armState, s.err) {
 			return true
 		}
 	}
 	return false
 }
 
-func takeRows(streams []*stream, cursor authority.Cursor) met {
+func takeRows(streams []*rowStream, cursor authority.Cursor) rowSet {
 	n := len(streams)
-	m := met{cursor, make([]*side, 0, n), make([]*authority.Transaction, 0, n), make([]authority.Digest, 0, n)}
+	m := rowSet{cursor, make([]*armState, 0, n), make([]*authority.Transaction, 0, n), make([]authority.Digest, 0, n)}
 	for _, s := range streams {
-		row, state := s.take(cursor)
-		m.sides, m.rows, m.states = append(m.sides, s.side), append(m.rows, row), append(m.states, state)
+		row, state := s.takeRow(cursor)
+		m.sides, m.rows, m.states = append(m.sides, s.armState), append(m.rows, row), append(m.states, state)
 	}
 	return m
 }
 
-// chained holds each row against the one before it in its own arm.
-func (c *comparison) chained(m met, previous []authority.Transaction) {
+// checkRowContinuity holds each row against the one before it in its own arm.
+func (c *comparison) checkRowContinuity(m rowSet, previous []authority.Transaction) {
 	for i, row := range m.rows {
 		if row == nil {
 			continue
@@ -100,7 +100,7 @@ func (c *comparison) chained(m met, previous []authority.Transaction) {
 			code = "revision_not_new"
 		}
 		if code != "" {
-			c.differs(CheckLineage, Difference{Code: code, Arm: m.sides[i].Name, Cursor: row.Cursor, OperationID: row.OperationID,
+			c.recordDifference(CheckLineage, Difference{Code: code, Arm: m.sides[i].Name, Cursor: row.Cursor, OperationID: row.OperationID,
 				Values: map[string]string{m.sides[i].Name: previous[i].Cursor.String() + " then " + row.Cursor.String()}})
 		}
 		previous[i] = authority.Transaction{Cursor: row.Cursor, Revision: row.Revision}
@@ -109,12 +109,12 @@ func (c *comparison) chained(m met, previous []authority.Transaction) {
 }
 
 // compareRow compares one cursor over all arms and asks for its receipts.
-func (c *comparison) compareRow(ctx context.Context, m met) {
+func (c *comparison) compareRow(ctx context.Context, m rowSet) {
 	c.checks[CheckScans].Compared++
-	if !c.readStates(ctx, m) {
+	if !c.readDifferingStates(ctx, m) {
 		return
 	}
-	alike := c.sameRow(m)
+	alike := c.compareRowFields(m)
 	known := true
 	asked := map[string]bool{}
 	for i, row := range m.rows {
@@ -122,33 +122,33 @@ func (c *comparison) compareRow(ctx context.Context, m met) {
 			continue
 		}
 		asked[row.OperationID] = true
-		if !c.sameReceipts(ctx, m, row.OperationID) {
+		if !c.compareReceipts(ctx, m, row.OperationID) {
 			known = false
 		}
 		if i == 0 && alike && known {
-			c.lived(row)
+			c.countCoverage(row)
 		}
 	}
 }
 
-// readStates reads the projections that were left out and differ. Once no more differences are listed the digests
+// readDifferingStates reads the projections that were left out and differ. Once no more differences are listed the digests
 // stand for them: that they differ is all that is counted then. It says whether the arms could be read.
-func (c *comparison) readStates(ctx context.Context, m met) bool {
+func (c *comparison) readDifferingStates(ctx context.Context, m rowSet) bool {
 	digests := make([][]byte, len(m.rows))
 	for i, row := range m.rows {
 		if row != nil {
 			digests[i] = m.states[i][:]
 		}
 	}
-	if left, _ := apart(digests); left < 0 {
+	if left, _ := findDifferingPair(digests); left < 0 {
 		return true
 	}
 	for i, row := range m.rows {
 		switch {
 		case row == nil:
-		case c.wanted(CheckScans):
+		case c.listsMoreDifferences(CheckScans):
 			state, err := headAt(ctx, m.sides[i], m.cursor)
-			if c.unread(CheckScans, m.sides[i], err) {
+			if c.recordReadError(CheckScans, m.sides[i], err) {
 				return false
 			}
 			row.Projection = state.Projection
@@ -174,10 +174,10 @@ var rowFields = []struct {
 	{"receipts", CheckReceipts, func(t *authority.Transaction) []byte { return t.Receipts }},
 }
 
-func (c *comparison) sameRow(m met) bool {
+func (c *comparison) compareRowFields(m rowSet) bool {
 	alike := true
-	if missing, odd := m.missing(); len(missing) > 0 {
-		c.differs(CheckScans, Difference{Code: "row_missing", Arm: odd, Cursor: m.cursor, OperationID: m.operation(), Values: m.presence()})
+	if missing, odd := m.missingArms(); len(missing) > 0 {
+		c.recordDifference(CheckScans, Difference{Code: "row_missing", Arm: odd, Cursor: m.cursor, OperationID: m.operationID(), Values: m.presenceByArm()})
 		alike = false
 	}
 	for _, field := range rowFields {
@@ -187,49 +187,49 @@ func (c *comparison) sameRow(m met) bool {
 				values[i] = field.of(row)
 			}
 		}
-		if !c.sameValues(m, field.name, field.check, "row_differs", values) {
+		if !c.compareValues(m, field.name, field.check, "row_differs", values) {
 			alike = false
 		}
 	}
 	return alike
 }
 
-// sameValues compares the arms that have a value and reports the first field
+// compareValues compares the arms that have a value and reports the first field
 // that differs between the odd arm and another one.
-func (c *comparison) sameValues(m met, name string, check CheckName, code string, values [][]byte) bool {
-	left, right := apart(values)
+func (c *comparison) compareValues(m rowSet, name string, check CheckName, code string, values [][]byte) bool {
+	left, right := findDifferingPair(values)
 	if left < 0 {
 		return true
 	}
-	d := Difference{Code: code, Arm: oddOf(m.sides, values), Cursor: m.cursor, OperationID: m.operation()}
-	if c.wanted(check) {
+	d := Difference{Code: code, Arm: findOutlier(m.sides, values), Cursor: m.cursor, OperationID: m.operationID()}
+	if c.listsMoreDifferences(check) {
 		where := jsondiff.First(values[left], values[right])
-		d.Field, d.TodoID, d.Values = joined(name, where.Path), where.Todo, map[string]string{}
-		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = valueOf(where.Left), valueOf(where.Right)
+		d.Field, d.TodoID, d.Values = joinPath(name, where.Path), where.Todo, map[string]string{}
+		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = digestOrAbsent(where.Left), digestOrAbsent(where.Right)
 		d.Readable = map[string]string{m.sides[left].Name: jsondiff.Readable(where.Left), m.sides[right].Name: jsondiff.Readable(where.Right)}
-		c.show(m.sides[left].Name, m.sides[right].Name, where)
+		c.keepFirstDiff(m.sides[left].Name, m.sides[right].Name, where)
 	}
-	c.differs(check, d)
+	c.recordDifference(check, d)
 	return false
 }
 
-// show keeps the first readable diff.
-func (c *comparison) show(left, right string, where jsondiff.Place) {
-	if c.readable == "" {
-		c.readable = readable(left, right, where.RecordLeft, where.RecordRight)
+// keepFirstDiff keeps the first readable diff.
+func (c *comparison) keepFirstDiff(left, right string, where jsondiff.Place) {
+	if c.readableDiff == "" {
+		c.readableDiff = lineDiff(left, right, where.RecordLeft, where.RecordRight)
 	}
 }
 
-func joined(name, path string) string {
+func joinPath(name, path string) string {
 	if path == "" || path[0] == '[' {
 		return name + path
 	}
 	return name + "." + path
 }
 
-// apart finds two arms that have different values, -1 when there are none. With
+// findDifferingPair finds two arms that have different values, -1 when there are none. With
 // three arms the second is the odd one.
-func apart(values [][]byte) (left, right int) {
+func findDifferingPair(values [][]byte) (left, right int) {
 	var there []int
 	for i, value := range values {
 		if value != nil {
@@ -248,8 +248,8 @@ func apart(values [][]byte) (left, right int) {
 	return -1, -1
 }
 
-// oddOf names the one arm of three that has another value than the two others.
-func oddOf(sides []*side, values [][]byte) string {
+// findOutlier names the one arm of three that has another value than the two others.
+func findOutlier(sides []*armState, values [][]byte) string {
 	if len(values) != 3 {
 		return ""
 	}
@@ -265,9 +265,9 @@ func oddOf(sides []*side, values [][]byte) string {
 	return ""
 }
 
-// missing lists the arms without a row here, and names the one at fault: the
+// missingArms lists the arms without a row here, and names the one at fault: the
 // only one that lacks it, or of three the only one that has it.
-func (m met) missing() (lacking []string, odd string) {
+func (m rowSet) missingArms() (lacking []string, odd string) {
 	var having []string
 	for i, row := range m.rows {
 		if row == nil {
@@ -285,7 +285,7 @@ func (m met) missing() (lacking []string, odd string) {
 	return lacking, odd
 }
 
-func (m met) presence() map[string]string {
+func (m rowSet) presenceByArm() map[string]string {
 	values := map[string]string{}
 	for i, row := range m.rows {
 		values[m.sides[i].Name] = "present"
@@ -296,7 +296,7 @@ func (m met) presence() map[string]string {
 	return values
 }
 
-func (m met) operation() string {
+func (m rowSet) operationID() string {
 	for _, row := range m.rows {
 		if row != nil {
 			return row.OperationID
@@ -305,14 +305,14 @@ func (m met) operation() string {
 	return ""
 }
 
-// chainedIDs hashes operation ids in order, so that a list of them can be
+// idListHash hashes operation ids in order, so that a list of them can be
 // compared without being held.
-type chainedIDs struct {
+type idListHash struct {
 	sum   hash.Hash
 	count uint64
 }
 
-func (ids *chainedIDs) add(id string) {
+func (ids *idListHash) add(id string) {
 	var size [8]byte
 	binary.BigEndian.PutUint64(size[:], uint64(len(id)))
 	ids.sum.Write(size[:])
@@ -321,6 +321,6 @@ func (ids *chainedIDs) add(id string) {
 }
 
 // String is the number of ids and a digest over them in order.
-func (ids *chainedIDs) String() string {
+func (ids *idListHash) String() string {
 	return strconv.FormatUint(ids.count, 10) + " ids, chained " + authority.Digest(ids.sum.Sum(nil)).String()[:16]
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// tryPages asks for pages of several sizes from the start, the middle and the
+// checkPageSizes asks for pages of several sizes from the start, the middle and the
 // end. Each page must keep the rules by itself and hold the same rows on all arms.
-func (c *comparison) tryPages(ctx context.Context) {
-	if c.broken || len(c.journals) < 2 {
+func (c *comparison) checkPageSizes(ctx context.Context) {
+	if c.incomplete || len(c.withHistory) < 2 {
 		return
 	}
-	n := c.journals[0].end
-	for _, s := range c.journals {
+	n := c.withHistory[0].end
+	for _, s := range c.withHistory {
 		n = min(n, s.end)
 	}
-	c.rowsAlike = c.checks[CheckScans].Outcome == Equal && c.checks[CheckReceipts].Outcome == Equal
+	c.rowsEqual = c.checks[CheckScans].Outcome == Equal && c.checks[CheckReceipts].Outcome == Equal
 	row := 1
-	for _, s := range c.journals {
+	for _, s := range c.withHistory {
 		row = max(row, len(s.head.Projection))
 	}
 	sizes := c.options.PageSizes
@@ -29,21 +29,21 @@ func (c *comparison) tryPages(ctx context.Context) {
 		sizes = []int{1, 2, 7, 64}
 	}
 	for _, size := range sizes {
-		if size > 1 && size > rowsFor(row, pageBytes) {
-			c.note(CheckScans, fmt.Sprintf("pages of %d rows would hold more than %d bytes of one arm and were left out", size, pageBytes))
+		if size > 1 && size > rowsPerPage(row, maxTestPageBytes) {
+			c.addNote(CheckScans, fmt.Sprintf("pages of %d rows would hold more than %d bytes of one arm and were left out", size, maxTestPageBytes))
 			continue
 		}
-		for _, after := range startsOf(n, size) {
+		for _, after := range pageStarts(n, size) {
 			c.comparePage(ctx, after, size)
 		}
 	}
 }
 
-// startsOf gives the places that a page of a size is asked from: start, middle
+// pageStarts gives the places that a page of a size is asked from: start, middle
 // and the last full page; for small pages also one row before the end, and the
 // end. The middle of large pages stands behind a checkpoint, so that a store of
 // deltas does not replay twice what is read at all sizes anyway.
-func startsOf(n authority.Cursor, size int) []authority.Cursor {
+func pageStarts(n authority.Cursor, size int) []authority.Cursor {
 	last := authority.Cursor(0)
 	if authority.Cursor(size) < n {
 		last = n - authority.Cursor(size)
@@ -62,17 +62,17 @@ func startsOf(n authority.Cursor, size int) []authority.Cursor {
 
 func (c *comparison) comparePage(ctx context.Context, after authority.Cursor, limit int) {
 	c.checks[CheckScans].Compared++
-	pages := make([]authority.Page, len(c.journals))
-	for i, s := range c.journals {
+	pages := make([]authority.Page, len(c.withHistory))
+	for i, s := range c.withHistory {
 		page, err := s.View.Scan(ctx, after, limit)
-		if c.unread(CheckScans, s, err) {
+		if c.recordReadError(CheckScans, s, err) {
 			return
 		}
-		c.pageRules(s, page, after, limit)
+		c.validatePage(s, page, after, limit)
 		pages[i] = page
 	}
 	for row := range limit {
-		m := met{cursor: after + authority.Cursor(row+1), sides: c.journals, rows: make([]*authority.Transaction, len(c.journals))}
+		m := rowSet{cursor: after + authority.Cursor(row+1), sides: c.withHistory, rows: make([]*authority.Transaction, len(c.withHistory))}
 		found := false
 		for i, page := range pages {
 			if row < len(page.Transactions) {
@@ -82,15 +82,15 @@ func (c *comparison) comparePage(ctx context.Context, after authority.Cursor, li
 		if !found {
 			return
 		}
-		if c.rowsAlike && !m.missingBeyondEnd() {
-			c.sameRow(m)
+		if c.rowsEqual && !m.missingBeyondEnd() {
+			c.compareRowFields(m)
 		}
 	}
 }
 
 // missingBeyondEnd: an arm whose history is shorter lacks the row by right here;
 // that it is shorter was said by the walk.
-func (m met) missingBeyondEnd() bool {
+func (m rowSet) missingBeyondEnd() bool {
 	for i, row := range m.rows {
 		if row == nil && m.sides[i].end < m.cursor {
 			return true
@@ -99,9 +99,9 @@ func (m met) missingBeyondEnd() bool {
 	return false
 }
 
-// pageRules holds a page against the rules of scanCommitted, with the head that
+// validatePage holds a page against the rules of scanCommitted, with the head that
 // the arm itself has.
-func (c *comparison) pageRules(s *side, page authority.Page, after authority.Cursor, limit int) {
+func (c *comparison) validatePage(s *armState, page authority.Page, after authority.Cursor, limit int) {
 	want := min(uint64(limit), uint64(s.end-min(after, s.end)))
 	next := after + authority.Cursor(want)
 	code, got := "", ""
@@ -120,18 +120,18 @@ func (c *comparison) pageRules(s *side, page authority.Page, after authority.Cur
 		}
 	}
 	if code != "" {
-		c.differs(CheckScans, Difference{Code: code, Arm: s.Name, Cursor: after,
+		c.recordDifference(CheckScans, Difference{Code: code, Arm: s.Name, Cursor: after,
 			Values: map[string]string{s.Name: got, "limit": strconv.Itoa(limit)}})
 	}
 }
 
-// tryRefusals asks for scans that every store must refuse, and for the empty
+// checkInvalidScans asks for scans that every store must refuse, and for the empty
 // page at the head.
-func (c *comparison) tryRefusals(ctx context.Context) {
-	if c.broken || len(c.journals) < 2 {
+func (c *comparison) checkInvalidScans(ctx context.Context) {
+	if c.incomplete || len(c.withHistory) < 2 {
 		return
 	}
-	for _, s := range c.journals {
+	for _, s := range c.withHistory {
 		for _, try := range []struct {
 			after authority.Cursor
 			limit int
@@ -150,8 +150,8 @@ func (c *comparison) tryRefusals(ctx context.Context) {
 			if try.want != authority.ReasonNone {
 				want = string(authority.ClassFailed) + "/" + string(try.want)
 			}
-			if got := answerOf(err); got != want {
-				c.differs(CheckScans, Difference{Code: "refusal_differs", Arm: s.Name, Cursor: try.after,
+			if got := errorCode(err); got != want {
+				c.recordDifference(CheckScans, Difference{Code: "refusal_differs", Arm: s.Name, Cursor: try.after,
 					Values: map[string]string{s.Name: got, "wanted": want, "limit": strconv.Itoa(try.limit)}})
 			}
 		}

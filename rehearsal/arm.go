@@ -29,36 +29,36 @@ type role int
 const (
 	control  role = iota // of the source's kind, never migrated
 	migrated             // promoted, worked on, rolled back
-	aside                // a copy in a store that LoopX's selector does not take
+	copyOnly             // a copy in a store that LoopX's selector does not take
 )
 
 // arm is one side of the rehearsal.
 type arm struct {
-	name   string
-	kind   authority.Kind
-	role   role
-	at     copied
-	flow   *cutover.Flow
-	base   authority.Cursor // of its store before the work
-	work   work
-	failed bool
-	seen   *side.Arm // after the work, while arms are compared
-	facts  evidence.RehearsedArm
-	curve  curve
-	// earlier are the legacy files before the last operation that changed them.
-	earlier *witness.Files
-	// unworked and worked are LoopX's copies from before and after the workload, nil if it cannot read the arm.
-	unworked, worked *trial
-	// retry is how LoopX's store code answered a repeated commit, "" if that is not known.
-	retry string
+	name     string
+	kind     authority.Kind
+	role     role
+	goalCopy goalCopy
+	flow     *cutover.Flow
+	base     authority.Cursor // of its store before the work
+	work     workloadResult
+	failed   bool
+	view     *side.Arm // after the work, while arms are compared
+	facts    evidence.RehearsedArm
+	copyRate rateSampler
+	// previousFiles are the legacy files before the last operation that changed them.
+	previousFiles *witness.Files
+	// beforeWorkload and worked are LoopX's copies from before and after the workload, nil if it cannot read the arm.
+	beforeWorkload, afterWorkload *trial
+	// retryAnswer is how LoopX's store code answered a repeated commit, "" if that is not known.
+	retryAnswer string
 }
 
-// lay copies the source's copy for each arm. Leases are released before, where asked for.
-func (r *run) lay(ctx context.Context) error {
-	if err := r.suit(ctx); err != nil {
+// createArms copies the source's copy for each arm. Leases are released before, where asked for.
+func (r *run) createArms(ctx context.Context) error {
+	if err := r.prepareMarkdownCopy(ctx); err != nil {
 		return err
 	}
-	if err := r.outlast(); err != nil {
+	if err := r.advanceClockPastLeases(); err != nil {
 		return err
 	}
 	kinds := []authority.Kind{r.kind}
@@ -79,50 +79,50 @@ func (r *run) lay(ctx context.Context) error {
 			return hold.Refuse(hold.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")
 		case !fence.Selects(kind):
-			a.role = aside
-			if err := asidePossible(r.kind, kind); err != nil {
+			a.role = copyOnly
+			if err := checkCopyOnlyArm(r.kind, kind); err != nil {
 				return err
 			}
 		}
 		r.arms = append(r.arms, a)
-		if err := r.layOne(ctx, a); err != nil {
+		if err := r.createArm(ctx, a); err != nil {
 			return err
 		}
-		if a.role == aside {
-			if err := a.holds(ctx, r.source, r.ownPlace(a.at, a.kind, side.AccessUntouched)); err != nil {
+		if a.role == copyOnly {
+			if err := a.checkCapacity(ctx, r.source, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched)); err != nil {
 				return err
 			}
 		}
 	}
-	if len(r.migrated()) == 0 {
+	if len(r.migratedArms()) == 0 {
 		return hold.Refuse(hold.KindUsage, "arm_required",
 			"no arm would be migrated: add file, sqlite or postgresql to --arms, whichever differs from the source; a NoKV arm is only copied")
 	}
 	return nil
 }
 
-func (r *run) layOne(ctx context.Context, a *arm) (err error) {
-	r.announce("copy_arms", a)
-	if a.at, err = r.clone(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
+func (r *run) createArm(ctx context.Context, a *arm) (err error) {
+	r.reportActivity("copy_arms", a)
+	if a.goalCopy, err = r.cloneCopy(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
 		return err
 	}
-	if err := r.Guard.Copy(a.at.dir); err != nil {
+	if err := r.Guard.Copy(a.goalCopy.dir); err != nil {
 		return err
 	}
-	if a.flow, err = r.Flow(a.at.place, a.at.registration); err != nil {
+	if a.flow, err = r.Flow(a.goalCopy.place, a.goalCopy.registration); err != nil {
 		return err
 	}
 	a.flow.LoopX = cmp.Or(a.flow.LoopX, r.installed)
-	a.flow.Tenant = cmp.Or(a.at.tenant, a.flow.Tenant)
-	if a.kind != authority.KindPostgreSQL && a.at.tenant == "" {
+	a.flow.Tenant = cmp.Or(a.goalCopy.tenant, a.flow.Tenant)
+	if a.kind != authority.KindPostgreSQL && a.goalCopy.tenant == "" {
 		a.flow.Server, a.flow.Tenant = "", "" // or it would take the PostgreSQL arm for another root's copy of its Goal
 	}
-	if err := closeBegun(a.flow.Folder); err != nil {
+	if err := closePlannedMigration(a.flow.Folder); err != nil {
 		return err
 	}
-	a.flow.Clock = func() time.Time { return r.Clock().Add(r.ahead) }
+	a.flow.Clock = func() time.Time { return r.Clock().Add(r.clockOffset) }
 	a.flow.Watch = func(p side.Progress) {
-		a.curve.see(r.now(), p)
+		a.copyRate.addSample(r.now(), p)
 		if r.Watch != nil {
 			r.Watch(p)
 		}
@@ -130,9 +130,9 @@ func (r *run) layOne(ctx context.Context, a *arm) (err error) {
 	return nil
 }
 
-// closeBegun closes a migration whose source is live, in a copy: what was copied into the new store did not come
+// closePlannedMigration closes a migration whose source is live, in a copy: what was copied into the new store did not come
 // with it, and may be in a server.
-func closeBegun(folder *manifest.Folder) error {
+func closePlannedMigration(folder *manifest.Folder) error {
 	now, err := folder.Load()
 	if err != nil || now.Phase() != manifest.PhasePlanned {
 		return err
@@ -140,10 +140,10 @@ func closeBegun(folder *manifest.Folder) error {
 	return folder.Close(now)
 }
 
-func (r *run) migrated() []*arm { return migrated.of(r.arms) }
+func (r *run) migratedArms() []*arm { return migrated.filter(r.arms) }
 
-// standing are the arms that nothing failed in.
-func (r *run) standing() (all []*arm) {
+// healthyArms are the arms that nothing failed in.
+func (r *run) healthyArms() (all []*arm) {
 	for _, a := range r.arms {
 		if !a.failed {
 			all = append(all, a)
@@ -152,13 +152,13 @@ func (r *run) standing() (all []*arm) {
 	return all
 }
 
-// outlast lets the migrations of copies of legacy files go by a time at which the leases that run
+// advanceClockPastLeases lets the migrations of copies of legacy files go by a time at which the leases that run
 // have ended: a promotion waits for them, and no agent works on a copy.
-func (r *run) outlast() error {
+func (r *run) advanceClockPastLeases() error {
 	if r.kind != authority.KindLegacy {
 		return nil
 	}
-	projection, err := r.base.head()
+	projection, err := r.base.headFromFiles()
 	if err != nil {
 		return err
 	}
@@ -167,25 +167,25 @@ func (r *run) outlast() error {
 			continue
 		}
 		until, _ := coordination.Instant(head.Of(projection).Leases.Of(found.Record).Text("expires_at")).Time()
-		r.ahead = max(r.ahead, until.Sub(r.now())+time.Second)
-		r.lasting = append(r.lasting, found.Record)
-		r.leave("lease of "+found.Record, "it is active in the source, and moved as it is with the copies; the migration itself waits for its end")
+		r.clockOffset = max(r.clockOffset, until.Sub(r.now())+time.Second)
+		r.leasedTodos = append(r.leasedTodos, found.Record)
+		r.noteUnchecked("lease of "+found.Record, "it is active in the source, and moved as it is with the copies; the migration itself waits for its end")
 	}
 	return nil
 }
 
-// forward brings the arms to where the work begins: those that are migrated through the real cutover, and
+// migrateArms brings the arms to where the work begins: those that are migrated through the real cutover, and
 // those that cannot be by a copy.
-func (r *run) forward(ctx context.Context) error {
-	for _, a := range aside.of(r.arms) {
-		r.leave("promotion and way back of arm "+a.name, "LoopX's selector does not take such a store: its history was copied there")
-		r.leave("witness of arm "+a.name, "it has no reader of its own for such a store")
-		to := r.ownPlace(a.at, a.kind, side.AccessWrite)
-		if err := r.phase(ctx, a, "copy", func() error { return a.copyFrom(ctx, r.source, to) }); err != nil {
+func (r *run) migrateArms(ctx context.Context) error {
+	for _, a := range copyOnly.filter(r.arms) {
+		r.noteUnchecked("promotion and way back of arm "+a.name, "LoopX's selector does not take such a store: its history was copied there")
+		r.noteUnchecked("witness of arm "+a.name, "it has no reader of its own for such a store")
+		to := r.storeRef(a.goalCopy, a.kind, side.AccessWrite)
+		if err := r.runPhase(ctx, a, "copy", func() error { return a.copyFrom(ctx, r.source, to) }); err != nil {
 			return err
 		}
 	}
-	for _, a := range r.migrated() {
+	for _, a := range r.migratedArms() {
 		to := cutover.Target{Kind: a.kind}
 		if a.kind == authority.KindPostgreSQL {
 			to.Server, to.Tenant = r.Server.URL, r.Server.Tenant
@@ -195,7 +195,7 @@ func (r *run) forward(ctx context.Context) error {
 		if a.kind == authority.KindPostgreSQL { // this is the rehearsal that it is held for
 			request.Accept = []manifest.Accepted{acceptedOnCopy(hold.RehearsalMissing, string(a.kind))}
 		}
-		if err := r.phase(ctx, a, "cutover", func() error { return r.cutOver(ctx, a, request) }); err != nil {
+		if err := r.runPhase(ctx, a, "cutover", func() error { return r.cutOver(ctx, a, request) }); err != nil {
 			return err
 		}
 	}
@@ -203,8 +203,8 @@ func (r *run) forward(ctx context.Context) error {
 }
 
 func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) error {
-	r.announce("cut_over", a)
-	result, err := r.execute(ctx, a, request)
+	r.reportActivity("cut_over", a)
+	result, err := r.previewAndExecute(ctx, a, request)
 	if err != nil {
 		return err
 	}
@@ -214,16 +214,16 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 	}
 	m := snap.Manifest
 	predicted, _ := strconv.ParseInt(result.Facts["predicted_stall_ms"], 10, 64) // none without a prediction
-	stall := evidence.Stall{Arm: a.name, Phase: "cutover", StartMillis: (m.Fence.FrozenAt.Sub(r.report.StartedAt) - r.ahead).Milliseconds(),
+	stall := evidence.Stall{Arm: a.name, Phase: "cutover", StartMillis: (m.Fence.FrozenAt.Sub(r.report.StartedAt) - r.clockOffset).Milliseconds(),
 		DurationMillis: m.Promotion.StallMillis, PredictedMillis: predicted, BudgetMillis: r.MaxStall.Milliseconds()}
 	r.report.Stalls = append(r.report.Stalls, stall)
 	r.report.Plan.PlanDigest = cmp.Or(r.report.Plan.PlanDigest, result.PlanDigest)
 	return nil
 }
 
-// execute previews a step and does it, as an operator would. Holds that may be accepted
+// previewAndExecute previews a step and does it, as an operator would. Holds that may be accepted
 // are, since a copy hurts nobody; each is named in the report.
-func (r *run) execute(ctx context.Context, a *arm, request cutover.Request) (cutover.Result, error) {
+func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Request) (cutover.Result, error) {
 	request.OperationID = r.ID + "-" + request.Command // the same in every arm, since an import writes it into its row
 	preview, err := a.flow.Run(ctx, request)
 	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 &&
@@ -231,8 +231,8 @@ func (r *run) execute(ctx context.Context, a *arm, request cutover.Request) (cut
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptedOnCopy(h.Code, h.Record))
 			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known() // the migration's own trial lifts it
-			if !tried && !strings.HasPrefix(h.Record, madeUp) && !slices.Contains(r.lasting, h.Record) {
-				r.holds[h.Code+":"+h.Record] = true
+			if !tried && !strings.HasPrefix(h.Record, syntheticTodoPrefix) && !slices.Contains(r.leasedTodos, h.Record) {
+				r.acceptedHolds[h.Code+":"+h.Record] = true
 			}
 		}
 		preview, err = a.flow.Run(ctx, request)
@@ -249,10 +249,10 @@ func acceptedOnCopy(hold, record string) manifest.Accepted {
 	return manifest.Accepted{Hold: hold, Record: record, Owner: "rehearsal", Reason: "on a disposable copy"}
 }
 
-// work drives the workload through every arm.
-func (r *run) work(ctx context.Context) error {
-	for _, a := range r.standing() {
-		if err := r.phase(ctx, a, "work", func() error { return r.runWorkload(ctx, a) }); err != nil {
+// runWorkloads drives the workload through every arm.
+func (r *run) runWorkloads(ctx context.Context) error {
+	for _, a := range r.healthyArms() {
+		if err := r.runPhase(ctx, a, "work", func() error { return r.runWorkload(ctx, a) }); err != nil {
 			return err
 		}
 		r.report.Latencies = append(r.report.Latencies, a.work.latencies(a.name)...)
@@ -266,20 +266,20 @@ func (r *run) work(ctx context.Context) error {
 func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 	watch := func(done int) {
 		if r.Watch != nil {
-			r.Watch(side.Progress{Act: "work", Arm: a.name, Done: uint64(done), Total: uint64(len(r.load.Operations))})
+			r.Watch(side.Progress{Act: "work", Arm: a.name, Done: uint64(done), Total: uint64(len(r.workload.Operations))})
 		}
 	}
 	a.facts = evidence.RehearsedArm{Name: a.name, Kind: a.kind, Driver: "model"}
 	if a.kind == authority.KindLegacy {
-		store, err := openFiles(a.at)
+		store, err := openFilesStore(a.goalCopy)
 		if err != nil {
 			return err
 		}
-		a.work, err = (&hand{store: store, watch: watch, clock: r.Clock}).drive(ctx, r.load)
-		a.earlier = store.earlier
+		a.work, err = (&workloadRunner{store: store, watch: watch, clock: r.Clock}).runAll(ctx, r.workload)
+		a.previousFiles = store.previousFiles
 		return err
 	}
-	ref := r.ownPlace(a.at, a.kind, side.AccessWrite)
+	ref := r.storeRef(a.goalCopy, a.kind, side.AccessWrite)
 	store, err := r.Stores.Open(ctx, ref)
 	if err != nil {
 		return err
@@ -290,30 +290,32 @@ func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 		return err
 	}
 	a.base = before.Cursor
-	h := hand{store: inPlaceOf{store, r.report.Plan.SourceIdentity}, watch: watch, clock: r.Clock, size: sizeOf(ref)}
-	a.work, err = h.drive(ctx, r.load)
+	h := workloadRunner{store: sourceIdentityStore{store, r.report.Plan.SourceIdentity}, watch: watch, clock: r.Clock, size: storeSizeFunc(ref)}
+	a.work, err = h.runAll(ctx, r.workload)
 	return err
 }
 
-// inPlaceOf is a store that answers with the identity of the source, to which a coordination
+// sourceIdentityStore is a store that answers with the identity of the source, to which a coordination
 // head is bound: after a migration rebind binds it anew, by a transaction that no other arm has.
-type inPlaceOf struct {
+type sourceIdentityStore struct {
 	authority.Store
 	source authority.Identity
 }
 
 // Identity is that of the source.
-func (s inPlaceOf) Identity(context.Context) (authority.Identity, error) { return s.source, nil }
+func (s sourceIdentityStore) Identity(context.Context) (authority.Identity, error) {
+	return s.source, nil
+}
 
-// curve collects how fast rows were copied.
-type curve struct {
+// rateSampler collects how fast rows were copied.
+type rateSampler struct {
 	began, last time.Time
 	rows        uint64
 	points      [][2]float64
 }
 
-// see takes a sign of life; a point is a quarter of a second apart from the next.
-func (c *curve) see(now time.Time, p side.Progress) {
+// addSample takes a sign of life; a point is a quarter of a second apart from the next.
+func (c *rateSampler) addSample(now time.Time, p side.Progress) {
 	if p.Act != "copy" {
 		return
 	}

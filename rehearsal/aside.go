@@ -20,8 +20,8 @@ func (w *Workbench) ref(goal, tenant string, access side.Access) side.Ref {
 	return side.Ref{Kind: authority.KindNoKV, Goal: goal, Server: w.Config, Workbench: w.Name, Tenant: tenant, Access: access}
 }
 
-// asidePossible refuses an arm whose history could not be that of the source.
-func asidePossible(source, kind authority.Kind) error {
+// checkCopyOnlyArm refuses an arm whose history could not be that of the source.
+func checkCopyOnlyArm(source, kind authority.Kind) error {
 	if source != authority.KindLegacy {
 		return nil
 	}
@@ -29,8 +29,8 @@ func asidePossible(source, kind authority.Kind) error {
 		"an arm of %s is a copy of a store's history, and this goal is in Markdown files", string(kind))
 }
 
-// holds refuses an arm whose store cannot hold the source's history, before anything is written there.
-func (a *arm) holds(ctx context.Context, source, to side.Ref) error {
+// checkCapacity refuses an arm whose store cannot hold the source's history, before anything is written there.
+func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 	goal := a.flow.Goal()
 	identity, err := goal.CopyIdentity(ctx, to, to.Tenant)
 	if err != nil {
@@ -51,8 +51,8 @@ func (a *arm) copyFrom(ctx context.Context, source, to side.Ref) error {
 	return err
 }
 
-// of are the arms with a role.
-func (as role) of(arms []*arm) (all []*arm) {
+// filter are the arms with a role.
+func (as role) filter(arms []*arm) (all []*arm) {
 	for _, a := range arms {
 		if a.role == as {
 			all = append(all, a)

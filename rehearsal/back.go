@@ -16,28 +16,28 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// back goes the way back in every migrated arm, and proves it: what came back is what the
+// rollBackArms goes the way back in every migrated arm, and proves it: what came back is what the
 // control has, which was never migrated and did the same work.
-func (r *run) back(ctx context.Context) error {
+func (r *run) rollBackArms(ctx context.Context) error {
 	var returned []*arm
-	for _, a := range r.migrated() {
+	for _, a := range r.migratedArms() {
 		if a.failed {
 			continue
 		}
-		r.announce("roll_back", a)
+		r.reportActivity("roll_back", a)
 		way := evidence.WayBack{Arm: a.name}
-		start := r.since()
-		err := r.phase(ctx, a, "rollback", func() error {
-			result, err := r.execute(ctx, a, cutover.Request{Command: cutover.CommandRollback})
+		start := r.elapsedMillis()
+		err := r.runPhase(ctx, a, "rollback", func() error {
+			result, err := r.previewAndExecute(ctx, a, cutover.Request{Command: cutover.CommandRollback})
 			way.Exported, _ = strconv.ParseUint(result.Facts["exported_transactions"], 10, 64) // absent where it failed
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		way.DurationMillis = r.since() - start
+		way.DurationMillis = r.elapsedMillis() - start
 		if !a.failed {
-			if way.Proved, err = r.cameBack(ctx, a); err != nil {
+			if way.Proved, err = r.verifyRollback(ctx, a); err != nil {
 				return err
 			}
 		}
@@ -45,26 +45,26 @@ func (r *run) back(ctx context.Context) error {
 			returned = append(returned, a)
 		}
 		r.report.WayBack = append(r.report.WayBack, way)
-		if err := r.record(a); err != nil {
+		if err := r.reportMigration(a); err != nil {
 			return err
 		}
 	}
-	if !r.commands {
+	if !r.runCommands {
 		return nil
 	}
-	return r.sideBySide("loopx_after_rollback", returned, func(r *run, a *arm) error {
-		return r.phase(ctx, a, "loopx_after_rollback", func() error { return r.readsAgain(ctx, a) })
+	return r.runInParallel("loopx_after_rollback", returned, func(r *run, a *arm) error {
+		return r.runPhase(ctx, a, "loopx_after_rollback", func() error { return r.checkListAfterRollback(ctx, a) })
 	})
 }
 
-// record takes probes, curve and stall from the record of an arm's migration.
-func (r *run) record(a *arm) error {
+// reportMigration takes probes, curve and stall from the record of an arm's migration.
+func (r *run) reportMigration(a *arm) error {
 	snap, err := a.flow.Folder.Load()
 	if err != nil {
 		return err
 	}
-	if len(a.curve.points) > 0 {
-		r.report.Rates = append(r.report.Rates, evidence.Series{Arm: a.name, Name: "import_rate", X: "seconds", Y: "transactions per second", Points: a.curve.points})
+	if len(a.copyRate.points) > 0 {
+		r.report.Rates = append(r.report.Rates, evidence.Series{Arm: a.name, Name: "import_rate", X: "seconds", Y: "transactions per second", Points: a.copyRate.points})
 	}
 	m := snap.Manifest
 	if m == nil || m.Fence == nil {
@@ -79,28 +79,28 @@ func (r *run) record(a *arm) error {
 	}
 	if back := m.Rollback; back != nil && !back.RestoredAt.IsZero() {
 		r.report.Stalls = append(r.report.Stalls, evidence.Stall{Arm: a.name, Phase: "rollback",
-			StartMillis: (back.FrozenAt.Sub(r.report.StartedAt) - r.ahead).Milliseconds(), DurationMillis: back.StallMillis})
+			StartMillis: (back.FrozenAt.Sub(r.report.StartedAt) - r.clockOffset).Milliseconds(), DurationMillis: back.StallMillis})
 	}
 	return nil
 }
 
-// cameBack compares what a rollback restored with the control.
-func (r *run) cameBack(ctx context.Context, a *arm) (bool, error) {
+// verifyRollback compares what a rollback restored with the control.
+func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
 	control := r.arms[0]
 	if control.failed {
 		return false, nil
 	}
 	names := []string{control.name, a.name}
 	if r.kind == authority.KindLegacy {
-		return r.filesCameBack(control, a, names)
+		return r.verifyMarkdownRollback(control, a, names)
 	}
 	var compared []parity.Arm
 	sides := []*arm{control, a}
-	all, errs := r.lookAll(ctx, sides, func(a *arm) side.Ref { return r.ownPlace(a.at, r.kind, side.AccessUntouched) })
+	all, errs := r.openViews(ctx, sides, func(a *arm) side.Ref { return r.storeRef(a.goalCopy, r.kind, side.AccessUntouched) })
 	defer closeAll(all)
 	for i, o := range all {
 		if errs[i] != nil {
-			return false, r.unreadable(ctx, sides[i], errs[i])
+			return false, r.reportUnreadableArm(ctx, sides[i], errs[i])
 		}
 		compared = append(compared, o.Arm)
 	}
@@ -108,16 +108,16 @@ func (r *run) cameBack(ctx context.Context, a *arm) (bool, error) {
 	if err != nil && ctx.Err() != nil {
 		return false, err
 	}
-	return r.take(report, names, checkWayBack+"_") && report.Verdict == parity.Qualified, nil
+	return r.addParityReport(report, names, checkRollback+"_") && report.Verdict == parity.Qualified, nil
 }
 
-// filesCameBack compares the files that came back with those of the control: what the
+// verifyMarkdownRollback compares the files that came back with those of the control: what the
 // head of each is, through what Markdown carries.
-func (r *run) filesCameBack(control, a *arm, names []string) (bool, error) {
-	v := evidence.CheckVerdict{By: byRehearsal, Check: checkWayBack, Arms: names, Outcome: parity.Equal, Notes: []string{"through " + legacy.CompatibleName}}
+func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, error) {
+	v := evidence.CheckVerdict{By: byRehearsal, Check: checkRollback, Arms: names, Outcome: parity.Equal, Notes: []string{"through " + legacy.CompatibleName}}
 	var heads [2][]byte
 	for i, side := range []*arm{control, a} {
-		projection, err := side.at.head()
+		projection, err := side.goalCopy.headFromFiles()
 		if err != nil {
 			return false, err
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// copied is a copy of a Goal in a folder of its own.
-type copied struct {
+// goalCopy is a copy of a Goal in a folder of its own.
+type goalCopy struct {
 	dir          string
 	place        authority.Place
 	registration fence.Registration
@@ -24,13 +24,13 @@ type copied struct {
 
 // copyGoal copies a Goal's files into a folder that does not exist yet. Only bytes and
 // permissions travel: links are refused, so that no copy leads back to its source.
-func copyGoal(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (copied, error) {
-	c := copied{dir: dir}
+func copyGoal(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (goalCopy, error) {
+	c := goalCopy{dir: dir}
 	var err error
 	if c.place, err = authority.NewPlace(filepath.Join(dir, runtimeRel), place.GoalID()); err != nil {
 		return c, err
 	}
-	all, err := parts(place, registration)
+	all, err := listGoalFiles(place, registration)
 	if err != nil {
 		return c, err
 	}
@@ -68,15 +68,15 @@ func copyFile(from, to string) error {
 	return atomicfile.CopyScratch(from, to, info.Mode().Perm())
 }
 
-// tries is how often a source that is being written is copied again.
-const tries = 5
+// maxCopyAttempts is how often a source that is being written is copied again.
+const maxCopyAttempts = 5
 
 // cloneSource copies the source and proves the copy by its digest, again while somebody
 // writes. It returns the source's digest before.
-func cloneSource(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (c copied, before authority.Digest, bytes int64, err error) {
-	for range tries {
+func cloneSource(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (c goalCopy, before authority.Digest, bytes int64, err error) {
+	for range maxCopyAttempts {
 		if before, bytes, err = Tree(place, registration); err != nil {
-			return c, before, bytes, sorted(err)
+			return c, before, bytes, wrapCopyError(err)
 		}
 		c, err = copyGoal(ctx, place, registration, dir)
 		if err == nil {
@@ -86,7 +86,7 @@ func cloneSource(ctx context.Context, place authority.Place, registration fence.
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return c, before, bytes, sorted(err)
+			return c, before, bytes, wrapCopyError(err)
 		}
 		if err := faultio.RemoveAll(dir); err != nil {
 			return c, before, bytes, err
@@ -96,8 +96,8 @@ func cloneSource(ctx context.Context, place authority.Place, registration fence.
 		Sentence: "the source was written to during every copy, so no copy is consistent"}
 }
 
-// sorted words what keeps a source from being copied.
-func sorted(err error) error {
+// wrapCopyError words what keeps a source from being copied.
+func wrapCopyError(err error) error {
 	var link *linkError
 	if errors.As(err, &link) {
 		return hold.Refuse(hold.KindRefused, "source_holds_link",

@@ -14,7 +14,7 @@ func TestRecordThatLoopXWritesOtherwiseIsNamed(t *testing.T) {
 	model.SetText("status", "done")
 	written.SetText("status", "open")
 	v := newVerdict(checkWorks, "sqlite")
-	v.alike("todo_1", "lease.", model, written, "role", "status")
+	v.compareFields("todo_1", "lease.", model, written, "role", "status")
 	if d := v.Differences; v.Outcome != parity.Differs || len(d) != 1 || d[0].Code != "loopx_differs" || d[0].Field != "lease.status" || d[0].Arm != "sqlite" ||
 		d[0].Values["expected"] != "done" || d[0].Values["loopx"] != "open" {
 		t.Errorf("%s: %+v", v.Outcome, d)

@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 )
 
-// work is what the operations of a workload came to in one arm.
-type work struct {
-	answers []string // one an operation
-	took    map[coordination.Verb][]time.Duration
-	growth  [][2]float64 // transactions, bytes
+// workloadResult is what the operations of a workload came to in one arm.
+type workloadResult struct {
+	answers   []string // one an operation
+	durations map[coordination.Verb][]time.Duration
+	growth    [][2]float64 // transactions, bytes
 }
 
-// hand drives a workload through one store, by package coordination.
-type hand struct {
+// workloadRunner drives a workload through one store, by package coordination.
+type workloadRunner struct {
 	store authority.Store
 	watch func(done int)
 	size  func() (int64, error) // of what the store keeps; nil where nobody can tell
@@ -29,47 +29,47 @@ type hand struct {
 	authority *coordination.Authority
 	now       time.Time                        // of the operation
 	base      authority.Cursor                 // where the store stood before
-	asked     map[string]coordination.Envelope // by operation id
-	got       map[string]authority.Canonical   // receipts by operation id
+	requests  map[string]coordination.Envelope // by operation id
+	receipts  map[string]authority.Canonical   // receipts by operation id
 	leases    map[[2]string]coordination.Receipt
-	work
+	workloadResult
 }
 
 // notAsked is the answer of an arm that keeps nothing of what it would be asked for.
 const notAsked = "not_asked"
 
-// drive drives the whole workload. An error is trouble with the store; whatever a store
+// runAll drives the whole workload. An error is trouble with the store; whatever a store
 // answers to an operation is an answer.
-func (h *hand) drive(ctx context.Context, w Workload) (work, error) {
+func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult, error) {
 	before, err := h.store.Load(ctx)
 	if err != nil {
-		return h.work, err
+		return h.workloadResult, err
 	}
 	h.base = before.Cursor
 	h.authority = &coordination.Authority{Store: h.store, Clock: func() time.Time { return h.now }, Delegates: w.Delegates}
-	h.asked, h.got = map[string]coordination.Envelope{}, map[string]authority.Canonical{}
-	h.leases, h.took = map[[2]string]coordination.Receipt{}, map[coordination.Verb][]time.Duration{}
+	h.requests, h.receipts = map[string]coordination.Envelope{}, map[string]authority.Canonical{}
+	h.leases, h.durations = map[[2]string]coordination.Receipt{}, map[coordination.Verb][]time.Duration{}
 	for i, o := range w.Operations {
 		began := h.clock()
-		h.now = w.at(i)
-		answer, err := h.one(ctx, o)
+		h.now = w.timeOf(i)
+		answer, err := h.runOperation(ctx, o)
 		if err != nil {
-			return h.work, fmt.Errorf("operation %s: %w", o.ID, err)
+			return h.workloadResult, fmt.Errorf("operation %s: %w", o.ID, err)
 		}
 		h.answers = append(h.answers, answer)
-		h.took[o.Verb] = append(h.took[o.Verb], h.clock().Sub(began))
-		if err := h.grown(ctx, i, len(w.Operations)); err != nil {
-			return h.work, err
+		h.durations[o.Verb] = append(h.durations[o.Verb], h.clock().Sub(began))
+		if err := h.sampleStoreSize(ctx, i, len(w.Operations)); err != nil {
+			return h.workloadResult, err
 		}
 		if h.watch != nil {
 			h.watch(i + 1)
 		}
 	}
-	return h.work, nil
+	return h.workloadResult, nil
 }
 
-// grown takes the size of the store now and then.
-func (h *hand) grown(ctx context.Context, i, of int) error {
+// sampleStoreSize takes the size of the store now and then.
+func (h *workloadRunner) sampleStoreSize(ctx context.Context, i, of int) error {
 	const points = 20
 	if every := max(1, of/points); h.size == nil || (i+1)%every != 0 {
 		return nil
@@ -83,13 +83,13 @@ func (h *hand) grown(ctx context.Context, i, of int) error {
 	return err
 }
 
-func (h *hand) one(ctx context.Context, o Operation) (string, error) {
+func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string, error) {
 	if o.isV1() {
 		return h.runV1(ctx, o)
 	}
 	switch o.Verb {
 	case Replay, ContentConflict:
-		e, there := h.asked[o.Of]
+		e, there := h.requests[o.Of]
 		if !there {
 			return "nothing_to_repeat", nil
 		}
@@ -98,9 +98,9 @@ func (h *hand) one(ctx context.Context, o Operation) (string, error) {
 		}
 		return h.apply(ctx, e)
 	case RevisionConflict, CommitAgain:
-		return h.commit(ctx, o)
+		return h.commitDirectly(ctx, o)
 	case Lag:
-		return h.lag(ctx, o)
+		return h.scanRecentRows(ctx, o)
 	}
 	todo, err := h.authority.Look(ctx, o.TodoID)
 	if refusal := new(coordination.Refusal); err != nil && !errors.As(err, &refusal) {
@@ -108,41 +108,41 @@ func (h *hand) one(ctx context.Context, o Operation) (string, error) {
 	}
 	e, err := o.envelope(h.store.GoalID(), todo.Revision, h.leases[[2]string{o.Agent, o.TodoID}])
 	if refusal := new(coordination.Refusal); errors.As(err, &refusal) {
-		return answerOf(refusal), nil
+		return refusalAnswer(refusal), nil
 	}
 	if err != nil {
 		return "", err
 	}
-	h.asked[o.ID] = e
+	h.requests[o.ID] = e
 	return h.apply(ctx, e)
 }
 
-func answerOf(r *coordination.Refusal) string { return string(r.Outcome) + " " + string(r.Reason) }
+func refusalAnswer(r *coordination.Refusal) string { return string(r.Outcome) + " " + string(r.Reason) }
 
 // apply asks for a command. One that was applied before has to get the same receipt.
-func (h *hand) apply(ctx context.Context, e coordination.Envelope) (string, error) {
+func (h *workloadRunner) apply(ctx context.Context, e coordination.Envelope) (string, error) {
 	result := h.authority.Apply(ctx, e)
 	if result.Refusal != nil {
 		if result.Err != nil {
-			if _, err := outcomeOf(result.Err); err != nil {
+			if _, err := storeErrorAnswer(result.Err); err != nil {
 				return "", err
 			}
 		}
-		return answerOf(result.Refusal), nil
+		return refusalAnswer(result.Refusal), nil
 	}
-	if before, again := h.got[e.OperationID]; again && string(before) != string(result.ReceiptText) {
+	if before, again := h.receipts[e.OperationID]; again && string(before) != string(result.ReceiptText) {
 		return string(result.Outcome) + ", RECEIPT CHANGED", nil
 	}
-	h.got[e.OperationID] = result.ReceiptText
+	h.receipts[e.OperationID] = result.ReceiptText
 	if r := result.Receipt; r.LeaseID != "" && result.Outcome == coordination.Applied {
 		h.leases[[2]string{r.Actor.AgentID, r.TodoID}] = r
 	}
 	return string(result.Outcome), nil
 }
 
-// commit offers a commit that no command makes: one on the state before the last, which has to
+// commitDirectly offers a commit that no command makes: one on the state before the last, which has to
 // be refused, or what an earlier transaction held.
-func (h *hand) commit(ctx context.Context, o Operation) (string, error) {
+func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (string, error) {
 	head, err := h.store.Load(ctx)
 	if err != nil {
 		return "", err
@@ -164,14 +164,14 @@ func (h *hand) commit(ctx context.Context, o Operation) (string, error) {
 		request.Expected = row.Revision
 	}
 	if _, err := h.store.Commit(ctx, request); err != nil {
-		return outcomeOf(err)
+		return storeErrorAnswer(err)
 	}
 	return string(coordination.Applied), nil
 }
 
-// outcomeOf is a store's answer as arms are compared by it. A store that could not be reached
+// storeErrorAnswer is a store's answer as arms are compared by it. A store that could not be reached
 // gave none.
-func outcomeOf(err error) (string, error) {
+func storeErrorAnswer(err error) (string, error) {
 	class, reason := authority.ReasonOf(err)
 	if class == "" || class == authority.ClassUnavailable || class == authority.ClassAmbiguous {
 		return "", err
@@ -179,10 +179,10 @@ func outcomeOf(err error) (string, error) {
 	return string(class) + " " + string(reason), nil
 }
 
-// lag reads what came since, page by page, as a reader that was away does. Only rows of
+// scanRecentRows reads what came since, page by page, as a reader that was away does. Only rows of
 // the workload are looked at: those before belong to each arm's own beginning. Files hold no
 // rows, and what this process remembers of them shows nothing.
-func (h *hand) lag(ctx context.Context, o Operation) (string, error) {
+func (h *workloadRunner) scanRecentRows(ctx context.Context, o Operation) (string, error) {
 	if h.store.Kind() == authority.KindLegacy {
 		return notAsked, nil
 	}
@@ -199,7 +199,7 @@ func (h *hand) lag(ctx context.Context, o Operation) (string, error) {
 	for {
 		page, err := h.store.Scan(ctx, after, o.Page)
 		if err != nil {
-			return outcomeOf(err)
+			return storeErrorAnswer(err)
 		}
 		for _, row := range page.Transactions {
 			rows++
@@ -212,15 +212,15 @@ func (h *hand) lag(ctx context.Context, o Operation) (string, error) {
 }
 
 // latencies are how long each kind of operation took.
-func (w work) latencies(arm string) []evidence.Latency {
+func (w workloadResult) latencies(arm string) []evidence.Latency {
 	var verbs []coordination.Verb
-	for verb := range w.took {
+	for verb := range w.durations {
 		verbs = append(verbs, verb)
 	}
 	slices.Sort(verbs)
 	var all []evidence.Latency
 	for _, verb := range verbs {
-		all = append(all, evidence.LatencyOf(arm, string(verb), w.took[verb]))
+		all = append(all, evidence.LatencyOf(arm, string(verb), w.durations[verb]))
 	}
 	return all
 }

@@ -16,52 +16,52 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// never is a time at which every lease has ended, so that files with an active one can
+// farFuture is a time at which every lease has ended, so that files with an active one can
 // be written: the copy has no other writer whom that would harm.
-var never = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+var farFuture = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func (c copied) files() (legacy.Files, error) {
+func (c goalCopy) loadFiles() (legacy.Files, error) {
 	return legacy.Load(c.place, c.registration.StateFile, c.registration.EventLogs)
 }
 
-// head is the head that the legacy files of a copy make.
-func (c copied) head() (authority.Canonical, error) {
-	files, err := c.files()
+// headFromFiles is the head that the legacy files of a copy make.
+func (c goalCopy) headFromFiles() (authority.Canonical, error) {
+	files, err := c.loadFiles()
 	if err != nil {
 		return nil, err
 	}
-	return legacy.Inspect(files, never).Projection()
+	return legacy.Inspect(files, farFuture).Projection()
 }
 
-// put makes the legacy files of a copy say what a head says.
-func (c copied) put(projection authority.Canonical) error {
-	files, err := c.files()
+// writeHead makes the legacy files of a copy say what a head says.
+func (c goalCopy) writeHead(projection authority.Canonical) error {
+	files, err := c.loadFiles()
 	if err != nil {
 		return err
 	}
-	returned, err := legacy.Return(files, projection, files.Declarations(), never)
+	returned, err := legacy.Return(files, projection, files.Declarations(), farFuture)
 	if err != nil {
 		return err
 	}
-	return c.write(returned)
+	return c.writeFiles(returned)
 }
 
 // filesStore lets the legacy files of a copy take commits. The files hold the head; the
 // transactions are only in this process.
 type filesStore struct {
 	authority.Named
-	at      copied
-	rows    []authority.Transaction
-	earlier *witness.Files // before the last commit
+	at            goalCopy
+	rows          []authority.Transaction
+	previousFiles *witness.Files // before the last commit
 }
 
-func openFiles(at copied) (*filesStore, error) {
-	projection, err := at.head()
+func openFilesStore(at goalCopy) (*filesStore, error) {
+	projection, err := at.headFromFiles()
 	first := authority.Transaction{Cursor: 1, Revision: "1", OperationID: "files", Events: []byte("[]"), Projection: projection, Receipts: []byte("[]")}
 	return &filesStore{Named: authority.Name(authority.KindLegacy, at.place.GoalID()), at: at, rows: []authority.Transaction{first}}, err
 }
 
-func (s *filesStore) answer(verb string, err error) error {
+func (s *filesStore) wrapError(verb string, err error) error {
 	return authority.Speaker{Kind: s.Kind(), Goal: s.GoalID()}.Answer(verb, err, authority.Error{Class: authority.ClassFailed})
 }
 
@@ -70,12 +70,12 @@ func (s *filesStore) Identity(context.Context) (authority.Identity, error) { ret
 
 // Load reads the files.
 func (s *filesStore) Load(ctx context.Context) (authority.Head, error) {
-	projection, err := s.at.head()
+	projection, err := s.at.headFromFiles()
 	last := s.rows[len(s.rows)-1]
 	return authority.Head{Cursor: last.Cursor, Revision: last.Revision, Projection: projection}, errors.Join(err, ctx.Err())
 }
 
-func (s *filesStore) find(operation string) (authority.Transaction, bool) {
+func (s *filesStore) findOperation(operation string) (authority.Transaction, bool) {
 	i := slices.IndexFunc(s.rows, func(row authority.Transaction) bool { return row.OperationID == operation })
 	if i < 0 {
 		return authority.Transaction{}, false
@@ -85,9 +85,9 @@ func (s *filesStore) find(operation string) (authority.Transaction, bool) {
 
 // Receipt is what an operation got.
 func (s *filesStore) Receipt(_ context.Context, operation string) (authority.Receipt, error) {
-	row, found := s.find(operation)
+	row, found := s.findOperation(operation)
 	if !found {
-		return authority.Receipt{}, s.answer("receipt", authority.Refuse(authority.ClassMissing, authority.ReasonNone, "no such operation"))
+		return authority.Receipt{}, s.wrapError("receipt", authority.Refuse(authority.ClassMissing, authority.ReasonNone, "no such operation"))
 	}
 	return authority.Receipt{Cursor: row.Cursor, Revision: row.Revision, Receipts: row.Receipts}, nil
 }
@@ -96,7 +96,7 @@ func (s *filesStore) Receipt(_ context.Context, operation string) (authority.Rec
 func (s *filesStore) Scan(_ context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	b, err := authority.BoundsOf(after, limit, authority.Cursor(len(s.rows)))
 	if err != nil {
-		return authority.Page{}, s.answer("scan", err)
+		return authority.Page{}, s.wrapError("scan", err)
 	}
 	return b.Page(s.rows[b.First-1 : b.Last]), nil
 }
@@ -105,11 +105,11 @@ func (s *filesStore) Scan(_ context.Context, after authority.Cursor, limit int) 
 func (s *filesStore) CheckCommit(_ context.Context, r authority.CommitRequest) error {
 	offer, err := authority.OfferOf(r, nil)
 	if err != nil {
-		return s.answer("commit", err)
+		return s.wrapError("commit", err)
 	}
 	last := s.rows[len(s.rows)-1]
-	known, _ := s.find(r.OperationID)
-	return s.answer("commit", offer.Meets(authority.Applied{Cursor: last.Cursor, Revision: last.Revision}, known.Cursor))
+	known, _ := s.findOperation(r.OperationID)
+	return s.wrapError("commit", offer.Meets(authority.Applied{Cursor: last.Cursor, Revision: last.Revision}, known.Cursor))
 }
 
 // Commit writes the files.
@@ -121,10 +121,10 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 	if err != nil {
 		return authority.Applied{}, err
 	}
-	if err := s.at.put(r.Projection); err != nil {
+	if err := s.at.writeHead(r.Projection); err != nil {
 		return authority.Applied{}, err
 	}
-	s.earlier = &before
+	s.previousFiles = &before
 	next := authority.Cursor(len(s.rows) + 1)
 	row := authority.Transaction{Cursor: next, Revision: authority.Revision(next.String()), OperationID: r.OperationID,
 		Events: r.Events, Projection: r.Projection, Receipts: r.Receipts}
@@ -135,27 +135,27 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 // Close has nothing to close.
 func (s *filesStore) Close() error { return nil }
 
-// suit gives copies of legacy files a handoff mode that a store takes, and their leases the epochs that they have there,
+// prepareMarkdownCopy gives copies of legacy files a handoff mode that a store takes, and their leases the epochs that they have there,
 // so that all arms work by the same rules and count alike.
-func (r *run) suit(ctx context.Context) error {
+func (r *run) prepareMarkdownCopy(ctx context.Context) error {
 	if r.kind != authority.KindLegacy {
 		return nil
 	}
-	files, err := r.base.files()
+	files, err := r.base.loadFiles()
 	if err != nil {
 		return err
 	}
 	if mode := hold.SuggestMode(files); mode != "" {
-		r.leave("handoff mode legacy", "no store takes it: all copies worked in mode "+mode)
-		if err := r.base.write(legacy.Returned{State: legacy.InMode(files.State, mode)}); err != nil {
+		r.noteUnchecked("handoff mode legacy", "no store takes it: all copies worked in mode "+mode)
+		if err := r.base.writeFiles(legacy.Returned{State: legacy.InMode(files.State, mode)}); err != nil {
 			return err
 		}
 	}
-	return r.countOn(ctx)
+	return r.continueLeaseEpochs(ctx)
 }
 
-// countOn lays down what a migration would begin with behind the history that an earlier one brought back.
-func (r *run) countOn(ctx context.Context) error {
+// continueLeaseEpochs lays down what a migration would begin with behind the history that an earlier one brought back.
+func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	snap, err := manifest.Open(r.base.place).Load()
 	archive := snap.Manifest.BroughtBack()
 	if err != nil || archive == nil {
@@ -167,11 +167,11 @@ func (r *run) countOn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.base.put(first.Projection)
+	return r.base.writeHead(first.Projection)
 }
 
-// write lays the files down. A copy needs no order in which a crash would be safe.
-func (c copied) write(r legacy.Returned) error {
+// writeFiles lays the files down. A copy needs no order in which a crash would be safe.
+func (c goalCopy) writeFiles(r legacy.Returned) error {
 	for _, lease := range r.Leases {
 		path := filepath.Join(c.place.LeaseDir(), lease.Name)
 		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -27,8 +27,8 @@ type Guard struct {
 	// Servers are databases of production.
 	Servers []Whereabouts
 
-	real   []string // resolved paths; nil until they were looked at
-	inodes map[inode]string
+	resolvedPaths []string // resolved paths; nil until they were looked at
+	inodes        map[inode]string
 }
 
 type inode struct{ device, number uint64 }
@@ -47,19 +47,19 @@ func (e *GuardError) refusal() error {
 		Sentence: "a copy would be production itself (" + e.Way + "): " + e.Detail}
 }
 
-// see resolves every path and takes the inodes of what is there, files below folders
+// scanProduction resolves every path and takes the inodes of what is there, files below folders
 // included. What does not exist yet keeps its path.
-func (g *Guard) see() error {
+func (g *Guard) scanProduction() error {
 	if g.inodes != nil {
 		return nil
 	}
 	inodes := map[inode]string{}
 	for _, path := range g.Paths {
-		real, err := resolved(path)
+		real, err := resolveSymlinks(path)
 		if err != nil {
 			return err
 		}
-		g.real = append(g.real, real)
+		g.resolvedPaths = append(g.resolvedPaths, real)
 		if err := filepath.WalkDir(real, recordInodes(inodes)); err != nil {
 			return err
 		}
@@ -94,8 +94,8 @@ func inodeOf(path string, info fs.FileInfo) inode {
 	return inode{file.Device, file.Inode}
 }
 
-// resolved follows every link of a path, as far as it exists.
-func resolved(path string) (string, error) {
+// resolveSymlinks follows every link of a path, as far as it exists.
+func resolveSymlinks(path string) (string, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return "", err
@@ -120,39 +120,39 @@ func resolved(path string) (string, error) {
 // folders above under another name, as a bind mount has, or that an overlay writes through
 // to it.
 func (g *Guard) Folder(path string) error {
-	if err := g.see(); err != nil {
+	if err := g.scanProduction(); err != nil {
 		return err
 	}
-	real, err := resolved(path)
+	real, err := resolveSymlinks(path)
 	if err != nil {
 		return err
 	}
-	if err := g.place(real); err != nil {
+	if err := g.checkResolvedPath(real); err != nil {
 		return err
 	}
-	beneath, err := upper(real)
+	beneath, err := overlayUpperPath(real)
 	if err != nil || beneath == "" {
 		return err
 	}
-	if g.place(beneath) != nil {
+	if g.checkResolvedPath(beneath) != nil {
 		return (&GuardError{"overlay", "an overlay writes what is written there into it"}).refusal()
 	}
 	return nil
 }
 
-// place refuses a resolved path.
-func (g *Guard) place(real string) error {
-	for _, production := range g.real {
+// checkResolvedPath refuses a resolved path.
+func (g *Guard) checkResolvedPath(real string) error {
+	for _, production := range g.resolvedPaths {
 		switch {
 		case production == real:
 			return (&GuardError{"path", "the folder to work in is the same"}).refusal()
-		case within(real, production):
+		case isInside(real, production):
 			return (&GuardError{"nested_path", "the folder to work in lies inside it"}).refusal()
 		}
 	}
 	for at := real; ; at = filepath.Dir(at) {
 		if info, err := os.Stat(at); err == nil {
-			if err := g.shares(at, info, "ancestor_inode", "a folder above"); err != nil {
+			if err := g.checkInode(at, info, "ancestor_inode", "a folder above"); err != nil {
 				return err
 			}
 		}
@@ -162,14 +162,14 @@ func (g *Guard) place(real string) error {
 	}
 }
 
-// shares refuses what is a file or folder of production under another name. Writers replace files, so that the
+// checkInode refuses what is a file or folder of production under another name. Writers replace files, so that the
 // number of an inode may have been freed and used again since it was seen: then production is looked at anew.
-func (g *Guard) shares(path string, info fs.FileInfo, way, what string) error {
+func (g *Guard) checkInode(path string, info fs.FileInfo, way, what string) error {
 	if _, seen := g.inodes[inodeOf(path, info)]; !seen {
 		return nil
 	}
-	g.real, g.inodes = nil, nil
-	if err := g.see(); err != nil {
+	g.resolvedPaths, g.inodes = nil, nil
+	if err := g.scanProduction(); err != nil {
 		return err
 	}
 	name, same := g.inodes[inodeOf(path, info)]
@@ -193,7 +193,7 @@ func (g *Guard) Copy(dir string) error {
 		if err != nil {
 			return err
 		}
-		return g.shares(at, info, "inode", filepath.Base(at)+" of a copy")
+		return g.checkInode(at, info, "inode", filepath.Base(at)+" of a copy")
 	})
 }
 
@@ -203,10 +203,10 @@ func (g *Guard) Output(path string) error {
 		return nil
 	}
 	if info, err := os.Stat(path); err == nil {
-		if err := g.see(); err != nil {
+		if err := g.scanProduction(); err != nil {
 			return err
 		}
-		if err := g.shares(path, info, "inode", "the file to write"); err != nil {
+		if err := g.checkInode(path, info, "inode", "the file to write"); err != nil {
 			return err
 		}
 	}
@@ -224,17 +224,17 @@ func (g *Guard) Server(at Whereabouts) error {
 	return nil
 }
 
-func within(path, folder string) bool {
+func isInside(path, folder string) bool {
 	return strings.HasPrefix(filepath.ToSlash(path), strings.TrimSuffix(filepath.ToSlash(folder), "/")+"/")
 }
 
 // mountTable is where Linux says what is mounted where (proc(5), mountinfo).
 const mountTable = "/proc/self/mountinfo"
 
-// upper is where writes to a path end when an overlay lies over it: the path in the
+// overlayUpperPath is where writes to a path end when an overlay lies over it: the path in the
 // overlay's upper folder, which has another device there, so that no inode tells. It is
 // empty for a path on no overlay, and without a mount table.
-func upper(real string) (string, error) {
+func overlayUpperPath(real string) (string, error) {
 	text, err := system.ReadFile(mountTable)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -242,12 +242,12 @@ func upper(real string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return upperIn(string(text), real), nil
+	return findOverlayUpperPath(string(text), real), nil
 }
 
-// upperIn reads a mount table: of the mounts above a path the innermost counts, and of
+// findOverlayUpperPath reads a mount table: of the mounts above a path the innermost counts, and of
 // those at one place the last.
-func upperIn(table, real string) string {
+func findOverlayUpperPath(table, real string) string {
 	innermost, found := "", ""
 	for line := range strings.Lines(table) {
 		front, behind, whole := strings.Cut(strings.TrimSpace(line), " - ")
@@ -255,21 +255,21 @@ func upperIn(table, real string) string {
 		if !whole || len(at) < 5 || len(kind) < 3 {
 			continue
 		}
-		root, point := unescaped(at[3]), unescaped(at[4])
-		if point != real && !within(real, point) || len(point) < len(innermost) {
+		root, point := unescapeMountPath(at[3]), unescapeMountPath(at[4])
+		if point != real && !isInside(real, point) || len(point) < len(innermost) {
 			continue
 		}
 		innermost, found = point, ""
 		for _, option := range strings.Split(kind[2], ",") {
 			if dir, is := strings.CutPrefix(option, "upperdir="); is && kind[0] == "overlay" {
-				found = filepath.Join(unescaped(dir), root, strings.TrimPrefix(real, point))
+				found = filepath.Join(unescapeMountPath(dir), root, strings.TrimPrefix(real, point))
 			}
 		}
 	}
 	return found
 }
 
-// unescaped undoes the octal escapes of a mount table.
-func unescaped(s string) string {
+// unescapeMountPath undoes the octal escapes of a mount table.
+func unescapeMountPath(s string) string {
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(s)
 }

@@ -48,7 +48,7 @@ func TestInodesThatAreUsedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	guard := &Guard{Paths: []string{filepath.Join(dir, "loopx")}}
-	if err := guard.see(); err != nil {
+	if err := guard.scanProduction(); err != nil {
 		t.Fatal(err)
 	}
 	guard.inodes[inodeOf(filepath.Join(dir, "copy", "journal.json"), copied)] = "journal.json"
@@ -145,7 +145,7 @@ func TestWhereAnOverlayWritesTo(t *testing.T) {
 		"44 21 0:52 / /twice rw - overlay overlay rw,upperdir=/hidden\n45 44 0:53 / /twice rw - tmpfs tmpfs rw\n"
 	for path, want := range map[string]string{"/work": "/srv/loop x", "/work/a/b": "/srv/loop x/a/b", "/bound/a": "/srv/loop x/in/a",
 		"/work/plain/a": "", "/worker": "", "/ro/a": "", "/twice/a": "", "/elsewhere": ""} {
-		if got := upperIn(table, path); got != want {
+		if got := findOverlayUpperPath(table, path); got != want {
 			t.Errorf("%s: %q, want %q", path, got, want)
 		}
 	}

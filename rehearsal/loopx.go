@@ -33,9 +33,9 @@ const (
 	checkWorks = "loopx_works" // what it writes, against the control and against package coordination
 )
 
-// greet has LoopX read the source's copy, before anything is made of it. A program that cannot
+// checkLoopXReadsSource has LoopX read the source's copy, before anything is made of it. A program that cannot
 // is refused, unless the cause is a wrong answer of its store code.
-func (r *run) greet(ctx context.Context, known *loopx.Installation) (err error) {
+func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installation) (err error) {
 	if r.LoopX == nil {
 		return nil
 	}
@@ -44,17 +44,17 @@ func (r *run) greet(ctx context.Context, known *loopx.Installation) (err error) 
 	}
 	r.installed = r.LoopX.installation(r.Registration.Project).Knowing(known)
 	if r.program, err = r.installed.Find(ctx); err != nil {
-		return unanswered(err)
+		return wrapLoopXError(err)
 	}
 	if r.program.Release == "" {
-		return notUsable(r.program.Missing, nil)
+		return notUsableError(r.program.Missing, nil)
 	}
 	r.report.Environment.LoopX = string(r.program.Release)
-	r.hook()
-	if reads, err := r.readable(ctx, r.base, r.kind, "source"); !reads {
+	r.checkHookFits()
+	if reads, err := r.loopxCanRead(ctx, r.base, r.kind, "source"); !reads {
 		return err
 	}
-	t, err := r.trial(ctx, r.base, r.kind, "source", "source", nil)
+	t, err := r.newTrial(ctx, r.base, r.kind, "source", "source", nil)
 	if err != nil {
 		return err
 	}
@@ -63,39 +63,39 @@ func (r *run) greet(ctx context.Context, known *loopx.Installation) (err error) 
 	}
 	list, err := t.List(ctx)
 	if err == nil && t.Refusal(list) == "" {
-		return t.compare(ctx, checkReads, list)
+		return t.compareTodoList(ctx, checkReads, list)
 	}
 	if run, is := errors.AsType[*loopx.RunError](err); (err == nil || is && run.Unreadable) && t.storeMisreads(ctx) {
 		return nil // the check of the source's arm reports that
 	}
 	if err != nil {
-		return unanswered(err)
+		return wrapLoopXError(err)
 	}
-	return notUsable("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+t.Refusal(list), nil)
+	return notUsableError("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+t.Refusal(list), nil)
 }
 
-// hook fails a rehearsal of PostgreSQL with a LoopX that exec would refuse.
-func (r *run) hook() {
+// checkHookFits fails a rehearsal of PostgreSQL with a LoopX that exec would refuse.
+func (r *run) checkHookFits() {
 	if r.Server == nil {
 		return
 	}
 	if problem := (check.Checker{Program: r.program}).Hook(); problem != nil {
 		v := newVerdict(checkHook, string(authority.KindPostgreSQL))
 		v.Compared++
-		v.differs(parity.Difference{Code: problem.Code, Values: map[string]string{byLoopX: problem.Detail}})
-		r.report.Verdicts, r.unhooked = append(r.report.Verdicts, v.CheckVerdict), problem.Detail
+		v.addArmDifference(parity.Difference{Code: problem.Code, Values: map[string]string{byLoopX: problem.Detail}})
+		r.report.Verdicts, r.hookProblem = append(r.report.Verdicts, v.CheckVerdict), problem.Detail
 	}
 }
 
-// readable reports whether this release can be asked about a copy. A format that it no longer reads is
+// loopxCanRead reports whether this release can be asked about a copy. A format that it no longer reads is
 // a reason to migrate, so that is noted and fails nothing.
-func (r *run) readable(ctx context.Context, at copied, kind authority.Kind, arm string) (bool, error) {
+func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind, arm string) (bool, error) {
 	why := ""
 	switch {
 	case kind == authority.KindPostgreSQL && gateway.Supported() != nil:
 		why = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
 	case kind == authority.KindPostgreSQL:
-		why = r.unhooked
+		why = r.hookProblem
 	case kind == authority.KindFile || kind == authority.KindLegacy:
 		c := check.Checker{Program: r.program, Goal: &side.Goal{Place: at.place, Folder: manifest.Open(at.place), Stores: r.Stores}}
 		problem, err := c.Current(ctx, manifest.Binding{Kind: kind}, fence.Observation{})
@@ -107,22 +107,22 @@ func (r *run) readable(ctx context.Context, at copied, kind authority.Kind, arm 
 		}
 	}
 	if why != "" {
-		r.leaveOnce("LoopX on the "+string(kind)+" copy of arm "+arm, why)
+		r.noteUncheckedOnce("LoopX on the "+string(kind)+" copy of arm "+arm, why)
 	}
 	return why == "", nil
 }
 
-// tryCommands has LoopX's commands read a copy of each arm and work there, as they will after the migration.
-func (r *run) tryCommands(ctx context.Context) error {
-	if !r.commands {
+// checkLoopXCommands has LoopX's commands read a copy of each arm and work there, as they will after the migration.
+func (r *run) checkLoopXCommands(ctx context.Context) error {
+	if !r.runCommands {
 		return nil
 	}
-	arms := slices.DeleteFunc(r.standing(), func(a *arm) bool { return a.worked == nil })
-	done := make([]*attempt, len(arms))
-	err := r.sideBySide("loopx_commands", arms, func(r *run, a *arm) error {
-		return r.phase(ctx, a, "loopx", func() (err error) {
-			done[slices.Index(arms, a)], err = r.tryArm(ctx, a)
-			return unanswered(err)
+	arms := slices.DeleteFunc(r.healthyArms(), func(a *arm) bool { return a.afterWorkload == nil })
+	done := make([]*commandRun, len(arms))
+	err := r.runInParallel("loopx_commands", arms, func(r *run, a *arm) error {
+		return r.runPhase(ctx, a, "loopx", func() (err error) {
+			done[slices.Index(arms, a)], err = r.runCommandsOnArm(ctx, a)
+			return wrapLoopXError(err)
 		})
 	})
 	if err != nil {
@@ -138,36 +138,36 @@ func (r *run) tryCommands(ctx context.Context) error {
 		case arms[i].role == control:
 			onControl, reference = &tried.work, &tried.work // what the source refuses is the Goal's own policy
 		case reference == nil && r.kind != authority.KindLegacy && tried.work.Refused() != nil: // this release cannot open the source
-			goal := &side.Goal{Place: arms[i].at.place, Registration: r.Registration, Stores: r.Stores}
-			goal.Registration.Path, goal.Registration.StateFile = r.LoopX.Registry, arms[i].at.registration.StateFile
+			goal := &side.Goal{Place: arms[i].goalCopy.place, Registration: r.Registration, Stores: r.Stores}
+			goal.Registration.Path, goal.Registration.StateFile = r.LoopX.Registry, arms[i].goalCopy.registration.StateFile
 			reference = check.Checker{Program: r.program, Goal: goal}.Control(ctx, tried.Session, loopx.Layout{Kind: tried.kind}, tried.before)
 		}
-		r.judge(tried, reference)
+		r.compareCommandResults(tried, reference)
 	}
 	return ctx.Err()
 }
 
-// attempt is the work of LoopX's commands on a copy, with the heads before and after it.
-type attempt struct {
+// commandRun is the work of LoopX's commands on a copy, with the heads before and after it.
+type commandRun struct {
 	*trial
 	work          check.Work
 	before, after authority.Canonical
 }
 
-// tryArm returns nil where LoopX's commands cannot work on the arm.
-func (r *run) tryArm(ctx context.Context, a *arm) (*attempt, error) {
-	t := *a.worked
+// runCommandsOnArm returns nil where LoopX's commands cannot work on the arm.
+func (r *run) runCommandsOnArm(ctx context.Context, a *arm) (*commandRun, error) {
+	t := *a.afterWorkload
 	t.run = r
 	typed := t // one command on each arm starts exactly as an agent's does
 	typed.Session = t.Session.AsTyped()
-	if err := typed.reads(ctx, checkReads); err != nil {
+	if err := typed.checkTodoList(ctx, checkReads); err != nil {
 		return nil, err
 	}
 	if a.kind == authority.KindLegacy {
-		r.leave("work of LoopX on arm "+a.name, "its writes are compared in stores only")
+		r.noteUnchecked("work of LoopX on arm "+a.name, "its writes are compared in stores only")
 		return nil, nil
 	}
-	before, err := t.head(ctx)
+	before, err := t.loadHead(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -175,90 +175,90 @@ func (r *run) tryArm(ctx context.Context, a *arm) (*attempt, error) {
 	if err != nil {
 		return nil, err
 	}
-	after, err := t.head(ctx)
+	after, err := t.loadHead(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &attempt{&t, work, before.Projection, after.Projection}, nil
+	return &commandRun{&t, work, before.Projection, after.Projection}, nil
 }
 
-// readsAgain has LoopX read what came back.
-func (r *run) readsAgain(ctx context.Context, a *arm) error {
-	if reads, err := r.readable(ctx, a.at, r.kind, a.name); !reads {
+// checkListAfterRollback has LoopX read what came back.
+func (r *run) checkListAfterRollback(ctx context.Context, a *arm) error {
+	if reads, err := r.loopxCanRead(ctx, a.goalCopy, r.kind, a.name); !reads {
 		return err
 	}
-	t, err := r.trial(ctx, a.at, r.kind, a.name, "back-"+a.name, nil)
+	t, err := r.newTrial(ctx, a.goalCopy, r.kind, a.name, "back-"+a.name, nil)
 	if err != nil {
 		return err
 	}
 	if a.kind == authority.KindPostgreSQL { // it reads the store that came back, not the server
-		return t.reads(ctx, checkReads+"_after_rollback")
+		return t.checkTodoList(ctx, checkReads+"_after_rollback")
 	}
-	return t.reads(ctx, checkReads)
+	return t.checkTodoList(ctx, checkReads)
 }
 
-func (t *trial) reads(ctx context.Context, name string) error {
+func (t *trial) checkTodoList(ctx context.Context, name string) error {
 	list, err := t.List(ctx)
 	if err != nil {
-		return unanswered(err)
+		return wrapLoopXError(err)
 	}
-	return t.compare(ctx, name, list)
+	return t.compareTodoList(ctx, name, list)
 }
 
-// compare holds what LoopX lists against the head: cursor, digest of the records, and each Todo that
+// compareTodoList holds what LoopX lists against the head: cursor, digest of the records, and each Todo that
 // is not archived.
-func (t *trial) compare(ctx context.Context, name string, list loopx.Reply) error {
-	now, err := t.head(ctx)
+func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Reply) error {
+	now, err := t.loadHead(ctx)
 	if err != nil {
 		return err
 	}
 	v := newVerdict(name, t.arm)
 	defer func() { t.run.report.Verdicts = append(t.run.report.Verdicts, v.CheckVerdict) }()
-	if v.same("error_code", "", t.Refusal(list)); v.Total > 0 {
+	if v.compareValue("error_code", "", t.Refusal(list)); v.Total > 0 {
 		return nil
 	}
 	h := head.Of(now.Projection)
 	if t.kind != authority.KindLegacy {
-		v.same("cursor", now.Cursor.String(), list.Read.Cursor)
-		v.same("records_sha256", authority.DigestOf(h.Members["todos"]).String(), list.Read.Model.Digest)
+		v.compareValue("cursor", now.Cursor.String(), list.Read.Cursor)
+		v.compareValue("records_sha256", authority.DigestOf(h.Members["todos"]).String(), list.Read.Model.Digest)
 	}
 	said := list.Listed()
 	for _, todo := range h.Todos {
 		if record := canonical.MapOf(todo.Text); record.Text("archive_state") != "archive" {
-			v.alike(todo.TodoID, "", record, said[todo.TodoID], loopx.ListedFields...)
+			v.compareFields(todo.TodoID, "", record, said[todo.TodoID], loopx.ListedFields...)
 		}
 	}
 	return nil
 }
 
 // modelTodo is the Todo on which package coordination does what LoopX does on its own.
-const modelTodo = madeUp + "model"
+const modelTodo = syntheticTodoPrefix + "model"
 
-// model does the work of check.Driver by package coordination.
-func (t *trial) model(ctx context.Context) (err error) {
+// runModelCommands does the work of check.Driver by package coordination.
+func (t *trial) runModelCommands(ctx context.Context) (err error) {
 	if t.kind == authority.KindLegacy {
 		return nil
 	}
-	store, err := t.run.Stores.Open(ctx, t.run.ownPlace(t.at, t.kind, side.AccessWrite))
+	store, err := t.run.Stores.Open(ctx, t.run.storeRef(t.at, t.kind, side.AccessWrite))
 	if err != nil {
 		return err
 	}
 	defer side.Closing(store, &err)
-	b := builder{w: Workload{Begins: t.run.now()}}
-	b.create(modelTodo, `"role":"agent","task_class":"`+check.Advancement+`"`)
+	b := workloadBuilder{w: Workload{Begins: t.run.now()}}
+	b.addCreate(modelTodo, `"role":"agent","task_class":"`+check.Advancement+`"`)
 	lease := `"lease_ttl_seconds":` + strconv.Itoa(check.LeaseSeconds)
-	b.ask(check.Agent, coordination.ClaimWork, modelTodo, lease) // a soft claim ignores the length
-	b.ask(check.Agent, coordination.RenewWork, modelTodo, lease) // and is refused here, without effect
-	b.ask(check.Agent, coordination.CompleteWork, modelTodo, `"no_followup":true`)
+	b.addCommand(check.Agent, coordination.ClaimWork, modelTodo, lease) // a soft claim ignores the length
+	b.addCommand(check.Agent, coordination.RenewWork, modelTodo, lease) // and is refused here, without effect
+	b.addCommand(check.Agent, coordination.CompleteWork, modelTodo, `"no_followup":true`)
 	for i := range b.w.Operations { // the ids of the workload are taken
 		b.w.Operations[i].ID = "model-" + strconv.Itoa(i+1)
 	}
-	_, err = (&hand{store: store, clock: t.run.Clock}).drive(ctx, b.w)
+	_, err = (&workloadRunner{store: store, clock: t.run.Clock}).runAll(ctx, b.w)
 	return err
 }
 
-// judge compares LoopX's answers with those on the control, and what it wrote with what the model wrote.
-func (r *run) judge(tried *attempt, onControl *check.Work) {
+// compareCommandResults compares LoopX's answers with those on the control, and what it wrote with what the model wrote.
+func (r *run) compareCommandResults(tried *commandRun, onControl *check.Work) {
 	v, work := newVerdict(checkWorks, tried.arm), tried.work
 	v.Compared = uint64(len(work.Steps))
 	if m := work.Compare(onControl); m != nil {
@@ -267,14 +267,14 @@ func (r *run) judge(tried *attempt, onControl *check.Work) {
 			d.Arm, d.Values = r.arms[0].name, map[string]string{"expected": "", byLoopX: m.Want.Refusal}
 		}
 		d.Readable = map[string]string{"expected": cmp.Or(d.Values["expected"], "success")}
-		v.add(d)
+		v.addDifference(d)
 	} else if untried := work.Untried(); untried != "" {
-		r.leaveOnce("ordinary work by LoopX", untried)
+		r.noteUncheckedOnce("ordinary work by LoopX", untried)
 	}
 	if h := head.Of(tried.after); work.Todo != "" {
-		v.alike(work.Todo, "", h.Todos.Of(modelTodo), h.Todos.Of(work.Todo), "role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
-		v.same("task_class", work.Class, h.Todos.Of(work.Todo).Text("task_class"))
-		v.alike(work.Todo, "lease.", h.Leases.Of(modelTodo), h.Leases.Of(work.Todo), "status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
+		v.compareFields(work.Todo, "", h.Todos.Of(modelTodo), h.Todos.Of(work.Todo), "role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
+		v.compareValue("task_class", work.Class, h.Todos.Of(work.Todo).Text("task_class"))
+		v.compareFields(work.Todo, "lease.", h.Leases.Of(modelTodo), h.Leases.Of(work.Todo), "status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }
@@ -282,42 +282,42 @@ func (r *run) judge(tried *attempt, onControl *check.Work) {
 // verdict collects the differences that a check by LoopX finds.
 type verdict struct{ evidence.CheckVerdict }
 
-// listed is how many differences a verdict lists.
-const listed = 20
+// maxListedDifferences is how many differences a verdict lists.
+const maxListedDifferences = 20
 
 func newVerdict(name string, arms ...string) *verdict {
 	return &verdict{evidence.CheckVerdict{By: byLoopX, Check: name, Arms: arms, Outcome: parity.Equal}}
 }
 
-// same compares two values, which must be no text of a Todo.
-func (v *verdict) same(field, want, got string) {
+// compareValue compares two values, which must be no text of a Todo.
+func (v *verdict) compareValue(field, want, got string) {
 	v.Compared++
 	if want != got {
-		v.differs(parity.Difference{Code: "loopx_differs", Field: field, Values: map[string]string{"expected": want, byLoopX: got}})
+		v.addArmDifference(parity.Difference{Code: "loopx_differs", Field: field, Values: map[string]string{"expected": want, byLoopX: got}})
 	}
 }
 
-// alike compares fields of two records and names those that differ, each after the prefix.
-func (v *verdict) alike(todo, prefix string, want, got canonical.Map, fields ...string) {
+// compareFields compares fields of two records and names those that differ, each after the prefix.
+func (v *verdict) compareFields(todo, prefix string, want, got canonical.Map, fields ...string) {
 	v.Compared++
 	for _, field := range fields {
 		if !loopx.SameField(want, got, field) {
-			v.differs(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: prefix + field,
+			v.addArmDifference(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: prefix + field,
 				Values:   map[string]string{"expected": jsondiff.Shareable(field, want[field]), byLoopX: jsondiff.Shareable(field, got[field])},
 				Readable: map[string]string{"expected": jsondiff.Readable(want[field]), byLoopX: jsondiff.Readable(got[field])}})
 		}
 	}
 }
 
-// differs adds a difference that is the fault of the verdict's only arm.
-func (v *verdict) differs(d parity.Difference) {
+// addArmDifference adds a difference that is the fault of the verdict's only arm.
+func (v *verdict) addArmDifference(d parity.Difference) {
 	d.Arm = v.Arms[0]
-	v.add(d)
+	v.addDifference(d)
 }
 
-func (v *verdict) add(d parity.Difference) {
+func (v *verdict) addDifference(d parity.Difference) {
 	v.Outcome = parity.Differs
-	if v.Total++; v.Total <= listed {
+	if v.Total++; v.Total <= maxListedDifferences {
 		v.Differences = append(v.Differences, d)
 	}
 }

@@ -31,13 +31,13 @@ func (r *run) checkStores(ctx context.Context) error {
 		return nil
 	}
 	before := len(r.report.Verdicts)
-	arms := slices.DeleteFunc(r.standing(), func(a *arm) bool { return a.role == aside })
-	err := r.sideBySide("loopx_store", arms, func(r *run, a *arm) error {
-		return r.phase(ctx, a, "loopx_store", func() error { return unanswered(r.checkStore(ctx, a)) })
+	arms := slices.DeleteFunc(r.healthyArms(), func(a *arm) bool { return a.role == copyOnly })
+	err := r.runInParallel("loopx_store", arms, func(r *run, a *arm) error {
+		return r.runPhase(ctx, a, "loopx_store", func() error { return wrapLoopXError(r.checkStore(ctx, a)) })
 	})
 	r.compareRetries()
-	if r.commands = failures.First(r.report.Verdicts[before:]) == nil; !r.commands {
-		r.leave("LoopX's commands", "they go through the store code that gave a wrong answer")
+	if r.runCommands = failures.First(r.report.Verdicts[before:]) == nil; !r.runCommands {
+		r.noteUnchecked("LoopX's commands", "they go through the store code that gave a wrong answer")
 	}
 	return err
 }
@@ -45,31 +45,31 @@ func (r *run) checkStores(ctx context.Context) error {
 // checkStore has LoopX's store code read a copy of an arm that has the workload, and write the workload
 // to the copy that lacks it.
 func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
-	if reads, err := r.readable(ctx, a.at, a.kind, a.name); !reads {
+	if reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name); !reads {
 		return err
 	}
-	if a.worked, err = r.trial(ctx, a.at, a.kind, a.name, a.name, func(t *trial) error { return t.model(ctx) }); err != nil || a.kind == authority.KindLegacy {
+	if a.afterWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, a.name, func(t *trial) error { return t.runModelCommands(ctx) }); err != nil || a.kind == authority.KindLegacy {
 		return err
 	}
 	var runner storecheck.Runner
 	defer runner.Close()
-	read, err := r.runStoreCheck(checkStoreReads, a.worked, func(store storecheck.Store) (storecheck.Result, error) {
-		return runner.Read(ctx, a.worked.Session, store)
+	read, err := r.runStoreCheck(checkStoreReads, a.afterWorkload, func(store storecheck.Store) (storecheck.Result, error) {
+		return runner.Read(ctx, a.afterWorkload.Session, store)
 	})
-	if err != nil || a.unworked == nil {
+	if err != nil || a.beforeWorkload == nil {
 		return err
 	}
 	if read.Difference != nil {
-		r.leave("LoopX's store code on arm "+a.name+": commits", "it cannot read them back")
+		r.noteUnchecked("LoopX's store code on arm "+a.name+": commits", "it cannot read them back")
 		return nil
 	}
-	written, err := r.runStoreCheck(checkStoreWrites, a.unworked, func(store storecheck.Store) (storecheck.Result, error) {
-		return runner.Write(ctx, a.unworked.Session, store, func(ctx context.Context, use func(authority.View) error) error {
-			return r.view(ctx, r.ownPlace(a.at, a.kind, side.AccessUntouched), use)
+	written, err := r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
+		return runner.Write(ctx, a.beforeWorkload.Session, store, func(ctx context.Context, use func(authority.View) error) error {
+			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
 		})
 	})
 	if written.Difference == nil {
-		a.retry = written.Retry
+		a.retryAnswer = written.Retry
 	}
 	return err
 }
@@ -77,14 +77,14 @@ func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
 // runStoreCheck runs a check on a copy and reports it. Where LoopX's PostgreSQL adapter cannot run, the gateway does.
 func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) (storecheck.Result, error)) (result storecheck.Result, err error) {
 	what, by := "LoopX's store code on arm "+t.arm, byLoopX
-	store := t.store()
+	store := t.describeStore()
 	if why := t.storeCodeProblem(); why != "" {
 		err = &storecheck.UnavailableError{Why: why}
 	} else if result, err = t.withDatabase(store, check); err == nil {
 		result.Code += " of LoopX " + r.report.Environment.LoopX
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is && t.kind == authority.KindPostgreSQL {
-		r.leaveOnce(what, r.shareable(unavailable.Why, "it cannot be loaded")+"; the gateway was checked in its place")
+		r.noteUncheckedOnce(what, r.shareable(unavailable.Why, "it cannot be loaded")+"; the gateway was checked in its place")
 		what, by = "the gateway on arm "+t.arm, byGateway
 		store.GatewayRoot = t.at.place.Root()
 		if selected := fence.ReadSelector(t.at.place).Selection; selected != nil {
@@ -93,7 +93,7 @@ func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) 
 		result, err = check(store)
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is {
-		r.leaveOnce(what, r.shareable(unavailable.Why, "it cannot be loaded"))
+		r.noteUncheckedOnce(what, r.shareable(unavailable.Why, "it cannot be loaded"))
 		return storecheck.Result{}, nil
 	}
 	if err != nil {
@@ -102,11 +102,11 @@ func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) 
 	v := newVerdict(name, t.arm)
 	v.By, v.Compared, v.Notes = by, result.Compared, []string{"ran " + result.Code}
 	if result.Difference != nil {
-		v.differs(*result.Difference)
+		v.addArmDifference(*result.Difference)
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 	for _, s := range result.Skipped {
-		r.leaveOnce(what+": "+s.What, s.Why)
+		r.noteUncheckedOnce(what+": "+s.What, s.Why)
 	}
 	return result, nil
 }
@@ -116,7 +116,7 @@ func (t *trial) storeCodeProblem() string {
 	if problem := t.run.program.Release.Problem(loopx.Layout{Kind: t.kind}); problem != nil {
 		return problem.Detail
 	}
-	size := sizeOf(t.run.ownPlace(t.at, t.kind, side.AccessUntouched))
+	size := storeSizeFunc(t.run.storeRef(t.at, t.kind, side.AccessUntouched))
 	switch {
 	case t.kind == authority.KindFile:
 		if bytes, err := size(); err == nil && bytes > t.run.Stores.JournalLimit() {
@@ -140,23 +140,23 @@ func (t *trial) withDatabase(store storecheck.Store, check func(storecheck.Store
 	return check(store)
 }
 
-// store describes the copy's store for a check.
-func (t *trial) store() storecheck.Store {
+// describeStore describes the copy's store for a check.
+func (t *trial) describeStore() storecheck.Store {
 	refOf := func(goal string) side.Ref {
 		at := t.at
 		at.place, _ = authority.NewPlace(at.place.Root(), goal) // the root is valid, and so are the check's Goal ids
-		return t.run.ownPlace(at, t.kind, side.AccessUntouched)
+		return t.run.storeRef(at, t.kind, side.AccessUntouched)
 	}
 	own := refOf(t.at.place.GoalID())
 	return storecheck.Store{Kind: t.kind, Goal: own.Goal, Path: own.Path, Tenant: own.Tenant,
 		Sibling: func(goal string) string { return refOf(goal).Path },
 		Read: func(ctx context.Context, goal string, use func(authority.View) error) error {
-			return t.run.view(ctx, refOf(goal), use)
+			return t.run.withView(ctx, refOf(goal), use)
 		}}
 }
 
-// view lends a verified view of a store.
-func (r *run) view(ctx context.Context, ref side.Ref, use func(authority.View) error) error {
+// withView lends a verified view of a store.
+func (r *run) withView(ctx context.Context, ref side.Ref, use func(authority.View) error) error {
 	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) (err error) {
 		view, err := store.View(ctx)
 		if err != nil {
@@ -174,7 +174,7 @@ func (t *trial) storeMisreads(ctx context.Context) bool {
 	}
 	var runner storecheck.Runner
 	defer runner.Close()
-	result, err := runner.Read(ctx, t.Session, t.store())
+	result, err := runner.Read(ctx, t.Session, t.describeStore())
 	return err == nil && result.Difference != nil
 }
 
@@ -184,8 +184,8 @@ func (r *run) compareRetries() {
 	var arms []string
 	answers := map[string]string{}
 	for _, a := range r.arms {
-		if a.retry != "" && a.kind != authority.KindPostgreSQL {
-			arms, answers[a.name] = append(arms, a.name), a.retry
+		if a.retryAnswer != "" && a.kind != authority.KindPostgreSQL {
+			arms, answers[a.name] = append(arms, a.name), a.retryAnswer
 		}
 	}
 	if len(arms) < 2 {
@@ -193,7 +193,7 @@ func (r *run) compareRetries() {
 	}
 	v := newVerdict(checkStoreRetries, arms...)
 	if v.Compared++; answers[arms[0]] != answers[arms[1]] {
-		v.add(parity.Difference{Code: "loopx_differs", Field: "commitAuthority, a retry of the newest commit: status", Values: answers})
+		v.addDifference(parity.Difference{Code: "loopx_differs", Field: "commitAuthority, a retry of the newest commit: status", Values: answers})
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }

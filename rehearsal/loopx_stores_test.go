@@ -39,7 +39,7 @@ func trialOf(t *testing.T, kind authority.Kind, as *system.Account) *trial {
 		t.Fatal("a connection was opened for LoopX")
 		return nil, nil
 	}
-	return &trial{Driver: check.Driver{Session: s}, run: r, at: copied{place: place}, kind: kind, arm: string(kind)}
+	return &trial{Driver: check.Driver{Session: s}, run: r, at: goalCopy{place: place}, kind: kind, arm: string(kind)}
 }
 
 func TestJournalBeyondLoopXLimitIsNotChecked(t *testing.T) {
@@ -70,15 +70,15 @@ func TestAnotherUsersLoopXGetsOnlyTheGateway(t *testing.T) {
 func TestOnlyAThirdArmAssignsBlame(t *testing.T) {
 	d := check.Difference{Field: "lease.owner", Want: "ana", Got: "ben"}
 	differs := check.Comparison{Differences: []check.Difference{d}}
-	p := panel{copies: []*trial{{arm: "sqlite"}, {arm: "file"}, {arm: "postgresql"}}, pairs: []check.Pair{{Want: 0, Got: 1}, {Want: 0, Got: 2}}}
-	if got := p.blame([]check.Comparison{differs, differs}, 0, d); got != "sqlite" {
+	p := readerCopies{copies: []*trial{{arm: "sqlite"}, {arm: "file"}, {arm: "postgresql"}}, pairs: []check.Pair{{Want: 0, Got: 1}, {Want: 0, Got: 2}}}
+	if got := p.armAtFault([]check.Comparison{differs, differs}, 0, d); got != "sqlite" {
 		t.Errorf("against both others: %q", got)
 	}
-	if got := p.blame([]check.Comparison{differs, {}}, 0, d); got != "file" {
+	if got := p.armAtFault([]check.Comparison{differs, {}}, 0, d); got != "file" {
 		t.Errorf("against one other: %q", got)
 	}
 	p.pairs = p.pairs[:1]
-	if got := p.blame([]check.Comparison{differs}, 0, d); got != "" {
+	if got := p.armAtFault([]check.Comparison{differs}, 0, d); got != "" {
 		t.Errorf("with two arms: %q", got)
 	}
 }

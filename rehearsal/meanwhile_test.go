@@ -30,7 +30,7 @@ func TestASourceThatChanges_Slow(t *testing.T) {
 		"a commit, and another store": {"agents-1", "authority/sqlite-v0/authority-" + fixture.SHA256([]byte(goal)) + ".sqlite", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStage(t, authority.KindSQLite)
+			s := newTestSetup(t, authority.KindSQLite)
 			changed := false
 			s.config.Watch = func(p side.Progress) {
 				if p.Act != "work" || changed {
@@ -66,7 +66,7 @@ func TestADatabaseThatIsClosed_Slow(t *testing.T) {
 		"after a row was edited, by one that committed": {"UPDATE commits SET receipts = '[{}]' WHERE cursor = 2", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStage(t, authority.KindFile)
+			s := newTestSetup(t, authority.KindFile)
 			s.onSQLite()
 			agent, err := sql.Open("sqlite", s.config.Place.Database())
 			if err != nil {
@@ -109,7 +109,7 @@ func TestADatabaseThatIsClosed_Slow(t *testing.T) {
 }
 
 // flow is of the source itself.
-func (s *stage) flow() *cutover.Flow {
+func (s *testSetup) flow() *cutover.Flow {
 	s.Helper()
 	flow, err := s.config.Flow(s.config.Place, fence.Registration{})
 	if err != nil {
@@ -119,13 +119,13 @@ func (s *stage) flow() *cutover.Flow {
 }
 
 // statusLooks is `status`, which keeps the newest commit that it saw.
-func (s *stage) statusLooks() error {
+func (s *testSetup) statusLooks() error {
 	seen, err := s.flow().Status(s.Context())
 	return errors.Join(err, side.Remember(s.Context(), s.flow().Goal(), seen.Position.Newest()))
 }
 
 // onSQLite moves the source to a database.
-func (s *stage) onSQLite() {
+func (s *testSetup) onSQLite() {
 	s.Helper()
 	flow := s.flow()
 	preview, err := flow.Run(s.Context(), cutover.Request{Command: cutover.CommandCutover, OperationID: "moves", To: cutover.Target{Kind: authority.KindSQLite}})

@@ -24,14 +24,14 @@ func Vacant(out string) error {
 		return err
 	}
 	if _, err := os.Lstat(out); err == nil {
-		return taken()
+		return outputExistsError()
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-func taken() error {
+func outputExistsError() error {
 	return hold.Refuse(hold.KindRefused, "place_taken",
 		"the file that --out names already exists; no file is ever replaced")
 }
@@ -43,7 +43,7 @@ func Save(r *evidence.Rehearsal, out string) error {
 		return err
 	}
 	if err = atomicfile.Create(out, 0o600, text); errors.Is(err, fs.ErrExist) {
-		return taken()
+		return outputExistsError()
 	}
 	return err
 }

@@ -45,18 +45,18 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 	return err
 }
 
-// clone copies a copy whose authority is of the given kind.
-func (r *run) clone(ctx context.Context, from copied, kind authority.Kind, dir string) (copied, error) {
+// cloneCopy copies a copy whose authority is of the given kind.
+func (r *run) cloneCopy(ctx context.Context, from goalCopy, kind authority.Kind, dir string) (goalCopy, error) {
 	to, err := copyGoal(ctx, from.place, from.registration, dir)
 	if err == nil && kind == authority.KindPostgreSQL {
-		_, err = r.copyRows(ctx, r.ownPlace(from, kind, side.AccessUntouched), &to)
+		_, err = r.copyRows(ctx, r.storeRef(from, kind, side.AccessUntouched), &to)
 	}
 	return to, err
 }
 
 // copyRows gives a copy of a Goal's files a tenant of its own in the disposable server, with the
 // history of another store. The copy owns the Goal there and can migrate it.
-func (r *run) copyRows(ctx context.Context, from side.Ref, to *copied) (lineage authority.Lineage, err error) {
+func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineage authority.Lineage, err error) {
 	to.tenant = r.Server.Tenant + "-" + filepath.Base(to.dir)
 	if err := system.RemoveAll(to.place.Migration()); err != nil { // it describes another tenant
 		return lineage, err
@@ -70,7 +70,7 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *copied) (lineage 
 	if err := g.Folder.Bind(&host, r.now()); err != nil {
 		return lineage, err
 	}
-	ref := r.ownPlace(*to, authority.KindPostgreSQL, side.AccessWrite)
+	ref := r.storeRef(*to, authority.KindPostgreSQL, side.AccessWrite)
 	server, err := r.Stores.Glance(ctx, ref)
 	if err != nil {
 		return lineage, err

@@ -32,14 +32,14 @@ func (p Program) installation(project string) *loopx.Installation {
 	return (&loopx.Installation{Program: p.Path, Search: p.Search, Timeout: p.Patience, SkipCheck: true}).In(project)
 }
 
-// notUsable refuses a program that cannot say what it makes of the Goal.
-func notUsable(why string, err error) error {
+// notUsableError refuses a program that cannot say what it makes of the Goal.
+func notUsableError(why string, err error) error {
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err, Sentence: "the installed LoopX cannot be used: " + why}
 }
 
-func unanswered(err error) error {
+func wrapLoopXError(err error) error {
 	if run, is := errors.AsType[*loopx.RunError](err); is {
-		return notUsable(loopx.Explain(run), run.Err)
+		return notUsableError(loopx.Explain(run), run.Err)
 	}
 	return err
 }
@@ -48,15 +48,15 @@ func unanswered(err error) error {
 type trial struct {
 	check.Driver
 	run  *run
-	at   copied
+	at   goalCopy
 	kind authority.Kind
 	arm  string
 }
 
-// trial copies a copy and sets LoopX up for it. prepare may change the new copy first.
-func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, folder string, prepare func(*trial) error) (_ *trial, err error) {
+// newTrial copies a copy and sets LoopX up for it. prepare may change the new copy first.
+func (r *run) newTrial(ctx context.Context, from goalCopy, kind authority.Kind, arm, folder string, prepare func(*trial) error) (_ *trial, err error) {
 	t := &trial{run: r, kind: kind, arm: arm}
-	if t.at, err = r.clone(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
+	if t.at, err = r.cloneCopy(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
 		return nil, err
 	}
 	if err := r.Guard.Copy(t.at.dir); err != nil {
@@ -71,12 +71,12 @@ func (r *run) trial(ctx context.Context, from copied, kind authority.Kind, arm, 
 			return nil, err
 		}
 	}
-	t.Session, err = r.session(ctx, t.at, kind)
+	t.Session, err = r.sessionFor(ctx, t.at, kind)
 	return t, err
 }
 
 // register makes a copy known to LoopX by the Goal's entry in the source's registry.
-func (c copied) register(source []byte) (loopx.Goal, error) {
+func (c goalCopy) register(source []byte) (loopx.Goal, error) {
 	// LoopX binds this file to the path of the source's runtime root, and would refuse every write to the copy.
 	if err := system.RemoveAll(filepath.Join(c.place.ShadowManagement(), "state.json")); err != nil {
 		return loopx.Goal{}, err
@@ -84,6 +84,6 @@ func (c copied) register(source []byte) (loopx.Goal, error) {
 	return loopx.Copy{Project: filepath.Join(c.dir, "project"), Place: c.place, EventLogs: c.registration.EventLogs, Agents: []string{check.Agent}}.Register(source)
 }
 
-func (t *trial) head(ctx context.Context) (authority.Head, error) {
-	return side.Ask(ctx, t.run.Stores, t.run.ownPlace(t.at, t.kind, side.AccessUntouched), side.History.Load)
+func (t *trial) loadHead(ctx context.Context) (authority.Head, error) {
+	return side.Ask(ctx, t.run.Stores, t.run.storeRef(t.at, t.kind, side.AccessUntouched), side.History.Load)
 }

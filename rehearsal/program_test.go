@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// posing is a shell script that is to be LoopX. Its folder is $here.
-func posing(t *testing.T, script string) (path string) {
+// fakeLoopX is a shell script that is to be LoopX. Its folder is $here.
+func fakeLoopX(t *testing.T, script string) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "loopx")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\nhere=$(dirname \"$0\")\n"+script+"\n"), 0o700); err != nil {
@@ -37,10 +37,10 @@ func listWith(t *testing.T, path string, patience time.Duration) error {
 	}
 	s, err := Program{Path: path, Patience: patience}.installation(t.TempDir()).Isolated(t.Context())
 	if err != nil {
-		return unanswered(err)
+		return wrapLoopXError(err)
 	}
 	_, err = check.Driver{Session: s, Goal: loopx.Goal{Registry: "registry.json", Place: place}, Dir: place.Root()}.List(t.Context())
-	return errors.Join(unanswered(err), s.Close())
+	return errors.Join(wrapLoopXError(err), s.Close())
 }
 
 const saysVersion = `[ "$1" = --version ] && { echo loopx 2.1.1; exit 0; }` + "\n"
@@ -60,7 +60,7 @@ func TestProgramsThatGiveNoAnswer(t *testing.T) {
 		"ok is not a boolean": {saysVersion + `echo '{"ok":"yes"}'`, time.Minute, "no answer that can be read"},
 		"ok, and it failed":   {saysVersion + `echo '{"ok":true}'; exit 1`, time.Minute, "no answer that can be read"},
 	} {
-		err := listWith(t, posing(t, c.script), c.patience)
+		err := listWith(t, fakeLoopX(t, c.script), c.patience)
 		if refusal := hold.AsRefusal(err); refusal.Reason != "loopx_not_usable" || refusal.Kind != hold.KindRefused || !strings.Contains(refusal.Sentence, c.sentence) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -74,7 +74,7 @@ func TestProgramsThatGiveNoAnswer(t *testing.T) {
 // environment reaches it but the path for programs.
 func TestProgramIsAlone(t *testing.T) {
 	t.Setenv("LOOPX_REGISTRY", "/srv/registry.json")
-	path := posing(t, saysVersion+`env > "$here/env"; sleep 1000 & echo $! > "$here/child"; wait`)
+	path := fakeLoopX(t, saysVersion+`env > "$here/env"; sleep 1000 & echo $! > "$here/child"; wait`)
 	if err := listWith(t, path, time.Second); hold.AsRefusal(err).Reason != "loopx_not_usable" {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestRegistryOfACopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := copied{dir: t.TempDir()}
+	at := goalCopy{dir: t.TempDir()}
 	if at.place, err = authority.NewPlace("/copy/runtime", "demo-small"); err != nil {
 		t.Fatal(err)
 	}

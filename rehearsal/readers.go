@@ -12,11 +12,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// panel is the copies that LoopX's readers are asked about, and the pairs of them that have to agree.
-type panel struct {
-	copies []*trial
-	bare   []bool // for each copy, whether it lacks its state file
-	pairs  []check.Pair
+// readerCopies is the copies that LoopX's readers are asked about, and the pairs of them that have to agree.
+type readerCopies struct {
+	copies           []*trial
+	withoutStateFile []bool // for each copy, whether it lacks its state file
+	pairs            []check.Pair
 }
 
 // copyForLoopX makes the copies that have to hold the source's revision, before the workload changes the arms.
@@ -24,8 +24,8 @@ func (r *run) copyForLoopX(ctx context.Context) error {
 	if r.LoopX == nil {
 		return nil
 	}
-	r.announce("loopx_readers", r.standing()...)
-	return r.assemble(ctx, &r.panel)
+	r.reportActivity("loopx_readers", r.healthyArms()...)
+	return r.makeReaderCopies(ctx, &r.readerCopies)
 }
 
 // startReaders asks LoopX's readers while its store code is checked, since either leaves the processors partly idle.
@@ -36,7 +36,7 @@ func (r *run) startReaders(ctx context.Context) error {
 
 // awaitReaders reports what the readers answered. After a wrong answer of the store code they could only repeat it.
 func (r *run) awaitReaders(context.Context) error {
-	if !r.commands {
+	if !r.runCommands {
 		r.readers.stop()
 		return nil
 	}
@@ -45,36 +45,36 @@ func (r *run) awaitReaders(context.Context) error {
 
 // askReaders compares what LoopX's readers answer on the source and on each arm.
 func (r *run) askReaders(ctx context.Context) error {
-	p, start := r.panel, r.since()
+	p, start := r.readerCopies, r.elapsedMillis()
 	if len(p.pairs) == 0 {
 		return nil
 	}
-	now, err := p.copies[0].head(ctx)
+	now, err := p.copies[0].loadHead(ctx)
 	if err != nil {
 		return err
 	}
 	questions, left := check.Questions(now.Projection, r.Registration.Agents)
 	if len(left) > 0 {
-		r.leave("LoopX's readers on "+strings.Join(left, " and "), "each takes a command; the arms' records were compared in full")
+		r.noteUnchecked("LoopX's readers on "+strings.Join(left, " and "), "each takes a command; the arms' records were compared in full")
 	}
-	if err := r.hear(ctx, p, questions); err != nil {
-		return unanswered(err)
+	if err := r.compareReaderAnswers(ctx, p, questions); err != nil {
+		return wrapLoopXError(err)
 	}
-	r.passed("source", "readers", start)
+	r.recordPhase("source", "readers", start)
 	return nil
 }
 
-// assemble makes the copies. Each store is compared with the first store, which is the source unless that
+// makeReaderCopies makes the copies. Each store is compared with the first store, which is the source unless that
 // is in Markdown or in a format that this release cannot read. Then each is also compared with itself.
-func (r *run) assemble(ctx context.Context, p *panel) error {
+func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	add := func(a *arm, bare bool) (int, error) {
 		folder, prepare := "readers-"+a.name, (func(*trial) error)(nil)
 		if bare {
 			folder, prepare = folder+"-bare", func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) }
 		}
-		t, err := r.trial(ctx, a.at, a.kind, a.name, folder, prepare)
+		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, folder, prepare)
 		if err == nil {
-			p.copies, p.bare = append(p.copies, t), append(p.bare, bare)
+			p.copies, p.withoutStateFile = append(p.copies, t), append(p.withoutStateFile, bare)
 		}
 		return len(p.copies) - 1, err
 	}
@@ -84,11 +84,11 @@ func (r *run) assemble(ctx context.Context, p *panel) error {
 		}
 	}
 	files, first, firstBare, sourceIsStore := -1, -1, -1, false
-	for _, a := range r.standing() {
-		if a.role == aside {
+	for _, a := range r.healthyArms() {
+		if a.role == copyOnly {
 			continue
 		}
-		reads, err := r.readable(ctx, a.at, a.kind, a.name)
+		reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name)
 		if err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (r *run) assemble(ctx context.Context, p *panel) error {
 			files = whole
 			continue
 		}
-		if a.unworked, err = r.trial(ctx, a.at, a.kind, a.name, "writes-"+a.name, nil); err != nil {
+		if a.beforeWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, "writes-"+a.name, nil); err != nil {
 			return err
 		}
 		bare, err := add(a, true)
@@ -123,8 +123,8 @@ func (r *run) assemble(ctx context.Context, p *panel) error {
 	return nil
 }
 
-// hear puts the questions, and reports one verdict for each reader and pair.
-func (r *run) hear(ctx context.Context, p panel, questions []check.Question) error {
+// compareReaderAnswers puts the questions, and reports one verdict for each reader and pair.
+func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, questions []check.Question) error {
 	drivers := make([]check.Driver, len(p.copies))
 	for i, t := range p.copies {
 		drivers[i] = t.Driver
@@ -133,7 +133,7 @@ func (r *run) hear(ctx context.Context, p panel, questions []check.Question) err
 	for _, reader := range check.Readers {
 		for _, pair := range p.pairs {
 			name := byLoopX + "_" + string(reader)
-			if p.bare[pair.Got] {
+			if p.withoutStateFile[pair.Got] {
 				name += "_without_state_file"
 			}
 			verdicts[reader] = append(verdicts[reader], newVerdict(name, slices.Compact([]string{p.copies[pair.Want].arm, p.copies[pair.Got].arm})...))
@@ -150,7 +150,7 @@ func (r *run) hear(ctx context.Context, p panel, questions []check.Question) err
 		}
 		for i, c := range found {
 			v := verdicts[q.Reader][slices.Index(p.pairs, asked.pairs[i])]
-			r.enter(v, strings.Join(q.Command, " "), c, func(d check.Difference) string { return asked.blame(found, i, d) })
+			r.addReaderComparison(v, strings.Join(q.Command, " "), c, func(d check.Difference) string { return asked.armAtFault(found, i, d) })
 		}
 	}
 	for _, reader := range check.Readers {
@@ -165,14 +165,14 @@ func (r *run) hear(ctx context.Context, p panel, questions []check.Question) err
 
 // forQuestion returns the panel with the pairs that are compared for a question. Two stores without their state
 // file are not asked for filtered lists: their whole lists are compared, and so are the filters with the file.
-func (p panel) forQuestion(q check.Question) panel {
-	p.pairs = slices.DeleteFunc(slices.Clone(p.pairs), func(pair check.Pair) bool { return q.Filtered() && p.bare[pair.Want] })
+func (p readerCopies) forQuestion(q check.Question) readerCopies {
+	p.pairs = slices.DeleteFunc(slices.Clone(p.pairs), func(pair check.Pair) bool { return q.Filtered() && p.withoutStateFile[pair.Want] })
 	return p
 }
 
-// blame names the arm at fault for a difference in one pair of copies. That takes a third arm, which
+// armAtFault names the arm at fault for a difference in one pair of copies. That takes a third arm, which
 // agrees with one of the two; without one it is "".
-func (p panel) blame(found []check.Comparison, pair int, d check.Difference) string {
+func (p readerCopies) armAtFault(found []check.Comparison, pair int, d check.Difference) string {
 	want, got := p.pairs[pair].Want, p.pairs[pair].Got
 	if p.copies[want].arm == p.copies[got].arm {
 		return p.copies[got].arm
@@ -191,14 +191,14 @@ func (p panel) blame(found []check.Comparison, pair int, d check.Difference) str
 	return ""
 }
 
-func (r *run) enter(v *verdict, command string, c check.Comparison, blame func(check.Difference) string) {
+func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison, blame func(check.Difference) string) {
 	if c.Refusal != "" {
-		r.leaveOnce("loopx "+command, "LoopX answers "+c.Refusal+", on the source and on the arms alike")
+		r.noteUncheckedOnce("loopx "+command, "LoopX answers "+c.Refusal+", on the source and on the arms alike")
 		return
 	}
 	v.Compared++
 	for _, d := range c.Differences {
-		v.add(parity.Difference{Code: "loopx_differs", Arm: blame(d), TodoID: d.TodoID, Field: command + ": " + d.Field,
+		v.addDifference(parity.Difference{Code: "loopx_differs", Arm: blame(d), TodoID: d.TodoID, Field: command + ": " + d.Field,
 			Values: map[string]string{"expected": d.Want, byLoopX: d.Got}, Readable: map[string]string{"expected": d.WantText, byLoopX: d.GotText}})
 	}
 	for _, reason := range c.Excepted {

@@ -105,39 +105,39 @@ type run struct {
 	report *evidence.Rehearsal
 	source side.Ref // of the base copy
 	// copiedTo is where the source ended when it was copied.
-	copiedTo authority.Bookmark
-	kind     authority.Kind
-	files    copied        // the source's files, unchanged
-	base     copied        // what the arms are copied from
-	remote   *remoteSource // nil unless the source is in PostgreSQL
-	sessions *sessions
-	private  evidence.Private // the source's texts
-	arms     []*arm
-	load     Workload
-	holds    map[string]bool // accepted on copies, as CODE:RECORD
-	// lasting are the Todos with active leases in legacy files, and ahead is how far the clock is put
+	copiedTo      authority.Bookmark
+	kind          authority.Kind
+	files         goalCopy      // the source's files, unchanged
+	base          goalCopy      // what the arms are copied from
+	remote        *remoteSource // nil unless the source is in PostgreSQL
+	sessions      *sessions
+	private       evidence.Private // the source's texts
+	arms          []*arm
+	workload      Workload
+	acceptedHolds map[string]bool // accepted on copies, as CODE:RECORD
+	// leasedTodos are the Todos with active leases in legacy files, and ahead is how far the clock is put
 	// forward by which their copies are migrated.
-	lasting []string
-	ahead   time.Duration
-	// imported is the row in which an import of legacy files says what it was.
-	imported      authority.Cursor
+	leasedTodos []string
+	clockOffset time.Duration
+	// importCursor is the row in which an import of legacy files says what it was.
+	importCursor  authority.Cursor
 	loopxRegistry []byte // the source's
 	installed     *loopx.Installation
 	program       loopx.Program
-	unhooked      string // why exec would refuse that program
-	panel         panel
-	readers       *background // nil until they are started
-	// commands is set if LoopX's commands are to be tried: there is a LoopX, and its store code gave no wrong answer.
-	commands bool
+	hookProblem   string // why exec would refuse that program
+	readerCopies  readerCopies
+	readers       *backgroundStep // nil until they are started
+	// runCommands is set if LoopX's commands are to be tried: there is a LoopX, and its store code gave no wrong answer.
+	runCommands bool
 }
 
 // Run rehearses. Differences and failed steps are in the report; an error means that
 // there is none: the rehearsal was refused before it began, or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
-	r := &run{Config: c, holds: map[string]bool{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
+	r := &run{Config: c, acceptedHolds: map[string]bool{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, RehearsalID: c.ID, GoalID: c.Place.GoalID(), StartedAt: r.now(),
 		Environment: c.Environment}
-	if err := r.guarded(); err != nil {
+	if err := r.checkNotProduction(); err != nil {
 		return nil, "", err
 	}
 	if r.dir, err = os.MkdirTemp(c.Parent, "loopx-migrate-rehearsal-"); err != nil {
@@ -151,11 +151,11 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	if r.dir, err = filepath.EvalSymlinks(r.dir); err != nil {
 		return nil, kept, err
 	}
-	defer r.unsee()
+	defer r.closeViews()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
 	defer func() { r.readers.stop() }()
-	for _, act := range []func(context.Context) error{r.copySource, r.bind, r.lay, r.forward, r.copyForLoopX, r.work, r.compare, r.testify,
-		r.startReaders, r.checkStores, r.awaitReaders, r.tryCommands, r.back} {
+	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads, r.compareAllArms, r.runWitness,
+		r.startReaders, r.checkStores, r.awaitReaders, r.checkLoopXCommands, r.rollBackArms} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
 		}
@@ -165,11 +165,11 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 
 func (r *run) now() time.Time { return r.Clock().UTC().Truncate(time.Millisecond) }
 
-// since is the rehearsal's own clock, in milliseconds.
-func (r *run) since() int64 { return r.now().Sub(r.report.StartedAt).Milliseconds() }
+// elapsedMillis is the rehearsal's own clock, in milliseconds.
+func (r *run) elapsedMillis() int64 { return r.now().Sub(r.report.StartedAt).Milliseconds() }
 
-// guarded refuses what could be production before anything is made.
-func (r *run) guarded() error {
+// checkNotProduction refuses what could be production before anything is made.
+func (r *run) checkNotProduction() error {
 	r.Guard.Paths = append(r.Guard.Paths, r.Place.Root())
 	if state := r.Registration.StateFile; state != "" {
 		r.Guard.Paths = append(r.Guard.Paths, filepath.Dir(state))
@@ -186,12 +186,12 @@ func (r *run) guarded() error {
 	return r.Guard.Server(r.Server.At)
 }
 
-// phase does one step of an arm and puts it on the timeline. A step that fails ends its
+// runPhase does one step of an arm and puts it on the timeline. A step that fails ends its
 // arm and is no error of the rehearsal, unless that was interrupted.
-func (r *run) phase(ctx context.Context, a *arm, name string, do func() error) error {
-	p := evidence.Phase{Arm: a.name, Name: name, StartMillis: r.since()}
+func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error) error {
+	p := evidence.Phase{Arm: a.name, Name: name, StartMillis: r.elapsedMillis()}
 	err := do()
-	p.DurationMillis, p.Failed = r.since()-p.StartMillis, err != nil
+	p.DurationMillis, p.Failed = r.elapsedMillis()-p.StartMillis, err != nil
 	refusal := hold.AsRefusal(err)
 	p.Differs = err != nil && refusal.Kind == hold.KindDiffers
 	if err == nil || ctx.Err() != nil {
@@ -210,7 +210,7 @@ func (r *run) phase(ctx context.Context, a *arm, name string, do func() error) e
 		p.Error += "; " + strings.TrimSuffix(strings.TrimSpace(h.Code+" "+h.Record)+": "+h.Detail, ": ")
 	}
 	r.report.Phases = append(r.report.Phases, p)
-	r.leave(failures.After(a.name, name), why)
+	r.noteUnchecked(failures.After(a.name, name), why)
 	return nil
 }
 
@@ -222,27 +222,27 @@ func (r *run) shareable(message, substitute string) string {
 	return message
 }
 
-// passed puts a phase that concerns no single arm on the timeline.
-func (r *run) passed(arm, name string, start int64) {
+// recordPhase puts a phase that concerns no single arm on the timeline.
+func (r *run) recordPhase(arm, name string, start int64) {
 	r.report.Phases = append(r.report.Phases,
-		evidence.Phase{Arm: arm, Name: name, StartMillis: start, DurationMillis: r.since() - start})
+		evidence.Phase{Arm: arm, Name: name, StartMillis: start, DurationMillis: r.elapsedMillis() - start})
 }
 
-// leave names what is not checked.
-func (r *run) leave(what, why string) {
+// noteUnchecked names what is not checked.
+func (r *run) noteUnchecked(what, why string) {
 	r.report.NotChecked = append(r.report.NotChecked, evidence.NotChecked{What: what, Why: why})
 }
 
-// leaveOnce is leave for what several arms or phases come upon.
-func (r *run) leaveOnce(what, why string) {
+// noteUncheckedOnce is leave for what several arms or phases come upon.
+func (r *run) noteUncheckedOnce(what, why string) {
 	if !slices.Contains(r.report.NotChecked, evidence.NotChecked{What: what, Why: why}) {
-		r.leave(what, why)
+		r.noteUnchecked(what, why)
 	}
 }
 
 // copySource makes the copy from which the arms are made.
 func (r *run) copySource(ctx context.Context) (err error) {
-	start := r.since()
+	start := r.elapsedMillis()
 	r.base, r.report.Source.TreeBefore, r.report.Source.Bytes, err = cloneSource(ctx, r.Place, r.Registration, filepath.Join(r.dir, "base"))
 	if err != nil {
 		return err
@@ -251,12 +251,12 @@ func (r *run) copySource(ctx context.Context) (err error) {
 	if err := r.copyRemoteSource(ctx); err != nil {
 		return err
 	}
-	r.passed("source", "copy", start)
+	r.recordPhase("source", "copy", start)
 	return r.Guard.Copy(r.base.dir)
 }
 
-// bind reads the copy: who is its authority, and what is rehearsed for.
-func (r *run) bind(ctx context.Context) error {
+// inspectSource reads the copy: who is its authority, and what is rehearsed for.
+func (r *run) inspectSource(ctx context.Context) error {
 	flow, err := r.Flow(r.base.place, r.base.registration)
 	if err != nil {
 		return err
@@ -266,17 +266,17 @@ func (r *run) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.rehearsable(flow, seen); err != nil {
+	if err := r.checkRehearsable(flow, seen); err != nil {
 		return err
 	}
 	r.kind = seen.Verdict.Kind
-	r.source = r.ownPlace(r.base, r.kind, side.AccessUntouched)
+	r.source = r.storeRef(r.base, r.kind, side.AccessUntouched)
 	store, err := r.Stores.Open(ctx, r.source)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = store.Close() }() // it was only read
-	lineage, err := r.lineage(ctx, store, seen)
+	lineage, err := r.sourceLineage(ctx, store, seen)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func (r *run) bind(ctx context.Context) error {
 	r.report.Source.Format, r.report.Source.Transactions = lineage.Format, lineage.Transactions
 	r.report.Plan = evidence.RehearsedPlan{SourceKind: r.kind, SourceIdentity: lineage.Identity, Cursor: lineage.End.Cursor,
 		Revision: lineage.End.Revision, LogicalDigest: lineage.Logical}
-	if r.load, err = r.Workload(ctx, store); err != nil {
+	if r.workload, err = r.Workload(ctx, store); err != nil {
 		return err
 	}
 	now, err := store.Load(ctx)
@@ -293,16 +293,16 @@ func (r *run) bind(ctx context.Context) error {
 	}
 	r.private.Texts = evidence.TextsOf(now.Projection)
 	if canonical.Member(now.Projection, "store_binding") != nil {
-		r.leave("binding of the head", "the arms worked as if it were bound to their stores; after the migration itself run rebind")
+		r.noteUnchecked("binding of the head", "the arms worked as if it were bound to their stores; after the migration itself run rebind")
 	}
-	if r.report.Workload, err = r.load.facts(); err != nil {
+	if r.report.Workload, err = r.workload.summary(); err != nil {
 		return err
 	}
-	return r.greet(ctx, flow.LoopX)
+	return r.checkLoopXReadsSource(ctx, flow.LoopX)
 }
 
-// lineage is what the inspection proved of the source; legacy files it only reads.
-func (r *run) lineage(ctx context.Context, store side.History, seen cutover.Inspection) (authority.Lineage, error) {
+// sourceLineage is what the inspection proved of the source; legacy files it only reads.
+func (r *run) sourceLineage(ctx context.Context, store side.History, seen cutover.Inspection) (authority.Lineage, error) {
 	if r.remote != nil {
 		return r.remote.lineage, nil // identity and revision are not those of the copy
 	}
@@ -314,8 +314,8 @@ func (r *run) lineage(ctx context.Context, store side.History, seen cutover.Insp
 	return store.Audit(ctx, nil, nil)
 }
 
-// rehearsable refuses a Goal that cannot be copied whole or is in the middle of something.
-func (r *run) rehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
+// checkRehearsable refuses a Goal that cannot be copied whole or is in the middle of something.
+func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
 	refuse := func(reason, sentence string) error {
 		return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
 	}
@@ -332,8 +332,8 @@ func (r *run) rehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
 	return nil
 }
 
-// ownPlace is LoopX's own place for a kind of store in a copy.
-func (r *run) ownPlace(c copied, kind authority.Kind, access side.Access) side.Ref {
+// storeRef is LoopX's own place for a kind of store in a copy.
+func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side.Ref {
 	if kind == authority.KindNoKV {
 		return r.NoKV.ref(c.place.GoalID(), r.ID, access)
 	}
@@ -351,10 +351,10 @@ func (r *run) ownPlace(c copied, kind authority.Kind, access side.Access) side.R
 func (r *run) finish(ctx context.Context) error {
 	after, _, err := Tree(r.Place, r.Registration)
 	if err != nil {
-		return sorted(err)
+		return wrapCopyError(err)
 	}
 	if r.report.Source.TreeAfter = after; !r.report.Source.LeftAlone() {
-		if r.report.Source.Meanwhile, r.report.Source.SameHistory, err = r.meanwhile(ctx); err != nil {
+		if r.report.Source.Meanwhile, r.report.Source.SameHistory, err = r.explainSourceChange(ctx); err != nil {
 			return err
 		}
 	}
@@ -367,10 +367,10 @@ func (r *run) finish(ctx context.Context) error {
 		}
 	}
 	if r.LoopX == nil {
-		r.leave("LoopX's commands and store code", "no LoopX or no registry was found, or the checks were switched off")
+		r.noteUnchecked("LoopX's commands and store code", "no LoopX or no registry was found, or the checks were switched off")
 	}
-	for _, h := range slices.Sorted(maps.Keys(r.holds)) {
-		r.leave("hold "+h, "it was accepted on the copies; you must accept it by name in the migration itself")
+	for _, h := range slices.Sorted(maps.Keys(r.acceptedHolds)) {
+		r.noteUnchecked("hold "+h, "it was accepted on the copies; you must accept it by name in the migration itself")
 	}
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
 		r.report.OddArm = r.report.First.Arm

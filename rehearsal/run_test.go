@@ -47,17 +47,17 @@ func (p seesFrozen) Probe(ctx context.Context) (manifest.Probe, error) {
 	return manifest.Probe{By: "model", Arm: string(p.arm), Refused: v.Blocked, Answer: v.Reason, At: time.Now().UTC()}, err
 }
 
-// stage is a source and a rehearsal of it.
-type stage struct {
+// testSetup is a source and a rehearsal of it.
+type testSetup struct {
 	*testing.T
 	root   string
 	source authority.Kind
 	config rehearsal.Config
 }
 
-func newStage(t *testing.T, arms ...authority.Kind) *stage {
+func newTestSetup(t *testing.T, arms ...authority.Kind) *testSetup {
 	t.Helper()
-	s := &stage{T: t, source: authority.KindFile, root: filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")}
+	s := &testSetup{T: t, source: authority.KindFile, root: filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime")}
 	place, err := authority.NewPlace(s.root, goal)
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func newStage(t *testing.T, arms ...authority.Kind) *stage {
 }
 
 // onServer gives the PostgreSQL arm a database of its own.
-func (s *stage) onServer() {
+func (s *testSetup) onServer() {
 	s.Helper()
 	db := pgtest.New(s.T)
 	server := pgstore.Server{DSN: db.DSN(pgtest.Admin)}
@@ -100,7 +100,7 @@ func (s *stage) onServer() {
 }
 
 // run rehearses, and sees that the source is what it was and that no copy is left.
-func (s *stage) run(ctx context.Context) (*evidence.Rehearsal, error) {
+func (s *testSetup) run(ctx context.Context) (*evidence.Rehearsal, error) {
 	s.Helper()
 	before := fixture.TreeHash(s, s.root)
 	report, _, err := rehearsal.Run(ctx, s.config)
@@ -114,7 +114,7 @@ func (s *stage) run(ctx context.Context) (*evidence.Rehearsal, error) {
 // Three arms do the same, every way back is proved, and what is missing is said: nobody
 // planted a difference here.
 func TestThreeArms_Slow(t *testing.T) {
-	s := newStage(t, authority.KindSQLite, authority.KindPostgreSQL)
+	s := newTestSetup(t, authority.KindSQLite, authority.KindPostgreSQL)
 	s.onServer()
 	report, err := s.run(t.Context())
 	if err != nil {
@@ -183,7 +183,7 @@ func (s spoilt) Commit(ctx context.Context, r authority.CommitRequest) (authorit
 
 // What an arm holds otherwise is named, with the cursor and the field, and its way back proves nothing.
 func TestAnArmThatDiffers(t *testing.T) {
-	s := newStage(t, authority.KindSQLite)
+	s := newTestSetup(t, authority.KindSQLite)
 	s.config.Stores = spoiler{s.config.Stores, "rehearsal-000002"}
 	report, err := s.run(t.Context())
 	if err != nil {
@@ -200,7 +200,7 @@ func TestAnArmThatDiffers(t *testing.T) {
 
 // What the last transactions held is committed again, so that the head says what it said.
 func TestRecordedWorkload(t *testing.T) {
-	s := newStage(t, authority.KindSQLite)
+	s := newTestSetup(t, authority.KindSQLite)
 	s.config.Workload = rehearsal.FromHistory(5, time.Now)
 	report, err := s.run(t.Context())
 	if err != nil || report.Result != evidence.Incomplete || len(report.Reasons) != 1 {
@@ -218,7 +218,7 @@ func TestRecordedWorkload(t *testing.T) {
 // A copy that follows the source does not come with the copies of it, and is not needed there. That it goes on is the work
 // of agents, too.
 func TestRehearsesBesideAFollowing(t *testing.T) {
-	s := newStage(t, authority.KindSQLite)
+	s := newTestSetup(t, authority.KindSQLite)
 	flow := s.flow()
 	preview, err := flow.Run(t.Context(), cutover.Request{Command: cutover.CommandImport, OperationID: "begins", To: cutover.Target{Kind: authority.KindSQLite}})
 	if err != nil {
@@ -250,7 +250,7 @@ func TestRehearsesBesideAFollowing(t *testing.T) {
 }
 
 func TestInterruptedItLeavesNothing(t *testing.T) {
-	s := newStage(t, authority.KindSQLite)
+	s := newTestSetup(t, authority.KindSQLite)
 	ctx, cancel := context.WithCancel(t.Context())
 	s.config.Watch = func(p side.Progress) {
 		if p.Act == "work" && p.Arm == "sqlite" && p.Done == 3 {
@@ -264,17 +264,17 @@ func TestInterruptedItLeavesNothing(t *testing.T) {
 
 func TestWhatCannotBeRehearsed(t *testing.T) {
 	for name, c := range map[string]struct {
-		spoil  func(*stage)
+		spoil  func(*testSetup)
 		reason string
 	}{
-		"a legacy arm of a journal":   {func(s *stage) { s.config.Arms = []authority.Kind{authority.KindLegacy} }, "arm_not_possible"},
-		"nothing that is migrated":    {func(s *stage) { s.config.Arms = []authority.Kind{authority.KindFile} }, "arm_required"},
-		"a server arm without one":    {func(s *stage) { s.config.Arms = []authority.Kind{authority.KindPostgreSQL} }, "server_required"},
-		"a link in the source":        {func(s *stage) { s.link() }, "source_holds_link"},
-		"copies inside the source":    {func(s *stage) { s.config.Parent = filepath.Join(s.root, "goals") }, "rehearsal_on_production"},
-		"a server that is production": {func(s *stage) { s.productionServer() }, "rehearsal_on_production"},
+		"a legacy arm of a journal":   {func(s *testSetup) { s.config.Arms = []authority.Kind{authority.KindLegacy} }, "arm_not_possible"},
+		"nothing that is migrated":    {func(s *testSetup) { s.config.Arms = []authority.Kind{authority.KindFile} }, "arm_required"},
+		"a server arm without one":    {func(s *testSetup) { s.config.Arms = []authority.Kind{authority.KindPostgreSQL} }, "server_required"},
+		"a link in the source":        {func(s *testSetup) { s.link() }, "source_holds_link"},
+		"copies inside the source":    {func(s *testSetup) { s.config.Parent = filepath.Join(s.root, "goals") }, "rehearsal_on_production"},
+		"a server that is production": {func(s *testSetup) { s.productionServer() }, "rehearsal_on_production"},
 	} {
-		s := newStage(t, authority.KindSQLite)
+		s := newTestSetup(t, authority.KindSQLite)
 		c.spoil(s)
 		before := fixture.TreeHash(t, s.root)
 		_, _, err := rehearsal.Run(t.Context(), s.config)
@@ -286,7 +286,7 @@ func TestWhatCannotBeRehearsed(t *testing.T) {
 }
 
 // commit writes to the source as an agent does.
-func (s *stage) commit(operation string) {
+func (s *testSetup) commit(operation string) {
 	s.Helper()
 	opened, err := s.config.Stores.Open(s.Context(), (&side.Goal{Place: s.config.Place}).Ref(s.source, side.AccessWrite))
 	if err != nil {
@@ -302,7 +302,7 @@ func (s *stage) commit(operation string) {
 }
 
 // write puts a file below the runtime root of the source.
-func (s *stage) write(rel string) {
+func (s *testSetup) write(rel string) {
 	s.Helper()
 	path := filepath.Join(s.root, rel)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("x"), 0o600)); err != nil {
@@ -310,14 +310,14 @@ func (s *stage) write(rel string) {
 	}
 }
 
-func (s *stage) link() {
+func (s *testSetup) link() {
 	s.Helper()
 	if err := os.Symlink(s.root, filepath.Join(s.root, "goals", goal, "elsewhere")); err != nil {
 		s.Fatal(err)
 	}
 }
 
-func (s *stage) productionServer() {
+func (s *testSetup) productionServer() {
 	at := rehearsal.Whereabouts{System: "1", Database: "1:loopx"}
 	s.config.Guard.Servers = []rehearsal.Whereabouts{at}
 	s.config.Server = &rehearsal.Server{URL: "postgres://elsewhere/loopx", Tenant: "copies", At: at}
@@ -342,7 +342,7 @@ func checksMade(t *testing.T, report *evidence.Rehearsal) {
 }
 
 // onFiles makes the source a Goal of legacy files, with a lease that is active.
-func (s *stage) onFiles() {
+func (s *testSetup) onFiles() {
 	s.Helper()
 	s.root = fixture.Copy(s.T, "legacy/small")
 	registration, err := fence.ReadRegistry(filepath.Join(s.root, "project", ".loopx", "registry.json"), "demo-small")
@@ -364,7 +364,7 @@ func notChecked(report *evidence.Rehearsal, what, why string) bool {
 // Files in LoopX's default mode are rehearsed in one that a store takes, all copies alike, and an
 // active lease goes with them. The report says both.
 func TestLegacyFiles(t *testing.T) {
-	s := newStage(t, authority.KindFile, authority.KindSQLite)
+	s := newTestSetup(t, authority.KindFile, authority.KindSQLite)
 	s.onFiles()
 	report, err := s.run(t.Context())
 	if err != nil {
@@ -382,7 +382,7 @@ func TestLegacyFiles(t *testing.T) {
 // A coordination head is bound to its store. The arms work on it all the same, and the report says what the
 // migration needs besides.
 func TestCoordinationHead(t *testing.T) {
-	s := newStage(t, authority.KindSQLite)
+	s := newTestSetup(t, authority.KindSQLite)
 	if err := os.Remove(s.config.Place.Journal()); err != nil {
 		t.Fatal(err)
 	}

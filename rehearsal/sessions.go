@@ -19,8 +19,8 @@ type sessions struct {
 	cleanUp []func() error
 }
 
-// session returns the session for a copy, and gives it access to the copy's files.
-func (r *run) session(ctx context.Context, at copied, kind authority.Kind) (_ *loopx.Session, err error) {
+// sessionFor returns the session for a copy, and gives it access to the copy's files.
+func (r *run) sessionFor(ctx context.Context, at goalCopy, kind authority.Kind) (_ *loopx.Session, err error) {
 	all := r.sessions
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -52,7 +52,7 @@ func (r *run) session(ctx context.Context, at copied, kind authority.Kind) (_ *l
 func (r *run) startSession(ctx context.Context, variables []string) (*loopx.Session, error) {
 	s, err := r.installed.Isolated(ctx)
 	if err != nil {
-		return nil, unanswered(err)
+		return nil, wrapLoopXError(err)
 	}
 	s.Env = append(s.Env, variables...)
 	s.ShareImports()

@@ -12,9 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// sideBySide does the same on several arms at once. Each gets a run with a report of its own, and those are
+// runInParallel does the same on several arms at once. Each gets a run with a report of its own, and those are
 // joined in the order of the arms. Steps whose times are reported as measurements must not use it.
-func (r *run) sideBySide(activity string, arms []*arm, do func(*run, *arm) error) error {
+func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) error) error {
 	branches, errs := make([]*run, len(arms)), make([]error, len(arms))
 	slots := make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
 	var mu sync.Mutex
@@ -23,7 +23,7 @@ func (r *run) sideBySide(activity string, arms []*arm, do func(*run, *arm) error
 		mu.Lock()
 		defer mu.Unlock()
 		change()
-		r.announce(activity, running...)
+		r.reportActivity(activity, running...)
 	}
 	var group sync.WaitGroup
 	for i, a := range arms {
@@ -55,12 +55,12 @@ func (r *run) branch() *run {
 func (r *run) merge(b *run) {
 	r.report.Phases, r.report.Verdicts = append(r.report.Phases, b.report.Phases...), append(r.report.Verdicts, b.report.Verdicts...)
 	for _, n := range b.report.NotChecked {
-		r.leaveOnce(n.What, n.Why)
+		r.noteUncheckedOnce(n.What, n.Why)
 	}
 }
 
-// background is a step that runs beside the later ones.
-type background struct {
+// backgroundStep is a step that runs beside the later ones.
+type backgroundStep struct {
 	branch   *run
 	cancel   context.CancelFunc
 	progress chan side.Progress // holds the newest report, and is closed when the step has ended
@@ -68,8 +68,8 @@ type background struct {
 }
 
 // startInBackground begins a step. It reports nothing unless it is awaited.
-func (r *run) startInBackground(ctx context.Context, step func(*run, context.Context) error) *background {
-	b := &background{branch: r.branch(), progress: make(chan side.Progress, 1)}
+func (r *run) startInBackground(ctx context.Context, step func(*run, context.Context) error) *backgroundStep {
+	b := &backgroundStep{branch: r.branch(), progress: make(chan side.Progress, 1)}
 	ctx, b.cancel = context.WithCancel(ctx)
 	b.branch.Watch = func(p side.Progress) {
 		select {
@@ -86,7 +86,7 @@ func (r *run) startInBackground(ctx context.Context, step func(*run, context.Con
 }
 
 // await shows the progress of a background step until it has ended, and adds its report.
-func (r *run) await(b *background) error {
+func (r *run) await(b *backgroundStep) error {
 	for p := range b.progress {
 		if r.Watch != nil {
 			r.Watch(p)
@@ -97,7 +97,7 @@ func (r *run) await(b *background) error {
 }
 
 // stop ends the step and waits for it. The step may be nil, or have ended.
-func (b *background) stop() {
+func (b *backgroundStep) stop() {
 	if b == nil {
 		return
 	}
@@ -107,8 +107,8 @@ func (b *background) stop() {
 	}
 }
 
-// announce reports a step that has no count of its own. view.Progress has the words for each.
-func (r *run) announce(activity string, arms ...*arm) {
+// reportActivity reports a step that has no count of its own. view.Progress has the words for each.
+func (r *run) reportActivity(activity string, arms ...*arm) {
 	if r.Watch == nil || len(arms) == 0 {
 		return
 	}

@@ -17,8 +17,8 @@ import (
 
 // Names of the checks that are made here.
 const (
-	checkAnswers = "answers"  // what each operation of the work came to
-	checkWayBack = "way_back" // what a rollback brought back, against the control
+	checkAnswers  = "answers"  // what each operation of the work came to
+	checkRollback = "way_back" // what a rollback brought back, against the control
 )
 
 // by says who checked.
@@ -27,8 +27,8 @@ const (
 	byRehearsal = "rehearsal"
 )
 
-// sizeOf tells how many bytes a store keeps, where it is files.
-func sizeOf(ref side.Ref) func() (int64, error) {
+// storeSizeFunc tells how many bytes a store keeps, where it is files.
+func storeSizeFunc(ref side.Ref) func() (int64, error) {
 	if ref.Path == "" {
 		return nil
 	}
@@ -54,9 +54,9 @@ func closeAll(all []*side.Arm) {
 	}
 }
 
-// lookAll views the stores of arms side by side, since each is proved for it. What was
+// openViews views the stores of arms side by side, since each is proved for it. What was
 // opened is the caller's to close, also where another failed.
-func (r *run) lookAll(ctx context.Context, arms []*arm, at func(*arm) side.Ref) ([]*side.Arm, []error) {
+func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref) ([]*side.Arm, []error) {
 	all, errs := make([]*side.Arm, len(arms)), make([]error, len(arms))
 	var views sync.WaitGroup
 	for i, a := range arms {
@@ -67,15 +67,15 @@ func (r *run) lookAll(ctx context.Context, arms []*arm, at func(*arm) side.Ref) 
 	return all, errs
 }
 
-// see views what each arm has after its work. A view is proved once and stays open for all
+// ensureViews views what each arm has after its work. A view is proved once and stays open for all
 // who compare, until unsee. It returns the arms that could not be viewed, and why.
-func (r *run) see(ctx context.Context, arms []*arm) map[*arm]error {
-	due := slices.DeleteFunc(slices.Clone(arms), func(a *arm) bool { return a.seen != nil })
-	all, errs := r.lookAll(ctx, due, func(a *arm) side.Ref { return r.ownPlace(a.at, a.kind, side.AccessUntouched) })
+func (r *run) ensureViews(ctx context.Context, arms []*arm) map[*arm]error {
+	due := slices.DeleteFunc(slices.Clone(arms), func(a *arm) bool { return a.view != nil })
+	all, errs := r.openViews(ctx, due, func(a *arm) side.Ref { return r.storeRef(a.goalCopy, a.kind, side.AccessUntouched) })
 	failed := map[*arm]error{}
 	for i, a := range due {
 		if errs[i] == nil {
-			a.seen = all[i]
+			a.view = all[i]
 			continue
 		}
 		failed[a] = errs[i]
@@ -84,29 +84,29 @@ func (r *run) see(ctx context.Context, arms []*arm) map[*arm]error {
 	return failed
 }
 
-func (r *run) unsee() {
+func (r *run) closeViews() {
 	for _, a := range r.arms {
-		if a.seen != nil {
-			_ = a.seen.Close() // it was only read
-			a.seen = nil
+		if a.view != nil {
+			_ = a.view.Close() // it was only read
+			a.view = nil
 		}
 	}
 }
 
-// compare holds the arms against each other after the work: the stores exactly, the
+// compareAllArms holds the arms against each other after the work: the stores exactly, the
 // legacy files through what Markdown carries, and what each operation came to.
-func (r *run) compare(ctx context.Context) error {
-	start := r.since()
-	r.announce("compare_arms", r.standing()...)
+func (r *run) compareAllArms(ctx context.Context) error {
+	start := r.elapsedMillis()
+	r.reportActivity("compare_arms", r.healthyArms()...)
 	r.compareAnswers()
 	var stores []*arm
 	var files *arm
-	for _, a := range r.standing() {
+	for _, a := range r.healthyArms() {
 		if a.kind == authority.KindLegacy {
 			files = a
 			continue
 		}
-		if a.role != aside {
+		if a.role != copyOnly {
 			stores = append(stores, a)
 		}
 	}
@@ -115,7 +115,7 @@ func (r *run) compare(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, a := range aside.of(r.standing()) {
+	for _, a := range copyOnly.filter(r.healthyArms()) {
 		if r.arms[0].failed {
 			break
 		}
@@ -128,7 +128,7 @@ func (r *run) compare(ctx context.Context) error {
 			return err
 		}
 	}
-	r.passed("all", "compare", start)
+	r.recordPhase("all", "compare", start)
 	return nil
 }
 
@@ -136,12 +136,12 @@ func (r *run) compare(ctx context.Context) error {
 func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (err error) {
 	var compared []parity.Arm
 	var names []string
-	failed := r.see(ctx, arms)
+	failed := r.ensureViews(ctx, arms)
 	for _, a := range arms {
 		if failed[a] != nil {
-			return r.unreadable(ctx, a, failed[a])
+			return r.reportUnreadableArm(ctx, a, failed[a])
 		}
-		o := *a.seen
+		o := *a.view
 		if throughFiles {
 			o.Projection, o.Compatible = legacy.CompatibleName, func(head authority.Canonical) authority.Canonical { return legacy.Compatible(head) }
 		}
@@ -154,20 +154,20 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 	if err != nil && ctx.Err() != nil {
 		return err
 	}
-	r.imported = arms[0].base
-	r.take(report, names, "")
-	r.describe(report, throughFiles)
+	r.importCursor = arms[0].base
+	r.addParityReport(report, names, "")
+	r.updateArmFacts(report, throughFiles)
 	return nil
 }
 
-// verdict puts a check into the report, without what each import of legacy files writes
+// addVerdict puts a check into the report, without what each import of legacy files writes
 // of itself into its own row: the digest of the plan that it was made by, which names its
 // target. Nothing else of that row is let pass, its projection least of all.
-func (r *run) verdict(v evidence.CheckVerdict) parity.Outcome {
+func (r *run) addVerdict(v evidence.CheckVerdict) parity.Outcome {
 	own := []string{"events[0].import_plan_sha256", "receipts[0].import_plan_sha256"}
 	rest := slices.DeleteFunc(slices.Clone(v.Differences), func(d parity.Difference) bool {
 		whole := d.Code == "lineage_differs" && d.Field == "logical_sha256" // which that row enters
-		return r.kind == authority.KindLegacy && (whole || d.Cursor == r.imported && slices.Contains(own, d.Field))
+		return r.kind == authority.KindLegacy && (whole || d.Cursor == r.importCursor && slices.Contains(own, d.Field))
 	})
 	if let := uint64(len(v.Differences) - len(rest)); let > 0 {
 		v.Differences, v.Total = rest, v.Total-let
@@ -180,8 +180,8 @@ func (r *run) verdict(v evidence.CheckVerdict) parity.Outcome {
 	return v.Outcome
 }
 
-// unreadable records an arm that could not be looked at.
-func (r *run) unreadable(ctx context.Context, a *arm, err error) error {
+// reportUnreadableArm records an arm that could not be looked at.
+func (r *run) reportUnreadableArm(ctx context.Context, a *arm, err error) error {
 	if ctx.Err() != nil {
 		return err
 	}
@@ -193,19 +193,19 @@ func (r *run) unreadable(ctx context.Context, a *arm, err error) error {
 	return nil
 }
 
-// take puts a comparison's checks into the report.
-func (r *run) take(report parity.Report, names []string, prefix string) (equal bool) {
+// addParityReport puts a comparison's checks into the report.
+func (r *run) addParityReport(report parity.Report, names []string, prefix string) (equal bool) {
 	equal = true
 	for _, c := range report.Checks {
-		outcome := r.verdict(evidence.CheckVerdict{By: byParity, Check: prefix + string(c.Name), Arms: names, Outcome: c.Outcome,
+		outcome := r.addVerdict(evidence.CheckVerdict{By: byParity, Check: prefix + string(c.Name), Arms: names, Outcome: c.Outcome,
 			Compared: c.Compared, Total: c.Total, Differences: c.Differences, Notes: c.Notes})
 		equal = equal && (outcome == parity.Equal || outcome == parity.NotCompared)
 	}
 	return equal
 }
 
-// describe takes what a comparison learnt of each arm.
-func (r *run) describe(report parity.Report, throughFiles bool) {
+// updateArmFacts takes what a comparison learnt of each arm.
+func (r *run) updateArmFacts(report parity.Report, throughFiles bool) {
 	for _, facts := range report.Arms {
 		i := slices.IndexFunc(r.arms, func(a *arm) bool { return a.name == facts.Name })
 		if i < 0 || throughFiles && !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy { // the stores' own comparison says more
@@ -227,19 +227,19 @@ func (r *run) describe(report parity.Report, throughFiles bool) {
 // files give no cursors and cannot be asked everything.
 func (r *run) compareAnswers() {
 	v := evidence.CheckVerdict{By: byRehearsal, Check: checkAnswers, Outcome: parity.Equal}
-	for _, a := range r.standing() {
+	for _, a := range r.healthyArms() {
 		v.Arms = append(v.Arms, a.name)
 	}
-	for i, o := range r.load.Operations {
+	for i, o := range r.workload.Operations {
 		values := map[string]string{}
-		for _, a := range r.standing() {
+		for _, a := range r.healthyArms() {
 			answer := a.work.answers[i]
 			if answer != notAsked {
 				values[a.name] = answer
 			}
 		}
 		v.Compared++
-		if arm, same := oddOf(values); !same {
+		if arm, same := findOutlier(values); !same {
 			v.Total++
 			v.Outcome = parity.Differs
 			v.Differences = append(v.Differences, parity.Difference{Code: "answer_differs", Arm: arm, OperationID: o.ID, TodoID: o.TodoID, Values: values})
@@ -250,9 +250,9 @@ func (r *run) compareAnswers() {
 	r.report.Verdicts = append(r.report.Verdicts, v)
 }
 
-// oddOf is the one arm whose value differs from that of all others, of which there are at
+// findOutlier is the one arm whose value differs from that of all others, of which there are at
 // least two.
-func oddOf(values map[string]string) (odd string, same bool) {
+func findOutlier(values map[string]string) (odd string, same bool) {
 	voices := map[string][]string{}
 	for arm, value := range values {
 		voices[value] = append(voices[value], arm)
@@ -268,22 +268,22 @@ func oddOf(values map[string]string) (odd string, same bool) {
 	return odd, false
 }
 
-// testify lets the witness read what the arms hold now.
-func (r *run) testify(ctx context.Context) error {
-	defer r.unsee()
+// runWitness lets the witness read what the arms hold now.
+func (r *run) runWitness(ctx context.Context) error {
+	defer r.closeViews()
 	if r.Witness == nil {
 		return nil
 	}
-	start := r.since()
-	r.announce("witness", r.standing()...)
+	start := r.elapsedMillis()
+	r.reportActivity("witness", r.healthyArms()...)
 	var arms []Standing
-	for _, a := range r.standing() {
-		if a.role == aside {
+	for _, a := range r.healthyArms() {
+		if a.role == copyOnly {
 			continue
 		}
-		standing := Standing{Name: a.name, Ref: r.ownPlace(a.at, a.kind, side.AccessUntouched), Earlier: a.earlier}
-		if a.seen != nil {
-			standing.View = a.seen.Proved
+		standing := Standing{Name: a.name, Ref: r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), Earlier: a.previousFiles}
+		if a.view != nil {
+			standing.View = a.view.Proved
 		}
 		arms = append(arms, standing)
 	}
@@ -292,10 +292,10 @@ func (r *run) testify(ctx context.Context) error {
 		return err
 	}
 	for _, v := range said.Verdicts {
-		r.verdict(v)
+		r.addVerdict(v)
 	}
 	r.report.Planted = append(r.report.Planted, said.Planted...)
 	r.report.NotChecked = append(r.report.NotChecked, said.NotChecked...)
-	r.passed("all", "witness", start)
+	r.recordPhase("all", "witness", start)
 	return nil
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// part is a file of a Goal and where it stands in a copy.
-type part struct {
+// goalFile is a file of a Goal and where it stands in a copy.
+type goalFile struct {
 	from string // in the source
 	rel  string // in a copy, with slashes
 }
@@ -37,9 +37,9 @@ const (
 	logsRel    = "project/event-logs"
 )
 
-// left are files that a copy must not have: locks of living processes, memory of open
+// isExcludedFromCopy are files that a copy must not have: locks of living processes, memory of open
 // databases, and what this tool remembers of the host (paths, servers, grants, outcomes, commits that were seen).
-func left(rel string) bool {
+func isExcludedFromCopy(rel string) bool {
 	base := filepath.Base(rel)
 	unreadable := runtime.GOOS == "windows" && strings.HasSuffix(base, ".lock") // while it is locked
 	if unreadable || strings.Contains(base, ".ts-effect.lock") || strings.HasSuffix(base, "-shm") {
@@ -56,11 +56,11 @@ func left(rel string) bool {
 	return false
 }
 
-// parts lists every file that belongs to the Goal, in order of its place in a copy.
-func parts(place authority.Place, registration fence.Registration) ([]part, error) {
-	var all []part
+// listGoalFiles lists every file that belongs to the Goal, in order of its place in a copy.
+func listGoalFiles(place authority.Place, registration fence.Registration) ([]goalFile, error) {
+	var all []goalFile
 	add := func(path, rel string) error {
-		found, err := below(path, rel)
+		found, err := listFilesUnder(path, rel)
 		all = append(all, found...)
 		return err
 	}
@@ -83,13 +83,13 @@ func parts(place authority.Place, registration fence.Registration) ([]part, erro
 			return nil, err
 		}
 	}
-	slices.SortFunc(all, func(a, b part) int { return strings.Compare(a.rel, b.rel) })
-	return slices.CompactFunc(all, func(a, b part) bool { return a.rel == b.rel }), nil
+	slices.SortFunc(all, func(a, b goalFile) int { return strings.Compare(a.rel, b.rel) })
+	return slices.CompactFunc(all, func(a, b goalFile) bool { return a.rel == b.rel }), nil
 }
 
-// below lists the plain files at or below a path that may not be there.
-func below(path, rel string) ([]part, error) {
-	var found []part
+// listFilesUnder lists the plain files at or below a path that may not be there.
+func listFilesUnder(path, rel string) ([]goalFile, error) {
+	var found []goalFile
 	err := filepath.WalkDir(path, func(at string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			if at == path && errors.Is(err, fs.ErrNotExist) {
@@ -106,12 +106,12 @@ func below(path, rel string) ([]part, error) {
 			name += "/" + filepath.ToSlash(inside)
 		}
 		switch {
-		case entry.IsDir() || left(name):
+		case entry.IsDir() || isExcludedFromCopy(name):
 			return nil
 		case !entry.Type().IsRegular():
 			return &linkError{name}
 		}
-		found = append(found, part{at, name})
+		found = append(found, goalFile{at, name})
 		return nil
 	})
 	return found, err
@@ -121,18 +121,18 @@ func below(path, rel string) ([]part, error) {
 // how many bytes that is. Locks of living processes and what this tool remembers of its
 // host do not enter. Two equal digests are the same files.
 func Tree(place authority.Place, registration fence.Registration) (authority.Digest, int64, error) {
-	all, err := parts(place, registration)
+	all, err := listGoalFiles(place, registration)
 	if err != nil {
 		return authority.Digest{}, 0, err
 	}
-	return hashed(all)
+	return hashFiles(all)
 }
 
-func hashed(all []part) (authority.Digest, int64, error) {
+func hashFiles(all []goalFile) (authority.Digest, int64, error) {
 	sum := sha256.New()
 	var bytes int64
 	for _, p := range all {
-		digest, mode, size, err := describe(p.from)
+		digest, mode, size, err := hashFile(p.from)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the log of a database goes when its last writer does
 		}
@@ -145,7 +145,7 @@ func hashed(all []part) (authority.Digest, int64, error) {
 	return authority.Digest(sum.Sum(nil)), bytes, nil
 }
 
-func describe(path string) (digest authority.Digest, mode fs.FileMode, size int64, err error) {
+func hashFile(path string) (digest authority.Digest, mode fs.FileMode, size int64, err error) {
 	file, err := system.Open(path)
 	if err != nil {
 		return digest, 0, 0, err

@@ -45,7 +45,7 @@ func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony,
 		}
 		defer func() { err = errors.Join(err, release()) }()
 		reading.Go(func() {
-			if readings[i], errs[i] = w.read(ctx, a.Ref, a.View, history, &said[i]); errs[i] != nil {
+			if readings[i], errs[i] = w.readStore(ctx, a.Ref, a.View, history, &said[i]); errs[i] != nil {
 				errs[i] = fmt.Errorf("witness of arm %s: %w", a.Name, errs[i])
 			}
 		})
@@ -55,11 +55,11 @@ func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony,
 		return t, err
 	}
 	if files != nil {
-		if err := w.files(ctx, *files, readings, &said[len(arms)]); err != nil {
+		if err := w.readMarkdownFiles(ctx, *files, readings, &said[len(arms)]); err != nil {
 			return t, fmt.Errorf("witness of arm %s: %w", files.Name, err)
 		}
 	}
-	return together(ctx, readings, said)
+	return mergeTestimonies(ctx, readings, said)
 }
 
 // Compare compares two stores.
@@ -76,7 +76,7 @@ func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t Testimony
 			return t, refused
 		}
 		defer func() { err = errors.Join(err, release()) }()
-		if readings[i], err = w.read(ctx, ref, nil, history, &t); err != nil {
+		if readings[i], err = w.readStore(ctx, ref, nil, history, &t); err != nil {
 			return t, err
 		}
 		t.Logical[names[i]] = readings[i].Logical
@@ -89,9 +89,9 @@ func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t Testimony
 	return t, nil
 }
 
-// read reads one side, asks its store's own reader, and proves the witness on spoilt
+// readStore reads one side, asks its store's own reader, and proves the witness on spoilt
 // copies. Without a view it opens one.
-func (w Readers) read(ctx context.Context, ref side.Ref, view authority.View, history *witness.History, said *Testimony) (*witness.Reading, error) {
+func (w Readers) readStore(ctx context.Context, ref side.Ref, view authority.View, history *witness.History, said *Testimony) (*witness.Reading, error) {
 	r, err := witness.Read(ctx, history)
 	if defect, is := errors.AsType[*witness.Defect](err); is {
 		return nil, &hold.Refusal{Kind: hold.KindRefused, Reason: "witness_defect", Sentence: history.Name + ": " + defect.Error(), Err: err}
@@ -99,7 +99,7 @@ func (w Readers) read(ctx context.Context, ref side.Ref, view authority.View, hi
 	if err != nil {
 		return nil, err
 	}
-	check, err := w.ask(ctx, ref, view, r)
+	check, err := w.checkStoreReader(ctx, ref, view, r)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (w Readers) read(ctx context.Context, ref side.Ref, view authority.View, hi
 	return r, nil
 }
 
-func (w Readers) ask(ctx context.Context, ref side.Ref, view authority.View, r *witness.Reading) (witness.Check, error) {
+func (w Readers) checkStoreReader(ctx context.Context, ref side.Ref, view authority.View, r *witness.Reading) (witness.Check, error) {
 	if view != nil {
 		return witness.Ask(ctx, r, view)
 	}
@@ -146,8 +146,8 @@ func (t Testimony) Refusal() error {
 	return nil
 }
 
-// together compares each store with the first one and joins what was said of all.
-func together(ctx context.Context, readings []*witness.Reading, said []Testimony) (t Testimony, err error) {
+// mergeTestimonies compares each store with the first one and joins what was said of all.
+func mergeTestimonies(ctx context.Context, readings []*witness.Reading, said []Testimony) (t Testimony, err error) {
 	for i, own := range said {
 		if i > 0 && i < len(readings) {
 			comparison, err := witness.Compare(ctx, readings[0], readings[i], 0)
@@ -161,10 +161,10 @@ func together(ctx context.Context, readings []*witness.Reading, said []Testimony
 	return t, nil
 }
 
-// files reads the legacy files of an arm, holds them against the head of every
+// readMarkdownFiles reads the legacy files of an arm, holds them against the head of every
 // store and against the head that this program makes of them, and proves the reader on
 // spoilt copies.
-func (w Readers) files(ctx context.Context, a Standing, stores []*witness.Reading, said *Testimony) error {
+func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*witness.Reading, said *Testimony) error {
 	goal := a.Ref.Goal
 	loaded, err := witness.LoadFiles(goal, a.Ref.Live.StateFile, filepath.Join(a.Ref.Live.Root, "goals", goal, "task-leases"))
 	if err != nil {
@@ -185,7 +185,7 @@ func (w Readers) files(ctx context.Context, a Standing, stores []*witness.Readin
 	for _, not := range r.NotJudged() {
 		said.NotChecked = append(said.NotChecked, evidence.NotChecked{What: not.What, Why: not.Why})
 	}
-	if err := w.askFiles(ctx, a, r, said); err != nil {
+	if err := w.checkMarkdownHead(ctx, a, r, said); err != nil {
 		return err
 	}
 	var against *witness.Reading
@@ -206,8 +206,8 @@ func (w Readers) files(ctx context.Context, a Standing, stores []*witness.Readin
 	return nil
 }
 
-// askFiles holds the head that this program makes of legacy files against the reading.
-func (w Readers) askFiles(ctx context.Context, a Standing, r *witness.FilesReading, said *Testimony) error {
+// checkMarkdownHead holds the head that this program makes of legacy files against the reading.
+func (w Readers) checkMarkdownHead(ctx context.Context, a Standing, r *witness.FilesReading, said *Testimony) error {
 	head, err := side.Ask(ctx, w.Stores, a.Ref, side.History.Load)
 	if err != nil {
 		return err

@@ -102,10 +102,10 @@ type Workload struct {
 	Operations []Operation
 }
 
-// at is when an operation happens; every arm is told the same time.
-func (w Workload) at(i int) time.Time { return w.Begins.Add(time.Duration(i) * time.Minute) }
+// timeOf is when an operation happens; every arm is told the same time.
+func (w Workload) timeOf(i int) time.Time { return w.Begins.Add(time.Duration(i) * time.Minute) }
 
-type header struct {
+type workloadHeader struct {
 	Schema    string    `json:"schema_version"`
 	Name      string    `json:"name"`
 	Begins    time.Time `json:"begins_at"`
@@ -126,7 +126,7 @@ func (w Workload) Encode() ([]byte, error) {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(header{w.schema(), w.Name, w.Begins, w.Delegates}); err != nil {
+	if err := enc.Encode(workloadHeader{w.schema(), w.Name, w.Begins, w.Delegates}); err != nil {
 		return nil, err
 	}
 	for _, o := range w.Operations {
@@ -151,7 +151,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 			if err := manifest.CheckFormat("the workload", lines.Bytes(), WorkloadSchema); err != nil {
 				return w, err
 			}
-			var h header
+			var h workloadHeader
 			if err := canonical.DecodeStrict(lines.Bytes(), &h); err != nil || h.Schema != WorkloadSchema && h.Schema != workloadSchemaV1 || h.Name == "" || h.Begins.IsZero() {
 				return w, &WorkloadError{n, "the header is {\"schema_version\":\"" + WorkloadSchema + "\",\"name\":...,\"begins_at\":...}"}
 			}
@@ -162,7 +162,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 		if err := canonical.DecodeStrict(lines.Bytes(), &o); err != nil {
 			return w, &WorkloadError{n, "no operation: " + err.Error()}
 		}
-		if reason := o.wrong(known); reason != "" {
+		if reason := o.problem(known); reason != "" {
 			return w, &WorkloadError{n, reason}
 		}
 		known[o.ID] = true
@@ -179,13 +179,13 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 	return w, nil
 }
 
-// wrong says what is wrong with an operation, given those before it.
-func (o Operation) wrong(before map[string]bool) string {
+// problem says what is wrong with an operation, given those before it.
+func (o Operation) problem(before map[string]bool) string {
 	if !canonical.ValidID(o.ID) || before[o.ID] {
 		return "operation_id is missing, or occurs twice"
 	}
 	if o.isV1() {
-		return o.wrongV1()
+		return o.problemV1()
 	}
 	if o.Text != "" || o.Role != "" || o.Key != "" || o.TTL != 0 || o.Record != nil {
 		return "the arguments of " + string(o.Verb) + " belong in with"
@@ -212,8 +212,8 @@ func (o Operation) wrong(before map[string]bool) string {
 	return ""
 }
 
-// facts is the workload as evidence names it.
-func (w Workload) facts() (evidence.Workload, error) {
+// summary is the workload as evidence names it.
+func (w Workload) summary() (evidence.Workload, error) {
 	text, err := w.Encode()
 	f := evidence.Workload{Name: w.Name, Origin: w.Origin, SHA256: authority.DigestOf(text), Operations: map[string]uint64{}}
 	var todos, leases []string

@@ -17,9 +17,9 @@ import (
 var nine = time.Date(2026, 11, 3, 9, 0, 0, 0, time.UTC)
 
 // filesOf is a copy of one of LoopX's Goals of legacy files, in a handoff mode.
-func filesOf(t *testing.T, name, mode string) copied {
+func filesOf(t *testing.T, name, mode string) goalCopy {
 	t.Helper()
-	at := copied{dir: fixture.Copy(t, "legacy/"+name)}
+	at := goalCopy{dir: fixture.Copy(t, "legacy/"+name)}
 	var err error
 	if at.registration, err = fence.ReadRegistry(at.dir+"/project/.loopx/registry.json", "demo-"+name); err != nil {
 		t.Fatal(err)
@@ -27,11 +27,11 @@ func filesOf(t *testing.T, name, mode string) copied {
 	if at.place, err = authority.NewPlace(at.registration.RuntimeRoot, "demo-"+name); err != nil {
 		t.Fatal(err)
 	}
-	files, err := at.files()
+	files, err := at.loadFiles()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := at.write(legacy.Returned{State: legacy.InMode(files.State, mode)}); err != nil {
+	if err := at.writeFiles(legacy.Returned{State: legacy.InMode(files.State, mode)}); err != nil {
 		t.Fatal(err)
 	}
 	return at
@@ -50,19 +50,19 @@ func TestBuiltInWorkload(t *testing.T) {
 			rejected dependency_closed, applied, applied, applied, applied, not_asked`,
 	} {
 		at := filesOf(t, "small", mode)
-		store, err := openFiles(at)
+		store, err := openFilesStore(at)
 		if err != nil {
 			t.Fatal(err)
 		}
 		w := BuiltIn(store.rows[0].Projection, 1, nine)
-		done, err := (&hand{store: store, clock: time.Now}).drive(t.Context(), w)
+		done, err := (&workloadRunner{store: store, clock: time.Now}).runAll(t.Context(), w)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Join(done.answers, ", "); got != strings.Join(strings.Fields(want), " ") {
 			t.Errorf("%s: %s", mode, got)
 		}
-		now, err := at.head()
+		now, err := at.headFromFiles()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +133,7 @@ func TestOddAnswers(t *testing.T) {
 		{map[string]string{"file": "applied", "sqlite": "rejected todo_unknown"}, "", false},
 		{map[string]string{"legacy": "a", "file": "b", "sqlite": "c"}, "", false},
 	} {
-		if odd, same := oddOf(c.values); odd != c.odd || same != c.same {
+		if odd, same := findOutlier(c.values); odd != c.odd || same != c.same {
 			t.Errorf("%v: odd %q, same %v", c.values, odd, same)
 		}
 	}

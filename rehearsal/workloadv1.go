@@ -40,7 +40,7 @@ func (w Workload) schema() string {
 	return WorkloadSchema
 }
 
-func (o Operation) wrongV1() string {
+func (o Operation) problemV1() string {
 	switch put := o.Verb == PutTodo || o.Verb == PutLease; {
 	case put && canonical.Kind(o.Record) != canonical.Object:
 		return "record must be an object"
@@ -53,7 +53,7 @@ func (o Operation) wrongV1() string {
 }
 
 // runV1 runs a v1 operation as the command that has its effect on the current head.
-func (h *hand) runV1(ctx context.Context, o Operation) (string, error) {
+func (h *workloadRunner) runV1(ctx context.Context, o Operation) (string, error) {
 	now, err := h.store.Load(ctx)
 	if err != nil {
 		return "", err
@@ -64,7 +64,7 @@ func (h *hand) runV1(ctx context.Context, o Operation) (string, error) {
 	with := map[string]any{}
 	switch o.Verb {
 	case PutTodo, PutLease:
-		return h.put(ctx, o, state, now.Revision)
+		return h.putRecord(ctx, o, state, now.Revision)
 	case Add:
 		role, class := cmp.Or(o.Role, "agent"), "advancement_task"
 		if role == "user" {
@@ -94,11 +94,11 @@ func (h *hand) runV1(ctx context.Context, o Operation) (string, error) {
 	if command.With, err = json.Marshal(with); err != nil {
 		return "", err
 	}
-	return h.one(ctx, command)
+	return h.runOperation(ctx, command)
 }
 
-// put commits a whole Todo or lease, as recorded v1 workloads hold them.
-func (h *hand) put(ctx context.Context, o Operation, state head.Head, revision authority.Revision) (string, error) {
+// putRecord commits a whole Todo or lease, as recorded v1 workloads hold them.
+func (h *workloadRunner) putRecord(ctx context.Context, o Operation, state head.Head, revision authority.Revision) (string, error) {
 	record, err := canonical.Append(nil, o.Record)
 	if err != nil {
 		return "", err
@@ -113,7 +113,7 @@ func (h *hand) put(ctx context.Context, o Operation, state head.Head, revision a
 	}
 	request := authority.CommitRequest{Expected: revision, OperationID: o.ID, Events: []byte("[]"), Projection: state.Spell(), Receipts: []byte("[]")}
 	if _, err := h.store.Commit(ctx, request); err != nil {
-		return outcomeOf(err)
+		return storeErrorAnswer(err)
 	}
 	return string(coordination.Applied), nil
 }

@@ -34,7 +34,7 @@ func TestWorkloadV1Runs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	done, err := (&hand{store: store, clock: time.Now}).drive(t.Context(), w)
+	done, err := (&workloadRunner{store: store, clock: time.Now}).runAll(t.Context(), w)
 	want := slices.Repeat([]string{"applied"}, 12)
 	want[2] = "unchanged" // the lease brought the claim
 	if err != nil || !slices.Equal(done.answers, want) {

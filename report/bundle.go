@@ -29,10 +29,10 @@ type Bundle struct {
 // Write writes the bundle into a folder that is empty or not there, and nothing when any of it
 // would hold something private.
 func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, err error) {
-	if err := beside(b.Flow.Place.Root(), dir); err != nil {
+	if err := checkOutsideRuntimeRoot(b.Flow.Place.Root(), dir); err != nil {
 		return index, err
 	}
-	contents, err := b.gathered()
+	contents, err := b.gatherContents()
 	if err != nil {
 		return index, err
 	}
@@ -41,10 +41,10 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 		return index, err
 	}
 	if contents.Manifest != nil {
-		contents.Observed = observed(ctx, b.Flow, seen.Verdict, contents)
-		contents.Health = health(ctx, b.Flow)
+		contents.Observed = observeAuthority(ctx, b.Flow, seen.Verdict, contents)
+		contents.Health = summarizeHealth(ctx, b.Flow)
 	}
-	private, err := whatIsPrivate(b.Flow, seen)
+	private, err := collectPrivateData(b.Flow, seen)
 	if err != nil {
 		return index, err
 	}
@@ -60,13 +60,13 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 	return evidence.Write(dir, contents.GoalID, contents.MadeAt, files, private)
 }
 
-func unreachable(reason, sentence string, err error) error {
+func unreachableError(reason, sentence string, err error) error {
 	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: reason, Sentence: sentence, Err: err}
 }
 
-// beside refuses a bundle inside the runtime root: whoever shares it would share a
+// checkOutsideRuntimeRoot refuses a bundle inside the runtime root: whoever shares it would share a
 // folder of LoopX, and what stands there is taken for the Goal's own.
-func beside(root, dir string) error {
+func checkOutsideRuntimeRoot(root, dir string) error {
 	guard := rehearsal.Guard{Paths: []string{root}}
 	var inside *rehearsal.GuardError
 	if err := guard.Folder(dir); errors.As(err, &inside) {
@@ -78,8 +78,8 @@ func beside(root, dir string) error {
 	return nil
 }
 
-// gathered reads the record of the Goal and the result of a rehearsal. One of them is needed.
-func (b Bundle) gathered() (evidence.Contents, error) {
+// gatherContents reads the record of the Goal and the result of a rehearsal. One of them is needed.
+func (b Bundle) gatherContents() (evidence.Contents, error) {
 	c := evidence.Contents{GoalID: b.Flow.Place.GoalID(), MadeAt: b.Flow.Clock().UTC(), Environment: b.Environment}
 	snap, err := b.Flow.Folder.Load()
 	if err != nil {
@@ -93,16 +93,16 @@ func (b Bundle) gathered() (evidence.Contents, error) {
 	if c.Outcomes, err = b.Flow.Folder.Outcomes(); err != nil {
 		return c, err
 	}
-	if c.Earlier, err = earlier(b.Flow.Folder); err != nil {
+	if c.Earlier, err = loadEarlierManifests(b.Flow.Folder); err != nil {
 		return c, err
 	}
 	if b.Rehearsal != "" {
-		err = rehearsed(&c, b.Rehearsal)
+		err = loadRehearsal(&c, b.Rehearsal)
 	}
 	return c, err
 }
 
-func earlier(folder *manifest.Folder) ([]*manifest.Manifest, error) {
+func loadEarlierManifests(folder *manifest.Folder) ([]*manifest.Manifest, error) {
 	ids, err := folder.Closed()
 	if err != nil {
 		return nil, err
@@ -118,10 +118,10 @@ func earlier(folder *manifest.Folder) ([]*manifest.Manifest, error) {
 	return all, nil
 }
 
-func rehearsed(c *evidence.Contents, path string) error {
+func loadRehearsal(c *evidence.Contents, path string) error {
 	text, err := system.ReadFile(path)
 	if err != nil {
-		return unreachable("rehearsal_unreachable", "--rehearsal cannot be read", err)
+		return unreachableError("rehearsal_unreachable", "--rehearsal cannot be read", err)
 	}
 	if c.Rehearsal, err = evidence.DecodeRehearsal(text); err != nil {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_invalid", Sentence: err.Error(), Err: err}
@@ -133,9 +133,9 @@ func rehearsed(c *evidence.Contents, path string) error {
 	return nil
 }
 
-// observed looks at who takes writes now, and reads the retired store in full. One that cannot be read
+// observeAuthority looks at who takes writes now, and reads the retired store in full. One that cannot be read
 // is named and stops no report: its server may be gone for good.
-func observed(ctx context.Context, flow *cutover.Flow, now fence.Verdict, c evidence.Contents) *evidence.Observed {
+func observeAuthority(ctx context.Context, flow *cutover.Flow, now fence.Verdict, c evidence.Contents) *evidence.Observed {
 	o := &evidence.Observed{At: c.MadeAt, Authority: now.Kind}
 	if now.Blocked {
 		o.Authority, o.Blocked = "", now.Reason
@@ -150,7 +150,7 @@ func observed(ctx context.Context, flow *cutover.Flow, now fence.Verdict, c evid
 	return o
 }
 
-func health(ctx context.Context, flow *cutover.Flow) *evidence.Health {
+func summarizeHealth(ctx context.Context, flow *cutover.Flow) *evidence.Health {
 	s, _ := flow.Status(ctx) // its Health has the error
 	h := &evidence.Health{Answer: s.Health.Answer, Reason: s.Health.Reason}
 	for _, w := range s.Health.Warnings {
@@ -168,9 +168,9 @@ func health(ctx context.Context, flow *cutover.Flow) *evidence.Health {
 	return h
 }
 
-// whatIsPrivate are the texts of the Goal's states and the paths of this host. Without
+// collectPrivateData are the texts of the Goal's states and the paths of this host. Without
 // any state there would be nothing to look for, and not looking proves nothing.
-func whatIsPrivate(flow *cutover.Flow, seen cutover.Inspection) (private evidence.Private, err error) {
+func collectPrivateData(flow *cutover.Flow, seen cutover.Inspection) (private evidence.Private, err error) {
 	read := 0
 	for _, s := range seen.Stores {
 		if len(s.Head.Projection) > 0 {
@@ -179,7 +179,7 @@ func whatIsPrivate(flow *cutover.Flow, seen cutover.Inspection) (private evidenc
 		}
 	}
 	if read == 0 {
-		if private.Texts, err = textsOfFiles(flow, seen.Legacy); err != nil {
+		if private.Texts, err = collectMarkdownTexts(flow, seen.Legacy); err != nil {
 			return private, err
 		}
 	}
@@ -194,14 +194,14 @@ func whatIsPrivate(flow *cutover.Flow, seen cutover.Inspection) (private evidenc
 	return private, nil
 }
 
-// textsOfFiles are the texts of the legacy files, of a Goal without a store: also behind a
+// collectMarkdownTexts are the texts of the legacy files, of a Goal without a store: also behind a
 // writer fence, when nobody is the authority. A state file in which no Todo can be read
 // is no proof.
-func textsOfFiles(flow *cutover.Flow, goal *legacy.Goal) ([]string, error) {
+func collectMarkdownTexts(flow *cutover.Flow, goal *legacy.Goal) ([]string, error) {
 	if known := flow.Registration.StateFile; goal == nil && known != "" {
 		files, err := legacy.LoadUnlimited(flow.Place, known, flow.Registration.EventLogs)
 		if err != nil {
-			return nil, unreachable("privacy_scan_incomplete", "the Markdown files cannot be read, so their texts cannot be looked for", err)
+			return nil, unreachableError("privacy_scan_incomplete", "the Markdown files cannot be read, so their texts cannot be looked for", err)
 		}
 		goal = legacy.Inspect(files, flow.Clock())
 	}

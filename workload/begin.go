@@ -21,15 +21,15 @@ type Size struct {
 
 // Sizes of a projection, in bytes.
 const (
-	frameBytes  = 2400 // what a head has beside its records, its field list above all
-	recordBytes = 420  // a Todo with a short text and the lease that it had
-	leanBytes   = 240  // a Todo without a text
+	headOverheadBytes = 2400 // what a head has beside its records, its field list above all
+	recordBytes       = 420  // a Todo with a short text and the lease that it had
+	emptyTodoBytes    = 240  // a Todo without a text
 )
 
 // Room is the size with its defaults filled in.
 func (s Size) Room() Size {
 	if s.Active <= 0 {
-		s.Active = min(max((s.Bytes-frameBytes)/recordBytes, 4), 1000)
+		s.Active = min(max((s.Bytes-headOverheadBytes)/recordBytes, 4), 1000)
 	}
 	if s.Payload <= 0 {
 		s.Payload = 4096
@@ -37,13 +37,13 @@ func (s Size) Room() Size {
 	return s
 }
 
-const beginning = "workload-begin"
+const beginOperationID = "workload-begin"
 
 // Begin makes the Goal in an empty store, by one commit: Todos that nobody has taken, in a
 // projection of size.Bytes. A store that has this commit stays as it is. Too many Todos for
 // the size are an error.
 func Begin(ctx context.Context, store authority.Store, goal string, size Size) error {
-	_, err := store.Receipt(ctx, beginning)
+	_, err := store.Receipt(ctx, beginOperationID)
 	if !errors.Is(err, authority.ErrMissing) {
 		return err
 	}
@@ -51,14 +51,14 @@ func Begin(ctx context.Context, store authority.Store, goal string, size Size) e
 	if err != nil {
 		return err
 	}
-	_, err = store.Commit(ctx, authority.CommitRequest{OperationID: beginning, Events: []byte("[]"), Receipts: []byte("[]"), Projection: projection})
+	_, err = store.Commit(ctx, authority.CommitRequest{OperationID: beginOperationID, Events: []byte("[]"), Receipts: []byte("[]"), Projection: projection})
 	return err
 }
 
 // Projection is the head that Begin commits.
 func Projection(goal string, size Size) (authority.Canonical, error) {
 	size = size.Room()
-	text := (size.Bytes-frameBytes)/size.Active - leanBytes
+	text := (size.Bytes-headOverheadBytes)/size.Active - emptyTodoBytes
 	if text < 1 {
 		return nil, fmt.Errorf("%d Todos do not fit into a projection of %d bytes", size.Active, size.Bytes)
 	}
@@ -68,7 +68,7 @@ func Projection(goal string, size Size) (authority.Canonical, error) {
 		id := fmt.Sprintf("todo_%05d", i+1)
 		record := canonical.Map{"done": []byte("false")}
 		for key, value := range map[string]string{"schema_version": head.ItemLegacy, "todo_id": id, "role": "agent", "status": "open",
-			"archive_state": "active", "source_section": "Agent Todo", "text": prose(random, text), "updated_at": "2026-09-01T08:00:00Z"} {
+			"archive_state": "active", "source_section": "Agent Todo", "text": randomWords(random, text), "updated_at": "2026-09-01T08:00:00Z"} {
 			record.SetText(key, value)
 		}
 		record["required_write_scopes"] = canonical.ListOfTexts([]string{"work/" + id})
@@ -79,8 +79,8 @@ func Projection(goal string, size Size) (authority.Canonical, error) {
 
 var vocabulary = strings.Fields("crane trolley rail torque beam winch report measure replace oil inspect cable hook été спуск ☃")
 
-// prose makes words of n bytes or a few less.
-func prose(random *rand.Rand, n int) string {
+// randomWords makes words of n bytes or a few less.
+func randomWords(random *rand.Rand, n int) string {
 	var b strings.Builder
 	for {
 		word := vocabulary[random.IntN(len(vocabulary))]

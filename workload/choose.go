@@ -42,29 +42,29 @@ func Usual() Mix {
 // choices are the acts in the order in which the dice knows them.
 var choices = []struct {
 	act    Act
-	able   func(*survey) bool
-	choose func(*survey) coordination.Command
+	able   func(*agentView) bool
+	choose func(*agentView) coordination.Command
 }{
-	{Update, func(s *survey) bool { return len(s.free) > 0 }, (*survey).update},
-	{Release, func(s *survey) bool { return len(s.mine) > 0 }, (*survey).release},
-	{Complete, func(s *survey) bool { return len(s.mine) > 0 }, (*survey).complete},
-	{Supersede, func(s *survey) bool { return len(s.mine) > 0 && len(s.free) > 0 }, (*survey).supersede},
-	{Transfer, func(s *survey) bool { return len(s.others) > 0 && s.delegated() }, (*survey).transfer},
-	{Create, func(s *survey) bool { return s.active < s.Size.Room().Active }, (*survey).create},
-	{Approve, func(s *survey) bool { return len(s.gates) > 0 }, (*survey).approve},
-	{Archive, func(s *survey) bool { return len(s.done) > 0 }, (*survey).archive},
-	{Repeat, func(s *survey) bool { return s.last != nil }, nil},
-	{Reuse, func(s *survey) bool { return s.last != nil && len(s.free) > 0 }, (*survey).update},
-	{Stale, func(s *survey) bool { return len(s.free) > 0 }, (*survey).stale},
-	{LateRenew, func(s *survey) bool { return len(s.mine) > 0 }, (*survey).lateRenew},
+	{Update, func(s *agentView) bool { return len(s.free) > 0 }, (*agentView).updateCommand},
+	{Release, func(s *agentView) bool { return len(s.mine) > 0 }, (*agentView).releaseCommand},
+	{Complete, func(s *agentView) bool { return len(s.mine) > 0 }, (*agentView).completeCommand},
+	{Supersede, func(s *agentView) bool { return len(s.mine) > 0 && len(s.free) > 0 }, (*agentView).supersedeCommand},
+	{Transfer, func(s *agentView) bool { return len(s.others) > 0 && s.isDelegate() }, (*agentView).transferCommand},
+	{Create, func(s *agentView) bool { return s.active < s.Size.Room().Active }, (*agentView).createCommand},
+	{Approve, func(s *agentView) bool { return len(s.gates) > 0 }, (*agentView).approveCommand},
+	{Archive, func(s *agentView) bool { return len(s.done) > 0 }, (*agentView).archiveCommand},
+	{Repeat, func(s *agentView) bool { return s.last != nil }, nil},
+	{Reuse, func(s *agentView) bool { return s.last != nil && len(s.free) > 0 }, (*agentView).updateCommand},
+	{Stale, func(s *agentView) bool { return len(s.free) > 0 }, (*agentView).staleUpdateCommand},
+	{LateRenew, func(s *agentView) bool { return len(s.mine) > 0 }, (*agentView).lateRenewCommand},
 }
 
-// choose makes the next operation. Leases come first.
-func (s *survey) choose(ctx context.Context) (coordination.Envelope, error) {
+// chooseOperation makes the next operation. Leases come first.
+func (s *agentView) chooseOperation(ctx context.Context) (coordination.Envelope, error) {
 	e := coordination.Envelope{OperationID: s.operation, GoalID: s.Goal, Actor: coordination.Actor{AgentID: s.agent, DeviceID: "workload"}}
-	command, due := s.due()
+	command, due := s.requiredCommand()
 	if !due {
-		act := s.dice()
+		act := s.pickRandomAct()
 		switch act {
 		case Repeat:
 			return *s.last, nil
@@ -78,11 +78,11 @@ func (s *survey) choose(ctx context.Context) (coordination.Envelope, error) {
 		}
 	}
 	e.Command = command
-	return e, s.expect(ctx, &e.Command)
+	return e, s.setExpectedRevision(ctx, &e.Command)
 }
 
-// dice picks an act that the head has an occasion for; with none, the agent creates a Todo.
-func (s *survey) dice() Act {
+// pickRandomAct picks an act that the head has an occasion for; with none, the agent creates a Todo.
+func (s *agentView) pickRandomAct() Act {
 	mix := s.Mix
 	if mix == nil {
 		mix = Usual()
@@ -106,37 +106,37 @@ func (s *survey) dice() Act {
 	return Create
 }
 
-// due is what an agent must do: renew a lease, and keep the number of leases.
-func (s *survey) due() (coordination.Command, bool) {
+// requiredCommand is what an agent must do: renew a lease, and keep the number of leases.
+func (s *agentView) requiredCommand() (coordination.Command, bool) {
 	for _, l := range s.mine {
 		if given := l.ends.Add(-s.TTL); !s.now.Before(given.Add(s.Renew)) {
-			return coordination.Command{Type: coordination.RenewWork, TodoID: l.todo, LeaseID: l.id, LeaseEpoch: l.epoch, TTLSeconds: s.seconds()}, true
+			return coordination.Command{Type: coordination.RenewWork, TodoID: l.todo, LeaseID: l.id, LeaseEpoch: l.epoch, TTLSeconds: s.ttlSeconds()}, true
 		}
 	}
 	if s.leased > s.Leased && len(s.mine) > 0 {
-		return s.release(), true
+		return s.releaseCommand(), true
 	}
 	if s.leased >= s.Leased {
 		return coordination.Command{}, false
 	}
-	c := coordination.Command{Type: coordination.ClaimWork, Preconditions: canonical.Map{}, TTLSeconds: s.seconds()}
+	c := coordination.Command{Type: coordination.ClaimWork, Preconditions: canonical.Map{}, TTLSeconds: s.ttlSeconds()}
 	switch {
-	case len(s.ended) > 0:
-		c.Type, c.TodoID = coordination.ReclaimWork, pick(s, s.ended).todo
+	case len(s.expired) > 0:
+		c.Type, c.TodoID = coordination.ReclaimWork, pickRandom(s, s.expired).todo
 	case len(s.claimed) > 0:
 		c.TodoID = s.claimed[0]
 	case len(s.free) > 0:
-		c.TodoID = pick(s, s.free)
+		c.TodoID = pickRandom(s, s.free)
 	}
 	return c, c.TodoID != ""
 }
 
-func (s *survey) seconds() int64 { return int64(s.TTL / time.Second) }
+func (s *agentView) ttlSeconds() int64 { return int64(s.TTL / time.Second) }
 
-func pick[T any](s *survey, from []T) T { return from[s.random.IntN(len(from))] }
+func pickRandom[T any](s *agentView, from []T) T { return from[s.random.IntN(len(from))] }
 
-// expect fills in the revision that the agent saw, where the command needs one.
-func (s *survey) expect(ctx context.Context, c *coordination.Command) error {
+// setExpectedRevision fills in the revision that the agent saw, where the command needs one.
+func (s *agentView) setExpectedRevision(ctx context.Context, c *coordination.Command) error {
 	switch c.Type {
 	case coordination.ClaimWork, coordination.UpdateTodo, coordination.SupersedeTodo, coordination.ArchiveTodo, coordination.OverrideClaim:
 	default:
@@ -154,82 +154,84 @@ func (s *survey) expect(ctx context.Context, c *coordination.Command) error {
 	return nil
 }
 
-func (s *survey) delegated() bool { return slices.Contains(s.Authority.Delegates, s.agent) }
+func (s *agentView) isDelegate() bool { return slices.Contains(s.Authority.Delegates, s.agent) }
 
-func (s *survey) fenced(verb coordination.Verb) coordination.Command {
-	l := pick(s, s.mine)
+func (s *agentView) leaseCommand(verb coordination.Verb) coordination.Command {
+	l := pickRandom(s, s.mine)
 	return coordination.Command{Type: verb, TodoID: l.todo, LeaseID: l.id, LeaseEpoch: l.epoch}
 }
 
-func (s *survey) release() coordination.Command { return s.fenced(coordination.ReleaseWork) }
+func (s *agentView) releaseCommand() coordination.Command {
+	return s.leaseCommand(coordination.ReleaseWork)
+}
 
-// complete names a successor where the Goal would run out of work.
-func (s *survey) complete() coordination.Command {
-	c := s.fenced(coordination.CompleteWork)
+// completeCommand names a successor where the Goal would run out of work.
+func (s *agentView) completeCommand() coordination.Command {
+	c := s.leaseCommand(coordination.CompleteWork)
 	c.Successors = []string{}
 	switch {
 	case s.active <= s.Size.Room().Active:
-		c.Successors = append(c.Successors, s.newID())
+		c.Successors = append(c.Successors, s.newTodoID())
 	default:
 		c.NoFollowup = s.random.IntN(2) == 0
 	}
 	return c
 }
 
-func (s *survey) supersede() coordination.Command {
-	c := s.fenced(coordination.SupersedeTodo)
-	c.SupersededBy = pick(s, s.free)
+func (s *agentView) supersedeCommand() coordination.Command {
+	c := s.leaseCommand(coordination.SupersedeTodo)
+	c.SupersededBy = pickRandom(s, s.free)
 	return c
 }
 
-func (s *survey) transfer() coordination.Command {
-	return coordination.Command{Type: coordination.OverrideClaim, TodoID: pick(s, s.others).todo, NewOwner: pick(s, s.Agents), ReasonCode: "agent_absent"}
+func (s *agentView) transferCommand() coordination.Command {
+	return coordination.Command{Type: coordination.OverrideClaim, TodoID: pickRandom(s, s.others).todo, NewOwner: pickRandom(s, s.Agents), ReasonCode: "agent_absent"}
 }
 
-func (s *survey) newID() string { return "todo_" + s.operation }
+func (s *agentView) newTodoID() string { return "todo_" + s.operation }
 
-func (s *survey) create() coordination.Command {
+func (s *agentView) createCommand() coordination.Command {
 	set := canonical.Map{}
 	set.SetText("role", "agent")
-	set.SetText("text", prose(s.random, 24))
+	set.SetText("text", randomWords(s.random, 24))
 	switch dice := s.random.IntN(4); {
 	case dice == 0 && len(s.free) > 1:
 		set.SetText("role", "user")
 		set.SetText("task_class", "user_gate")
-		set.SetText("unblocks_todo_id", pick(s, s.free))
+		set.SetText("unblocks_todo_id", pickRandom(s, s.free))
 	case dice == 1:
 		set.SetText("task_class", "continuous_monitor")
 		set.SetText("target_key", "crane-load")
 		set.SetText("cadence", "daily")
 	}
-	return coordination.Command{Type: coordination.CreateTodo, TodoID: s.newID(), Set: set}
+	return coordination.Command{Type: coordination.CreateTodo, TodoID: s.newTodoID(), Set: set}
 }
 
-func (s *survey) approve() coordination.Command {
-	return coordination.Command{Type: coordination.CompleteWork, TodoID: pick(s, s.gates), NoFollowup: true, Successors: []string{}}
+func (s *agentView) approveCommand() coordination.Command {
+	return coordination.Command{Type: coordination.CompleteWork, TodoID: pickRandom(s, s.gates), NoFollowup: true, Successors: []string{}}
 }
 
-func (s *survey) archive() coordination.Command {
-	return coordination.Command{Type: coordination.ArchiveTodo, TodoID: pick(s, s.done)}
+func (s *agentView) archiveCommand() coordination.Command {
+	return coordination.Command{Type: coordination.ArchiveTodo, TodoID: pickRandom(s, s.done)}
 }
 
-// update writes a note as long as there is room for.
-func (s *survey) update() coordination.Command {
+// updateCommand writes a note as long as there is room for.
+func (s *agentView) updateCommand() coordination.Command {
 	size := s.Size.Room()
 	longest := min(size.Payload, max(size.Bytes-s.bytes, 32))
 	set := canonical.Map{}
-	set.SetText("note", fmt.Sprintf("%s %s", s.now.UTC().Format(time.RFC3339), prose(s.random, 1+s.random.IntN(longest))))
-	return coordination.Command{Type: coordination.UpdateTodo, TodoID: pick(s, s.free), Set: set, Clear: []string{}}
+	set.SetText("note", fmt.Sprintf("%s %s", s.now.UTC().Format(time.RFC3339), randomWords(s.random, 1+s.random.IntN(longest))))
+	return coordination.Command{Type: coordination.UpdateTodo, TodoID: pickRandom(s, s.free), Set: set, Clear: []string{}}
 }
 
-func (s *survey) stale() coordination.Command {
-	c, ahead := s.update(), int64(1)
+func (s *agentView) staleUpdateCommand() coordination.Command {
+	c, ahead := s.updateCommand(), int64(1)
 	c.ExpectedRevision = &ahead // added to the revision that stands
 	return c
 }
 
-func (s *survey) lateRenew() coordination.Command {
-	c := s.fenced(coordination.RenewWork)
-	c.LeaseEpoch, c.TTLSeconds = c.LeaseEpoch+1, s.seconds()
+func (s *agentView) lateRenewCommand() coordination.Command {
+	c := s.leaseCommand(coordination.RenewWork)
+	c.LeaseEpoch, c.TTLSeconds = c.LeaseEpoch+1, s.ttlSeconds()
 	return c
 }

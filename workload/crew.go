@@ -29,15 +29,15 @@ type Crew struct {
 	Lapse     int           // percent of the leases that their agents forget, so that others reclaim them
 	Mix       Mix           // nil is Usual
 
-	mu    sync.Mutex
-	tasks map[string]*task
+	mu     sync.Mutex
+	states map[string]*agentState
 }
 
-// task is where one agent stands.
-type task struct {
-	number  int                    // operations that were applied
+// agentState is where one agent stands.
+type agentState struct {
+	applied int                    // operations that were applied
 	refused int                    // since then
-	asked   *coordination.Envelope // handed out, and not answered yet
+	pending *coordination.Envelope // handed out, and not answered yet
 	last    *coordination.Envelope // applied last
 }
 
@@ -46,24 +46,24 @@ type task struct {
 //
 // Next also removes archived Todos from the head when there are many, by a commit of its own.
 func (c *Crew) Next(ctx context.Context, agent string) (coordination.Envelope, error) {
-	t, err := c.task(ctx, agent)
+	t, err := c.stateOf(ctx, agent)
 	if err != nil {
 		return coordination.Envelope{}, err
 	}
-	if t.asked != nil {
-		return *t.asked, nil
+	if t.pending != nil {
+		return *t.pending, nil
 	}
-	s, err := c.survey(ctx, agent)
+	s, err := c.loadAgentView(ctx, agent)
 	if err != nil {
 		return coordination.Envelope{}, err
 	}
-	s.random, s.last = c.random(agent, t), t.last
-	s.operation = c.operation(agent, t.number+1)
-	e, err := s.choose(ctx)
+	s.random, s.last = c.newRandom(agent, t), t.last
+	s.operation = c.operationID(agent, t.applied+1)
+	e, err := s.chooseOperation(ctx)
 	if err != nil {
 		return e, err
 	}
-	t.asked = &e
+	t.pending = &e
 	return e, nil
 }
 
@@ -74,61 +74,61 @@ func (c *Crew) Do(ctx context.Context, e coordination.Envelope) (coordination.Re
 	if result.Outcome == coordination.Failed {
 		return result, fmt.Errorf("operation %s: %w", e.OperationID, errors.Join(result.Refusal, result.Err))
 	}
-	t, err := c.task(ctx, e.Actor.AgentID)
+	t, err := c.stateOf(ctx, e.Actor.AgentID)
 	if err != nil {
 		return result, nil // the operation has its answer; Next says what is wrong with the store
 	}
-	t.asked = nil
+	t.pending = nil
 	switch {
 	case result.Refusal != nil:
 		t.refused++
-	case e.OperationID == c.operation(e.Actor.AgentID, t.number+1):
-		t.number, t.refused, t.last = t.number+1, 0, &e
+	case e.OperationID == c.operationID(e.Actor.AgentID, t.applied+1):
+		t.applied, t.refused, t.last = t.applied+1, 0, &e
 	default:
 		t.refused++ // an operation that was repeated: choose something else next
 	}
 	return result, nil
 }
 
-// operation is the id of the n-th operation of an agent that is applied. One that was refused
+// operationID is the id of the n-th operation of an agent that is applied. One that was refused
 // leaves its id free.
-func (c *Crew) operation(agent string, n int) string {
+func (c *Crew) operationID(agent string, n int) string {
 	return fmt.Sprintf("%s-%s-%d", c.Run, agent, n)
 }
 
-func (c *Crew) random(agent string, t *task) *rand.Rand {
+func (c *Crew) newRandom(agent string, t *agentState) *rand.Rand {
 	name := fnv.New64a()
-	_, _ = fmt.Fprintf(name, "%s/%d/%d", agent, t.number, t.refused) // a hash takes everything
+	_, _ = fmt.Fprintf(name, "%s/%d/%d", agent, t.applied, t.refused) // a hash takes everything
 	return rand.New(rand.NewPCG(c.Seed, name.Sum64()))
 }
 
-func (c *Crew) task(ctx context.Context, agent string) (*task, error) {
+func (c *Crew) stateOf(ctx context.Context, agent string) (*agentState, error) {
 	c.mu.Lock()
-	t := c.tasks[agent]
+	t := c.states[agent]
 	c.mu.Unlock()
 	if t != nil {
 		return t, nil
 	}
-	n, err := c.applied(ctx, agent)
+	n, err := c.countAppliedOperations(ctx, agent)
 	if err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tasks == nil {
-		c.tasks = map[string]*task{}
+	if c.states == nil {
+		c.states = map[string]*agentState{}
 	}
-	c.tasks[agent] = &task{number: n}
-	return c.tasks[agent], nil
+	c.states[agent] = &agentState{applied: n}
+	return c.states[agent], nil
 }
 
-// applied counts the operations of an agent that were applied. Their numbers have no gap, so
+// countAppliedOperations counts the operations of an agent that were applied. Their numbers have no gap, so
 // a few receipts tell.
-func (c *Crew) applied(ctx context.Context, agent string) (int, error) {
+func (c *Crew) countAppliedOperations(ctx context.Context, agent string) (int, error) {
 	known := 0 // is there, and beyond is not
 	beyond := 1
 	for {
-		there, err := c.has(ctx, c.operation(agent, beyond))
+		there, err := c.hasReceipt(ctx, c.operationID(agent, beyond))
 		if err != nil {
 			return 0, err
 		}
@@ -139,7 +139,7 @@ func (c *Crew) applied(ctx context.Context, agent string) (int, error) {
 	}
 	for beyond-known > 1 {
 		middle := (known + beyond) / 2
-		there, err := c.has(ctx, c.operation(agent, middle))
+		there, err := c.hasReceipt(ctx, c.operationID(agent, middle))
 		if err != nil {
 			return 0, err
 		}
@@ -152,7 +152,7 @@ func (c *Crew) applied(ctx context.Context, agent string) (int, error) {
 	return known, nil
 }
 
-func (c *Crew) has(ctx context.Context, operation string) (bool, error) {
+func (c *Crew) hasReceipt(ctx context.Context, operation string) (bool, error) {
 	_, err := c.Authority.Store.Receipt(ctx, operation)
 	if errors.Is(err, authority.ErrMissing) {
 		return false, nil

@@ -25,11 +25,11 @@ func Past(goal string, size Size, transactions int) (iter.Seq[authority.Row], er
 	return func(yield func(authority.Row) bool) {
 		random := rand.New(rand.NewPCG(uint64(size.Bytes), uint64(size.Active)))
 		h := head.Of(first)
-		row := authority.Row{Transaction: authority.Transaction{Cursor: 1, OperationID: beginning, Events: []byte("[]"), Receipts: []byte("[]"), Projection: first},
+		row := authority.Row{Transaction: authority.Transaction{Cursor: 1, OperationID: beginOperationID, Events: []byte("[]"), Receipts: []byte("[]"), Projection: first},
 			StateDigest: authority.DigestOf(first)}
 		for yield(row) && int(row.Cursor) < transactions {
 			next := row.Cursor + 1
-			request := note(h, PastOperation(next), h.Todos[int(next)%len(h.Todos)].TodoID, prose(random, 1+random.IntN(longestPastNote)))
+			request := setNote(h, PastOperation(next), h.Todos[int(next)%len(h.Todos)].TodoID, randomWords(random, 1+random.IntN(longestPastNote)))
 			row = authority.Row{Transaction: authority.Transaction{Cursor: next, OperationID: request.OperationID, Events: request.Events,
 				Receipts: request.Receipts, Projection: request.Projection}, StateDigest: authority.DigestOf(request.Projection)}
 		}
@@ -40,13 +40,13 @@ func Past(goal string, size Size, transactions int) (iter.Seq[authority.Row], er
 // without the rules of coordination.
 func Note(from authority.Head, operation string, bytes int) authority.CommitRequest {
 	h := head.Of(from.Projection)
-	r := note(h, operation, h.Todos[0].TodoID, prose(rand.New(rand.NewPCG(uint64(from.Cursor), uint64(bytes))), bytes))
+	r := setNote(h, operation, h.Todos[0].TodoID, randomWords(rand.New(rand.NewPCG(uint64(from.Cursor), uint64(bytes))), bytes))
 	r.Expected = from.Revision
 	return r
 }
 
-// note changes the head.
-func note(h head.Head, operation, todo, text string) authority.CommitRequest {
+// setNote changes the head.
+func setNote(h head.Head, operation, todo, text string) authority.CommitRequest {
 	record := h.Todos.Of(todo)
 	record.SetText("note", text)
 	h.Todos.Put(todo, record.Spell())

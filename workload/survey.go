@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// survey is the head as one agent sees it, sorted by what can be done.
-type survey struct {
+// agentView is the head as one agent sees it, sorted by what can be done.
+type agentView struct {
 	*Crew
 	agent     string
 	now       time.Time
@@ -27,7 +27,7 @@ type survey struct {
 	active   int      // Todos that are not archived
 	mine     []lease  // in force, of this agent, and not forgotten
 	others   []lease  // in force, of others
-	ended    []lease  // nobody released them, and their time is over
+	expired  []lease  // nobody released them, and their time is over
 	claimed  []string // this agent has them without a lease
 	free     []string // nobody has them
 	gates    []string // open user gates
@@ -41,28 +41,28 @@ type lease struct {
 	ends            time.Time
 }
 
-// survey reads the head, and removes archived Todos first when there are many.
-func (c *Crew) survey(ctx context.Context, agent string) (*survey, error) {
+// loadAgentView reads the head, and removes archived Todos first when there are many.
+func (c *Crew) loadAgentView(ctx context.Context, agent string) (*agentView, error) {
 	for {
 		h, err := c.Authority.Store.Load(ctx)
 		if err != nil {
 			return nil, err
 		}
-		s := &survey{Crew: c, agent: agent, now: c.Authority.Clock(), bytes: len(h.Projection)}
+		s := &agentView{Crew: c, agent: agent, now: c.Authority.Clock(), bytes: len(h.Projection)}
 		taken := head.Of(h.Projection)
-		s.sort(taken)
+		s.classifyTodos(taken)
 		if len(s.archived) < max(4, c.Size.Room().Active/32) {
 			return s, nil
 		}
-		if err := c.remove(ctx, h, taken, s.archived); err != nil && !errors.Is(err, authority.ErrConflict) {
+		if err := c.removeArchived(ctx, h, taken, s.archived); err != nil && !errors.Is(err, authority.ErrConflict) {
 			return nil, err
 		}
 	}
 }
 
-// remove commits a head without some archived Todos and their leases. LoopX keeps them for
+// removeArchived commits a head without some archived Todos and their leases. LoopX keeps them for
 // ever; a Goal that is worked on for weeks by machines would grow without end.
-func (c *Crew) remove(ctx context.Context, from authority.Head, h head.Head, archived []string) error {
+func (c *Crew) removeArchived(ctx context.Context, from authority.Head, h head.Head, archived []string) error {
 	gone := func(r head.Record) bool { return slices.Contains(archived, r.TodoID) }
 	h.Todos, h.Leases = slices.DeleteFunc(h.Todos, gone), slices.DeleteFunc(h.Leases, gone)
 	event := canonical.Map{"targets": canonical.ListOfTexts([]string{})}
@@ -73,12 +73,12 @@ func (c *Crew) remove(ctx context.Context, from authority.Head, h head.Head, arc
 	return err
 }
 
-func (s *survey) sort(h head.Head) {
+func (s *agentView) classifyTodos(h head.Head) {
 	held, gated := map[string]bool{}, map[string]bool{}
 	for _, r := range h.Leases {
-		if l, standing := leaseOf(r); standing {
+		if l, standing := parseLease(r); standing {
 			held[r.TodoID] = true
-			s.sortLease(l)
+			s.classifyLease(l)
 		}
 	}
 	records := make([]canonical.Map, len(h.Todos))
@@ -108,29 +108,29 @@ func (s *survey) sort(h head.Head) {
 	}
 }
 
-func (s *survey) sortLease(l lease) {
+func (s *agentView) classifyLease(l lease) {
 	switch {
 	case !l.ends.Add(s.Authority.Grace).After(s.now):
-		s.ended = append(s.ended, l)
+		s.expired = append(s.expired, l)
 		return
 	case !l.ends.After(s.now): // in its grace period
 		return
 	case l.owner != s.agent:
 		s.others = append(s.others, l)
-	case !s.forgets(l):
+	case !s.letsLeaseExpire(l):
 		s.mine = append(s.mine, l)
 	}
 	s.leased++
 }
 
-// forgets reports whether the agent does nothing more with a lease.
-func (s *survey) forgets(l lease) bool {
+// letsLeaseExpire reports whether the agent does nothing more with a lease.
+func (s *agentView) letsLeaseExpire(l lease) bool {
 	digest := authority.DigestOf([]byte(l.id))
 	return int(digest[0])*100/256 < s.Lapse
 }
 
-// leaseOf reads a lease that was not released.
-func leaseOf(r head.Record) (l lease, standing bool) {
+// parseLease reads a lease that was not released.
+func parseLease(r head.Record) (l lease, standing bool) {
 	o := canonical.MapOf(r.Text)
 	l = lease{todo: r.TodoID, id: o.Text("idempotency_key"), owner: o.Text("owner")}
 	l.epoch, _ = canonical.Integer(o["lease_epoch"])

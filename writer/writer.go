@@ -40,19 +40,19 @@ func (w Writer) Write(ctx context.Context, operation string) (authority.Applied,
 		}
 	}
 	// A first look without the lock: a writer that is stopped leaves nothing behind.
-	if _, err := w.authority(ctx); err != nil {
+	if _, err := w.resolveAuthority(ctx); err != nil {
 		return authority.Applied{}, err
 	}
 	lock, err := lockfile.AcquireMarker(ctx, w.Place.MaintenanceLock(), w.LockWait)
 	if err != nil {
 		return authority.Applied{}, err
 	}
-	applied, err := w.write(ctx, operation)
+	applied, err := w.commitProbe(ctx, operation)
 	return applied, errors.Join(err, lock.Release())
 }
 
-func (w Writer) write(ctx context.Context, operation string) (authority.Applied, error) {
-	v, err := w.authority(ctx)
+func (w Writer) commitProbe(ctx context.Context, operation string) (authority.Applied, error) {
+	v, err := w.resolveAuthority(ctx)
 	if err != nil {
 		return authority.Applied{}, err
 	}
@@ -60,8 +60,8 @@ func (w Writer) write(ctx context.Context, operation string) (authority.Applied,
 	return Mark(ctx, w.Stores, ref, operation, "loopx_migrate_probe_event_v1")
 }
 
-// authority resolves who takes writes, as a LoopX writer does, or says why nobody does.
-func (w Writer) authority(ctx context.Context) (fence.Verdict, error) {
+// resolveAuthority resolves who takes writes, as a LoopX writer does, or says why nobody does.
+func (w Writer) resolveAuthority(ctx context.Context) (fence.Verdict, error) {
 	o, err := fence.Observe(ctx, w.Place, func(ctx context.Context, selected fence.Selection) (authority.Identity, error) {
 		ref := (&side.Goal{Place: w.Place}).Ref(selected.Provider, side.AccessUntouched)
 		return side.Ask(ctx, w.Stores, ref, side.History.Identity)

@@ -51,7 +51,7 @@ func Marked(ctx context.Context, flow *cutover.Flow) (Arm, error) {
 	ref := (&side.Goal{Place: flow.Place}).Ref(verdict.Kind, side.AccessWrite)
 	ref.Server, ref.Tenant = flow.Server, flow.Tenant
 	dir, err := os.MkdirTemp("", "loopx-migrate-canary-")
-	return Arm{Arm: canary.Arm{Goal: goal, Dir: dir}, Kind: verdict.Kind, Ref: ref, Close: scrap(dir, nil)}, err
+	return Arm{Arm: canary.Arm{Goal: goal, Dir: dir}, Kind: verdict.Kind, Ref: ref, Close: cleanupFunc(dir, nil)}, err
 }
 
 // Telling gives the story of the copy that was unpacked in a folder.
@@ -69,7 +69,7 @@ func Disposable(ctx context.Context, kind authority.Kind, telling Telling) (arm 
 		arm.Server = cluster
 	}
 	arm.Dir, err = demo.Unpack()
-	arm.Close = scrap(arm.Dir, cluster)
+	arm.Close = cleanupFunc(arm.Dir, cluster)
 	if err == nil {
 		arm.Ref, err = promote(ctx, arm.Dir, kind, cluster, telling)
 	}
@@ -98,8 +98,8 @@ func promote(ctx context.Context, dir string, kind authority.Kind, cluster *pgse
 	return s.Store(), s.Promote(ctx)
 }
 
-// scrap removes a disposable folder, and the server beside it when there is one.
-func scrap(dir string, cluster *pgserver.Cluster) func() error {
+// cleanupFunc removes a disposable folder, and the server beside it when there is one.
+func cleanupFunc(dir string, cluster *pgserver.Cluster) func() error {
 	return func() error {
 		err := faultio.RemoveAll(dir)
 		if cluster != nil {
