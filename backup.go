@@ -11,15 +11,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 )
 
-// Values of Request.Command that need Request.Backup. Export writes the Goal to that file, and
-// with Request.HandOver retires it here. Restore needs a Goal from [OpenBackup], unless it is still registered.
+// Values of Request.Command that need Request.Backup. Export writes the Goal to that file; with
+// Request.HandOver it also retires the Goal on this machine. Restore needs a Goal from [OpenBackup], unless
+// the Goal is still registered.
 const (
 	Restore = transfer.CommandRestore
 	Export  = transfer.CommandExport
 )
 
-// OpenBackup checks a backup and returns its Goal at the place where a [Restore] would put it:
-// the project in the working directory, or that of Options.Registry. It changes nothing.
+// OpenBackup verifies a backup and returns its Goal, located where a [Restore] would put it: in the project
+// of the working directory, or in that of Options.Registry. It changes nothing.
 func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
@@ -47,7 +48,7 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	return goal, nil
 }
 
-// isTransferRequest reports whether a request is about a backup, a restore or a hand-over.
+// isTransferRequest reports whether a request runs, resumes or aborts a backup, a restore or a hand-over.
 func isTransferRequest(flow *cutover.Flow, r Request) bool {
 	return r.Command == Restore || r.Command == Export || (r.Command == Resume || r.Command == Abort) && transfer.Pending(flow)
 }

@@ -53,8 +53,9 @@ type Options struct {
 	Postgres, Tenant string
 	// Actor is a label that the manifest records beside the system user.
 	Actor string
-	// LoopX is the path of the LoopX that must be able to use the Goal. Empty means loopx on PATH or
-	// from pip install --user, and "none" ignores any. SkipLoopXCheck consults its version but never runs it on the Goal.
+	// LoopX is the path of the LoopX that must be able to use the Goal. Empty means loopx on PATH or from
+	// pip install --user, and "none" ignores any installed LoopX. With SkipLoopXCheck its version is still
+	// checked, but it is never run on the Goal.
 	LoopX          string
 	SkipLoopXCheck bool
 	// LockTimeout limits the wait for each lock. The default is 30 seconds.
@@ -70,7 +71,8 @@ func (o Options) environment() (fence.Surroundings, error) {
 	return *o.Surroundings, nil
 }
 
-// Progress is a sign of life of a command: Act says what it does, and Done of Total rows how far it is.
+// Progress is a command's progress report: Act names its activity, and Done counts the rows finished out of
+// Total.
 type Progress = side.Progress
 
 // Goal is an opened Goal. It holds no lock or connection between calls and need not be closed.
@@ -88,7 +90,7 @@ type Goal struct {
 	// OnFollow, if set, receives the progress of an import with Follow.
 	OnFollow func(follow.Stand)
 
-	backup *backup.File // what OpenBackup checked
+	backup *backup.File // the backup that OpenBackup verified
 }
 
 // Error describes a failure. Reason is a stable code from docs/errors.md, Kind is the exit status
@@ -106,8 +108,8 @@ type Error = hold.Refusal
 //	Idle             nothing has to be done
 type Status = cutover.Status
 
-// Open finds a Goal by LoopX's rules. Where those name no single Goal, it takes the project that
-// encloses the working directory. It changes nothing.
+// Open finds a Goal by LoopX's rules. If those do not identify exactly one Goal, it uses the project that
+// contains the working directory. It changes nothing.
 func Open(o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
@@ -143,7 +145,8 @@ func (o Options) locate() (*goals.Set, goals.Home, error) {
 	return set, home, err
 }
 
-// enclosingRegistry is the registry of the project around the working directory, unless a place was named.
+// enclosingRegistry returns the registry of the project that contains the working directory. It returns ""
+// if a registry or runtime root was given.
 func (o Options) enclosingRegistry() string {
 	if o.Registry != "" || o.RuntimeRoot != "" {
 		return ""
@@ -173,8 +176,8 @@ func (g *Goal) Status(ctx context.Context) (Status, error) {
 	return g.status(ctx, (*cutover.Flow).Status)
 }
 
-// Check is Status after LoopX has listed the Goal and made a dry run of a write. Later calls of Status
-// follow the result, until another check replaces it or the installation changes.
+// Check is like Status, but first has LoopX list the Goal and make a dry run of a write. Later calls of
+// Status use that result, until another check replaces it or the installation changes.
 func (g *Goal) Check(ctx context.Context) (Status, error) {
 	return g.status(ctx, (*cutover.Flow).Check)
 }
@@ -193,7 +196,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 	return s, nil
 }
 
-// asAPIError makes an error match *Error and keeps its cause.
+// asAPIError converts an error so that it matches *Error, keeping its cause.
 func asAPIError(err error) error {
 	if _, is := errors.AsType[*Error](err); is || err == nil {
 		return err

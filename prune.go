@@ -8,13 +8,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 )
 
-// Prune is the Request.Command that removes old stores whose commits are all in the authority.
-// Request.Free names them, as [beside.Leftovers] lists them. Without names the plan takes all that can go,
-// including the original store if the hold rollback_given_up is accepted.
+// Prune is the Request.Command that removes old stores whose commits are all in the authority. Request.Free
+// names them, as [beside.Leftovers] lists them. Without names, the plan includes every store that can be
+// removed, and also the original store if the hold rollback_given_up is accepted.
 const Prune = beside.CommandPrune
 
 func runPrune(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
-	if len(r.Free) > 0 || r.Execute { // only a preview chooses: nothing is removed unseen
+	if len(r.Free) > 0 || r.Execute { // only a preview picks the stores, so none is removed without being shown
 		return beside.Prune(ctx, flow, r, r.Free)
 	}
 	all, err := beside.Leftovers(ctx, flow)

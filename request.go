@@ -32,8 +32,8 @@ type Request = cutover.Request
 // LoopX's default location. For PostgreSQL, Server and Tenant default to those of the [Options].
 type Target = cutover.Target
 
-// Acceptance accepts the holds whose code is Hold, or with Record just one of them. Reason is
-// required; Owner defaults to the system user.
+// Acceptance accepts all holds whose code is Hold or, if Record is set, just that one. Reason is required;
+// Owner defaults to the system user.
 type Acceptance = manifest.Accepted
 
 // The usual values of Request.Command. Package cutover names the others.
@@ -51,7 +51,7 @@ const (
 	PostgreSQL = authority.KindPostgreSQL
 )
 
-// ParseTarget reads a target as --to takes it: the name of a kind, or the URL of a store.
+// ParseTarget parses a target in the syntax of --to: the name of a kind of store, or a store's URL.
 func (g *Goal) ParseTarget(text string) (Target, error) {
 	if _, named := storename.Parse(text); named || text == "" {
 		return g.completeTarget(Target{Kind: authority.Kind(text)})

@@ -21,7 +21,7 @@ import (
 type Plan struct {
 	cutover.Plan
 
-	execute Request // bound to the plan's digest; zero if the preview was refused
+	execute Request // has the plan's digest; zero if the preview was refused
 }
 
 // Result is the outcome of a command. Its main fields and methods:
@@ -91,7 +91,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	return result, asAPIError(err)
 }
 
-// pooledFlow returns a copy of the flow for one command, with a pool of connections that release closes.
+// pooledFlow returns a copy of the flow for one command, with a connection pool that release closes.
 func (g *Goal) pooledFlow() (_ *cutover.Flow, release func()) {
 	flow := *g.Flow
 	if g.OnProgress != nil {
@@ -106,7 +106,7 @@ func (g *Goal) pooledFlow() (_ *cutover.Flow, release func()) {
 	return &flow, pooled.Close
 }
 
-// destinationKind is the store that a previewed or finished move ends in.
+// destinationKind returns the kind of store in which a previewed or finished move ends.
 func destinationKind(result Result) authority.Kind {
 	switch {
 	case result.Plan == nil:

@@ -1,5 +1,5 @@
-// Package bootstrap performs the first load of a target: the history of a source,
-// row by row, into a candidate that nobody takes for an authority yet.
+// Package bootstrap copies the history of a source store, commit by commit, into a candidate: the copy in
+// the target that is not yet the authority.
 package bootstrap
 
 import (
@@ -10,39 +10,39 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Candidate is a store under construction.
+// Candidate is a store that is still being filled with the source's history.
 type Candidate interface {
-	// Head returns the newest durable row, the zero values when there is none.
+	// Head returns the cursor and state digest of the newest durable row, or zero values if there is none.
 	Head(ctx context.Context) (authority.Cursor, authority.Digest, error)
-	// Append takes the next row in cursor order. It may become durable only with Flush.
+	// Append adds the next row in cursor order. The row may not be durable until Flush.
 	Append(ctx context.Context, row authority.Row) error
 	// Flush makes every appended row durable.
 	Flush(ctx context.Context) error
-	// Seal flushes and leaves one file that can be moved: nothing stands beside it.
+	// Seal flushes the candidate and leaves it as a single file, without auxiliary files, so that it can
+	// be moved.
 	Seal(ctx context.Context) error
 	Close() error
 }
 
-// DivergedError says that a candidate holds another history than the source.
+// DivergedError reports that a candidate's history differs from the source's.
 type DivergedError struct {
 	Cursor authority.Cursor
 	Detail string
 }
 
-// Error names the cursor.
+// Error returns a message with the cursor at which the histories differ.
 func (e *DivergedError) Error() string {
 	return fmt.Sprintf("the candidate holds another history at cursor %s: %s", e.Cursor, e.Detail)
 }
 
-// Watch is told of each row as it passes; rows the candidate had already come too.
+// Watch is called for each row that Copy reads, including rows that the candidate already has.
 type Watch func(row authority.Row)
 
-// Copy brings the candidate to the end of the source and seals it. Rows that the
-// candidate has already are read and proved again, and not written again, so that a
-// copy that died goes on where it stood. From is a bookmark of an earlier copy; it is
-// used only if the candidate has at least come that far.
+// Copy copies the source's remaining rows to the candidate and seals it. Rows that the candidate already
+// has are read and verified again but not rewritten, so an interrupted copy continues where it stopped.
+// from is the bookmark of an earlier copy; it is used only if the candidate has reached it.
 //
-// When ctx ends, the rows taken so far are made durable and ctx's error is returned.
+// If ctx ends, Copy makes the rows appended so far durable and returns ctx's error.
 func Copy(ctx context.Context, source authority.Auditor, from *authority.Bookmark, to Candidate, watch Watch) (authority.Lineage, error) {
 	source = injectDefect(source)
 	have, digest, err := to.Head(ctx)
@@ -81,7 +81,7 @@ func Copy(ctx context.Context, source authority.Auditor, from *authority.Bookmar
 	return lineage, to.Seal(ctx)
 }
 
-// Done reports whether a candidate, audited in full, holds exactly the source's history.
+// Done returns a *DivergedError unless a fully audited candidate has exactly the source's history.
 func Done(source, candidate authority.Lineage) error {
 	if candidate.End.Cursor != source.End.Cursor {
 		return &DivergedError{Cursor: candidate.End.Cursor,

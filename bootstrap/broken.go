@@ -12,11 +12,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// BrokenEnv names the defect of an import in a build with the tag brokenimport.
+// BrokenEnv is the environment variable that selects a deliberate import defect, in a build with the tag
+// brokenimport.
 const BrokenEnv = "LOOPX_MIGRATE_BROKEN_IMPORT"
 
-// injectDefect shows the source with the defect that the environment names. The import believes
-// what it sees: its own proofs pass, and only a comparison with the source can tell.
+// injectDefect wraps the source so that it has the defect that BrokenEnv selects. The import's own
+// verification still passes; only a comparison with the real source can detect the defect.
 func injectDefect(source authority.Auditor) authority.Auditor {
 	defect, known := defects[os.Getenv(BrokenEnv)]
 	if !known {
@@ -25,11 +26,11 @@ func injectDefect(source authority.Auditor) authority.Auditor {
 	return &brokenSource{source, defect}
 }
 
-// defectCursor is the row at which a defect strikes.
+// defectCursor is the cursor of the row that a defect affects.
 const defectCursor = 7
 
-// defects are ways to get an import wrong. Each is shown the rows in order and returns
-// those that the import shall see instead; it may keep one back for later.
+// defects are the deliberate import errors, by name. Each is called with the rows in order and returns the
+// rows that the import sees instead. It may hold a row back for a later call.
 var defects = map[string]func(b *defectState, row authority.Row) []authority.Row{
 	"drops_a_row": func(b *defectState, row authority.Row) []authority.Row {
 		return dropIf(row.Cursor == defectCursor, row)
@@ -106,16 +107,16 @@ func cloneRow(row authority.Row) *authority.Row {
 	return &row
 }
 
-// addMarkerField adds a member to the first object of a list.
+// addMarkerField adds a field to the first object of a JSON list.
 func addMarkerField(list authority.Canonical) authority.Canonical {
 	text, err := canonical.Append(nil, bytes.Replace(list, []byte("[{"), []byte(`[{"zz_broken":true,`), 1))
 	if err != nil {
-		panic("bootstrap: " + err.Error()) // a list of no object, which no fixture has
+		panic("bootstrap: " + err.Error()) // the list has no object, which is true of no fixture
 	}
 	return text
 }
 
-// reverseTodos puts the last Todo first.
+// reverseTodos reverses the order of the Todos in a projection.
 func reverseTodos(projection authority.Canonical) authority.Canonical {
 	for key, value := range canonical.Members(projection) {
 		if key != "todos" {
@@ -128,13 +129,14 @@ func reverseTodos(projection authority.Canonical) authority.Canonical {
 	return projection
 }
 
-// brokenSource is a source as a broken import sees it.
+// brokenSource is a source whose rows pass through a defect.
 type brokenSource struct {
 	authority.Auditor
 	defect func(*defectState, authority.Row) []authority.Row
 }
 
-// Audit shows the spoilt rows, numbered anew, and sums them up as if they were the source's.
+// Audit visits the corrupted rows with new cursors, and computes the lineage from them as if they were the
+// source's.
 func (b *brokenSource) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	sum := authority.NewLogicalHash()
 	var cursor authority.Cursor

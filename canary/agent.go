@@ -11,23 +11,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// Habit is how an agent treats its first lease.
+// Habit says whether an agent renews its first lease or lets it expire.
 type Habit string
 
 // The habits.
 const (
-	// Steady renews in time.
+	// Steady renews its leases in time.
 	Steady Habit = "steady"
-	// Sleepy stands still after the first effect until somebody took the Todo over.
+	// Sleepy pauses after its first effect until another agent has taken over the Todo.
 	Sleepy Habit = "sleepy"
 )
 
 // Plan is the work that both agents share.
 type Plan struct {
-	Run        string // in every operation id, so that a Goal can be used again
+	Run        string // part of every operation id, so that a Goal can be used for several runs
 	Goal       string
 	Todos      []string
-	Steps      int           // effects of each Todo
+	Steps      int           // the number of effects for each Todo
 	Pace       time.Duration // how long one effect takes
 	TTLSeconds int64
 }
@@ -39,19 +39,19 @@ type Agent struct {
 	Habit     Habit
 	Authority *coordination.Authority
 	Ledger    Ledger
-	// Wait waits, or returns early with the context's error.
+	// Wait sleeps for d, or returns the context's error if that ends first.
 	Wait func(ctx context.Context, d time.Duration) error
 
 	sent []sentOperation
 }
 
-// sentOperation is an operation that was acknowledged.
+// sentOperation is an operation that the store has answered. receipt is nil if it was refused.
 type sentOperation struct {
 	envelope coordination.Envelope
 	receipt  authority.Canonical
 }
 
-// Work works until every Todo is done, and then asks for each of its own operations again.
+// Work works until every Todo is done, and then replays each of the agent's acknowledged operations.
 func (a *Agent) Work(ctx context.Context) error {
 	for {
 		left, todo, err := a.pickTodo(ctx)
@@ -72,7 +72,7 @@ func (a *Agent) Work(ctx context.Context) error {
 	}
 }
 
-// pickTodo looks for a Todo that is free, or whose lease has ended, and counts what is left.
+// pickTodo returns the number of open Todos, and the first one that has no lease or an expired one.
 func (a *Agent) pickTodo(ctx context.Context) (left int, free coordination.Todo, err error) {
 	now := a.Authority.Clock()
 	for _, id := range a.Todos {
@@ -92,7 +92,7 @@ func (a *Agent) pickTodo(ctx context.Context) (left int, free coordination.Todo,
 	return left, free, nil
 }
 
-// readTodoWithRetry waits out a store that cannot be asked.
+// readTodoWithRetry reads a Todo, retrying while the store is unreachable.
 func (a *Agent) readTodoWithRetry(ctx context.Context, id string) (coordination.Todo, error) {
 	for told := false; ; told = true {
 		todo, err := a.Authority.Look(ctx, id)
@@ -119,8 +119,8 @@ func (a *Agent) appendToLedger(e Entry) error {
 	return a.Ledger.Append(e)
 }
 
-// send asks until there is an answer. The operation id stays: only its receipt can tell
-// what became of an attempt that was not answered.
+// send retries a command until the store answers. Every retry has the same operation id, because only its
+// receipt shows whether an unanswered attempt was committed.
 func (a *Agent) send(ctx context.Context, c coordination.Command) (coordination.Result, error) {
 	e := coordination.Envelope{OperationID: fmt.Sprintf("%s-%s-%d", a.Run, a.Name, len(a.sent)+1), GoalID: a.Goal, Command: c,
 		Actor: coordination.Actor{AgentID: a.Name, DeviceID: "canary"}}
@@ -136,7 +136,8 @@ func (a *Agent) send(ctx context.Context, c coordination.Command) (coordination.
 			a.sent = append(a.sent, sentOperation{e, result.ReceiptText})
 			return result, a.appendToLedger(acknowledgedEntry(Operation, e, result))
 		}
-		// A refusal has no receipt; the id is free, but an attempt has one id.
+		// A refusal has no receipt and leaves its id unused. Record it anyway, so that the next command
+		// gets a new id.
 		a.sent = append(a.sent, sentOperation{envelope: e})
 		return result, nil
 	}
@@ -164,8 +165,8 @@ func (a *Agent) claimAndWork(ctx context.Context, todo coordination.Todo) error 
 	return a.performSteps(ctx, result.Receipt)
 }
 
-// performSteps performs what is left of a Todo, one effect after another, each only under a
-// fence that is in force for longer than the effect takes.
+// performSteps performs a Todo's remaining effects in order, and completes it. Each effect starts only
+// under a lease that lasts longer than the effect takes.
 func (a *Agent) performSteps(ctx context.Context, lease coordination.Receipt) error {
 	step, err := a.Ledger.countPerformedSteps(lease.TodoID)
 	if err != nil {
@@ -186,7 +187,8 @@ func (a *Agent) performSteps(ctx context.Context, lease coordination.Receipt) er
 	return a.completeTodo(ctx, lease)
 }
 
-// waitAfterStep is the time an effect takes; a sleepy agent oversleeps once.
+// waitAfterStep simulates the time that an effect takes. A Sleepy agent instead waits, once, until its Todo
+// has been taken over.
 func (a *Agent) waitAfterStep(ctx context.Context, lease coordination.Receipt) error {
 	if a.Habit != Sleepy {
 		return a.Wait(ctx, a.Pace)
@@ -203,8 +205,8 @@ func (a *Agent) waitAfterStep(ctx context.Context, lease coordination.Receipt) e
 	}
 }
 
-// renewIfNeeded renews a lease that ends soon. Without proof that it is in force there is no
-// effect: the agent stops and says so.
+// renewIfNeeded renews a lease that expires soon, and reports whether the agent still holds it. If not, it
+// records the loss in the ledger, and the agent must perform no further effect.
 func (a *Agent) renewIfNeeded(ctx context.Context, lease *coordination.Receipt) (held bool, err error) {
 	half := time.Duration(a.TTLSeconds) * time.Second / 2
 	for !a.leaseOutlasts(*lease, half) {
@@ -242,7 +244,7 @@ func (a *Agent) completeTodo(ctx context.Context, lease coordination.Receipt) er
 	return err
 }
 
-// replayOperations asks for every acknowledged operation again: the receipt must be the one it got.
+// replayOperations sends every acknowledged operation again, and checks that it gets its original receipt.
 func (a *Agent) replayOperations(ctx context.Context) error {
 	for _, s := range a.sent {
 		if s.receipt == nil {

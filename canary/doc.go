@@ -1,10 +1,11 @@
-// Package canary proves a promoted Goal by using it. TEST ONLY: it works on Goals that
-// are marked disposable, and on no other.
+// Package canary tests a promoted Goal by running two agents on it. It is for tests only, and works only on
+// Goals that are marked disposable.
 //
-// Two agents, each a process of its own, take Todos, perform effects, renew while they
-// work and complete. One of them oversleeps its first lease; the other takes the Todo
-// over. Every effect is written to a ledger beside the store, with the fence that its
-// agent held. Afterwards a judge, who was not there, holds ledger and history against each
-// other: no effect without a lease in force, none of an older fence after a newer one,
-// none twice, none left out, and every acknowledged operation with its one receipt.
+// The agents, each in its own process, claim Todos, perform effects (simulated steps of work), renew their
+// leases and complete the Todos. One agent lets its first lease expire, and the other takes over that Todo.
+// Every effect is written to a ledger file outside the store, with the lease that its agent held.
+//
+// [Judge] then compares the ledger with the store's history. Every effect must have had a valid lease, and
+// none may follow an effect of a later lease epoch. No effect may be repeated or missing, and every
+// acknowledged operation must have exactly one receipt.
 package canary

@@ -14,10 +14,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-// What the agents share: an effect takes a good third of a lease, so that whoever performs
-// all of a Todo outlives the lease it began with.
+// The timing of a run. An effect takes a little over a third of a lease, so an agent must renew its lease
+// to finish a Todo.
 const (
-	// Steps are the effects of each Todo.
+	// Steps is the number of effects for each Todo.
 	Steps        = 3
 	ttlSeconds   = 2
 	stepDuration = 750 * time.Millisecond
@@ -27,23 +27,23 @@ const (
 // Arm is a Goal in a store, ready for its agents.
 type Arm struct {
 	Goal string
-	Dir  string // of the ledger
-	// Open opens the store for a writer.
+	Dir  string // the folder for the ledger
+	// Open opens the store for writing.
 	Open func(context.Context) (authority.Store, error)
-	// Agent does an errand in a process of its own.
+	// Agent runs one agent in a separate process.
 	Agent func(context.Context, Errand) error
-	// Server is stopped in the middle and started again, nil when there is none.
+	// Server is stopped and restarted during the run; nil if the store has no server.
 	Server Server
 	Clock  func() time.Time
 }
 
-// Server is what a store's server has to do for the canary.
+// Server is a database server that the canary can stop and start, to simulate an outage.
 type Server interface {
 	Stop()
 	Start() error
 }
 
-// Errand is what one agent is told.
+// Errand is the instructions for one agent.
 type Errand struct {
 	Plan   Plan
 	Name   string
@@ -51,8 +51,8 @@ type Errand struct {
 	Ledger string
 }
 
-// Fly creates Todos, sets two agents on them and judges what they did. run is in every
-// operation id.
+// Fly runs the canary: it creates Todos, runs two agents on them, and checks the result. run becomes part
+// of every operation id.
 func (a Arm) Fly(ctx context.Context, run string, todos int) (Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
@@ -95,10 +95,10 @@ func (a Arm) createTodos(ctx context.Context, run string, todos int) (plan Plan,
 	return plan, nil
 }
 
-// runAgents lets two processes work, and stops the server in the middle.
+// runAgents runs two agent processes and, if there is a server, simulates an outage meanwhile.
 func (a Arm) runAgents(ctx context.Context, plan Plan, ledger Ledger) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // an agent that is left alone is killed with its context
+	defer cancel() // kills any agent that is still running
 	ended := make(chan error, 2)
 	for name, habit := range map[string]Habit{"canary-a": Steady, "canary-b": Sleepy} {
 		go func() { ended <- a.Agent(ctx, Errand{Plan: plan, Name: name, Habit: habit, Ledger: ledger.Path}) }()
@@ -111,8 +111,8 @@ func (a Arm) runAgents(ctx context.Context, plan Plan, ledger Ledger) error {
 	return errors.Join(<-ended, <-ended)
 }
 
-// simulateOutage stops the server once an effect was performed, and starts it again when an agent
-// has met the silence.
+// simulateOutage stops the server after the first effect, and restarts it once an agent has found it
+// unreachable.
 func (a Arm) simulateOutage(ctx context.Context, ledger Ledger) error {
 	if err := ledger.waitForEntry(ctx, Effect); err != nil {
 		return err
@@ -157,7 +157,7 @@ func (a Arm) readHistory(ctx context.Context) (all []authority.Transaction, err 
 	return all, nil
 }
 
-// Run does the errand with the store it is about.
+// Run runs the agent on the given store.
 func (e Errand) Run(ctx context.Context, store authority.Store, clock func() time.Time) error {
 	agent := Agent{Plan: e.Plan, Name: e.Name, Habit: e.Habit, Ledger: Ledger{Path: e.Ledger}, Wait: lockfile.Pause,
 		Authority: &coordination.Authority{Store: store, Clock: clock}}

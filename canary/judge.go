@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// Report is what the judge found: counts, and faults, which must be none.
+// Report is the result of Judge: counts of what happened, and any faults.
 type Report struct {
 	Verdict     string   `json:"verdict"` // proved, insufficient or violated
 	Agents      int      `json:"agents"`
@@ -29,15 +29,15 @@ type Report struct {
 
 // The verdicts.
 const (
-	// Proved: nothing is wrong, and everything that was to be lived was lived.
+	// Proved means that there is no fault, and every expected event occurred.
 	Proved = "proved"
-	// Insufficient: nothing is wrong, but something did not come up.
+	// Insufficient means that there is no fault, but an expected event did not occur.
 	Insufficient = "insufficient"
-	// Violated: ledger and history contradict each other.
+	// Violated means that the ledger and the history contradict each other.
 	Violated = "violated"
 )
 
-// Expect is what has to come up for a verdict of Proved.
+// Expect lists the optional events that must occur for the verdict Proved.
 type Expect struct{ Outage bool }
 
 type leaseKey struct {
@@ -48,17 +48,16 @@ type leaseKey struct {
 type checker struct {
 	plan        Plan
 	report      Report
-	expiry      map[leaseKey]time.Time // how long each lease was in force at most
-	owner       map[leaseKey]string    // whose it was
+	expiry      map[leaseKey]time.Time // the last expiry time of each lease
+	owner       map[leaseKey]string    // the agent that held each lease
 	receipts    map[string]string      // by operation id, the digest of its receipt
 	completions map[string]int         // completions by Todo
-	epochs      map[string]int64       // newest fence of an effect so far, by Todo
+	epochs      map[string]int64       // the highest lease epoch of an effect so far, by Todo
 	steps       map[string][]int       // steps performed, by Todo, in order
 	agents      map[string]bool
 }
 
-// Judge holds ledger and history against each other. The history is every transaction of
-// the store.
+// Judge compares the ledger with the history, which must have every transaction of the store.
 func Judge(plan Plan, ledger []Entry, history []authority.Transaction, expect Expect) Report {
 	t := &checker{plan: plan, expiry: map[leaseKey]time.Time{}, owner: map[leaseKey]string{}, receipts: map[string]string{}, completions: map[string]int{},
 		epochs: map[string]int64{}, steps: map[string][]int{}, agents: map[string]bool{}}
@@ -80,7 +79,7 @@ func (t *checker) readRow(row authority.Transaction) {
 	for text := range canonical.Elements(row.Receipts) {
 		r, err := coordination.ParseReceipt(text)
 		if err != nil || !slices.Contains(t.plan.Todos, r.TodoID) {
-			continue // of LoopX, or of other work on the Goal
+			continue // a receipt of LoopX, or of other work on the Goal
 		}
 		if _, twice := t.receipts[r.OperationID]; twice {
 			t.addFault("operation %s has two receipts", r.OperationID)
@@ -140,7 +139,8 @@ func (t *checker) readEffect(e Entry) {
 	t.steps[e.TodoID] = append(t.steps[e.TodoID], e.Step)
 }
 
-// finishReport counts what must be whole, and names what did not come up.
+// finishReport checks that every Todo was performed and completed exactly once, lists the expected events
+// that did not occur, and sets the verdict.
 func (t *checker) finishReport(expect Expect) {
 	whole := make([]int, t.plan.Steps)
 	for i := range whole {

@@ -14,20 +14,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Kind is what a line of the ledger says.
+// Kind is the kind of a ledger entry.
 type Kind string
 
-// The kinds of lines. Only an effect changes anything outside the store.
+// The kinds of entry. Only an effect stands for a change outside the store.
 const (
 	Effect      Kind = "effect"      // one step of a Todo was performed
-	FenceLost   Kind = "fence_lost"  // the agent stopped: its lease is not in force any more
-	TakenFirst  Kind = "taken_first" // another agent was faster
-	Unreachable Kind = "unreachable" // the store could not be asked
+	FenceLost   Kind = "fence_lost"  // the agent stopped, because it lost its lease
+	TakenFirst  Kind = "taken_first" // another agent claimed the Todo first
+	Unreachable Kind = "unreachable" // the store was unreachable
 	Operation   Kind = "operation"   // a command was acknowledged
-	Replayed    Kind = "replayed"    // and asked for again, with the same receipt
+	Replayed    Kind = "replayed"    // a command was sent again, and got the same receipt
 )
 
-// Entry is one line: ids, counters, digests and a time, never a Todo's words.
+// Entry is one line of the ledger. It contains ids, counters, digests and a time, but never Todo text.
 type Entry struct {
 	Kind       Kind      `json:"kind"`
 	Agent      string    `json:"agent"`
@@ -41,10 +41,10 @@ type Entry struct {
 	At         time.Time `json:"at"`
 }
 
-// Ledger is the file in which both agents note what they do, each line in one write.
+// Ledger is the file in which both agents log what they do. Each line is appended in a single write.
 type Ledger struct{ Path string }
 
-// Append adds a line behind those of everybody else.
+// Append adds an entry to the end of the ledger.
 func (l Ledger) Append(e Entry) error {
 	text, err := json.Marshal(e)
 	if err != nil {
@@ -78,7 +78,7 @@ func (l Ledger) Entries() ([]Entry, error) {
 	return all, nil
 }
 
-// countPerformedSteps is how many steps of a Todo were performed, by whomever.
+// countPerformedSteps returns how many steps of a Todo have been performed, by any agent.
 func (l Ledger) countPerformedSteps(todo string) (int, error) {
 	all, err := l.Entries()
 	n := 0
@@ -94,7 +94,7 @@ func (l Ledger) countPerformedSteps(todo string) (int, error) {
 // id and a line feed, so that a copied root does not mark another Goal.
 const MarkName = ".loopx-migrate-disposable"
 
-// ErrNotDisposable refuses a Goal without its mark.
+// ErrNotDisposable reports a Goal that is not marked disposable.
 var ErrNotDisposable = errors.New("the goal is not marked disposable")
 
 // Mark marks a Goal disposable.

@@ -17,11 +17,11 @@ import (
 
 var _ authority.Auditor = (*Archive)(nil)
 
-// Archive is an archive that is open for reading. Its methods may be called at the
-// same time; each audit reads and proves the whole file, as it then is.
+// Archive is an archive that is open for reading. It is safe for concurrent use. Each audit reads and
+// verifies the whole file again.
 type Archive struct {
-	// Tenant is whose history it is, where it came from NoKV. Without it the provider revisions of such
-	// an archive are not checked, and the lineage says so.
+	// Tenant is the Goal's tenant, for an archive that was exported from NoKV. Without it the provider
+	// revisions of such an archive are not checked, and the lineage has a finding that says so.
 	Tenant string
 
 	content io.ReaderAt
@@ -29,12 +29,12 @@ type Archive struct {
 	header  Header
 }
 
-// OpenArchive opens the archive at path and proves its first line. Its refusals are
-// *LineError around *authority.Error: ClassMissing when nothing is there,
-// ClassUnavailable when it cannot be read or is not a regular file, ClassFailed when it
-// is no archive; ReasonFormatUnsupported for a kind of store this tool does not know.
+// OpenArchive opens the archive at path and verifies its header. Its errors are a *LineError that wraps an
+// *authority.Error: ClassMissing if the file does not exist, ClassUnavailable if it cannot be read or is
+// not a regular file, and ClassFailed if it is not an archive. The reason is ReasonFormatUnsupported for an
+// unknown kind of store.
 func OpenArchive(path string) (*Archive, error) {
-	// Opening a pipe would wait for a writer.
+	// Check the file type first, because opening a named pipe would block.
 	info, err := os.Stat(path)
 	if err == nil && !info.Mode().IsRegular() {
 		err = &fs.PathError{Op: "open", Path: path, Err: errors.New("not a regular file")}
@@ -53,7 +53,7 @@ func OpenArchive(path string) (*Archive, error) {
 	return a, nil
 }
 
-// verifyHeader proves the first line.
+// verifyHeader reads and verifies the first line.
 func (a *Archive) verifyHeader() error {
 	w := &verifier{verb: "open", lines: a.newLineReader()}
 	w.next = w.lines.parseNext
@@ -62,8 +62,8 @@ func (a *Archive) verifyHeader() error {
 	return err
 }
 
-// ProveArchive proves the archive at path from its first byte to its last and returns its
-// seal. Its refusals are those of OpenArchive and Audit.
+// ProveArchive verifies the whole archive at path and returns its seal. Its errors are those of OpenArchive
+// and Audit.
 func ProveArchive(ctx context.Context, path string) (Seal, error) {
 	archive, err := OpenArchive(path)
 	if err != nil {
@@ -73,28 +73,29 @@ func ProveArchive(ctx context.Context, path string) (Seal, error) {
 	return seal, errors.Join(err, archive.Close())
 }
 
-// Header is the first line, which OpenArchive proved in itself; that the rows reach
-// what it promises, only an audit shows.
+// Header returns the archive's first line. OpenArchive verified only that line; an audit verifies that the
+// rows match it.
 func (a *Archive) Header() Header { return a.header }
 
 // Close releases the file.
 func (a *Archive) Close() error { return a.closer.Close() }
 
-// Prove audits the whole archive and returns its seal.
+// Prove verifies the whole archive and returns its seal.
 func (a *Archive) Prove(ctx context.Context) (Seal, error) { return a.audit(ctx, nil, nil) }
 
-// Audit proves every line: JSON, digests, the chain, exact members, LoopX's own
-// spelling; cursors without gaps, operation ids without repetition, every delta
-// replayed to the state the row claims, provider revisions recomputed where the kind
-// of store determines them; the seal, and nothing behind it.
+// Audit verifies the whole archive:
+//   - each line's JSON, digest, link to the previous line, keys and exact encoding;
+//   - that cursors have no gaps and no operation id is repeated;
+//   - that each delta leads to the state that its row claims;
+//   - the provider revisions, where the kind of store determines them;
+//   - the seal, and that nothing follows it.
 //
-// A bookmark spares no work, since states can only be reached by replay from the
-// beginning; it says which row must stand where, and rows up to it are not shown to
-// visit. It may come from an audit of the store the archive was written from, or of
-// another archive of that store: the row's revision, state and the logical digest up
-// to it must be the same, or the refusal is ReasonRewritten.
+// A bookmark in from saves no work, because states can only be rebuilt from the beginning. Rows up to it
+// are not passed to visit. It may come from an audit of the exported store, or of another archive of that
+// store. The row at its cursor must have the same revision, state and logical digest, or the error is
+// ReasonRewritten.
 //
-// The lineage has the identity of the store the history was read from.
+// The lineage has the identity of the exported store.
 func (a *Archive) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	seal, err := a.audit(ctx, from, visit)
 	return seal.Lineage, err
@@ -115,16 +116,16 @@ func (a *Archive) newLineReader() *lineReader {
 	return &lineReader{in: bufio.NewReaderSize(io.NewSectionReader(a.content, 0, math.MaxInt64), 64<<10)}
 }
 
-// lineReader cuts the file into lines and holds one at a time.
+// lineReader splits the file into lines, and keeps only one in memory.
 type lineReader struct {
 	in     *bufio.Reader
 	line   []byte
-	number int   // of the line read last
+	number int   // the number of the line that was read last
 	bytes  int64 // read so far
 }
 
-// next returns the next line without its line feed, valid until the next call, and
-// io.EOF after the last. A defect is one of the line that number counts.
+// next returns the next line without its line feed, or io.EOF after the last one. The slice is valid until
+// the next call. A format error refers to line r.number.
 func (r *lineReader) next() ([]byte, error) {
 	r.line = r.line[:0]
 	r.number++

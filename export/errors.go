@@ -9,24 +9,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// KindArchive stands in refusals for the kind of store: what is refused is the
-// archive, whatever kind of store it was written from.
+// KindArchive is the kind of store in this package's errors, whichever kind the archive was exported from.
 const KindArchive authority.Kind = "archive"
 
 // FormatArchive is loopx_authority_archive_v0.
 const FormatArchive authority.Format = "archive-v0"
 
-// ReasonExists: the place of a new archive is taken. The error is fs.ErrExist too.
+// ReasonExists means that a file already exists at the path of a new archive. The error also matches
+// fs.ErrExist.
 const ReasonExists authority.Reason = "archive_exists"
 
-// LineError is a refusal of an archive, or of a history that no archive can hold. The
-// *authority.Error inside names cursor, operation and field as far as known.
+// LineError reports an invalid archive, or a history that cannot be archived. Its *authority.Error names
+// the cursor, operation and field, as far as they are known.
 type LineError struct {
-	Line    int // counted from 1; 0 when the file as a whole is meant
+	Line    int // counted from 1; 0 if the error concerns the whole file
 	Refusal *authority.Error
 }
 
-// Error is the refusal with the line in front.
+// Error returns the message, prefixed with the line number.
 func (e *LineError) Error() string {
 	if e.Line == 0 {
 		return e.Refusal.Error()
@@ -37,14 +37,13 @@ func (e *LineError) Error() string {
 // Unwrap returns the *authority.Error.
 func (e *LineError) Unwrap() error { return e.Refusal }
 
-// formatError is a refusal under construction: the place is filled in by the walk or the
-// transcript that meets it.
+// formatError is an error that does not have its location yet. The verifier or the archiveWriter adds that.
 type formatError authority.Error
 
-// Error is that of the error under construction.
+// Error returns the message without a location.
 func (d *formatError) Error() string { return (*authority.Error)(d).Error() }
 
-// formatViolation is what a line that breaks the rules of the format comes to.
+// formatViolation returns the error for a line that violates the archive format.
 func formatViolation(field, detail string) *formatError {
 	return &formatError{Class: authority.ClassFailed, Reason: authority.ReasonProtocolViolation, Field: field, Detail: detail}
 }
@@ -54,7 +53,8 @@ func (d *formatError) withCause(err error) *formatError {
 	return d
 }
 
-// jsonViolation says what an error of the canonical package means for a field, empty for a whole line.
+// jsonViolation converts an error of package canonical to a formatError. field is empty if the error
+// concerns the whole line.
 func jsonViolation(field string, err error) *formatError {
 	var depth *canonical.DepthError
 	var delta *canonical.DeltaError
@@ -76,7 +76,7 @@ func (d *formatError) toLineError(verb, goal string, line int, cursor authority.
 	return &LineError{Line: line, Refusal: &refusal}
 }
 
-// wrapReadError is an archive whose file gives no answer.
+// wrapReadError returns the error for an archive file that is missing or cannot be read.
 func wrapReadError(verb, goal string, err error) error {
 	refusal := &authority.Error{
 		Verb: verb, Kind: KindArchive, Goal: goal, Class: authority.ClassUnavailable,

@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// line is a line of an archive whose digest is right. Its values are canonical and
-// belong to the line. The readers of members note the first fault and go on.
+// line is a parsed line of an archive whose digest has been verified. It owns its values, which are in
+// canonical form. Its field accessors record the first error in firstErr instead of returning it.
 type line struct {
 	source   []byte // without the line feed
 	keys     []string
@@ -18,8 +18,8 @@ type line struct {
 	firstErr error
 }
 
-// parseLine reads one line and proves its digest, which covers the values whatever
-// their spelling.
+// parseLine parses one line and verifies its digest. The digest covers the canonical values, so it does not
+// depend on how they are encoded.
 func parseLine(source []byte) (*line, error) {
 	text, err := canonical.Append(make([]byte, 0, len(source)), source)
 	if err != nil {
@@ -44,7 +44,7 @@ func parseLine(source []byte) (*line, error) {
 	return l, l.firstErr
 }
 
-// value is a member's canonical text, nil when there is none.
+// value returns a field's canonical JSON, or nil if the field is missing.
 func (l *line) value(key string) []byte {
 	for i := range l.keys {
 		if l.keys[i] == key {
@@ -54,7 +54,7 @@ func (l *line) value(key string) []byte {
 	return nil
 }
 
-// checkKindAndKeys refuses another kind of line, and a missing or unknown member.
+// checkKindAndKeys returns an error if the line is of another kind, or has a missing or unknown key.
 func (l *line) checkKindAndKeys(kind string) error {
 	if l.stringField("kind") != kind {
 		return formatViolation("kind", "the line is no "+kind)
@@ -89,7 +89,7 @@ func (l *line) stringField(key string) string {
 	return text
 }
 
-// idField is a non-empty string without blanks around it.
+// idField returns a field that must be a non-empty string without surrounding whitespace.
 func (l *line) idField(key string) string {
 	text := l.stringField(key)
 	if !canonical.ValidID(text) {
@@ -129,8 +129,8 @@ func (l *line) objectListField(key string) authority.Canonical {
 	return list
 }
 
-// checkEncoding refuses a line that has the right values in another spelling than LoopX's,
-// which is given with its line feed.
+// checkEncoding returns an error unless the line is byte for byte as LoopX would encode it. want is that
+// encoding, including its line feed.
 func (l *line) checkEncoding(want []byte) error {
 	want = want[:len(want)-1]
 	if bytes.Equal(l.source, want) {
@@ -143,7 +143,7 @@ func (l *line) checkEncoding(want []byte) error {
 	return formatViolation("", fmt.Sprintf("spelled otherwise than LoopX spells it, from byte %d on", same))
 }
 
-// stateBelongsToGoal reports whether a state names the Goal. LoopX takes no other into an archive.
+// stateBelongsToGoal reports whether a state has the given goal_id. LoopX archives no other states.
 func stateBelongsToGoal(projection authority.Canonical, goal string) bool {
 	return bytes.Equal(canonical.Member(projection, "goal_id"), canonical.AppendString(nil, goal))
 }

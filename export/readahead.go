@@ -2,11 +2,11 @@ package export
 
 import "slices"
 
-// parsedLine is a line as it was read and parsed, and where the reader stood after it.
+// parsedLine is the result of reading and parsing one line, with the reader's position after it.
 type parsedLine struct {
 	line     *line
-	readErr  error // of reading it; io.EOF after the last one
-	parseErr error // of parsing it
+	readErr  error // io.EOF after the last line
+	parseErr error
 	number   int
 	bytes    int64
 }
@@ -20,8 +20,8 @@ func (r *lineReader) parseNext() parsedLine {
 	return p
 }
 
-// readAhead parses lines on a second core, which is a third of an audit's work. It holds at most
-// two batches. After stop the file is no longer read.
+// readAhead parses lines in another goroutine, because parsing is a third of an audit's work. It keeps at
+// most two batches in memory. After stop returns, the file is no longer read.
 func (r *lineReader) readAhead() (next func() parsedLine, stop func()) {
 	const batchBytes = 256 << 10
 	batches, stopped := make(chan []parsedLine), make(chan struct{})

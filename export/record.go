@@ -9,37 +9,37 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// FindingRevisions: the provider revisions of the archive were not checked.
+// FindingRevisions is the code of the finding that an archive's provider revisions were not checked.
 const FindingRevisions = "revisions_not_checked"
 
 const (
 	archiveSchema = "loopx_authority_archive_v0"
-	// maxLine is the longest line LoopX takes, in bytes. Its reader counts without the
-	// line feed, its writer with it.
+	// maxLine is the longest line that LoopX accepts, in bytes. LoopX's writer counts the line feed; its
+	// reader does not.
 	maxLine = 64 << 20
 )
 
-// Header says whose history an archive holds and how far.
+// Header identifies the Goal and store of an archive, and the end of its history.
 type Header struct {
 	Goal       string
-	Kind       authority.Kind     // of the store the history was read from
+	Kind       authority.Kind     // of the exported store
 	Identity   authority.Identity // of that store
 	Cursor     authority.Cursor   // of the last transaction, at least 1
 	Revision   authority.Revision // of the last transaction
 	Projection authority.Digest   // of the last state
 }
 
-// Seal is what the last line of a proved archive stands for.
+// Seal describes an archive that was verified up to its last line, the seal.
 type Seal struct {
 	Header
-	// SHA256 is the digest of the seal and thereby of every line before it; LoopX
-	// calls it archive_sha256.
+	// SHA256 is the digest of the seal line, which covers all earlier lines. LoopX calls it
+	// archive_sha256.
 	SHA256 authority.Digest
-	// Lineage is what was proved on the way to the seal.
+	// Lineage summarizes the verified history.
 	Lineage authority.Lineage
 }
 
-// keysByLineKind are the keys of each kind of line, in the order LoopX writes them, without
+// keysByLineKind lists the keys of each kind of line in the order in which LoopX writes them. It omits
 // sha256, which is always last.
 var keysByLineKind = map[string][]string{
 	"header": {"kind", "schema_version", "goal_id", "source_provider", "store_identity", "cursor", "provider_revision", "projection_sha256"},
@@ -49,8 +49,7 @@ var keysByLineKind = map[string][]string{
 	"seal": {"kind", "cursor", "projection_sha256", "previous_sha256"},
 }
 
-// A record is one line about to be written. Its members are given in LoopX's order,
-// each as JSON text; the text is built on the way.
+// lineEncoder builds the text of one archive line. Fields must be added in LoopX's order.
 type lineEncoder struct{ text []byte }
 
 func (r *lineEncoder) begin(kind string) {
@@ -73,18 +72,18 @@ func (r *lineEncoder) end(digest authority.Digest) {
 	r.text = append(r.text, '}', '\n')
 }
 
-// lineHasher computes the digest of a line: SHA-256 of its members in canonical order.
-// They must be given in that order.
+// lineHasher computes the digest of a line: the SHA-256 of its fields in canonical order. Fields must be
+// added in that order.
 type lineHasher struct {
 	sum        hash.Hash
 	hasMembers bool
-	// buffer spares an allocation for each member.
+	// buffer avoids an allocation for each field.
 	buffer [128]byte
 }
 
 func newLineHasher() *lineHasher { return &lineHasher{sum: sha256.New()} }
 
-// beginMember begins a member in the buffer.
+// beginMember returns the JSON text that precedes a field's value, built in s.buffer.
 func (s *lineHasher) beginMember(key string) []byte {
 	opening := byte('{')
 	if s.hasMembers {
@@ -135,7 +134,8 @@ func (r *lineEncoder) encodeHeader(h Header) authority.Digest {
 	return digest
 }
 
-// encodeTransaction writes one row, whose projection it takes as the delta from the row before.
+// encodeTransaction encodes one row and returns the line's digest. The row's state is written as the delta
+// from the previous state.
 func (r *lineEncoder) encodeTransaction(row authority.Row, delta canonical.Delta, previous authority.Digest) authority.Digest {
 	s := newLineHasher()
 	s.addString("cursor", row.Cursor.String())
@@ -177,11 +177,10 @@ func (r *lineEncoder) encodeSeal(h Header, previous authority.Digest) authority.
 	return digest
 }
 
-// revisionProblem says why a row cannot have the revision it claims, "" when it can.
-// Which part of a revision is determined depends on the kind of store: a file store's
-// is a digest of the row and of the revision before, and NoKV's of the tenant too, whom a
-// header does not name; SQLite's counts, and PostgreSQL's
-// counts in a column of its own that a rotation of the identity leaves alone.
+// revisionProblem explains why a row's provider revision is invalid, or returns "". What can be checked
+// depends on the kind of store. A journal's revision is a digest of the row and the previous revision.
+// NoKV's also covers the tenant, which the header does not name. SQLite's contains the cursor. PostgreSQL's
+// contains a separate counter, which does not change when the store identity is rotated.
 func revisionProblem(h Header, tenant string, previous authority.Revision, t authority.Transaction) string {
 	switch h.Kind {
 	case authority.KindFile, authority.KindNoKV:
@@ -205,9 +204,9 @@ func revisionProblem(h Header, tenant string, previous authority.Revision, t aut
 	return ""
 }
 
-// digestRevision is KIND:CURSOR: and the first 24 digits of SHA-256 over the canonical
-// {goal_id, previous_provider_revision, store_identity, transaction}, to which NoKV adds
-// provider, storage_generation and tenant_id.
+// digestRevision computes a revision of a journal or of NoKV: "KIND:CURSOR:" and the first 24 digits of the
+// SHA-256 of the canonical {goal_id, previous_provider_revision, store_identity, transaction}. NoKV adds
+// provider, storage_generation and tenant_id to that object.
 func digestRevision(h Header, tenant string, previous authority.Revision, t authority.Transaction) authority.Revision {
 	before := []byte("null")
 	if previous != "" {

@@ -12,28 +12,28 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// archivedKinds are the stores that LoopX archives.
+// archivedKinds are the kinds of store that LoopX can archive.
 var archivedKinds = []authority.Kind{authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL, authority.KindNoKV}
 
 type verifier struct {
 	verb  string
 	lines *lineReader
 	next  func() parsedLine
-	last  parsedLine // what next returned
-	// tenant is whose history it is in NoKV, empty where nobody said.
+	last  parsedLine // the last result of next
+	// tenant is the Goal's tenant in NoKV; empty if it was not given.
 	tenant string
 	from   *authority.Bookmark
-	// opened is the header the file had when it was opened, nil while it is opened.
+	// opened is the header that OpenArchive read; nil during OpenArchive itself.
 	opened *Header
 
 	header     Header
-	digest     authority.Digest // of the line before
+	digest     authority.Digest // of the previous line
 	sealed     bool
-	row        authority.Row // newest; of its slices only Projection stays valid
-	spare      []byte        // the projection before it
+	row        authority.Row // the newest row; of its slices, only Projection stays valid
+	spare      []byte        // the previous row's projection, reused as a buffer
 	operations map[operationKey]struct{}
 	trail      authority.Trail
-	reencoded  lineEncoder // the line as LoopX writes it
+	reencoded  lineEncoder // the current line as LoopX would write it
 }
 
 func newVerifier(a *Archive, from *authority.Bookmark, visit func(authority.Row) error) (w *verifier, err error) {
@@ -84,13 +84,13 @@ func isFormatError(err error) bool {
 	return errors.As(err, &d)
 }
 
-// rowLocation is what is known of the row at fault before it is taken.
+// rowLocation identifies the row that an error concerns, as far as it is known.
 type rowLocation struct {
 	cursor    authority.Cursor
 	operation string
 }
 
-// wrapError places a defect; any other error is one of reading.
+// wrapError adds the location to a formatError. It treats any other error as a read error.
 func (w *verifier) wrapError(err error, at rowLocation) error {
 	d, is := errors.AsType[*formatError](err)
 	if !is {
@@ -158,7 +158,7 @@ func (w *verifier) readHeader(l *line) error {
 func (w *verifier) verifyNextLine() error {
 	at := rowLocation{}
 	if w.row.Cursor < w.header.Cursor {
-		at.cursor = w.row.Cursor + 1 // which must stand here, whatever the line says
+		at.cursor = w.row.Cursor + 1 // the expected cursor, whatever the line says
 	}
 	l, err := w.nextLine()
 	if err != nil {
@@ -215,7 +215,7 @@ func (w *verifier) verifyTransaction(l *line, at *rowLocation) error {
 	return w.visitRow(row)
 }
 
-// readRow reads the members of a transaction and what needs no replay.
+// readRow reads the fields of a transaction, and makes the checks that do not need its state.
 func (w *verifier) readRow(l *line) (row authority.Row, err error) {
 	if err := l.checkKindAndKeys("transaction"); err != nil {
 		return row, err
@@ -241,7 +241,8 @@ func (w *verifier) readRow(l *line) (row authority.Row, err error) {
 	return row, nil
 }
 
-// operationKey stands for an operation id, which in an untrusted archive may be as long as a line.
+// operationKey is a fixed-size hash of an operation id. In an untrusted archive, the id itself may be as
+// long as a line.
 type operationKey [16]byte
 
 func operationKeyOf(operationID string) operationKey {
@@ -249,8 +250,8 @@ func operationKeyOf(operationID string) operationKey {
 	return operationKey(sum[:16])
 }
 
-// visitRow shows the row. The remembered one, and by the logical digest all before it, must be what
-// they were.
+// visitRow records a verified row and passes it to the visitor. At the bookmark's cursor, it checks that
+// this row and the logical digest of all rows up to it match the bookmark.
 func (w *verifier) visitRow(row authority.Row) error {
 	w.operations[operationKeyOf(row.OperationID)] = struct{}{}
 	w.row = row

@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// Source is what an archive is written from: every store of this tool is one.
+// Source is a store whose history can be archived. Every store in this module implements it.
 type Source interface {
 	authority.Auditor
 	Kind() authority.Kind
@@ -23,19 +23,19 @@ type Source interface {
 	Load(ctx context.Context) (authority.Head, error)
 }
 
-// WriteArchive writes the source's history, up to the head it has when called, to a
-// new file at path (mode 0600, in a folder that exists) and returns its seal. The
-// bytes are those that LoopX's authority-archive export writes. Memory holds two
-// states, a few lines and, while it is read back, a digest of each operation id.
+// WriteArchive writes the source's history, up to its head at the time of the call, to a new file at path
+// and returns its seal. The file has mode 0600, and its folder must exist. The bytes are the same as those
+// of LoopX's authority-archive export. Memory use is two states, a few lines and, during the read-back, a
+// digest of each operation id.
 //
-// The source is audited on the way, commits behind the head it had are left out, and
-// the file appears under its name only when it was read back and proved; it is then
-// durable. A file that is there already is never touched: ReasonExists, fs.ErrExist.
-// Something that no archive can hold, such as a state that does not name the Goal or a
-// line over 64 MiB, is refused with its cursor. Refusals of the source come as they are.
-// After an error the file is not there, except after atomicfile.ErrUnsettled, when it
-// is there and whole but may not survive a power loss. A killed process can leave a
-// file PATH.partial.tmp-PID-UUID behind.
+// The source is audited while it is written. The file appears under its name only after it has been read
+// back and verified, and is then durable. An existing file is never changed; the error is ReasonExists and
+// matches fs.ErrExist. A commit that cannot be archived, such as a state of another Goal or a line over 64
+// MiB, is refused with its cursor. Errors of the source are returned unchanged.
+//
+// After an error the file does not exist. The exception is atomicfile.ErrUnsettled: the file is then
+// complete, but may not survive a power loss. A killed process can leave a file PATH.partial.tmp-PID-UUID
+// behind.
 func WriteArchive(ctx context.Context, path string, source Source) (Seal, error) {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		if err == nil {
@@ -60,7 +60,8 @@ func WriteArchive(ctx context.Context, path string, source Source) (Seal, error)
 	return seal, nil
 }
 
-// writeAndVerifyTemp writes the archive to a temporary file beside path and reads it back. There is none after an error.
+// writeAndVerifyTemp writes the archive to a temporary file next to path, and verifies it by reading it
+// back. It leaves no file after an error.
 func writeAndVerifyTemp(ctx context.Context, path string, source Source, header Header) (staged string, seal Seal, err error) {
 	t := &archiveWriter{header: header, projection: authority.Canonical("{}")}
 	if staged, err = atomicfile.Stage(path+".partial", 0o600, func(out io.Writer) error { return t.write(ctx, out, source) }); err != nil {
@@ -75,7 +76,7 @@ func writeAndVerifyTemp(ctx context.Context, path string, source Source, header 
 	return staged, seal, nil
 }
 
-// headerFromSource pins the head.
+// headerFromSource builds the header from the source's current head, which fixes where the archive ends.
 func headerFromSource(ctx context.Context, source Source) (Header, error) {
 	head, err := source.Load(ctx)
 	if err != nil {
@@ -88,7 +89,7 @@ func headerFromSource(ctx context.Context, source Source) (Header, error) {
 	}, err
 }
 
-// removeTemp removes what was staged; a move that succeeded left nothing.
+// removeTemp removes the temporary file, unless it has already been moved.
 func removeTemp(staged string) error {
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -96,8 +97,8 @@ func removeTemp(staged string) error {
 	return faultio.Remove(staged)
 }
 
-// wrapWriteError is the refusal for an archive that could not be written. Refusals of the
-// source and of a record keep their own words.
+// wrapWriteError returns the error for an archive that could not be written. An *authority.Error, from the
+// source or about a row, is returned unchanged.
 func wrapWriteError(source Source, err error) error {
 	var refusal *authority.Error
 	if errors.As(err, &refusal) {
@@ -120,7 +121,7 @@ type archiveWriter struct {
 	header     Header
 	out        io.Writer
 	lines      int
-	digest     authority.Digest // of the line before
+	digest     authority.Digest // of the previous line
 	cursor     authority.Cursor
 	revision   authority.Revision
 	state      authority.Digest

@@ -19,20 +19,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// Remark is something found around a Goal that stands against a migration.
+// Remark is a condition in LoopX's other files for a Goal that blocks a migration. It becomes a hold.
 type Remark struct {
 	Code   string
 	Record string
 	Detail string
-	// Acceptable is set where an operator may accept the remark and migrate anyway.
+	// Acceptable is set if an operator may accept the remark and migrate anyway.
 	Acceptable bool
-	// Local names paths of this host. It is shown on the terminal and never stored.
+	// Local contains paths of this host. It is shown on the terminal and never stored.
 	Local string
 }
 
-// Around looks for what else is going on with a Goal: shadow capture that was not
-// drained, unfinished migrations of LoopX's own, a second home of its state. The
-// registration may be empty when no registry is given.
+// Around checks LoopX's other files for conditions that block a Goal's migration, such as undrained shadow
+// capture, an unfinished migration by LoopX itself, or a second state file. registered may be empty if no
+// registry was given.
 func Around(place authority.Place, registered Registration) ([]Remark, error) {
 	var remarks []Remark
 	for _, look := range []func(authority.Place) ([]Remark, error){checkShadowOutbox, checkShadowManagement, checkColdImports, checkProviderMigrations} {
@@ -55,12 +55,12 @@ func Around(place authority.Place, registered Registration) ([]Remark, error) {
 	return append(remarks, second...), err
 }
 
-// sharedID: fence and store belong to a runtime root and an id, so a migration of one project's
-// files would take over every other project that uses the same id.
+// checkSharedGoalID reports another project that uses the same Goal id. A fence and a store belong to a
+// runtime root and an id, so migrating one project's files would take over the other project too.
 func checkSharedGoalID(place authority.Place, registered Registration) []Remark {
 	machine, err := OpenRegistry(filepath.Join(place.Root(), globalRegistry))
 	if err != nil {
-		return nil // LoopX works without it
+		return nil // LoopX works without the machine's registry
 	}
 	for _, entry := range machine.entries[place.GoalID()] {
 		other, err := machine.locate(entry)
@@ -74,15 +74,16 @@ func checkSharedGoalID(place authority.Place, registered Registration) []Remark 
 	return nil
 }
 
-// displayOnly: a state file with watermarks was rendered from a store. Without a fence, the
-// project was cloned or the runtime root was restored from an older backup.
+// checkStateFileWatermarks reports a state file with watermarks, which means that it was rendered from a
+// store. Without a writer fence, the project was cloned or the runtime root was restored from an older
+// backup.
 func checkStateFileWatermarks(registered Registration) []Remark {
 	state, err := legacy.ReadState(registered.StateFile)
 	if err != nil {
 		return nil // reported when the files are loaded
 	}
 	if !bytes.Contains(state, []byte(" provider_revision=")) {
-		return nil // spares parsing a file that has no watermark
+		return nil // avoid parsing a file that has no watermark
 	}
 	marks, err := legacy.Watermarks(state)
 	if err != nil || len(marks) == 0 {
@@ -93,7 +94,8 @@ func checkStateFileWatermarks(registered Registration) []Remark {
 			"importing it starts a second authority without that history. If another machine has that store, run join instead; accept only if it is gone"}}
 }
 
-// shadowOutbox: captured writes that were not drained build a second lineage.
+// checkShadowOutbox reports writes that LoopX's shadow capture has recorded but not drained. They would
+// build a second history.
 func checkShadowOutbox(place authority.Place) ([]Remark, error) {
 	var remarks []Remark
 	for _, partition := range []string{"todos", "leases"} {
@@ -125,9 +127,10 @@ func checkShadowManagement(place authority.Place) ([]Remark, error) {
 	}
 }
 
-// checkActiveShadow tells a running capture from a promoted one: LoopX leaves the status at "active" for good.
-// Its promotion engages the writer fence and then makes the store's first commit, so a fence without a
-// store is an interrupted promotion. A selected store without a commit is refused when it is read.
+// checkActiveShadow reports a shadow capture that is still running or whose promotion was interrupted. The
+// status alone does not tell, because LoopX leaves it at "active" after a promotion. That promotion engages
+// the writer fence and then makes the store's first commit, so a fence without a store means that it was
+// interrupted. A selected store without a commit is refused later, when it is read.
 func checkActiveShadow(place authority.Place) ([]Remark, error) {
 	remark := Remark{Code: "shadow_capture_active", Record: "state.json", Detail: "LoopX's shadow capture of this goal is active"}
 	if ReadWriterFence(place).State != WriterFenceEngaged {
@@ -140,8 +143,9 @@ func checkActiveShadow(place authority.Place) ([]Remark, error) {
 	return []Remark{remark}, nil
 }
 
-// coldImports: LoopX fences the files for an import, fills the store, and then puts a marker beside
-// the plan. A plan that was prepared and never applied has no fence, and holds nothing up.
+// checkColdImports reports an unfinished import by LoopX itself. LoopX fences the Markdown files, fills the
+// store, and then writes a completion marker next to the plan. A plan that was prepared but never applied
+// has no fence, and blocks nothing.
 func checkColdImports(place authority.Place) ([]Remark, error) {
 	writers := ReadWriterFence(place)
 	operation, imported := strings.CutPrefix(writers.ID, "cold-import:")
@@ -179,8 +183,9 @@ func checkProviderMigrations(place authority.Place) ([]Remark, error) {
 	return remarks, nil
 }
 
-// secondHome: newer LoopX keeps state under .loopx/goals, older under .codex/goals.
-// Only the registry's file counts; another copy is a trap.
+// checkSecondStateFile reports a state file that the registry does not name. Newer LoopX releases keep it
+// under .loopx/goals and older ones under .codex/goals, and an operator could mistake the unused copy for
+// the real one.
 func checkSecondStateFile(place authority.Place, registered Registration) ([]Remark, error) {
 	if registered.Project == "" || registered.StateFile == "" {
 		return nil, nil
@@ -204,8 +209,8 @@ func checkSecondStateFile(place authority.Place, registered Registration) ([]Rem
 	return remarks, nil
 }
 
-// readJSONObject reads a JSON object. One that is there and cannot be understood is an
-// error: it may say that something is going on.
+// readJSONObject reads a JSON object and reports whether the file exists. A file that cannot be parsed is
+// an error, because it may describe an operation in progress.
 func readJSONObject(path string) (map[string]any, bool, error) {
 	text, err := system.ReadAtMost(path, system.MaxRecord)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {

@@ -1,12 +1,11 @@
-// Package fence decides and enforces who may write to a Goal: the source, nobody,
-// or the target.
+// Package fence determines which store of a Goal takes writes, and stops writers during a migration. It
+// reads and writes LoopX's selector and writer fence, takes LoopX's locks, and reads its registry.
 //
-// Two documents of LoopX say who the authority is: the legacy writer fence and the
-// provider selector. [Observe] reads them and [Observation.Authority] applies one
-// table to what it saw; nothing else in this module decides that question.
+// Two of LoopX's files determine the authority: the writer fence and the selector. [Observe] reads them,
+// and [Observation.Authority] applies one decision table to the result. No other code in this module
+// decides that question.
 //
-// A frozen selector is the fence of a file journal: a document of this tool's own
-// schema at the selector's place. LoopX cannot take it for a selection and refuses
-// reads and writes alike (local_authority_selector_invalid), and never falls back.
-// [Suspend] makes LoopX wait for the next selector instead.
+// A JSON journal is fenced by a frozen selector: a selector file with this program's own schema. LoopX
+// cannot parse it as a selection, so it refuses both reads and writes (local_authority_selector_invalid)
+// and does not fall back to another store. [Suspend] makes LoopX wait for the next selector instead.
 package fence

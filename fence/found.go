@@ -14,18 +14,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Surroundings are what LoopX looks at when nobody says where its Goals are.
+// Surroundings are the parts of the environment from which LoopX derives its default registry and runtime
+// root.
 type Surroundings struct {
 	Registry string // $LOOPX_REGISTRY
-	Folder   string // where the command runs
-	Home     string // of the user, empty when there is none
+	Folder   string // the working directory
+	Home     string // the user's home directory; empty if there is none
 }
 
-// globalRegistry is the copy of all registries of a machine, in its runtime root.
+// globalRegistry is the file name of the machine's registry, which is in the runtime root and repeats the
+// entries of all project registries.
 const globalRegistry = "registry.global.json"
 
-// DefaultRegistry is the registry that LoopX 2.1.1 would take: $LOOPX_REGISTRY, the project's own in
-// the folder where the command runs, or the machine's. It is empty when there is none.
+// DefaultRegistry returns the registry that LoopX 2.1.1 would use: $LOOPX_REGISTRY, or else that of the
+// project in the working directory, or else the machine's. It returns "" if there is none.
 func DefaultRegistry(s Surroundings) (string, error) {
 	if s.Registry != "" {
 		return pathname.Resolve(s.Registry, s.Folder), nil
@@ -40,9 +42,9 @@ func DefaultRegistry(s Surroundings) (string, error) {
 	return filepath.Join(root, globalRegistry), nil
 }
 
-// DefaultRoot is the runtime root that LoopX takes where no registry names one: ~/.loopx, or
-// ~/.codex/loopx of earlier releases. Where both are in use LoopX takes neither, and so does this.
-// It is empty when there is none.
+// DefaultRoot returns the runtime root that LoopX uses if no registry names one: ~/.loopx, or
+// ~/.codex/loopx of earlier releases. Like LoopX, it refuses to choose if both are in use. It returns "" if
+// there is none.
 func DefaultRoot(s Surroundings) (string, error) {
 	if s.Home == "" {
 		return "", nil
@@ -63,8 +65,8 @@ func DefaultRoot(s Surroundings) (string, error) {
 	return "", nil
 }
 
-// rootInUse reports whether a folder holds state of a machine. A home that is a project as well has
-// a registry and state files of its own there.
+// rootInUse reports whether a folder is used as a runtime root. It ignores project registries and state
+// files, which a home directory that is also a project has in the same folder.
 func rootInUse(root string) bool {
 	for _, name := range []string{globalRegistry, "authority", "authority-transition", "goals/*/task-leases", "goals/*/rollout-event-log.jsonl"} {
 		if found, err := fs.Glob(os.DirFS(root), name); err == nil && len(found) > 0 {
@@ -74,11 +76,11 @@ func rootInUse(root string) bool {
 	return false
 }
 
-// hasOtherState reports whether a folder holds more than LoopX's locks and logs and the names that
-// begin with one of except.
+// hasOtherState reports whether a folder contains anything other than LoopX's locks and logs, and names
+// with a prefix in except.
 func hasOtherState(root string, except ...string) bool {
 	except = append(except, globalRegistry+".", "lark-consumers")
-	entries, _ := os.ReadDir(root) // an unreadable folder is no candidate
+	entries, _ := os.ReadDir(root) // an unreadable folder counts as empty
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return e.Name() != "runtime" && !slices.ContainsFunc(except, func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) })
 	})
@@ -89,8 +91,8 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// GoalsUnder are the ids of the Goals in a runtime root, sorted, as its registry, selectors, fences and
-// folders name them.
+// GoalsUnder returns the sorted ids of the Goals in a runtime root, collected from its registry, selectors,
+// writer fences and Goal folders.
 func GoalsUnder(root string) ([]string, error) {
 	var ids []string
 	if path := filepath.Join(root, globalRegistry); isFile(path) {
@@ -121,8 +123,8 @@ func GoalsUnder(root string) ([]string, error) {
 	return slices.Compact(ids), nil
 }
 
-// readGoalID is the Goal that a selector or a fence names, "" when it cannot be read: the commands
-// on that Goal say so.
+// readGoalID returns the Goal id in a selector or writer fence. It returns "" for an unreadable file;
+// commands on that Goal report the problem.
 func readGoalID(path string) string {
 	var named struct {
 		GoalID string `json:"goal_id"`

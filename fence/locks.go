@@ -13,11 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-// Held is a set of LoopX's locks, to be given back together.
+// Held is a set of LoopX's locks that are released together.
 type Held struct{ locks []*lockfile.Lock }
 
-// Release gives the locks back, the last one taken first. A failure to release is
-// joined, and does not keep the others from being released.
+// Release releases the locks in reverse order. It continues after a failure and returns all errors, joined.
 func (h *Held) Release() error {
 	var errs []error
 	for i := len(h.locks) - 1; i >= 0; i-- {
@@ -51,34 +50,35 @@ func LockTargets(place authority.Place, stateFile string) []string {
 
 // LockRequest says which of LoopX's writers to keep out.
 type LockRequest struct {
-	StateFile string // resolved path of the legacy state file, empty when none is known
+	StateFile string // resolved path of the state file; empty if unknown
 	Wait      time.Duration
-	Operation string // for the holder record of kernel locks
-	// Legacy is set where the legacy files are the authority or are to become it.
+	Operation string // written to the holder record of kernel locks
+	// Legacy is set if the Markdown files are the authority or are about to become it.
 	Legacy *LegacyLocks
 }
 
-// LegacyLocks are the locks beside those of every Goal: the lease folder's also where
-// there is none yet, the registry's, which LoopX never waits for, and the writer fence's.
+// LegacyLocks requests the additional locks for Markdown files: that of the lease folder (even if the
+// folder does not exist yet), that of the registry (which LoopX never waits for), and that of the writer
+// fence.
 type LegacyLocks struct {
-	Registry string // empty when none is known
+	Registry string // the registry's path; empty if unknown
 }
 
-// Lock takes the locks that LoopX's writers take, in their order and in both
-// families: maintenance, Todo writers, state file, lease writers, leases, for legacy
-// files registry and fence, and the document of the file store. Marker first, then kernel, for each that has both.
-// On failure nothing stays held.
+// Lock takes the locks of LoopX's writers in LoopX's order: maintenance, Todo writers, state file, lease
+// writers, leases, then for Markdown files the registry and the writer fence, and last the journal. Where a
+// path has both a marker lock and a kernel lock, the marker is taken first. After a failure no lock is
+// held.
 //
-// LoopX 2.1.1 takes only maintenance and document for a canonical write; the others
-// keep older writers and projections out (docs/formats.md, "Locks").
+// For a write to a store, LoopX 2.1.1 takes only the maintenance and journal locks. The others keep out
+// older writers and updates of the state file (docs/formats.md, "Locks").
 func Lock(ctx context.Context, place authority.Place, request LockRequest) (*Held, error) {
 	for end := time.Now().Add(request.Wait); ; {
 		held, failed, err := lockAll(ctx, lockOrder(place, request), request)
 		if _, busy := errors.AsType[*lockfile.BusyError](err); !busy || !failed.noWait || time.Now().After(end) {
 			return held, err
 		}
-		// The migration of another Goal may have the registry. Waiting without the Goal's locks cannot
-		// deadlock, and keeps none of its writers out.
+		// The migration of another Goal may hold the registry's lock. Wait for it without holding this
+		// Goal's locks, which cannot deadlock and does not block the Goal's writers.
 		failed.noWait = false
 		if held, _, err = lockAll(ctx, []lockStep{failed}, LockRequest{Wait: time.Until(end), Operation: request.Operation}); err != nil {
 			return nil, err
@@ -89,7 +89,7 @@ func Lock(ctx context.Context, place authority.Place, request LockRequest) (*Hel
 	}
 }
 
-// lockAll takes all locks or none. After an error it returns the one that it could not take.
+// lockAll takes all locks or none. With an error, it returns the step that failed.
 func lockAll(ctx context.Context, steps []lockStep, request LockRequest) (*Held, lockStep, error) {
 	held := &Held{}
 	for _, step := range steps {
@@ -102,7 +102,7 @@ func lockAll(ctx context.Context, steps []lockStep, request LockRequest) (*Held,
 
 type lockStep struct {
 	target string
-	kernel bool // also the kernel family
+	kernel bool // take a kernel lock as well as the marker lock
 	noWait bool // never waited for while other locks are held
 }
 

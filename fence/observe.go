@@ -12,23 +12,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
-// Observation is what was seen of a Goal, fresh.
+// Observation is the state of a Goal's writer fence, selector and local stores, as read from disk.
 type Observation struct {
 	WriterFence WriterFence
 	Selector    SelectorView
-	Journal     bool // at LoopX's place
-	Database    bool // at LoopX's place
-	// Selected is the identity of the store that the selector names, as that store
-	// tells it; SelectedErr is why it could not.
+	Journal     bool // a journal exists at the default location
+	Database    bool // a SQLite database exists at the default location
+	// Selected is the identity that the selected store reports for itself. SelectedErr is the error if it
+	// could not be read.
 	Selected    authority.Identity
 	SelectedErr error
 }
 
-// Identities asks the store that a selection names for its identity. A
-// missing store is authority.ErrMissing or ErrUnavailable.
+// Identities returns the identity of the store that a selection names. For a missing store it returns
+// authority.ErrMissing or ErrUnavailable.
 type Identities func(ctx context.Context, selected Selection) (authority.Identity, error)
 
-// Observe reads fence, selector and places. It changes nothing.
+// Observe reads the writer fence and the selector, and checks which local stores exist. It changes nothing.
 func Observe(ctx context.Context, place authority.Place, identities Identities) (Observation, error) {
 	var o Observation
 	var err error
@@ -57,20 +57,20 @@ func pathExists(path string) (bool, error) {
 	return true, nil
 }
 
-// Verdict is who the authority is and which row of the table said so.
+// Verdict says which store is the authority, or why none is.
 type Verdict struct {
-	Row      string // the row of the table that applied
+	Row      string // the row of the decision table that applied
 	Kind     authority.Kind
 	Identity authority.Identity // empty when the row does not name one
 	Blocked  bool
-	Reason   string   // reason code when blocked
-	Detail   string   // one clause for a person
-	Findings []string // codes of what stands there without effect
-	// Migration is the id in a frozen selector.
+	Reason   string   // the reason code, if Blocked
+	Detail   string   // the reason as one clause for people
+	Findings []string // codes of stores or selectors that exist but have no effect
+	// Migration is the migration id in a frozen selector.
 	Migration string
 }
 
-// Authority applies the table of docs/formats.md, "Answers". It is pure.
+// Authority determines the authority by the table in docs/formats.md, "Answers". It does no I/O.
 func (o Observation) Authority() Verdict {
 	switch {
 	case o.WriterFence.State == WriterFenceUnreadable:
@@ -99,8 +99,8 @@ func blockedVerdict(row, reason, detail string) Verdict {
 	return Verdict{Row: row, Blocked: true, Reason: reason, Detail: detail}
 }
 
-// legacy: without a writer fence the files before any store are the authority, and
-// whatever else stands there has no effect yet.
+// markdownVerdict returns the verdict for a Goal without a writer fence. The Markdown files are then the
+// authority, and any store or selector has no effect yet.
 func (o Observation) markdownVerdict() Verdict {
 	v := Verdict{Row: "no fence", Kind: authority.KindLegacy}
 	if o.Journal {
@@ -139,7 +139,7 @@ func (o Observation) selectedStoreVerdict() Verdict {
 	return Verdict{Row: "fence engaged, selector names " + name, Kind: s.Provider, Identity: o.Selected}
 }
 
-// Stores are the kinds of store that stand at LoopX's own places.
+// Stores returns the kinds of store that exist at their default locations.
 func (o Observation) Stores() []authority.Kind {
 	var there []authority.Kind
 	if o.Journal {

@@ -14,49 +14,49 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Prober tries to write to a Goal as a writer would and reports what it was told.
-// A probe that could not be run is an error, which proves nothing.
+// Prober attempts a test write to a Goal and reports whether it was refused. It returns an error if the
+// attempt could not be made, which says nothing about the fence.
 type Prober interface {
 	Probe(ctx context.Context) (manifest.Probe, error)
 }
 
-// CommandProbe runs another process that tries the write. LoopX's own command line
-// is evidence of kind "loopx"; this tool's model of a writer is "model".
+// CommandProbe is a Prober that attempts the write in another process: LoopX itself, or this program's
+// model of a LoopX writer.
 type CommandProbe struct {
-	By      string   // loopx or model
-	Arm     string   // what is probed: the source's or the target's kind
+	By      string   // "loopx" or "model"
+	Arm     string   // the kind of the store that is probed
 	Command []string // program and arguments
 	Clock   func() time.Time
-	// Environment is the process's environment as NAME=VALUE; nil is that of this process.
+	// Environment is the process's environment as NAME=VALUE; nil inherits that of this process.
 	Environment []string
-	// Run runs the command and returns what it printed; nil starts a process.
+	// Run, if set, is called instead of starting a process, and returns the command's output.
 	Run func(ctx context.Context, command []string) ([]byte, error)
-	// Wait is an argument with which the command prints a blank when it has started, and tries when a byte
-	// comes on its standard input. Without that byte it must not write. It is empty for one that cannot wait.
+	// Wait is an argument that makes the command print whitespace once it has started, and then wait for a
+	// byte on its standard input. It must not write without that byte. Wait is empty if the command cannot
+	// wait.
 	Wait string
-	// Dir is the process's working directory; "" is that of this process.
+	// Dir is the process's working directory; "" inherits that of this process.
 	Dir string
 }
 
-// probeTimeout is how long a writer may take to be refused. LoopX waits up to 30 s for a
-// lock of its own.
+// probeTimeout limits the duration of a probe. LoopX waits up to 30 s for one of its own locks.
 const probeTimeout = time.Minute
 
-// ProbeError says that a probe could not be run, which proves nothing either way.
+// ProbeError reports that a probe could not be run, so it is unknown whether the fence works.
 type ProbeError struct {
 	By     string
 	Detail string
 	Err    error
 }
 
-// Error names who was to write.
+// Error returns a message that names the probing program.
 func (e *ProbeError) Error() string { return "negative probe by " + e.By + ": " + e.Detail }
 
 // Unwrap returns the cause.
 func (e *ProbeError) Unwrap() error { return e.Err }
 
-// Ready starts the process of a prober that can wait, so that it has nothing to load when it is to
-// write. Until ctx ends, the prober that it returns can be asked once. Any other one is returned as it is.
+// Ready starts a prober's process ahead of time, so that the test write does not include its start-up. The
+// returned prober can be used once, until ctx ends. A prober that cannot wait is returned unchanged.
 func Ready(ctx context.Context, p Prober) Prober {
 	if command, able := p.(CommandProbe); able && command.Wait != "" && command.Run == nil {
 		return command.start(ctx)
@@ -64,8 +64,8 @@ func Ready(ctx context.Context, p Prober) Prober {
 	return p
 }
 
-// Probe runs the command. Both kinds of writer print one JSON object; the write was
-// refused if the process failed and named a reason, and any other end is an error.
+// Probe runs the command, which must print one JSON object. The write counts as refused if the process
+// failed with a reason code. Any other failure is an error.
 func (p CommandProbe) Probe(ctx context.Context) (manifest.Probe, error) {
 	if p.Run == nil {
 		return p.start(ctx).Probe(ctx)
@@ -79,35 +79,35 @@ func (p CommandProbe) Probe(ctx context.Context) (manifest.Probe, error) {
 	return p.interpretOutput(out, err)
 }
 
-// runningProbe is a probe whose process runs.
+// runningProbe is a probe whose process has been started.
 type runningProbe struct {
 	CommandProbe
 	output probeOutput
 	input  io.WriteCloser // nil for a process that does not wait
 	kill   context.CancelFunc
-	ended  chan struct{} // closed when the process is gone and err is set
+	ended  chan struct{} // closed when the process has exited and err is set
 	err    error
 }
 
-// probeOutput is what a process has printed. first is closed when that begins.
+// probeOutput collects a process's output, and closes the channel first at the first write.
 type probeOutput struct {
-	text  bytes.Buffer // not embedded: its ReadFrom would pass Write by
+	text  bytes.Buffer // not embedded: its ReadFrom method would bypass Write
 	begun sync.Once
 	first chan struct{}
 }
 
-// Write takes more of it.
+// Write appends to the output.
 func (p *probeOutput) Write(text []byte) (int, error) {
 	p.begun.Do(func() { close(p.first) })
 	return p.text.Write(text)
 }
 
-// start returns when a process that waits is ready, or is gone.
+// start starts the process. If p.Wait is set, it returns only when the process is ready or has exited.
 func (p CommandProbe) start(ctx context.Context) *runningProbe {
 	ctx, kill := context.WithCancel(ctx)
 	s := &runningProbe{CommandProbe: p, kill: kill, ended: make(chan struct{}), output: probeOutput{first: make(chan struct{})}}
 	cmd := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
-	system.Group(cmd) // Ctrl-Z must not stop a process that the stall waits for
+	system.Group(cmd) // Ctrl-Z must not stop the probe, which would prolong the downtime
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Dir, p.Environment, &s.output, time.Second
 	if p.Wait != "" {
 		cmd.Args = append(cmd.Args, p.Wait)
@@ -133,13 +133,13 @@ func (p CommandProbe) start(ctx context.Context) *runningProbe {
 	return s
 }
 
-// Probe lets the process try, and waits for its end.
+// Probe tells the process to attempt its write, and waits until it exits.
 func (s *runningProbe) Probe(ctx context.Context) (manifest.Probe, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.kill)()
 	if s.input != nil {
-		// One that is gone says so by its end.
+		// Ignore the error: if the process has already exited, its exit status is reported below.
 		_, _ = s.input.Write([]byte{'\n'})
 	}
 	<-s.ended
@@ -150,7 +150,7 @@ func (s *runningProbe) Probe(ctx context.Context) (manifest.Probe, error) {
 	return s.interpretOutput(s.output.text.Bytes(), s.err)
 }
 
-// interpretOutput says what a writer's answer and end mean.
+// interpretOutput converts a writer's output and exit status to the probe's result.
 func (p CommandProbe) interpretOutput(out []byte, runErr error) (manifest.Probe, error) {
 	probe := manifest.Probe{By: p.By, Arm: p.Arm, At: p.Clock().UTC()}
 	var answer struct {
@@ -164,7 +164,7 @@ func (p CommandProbe) interpretOutput(out []byte, runErr error) (manifest.Probe,
 	probe.Answer = answer.ReasonCode
 	probe.Answer = cmp.Or(probe.Answer, answer.ErrorCode)
 	if runErr == nil {
-		return probe, nil // it wrote: Refused stays false
+		return probe, nil // the write succeeded, so Refused stays false
 	}
 	if probe.Answer == "" {
 		return probe, &ProbeError{By: p.By, Detail: "it failed without a reason code: " + answer.Error, Err: runErr}

@@ -12,52 +12,53 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// Registration is what LoopX's registry says of one Goal, with paths resolved.
+// Registration is one Goal's entry in LoopX's registry, with its paths resolved.
 type Registration struct {
-	// Path is the registry itself, where LoopX locks it; empty when none was read.
+	// Path is the registry's path, which LoopX also uses for its lock; empty if no registry was read.
 	Path        string
 	RuntimeRoot string // common_runtime_root, empty when the registry names none
-	StateFile   string // the legacy state file, empty when the Goal names none
+	StateFile   string // empty if the entry names no state file
 	Project     string // the Goal's repo
 	// SharedState lists other Goals that name the same state file.
 	SharedState []string
-	// Remote is set where the registry says that another host has the Goal's authority.
+	// Remote is set if the registry says that the Goal's authority is on another host.
 	Remote bool
-	// EventLogs are the paths of Todo event logs by the registry key that names them.
+	// EventLogs maps registry keys to the paths of the Todo event logs that they name.
 	EventLogs map[string]string
-	Agents    []string // those that the registry names for the Goal
+	Agents    []string // the Goal's registered agents
 }
 
-// Outside reports whether the state file is outside the Goal's project, links followed. LoopX takes any
-// path there; this tool writes no file that belongs to somebody else's folder.
+// Outside reports whether the state file is outside the Goal's project, after resolving symbolic links.
+// LoopX accepts any path, but this program never writes a state file in a folder that may be someone
+// else's.
 func (r Registration) Outside() bool {
 	return r.Project != "" && r.StateFile != "" && !pathname.Within(r.StateFile, r.Project)
 }
 
-// RegistryError refuses a registry that cannot be used for a Goal.
+// RegistryError reports that a registry cannot be used for a Goal.
 type RegistryError struct {
 	Reason string // a reason code, such as registry_unreadable or goal_not_registered
 	Detail string
 	Err    error // the cause; unlike Detail it may name paths
 }
 
-// Error says what is wrong.
+// Error returns the detail and the reason code.
 func (e *RegistryError) Error() string { return e.Detail + " (" + e.Reason + ")" }
 
 // Unwrap returns the cause.
 func (e *RegistryError) Unwrap() error { return e.Err }
 
-// Registry is a registry of LoopX, read once. It resolves paths by the rules of LoopX 2.1.1
-// (docs/locations.md) and is safe for concurrent use.
+// Registry is a LoopX registry that has been read into memory. It resolves paths by the rules of LoopX
+// 2.1.1 (docs/locations.md) and is safe for concurrent use.
 type Registry struct {
-	path    string // resolved
-	base    string // the directory that relative paths start at
+	path    string // with symbolic links resolved
+	base    string // the directory against which relative paths are resolved
 	root    string // common_runtime_root as written
 	ids     []string
 	entries map[string][]registryEntry
 
 	byState           func() map[string][]string // Goal ids by state file
-	projectRegistries sync.Map                   // *Registry by path, for the entries of a global registry
+	projectRegistries sync.Map                   // cache of *Registry by path, used by the machine's registry
 }
 
 // OpenRegistry reads a project's or a machine's registry. Its error is a *RegistryError.
@@ -90,7 +91,7 @@ func ReadRegistry(path, goal string) (Registration, error) {
 	return r.Goal(goal)
 }
 
-// RegisteredGoals are the ids of the Goals in a registry, in its order.
+// RegisteredGoals returns the ids of the Goals in a registry, in the registry's order.
 func RegisteredGoals(path string) (ids []string, err error) {
 	r, err := OpenRegistry(path)
 	if err != nil {
@@ -108,13 +109,13 @@ func (r *Registry) RuntimeRoot(override string) string {
 	return pathname.Resolve(cmp.Or(override, r.root), r.base)
 }
 
-// Goal resolves one Goal's entry. It refuses an entry that can mean two places.
+// Goal returns one Goal's registration. It refuses an entry whose paths are ambiguous.
 func (r *Registry) Goal(id string) (Registration, error) {
 	entries := r.entries[id]
 	if len(entries) == 0 {
 		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no goal %q", id)}
 	}
-	entry := entries[0] // LoopX takes the first
+	entry := entries[0] // LoopX uses the first entry
 	found, err := r.locate(entry)
 	if err != nil {
 		return Registration{}, err
@@ -139,8 +140,9 @@ func (r *Registry) Goal(id string) (Registration, error) {
 	return found, nil
 }
 
-// locate finds project and state file. LoopX starts a relative repo at its working directory,
-// which for agents is the registry's project and for this command may be another.
+// locate resolves an entry's project and state file. LoopX resolves a relative repo against its working
+// directory. For agents that is the registry's project, but this command may run elsewhere, so both are
+// tried.
 func (r *Registry) locate(entry registryEntry) (Registration, error) {
 	from := func(base string) (found Registration) {
 		found.Project = pathname.Resolve(entry.repo, base)
@@ -164,7 +166,8 @@ func (r *Registry) locate(entry registryEntry) (Registration, error) {
 	}
 }
 
-// checkAgainstProjectRegistry refuses a stale entry of a global registry: agents follow the project's own.
+// checkAgainstProjectRegistry refuses an entry of the machine's registry that differs from the project's
+// registry, which is the one that agents follow.
 func (r *Registry) checkAgainstProjectRegistry(entry registryEntry, found Registration) error {
 	if entry.source == "" || filepath.Base(r.path) != globalRegistry {
 		return nil
@@ -186,7 +189,8 @@ func (r *Registry) checkAgainstProjectRegistry(entry registryEntry, found Regist
 	return nil
 }
 
-// projectRegistry reads a project's registry once. It is nil where the project is gone or unreadable.
+// projectRegistry returns a project's registry, which it reads only once. It returns nil if the registry is
+// missing or unreadable.
 func (r *Registry) projectRegistry(path string) *Registry {
 	known, _ := r.projectRegistries.Load(path)
 	source, read := known.(*Registry)
@@ -201,7 +205,8 @@ func ambiguousEntryError(id, why, first, second string) error {
 	return &RegistryError{Reason: "registry_ambiguous", Detail: fmt.Sprintf("goal %q %s", id, why), Err: fmt.Errorf("%s\n%s", first, second)}
 }
 
-// checkForeignPaths refuses a registry that was committed on another operating system.
+// checkForeignPaths refuses a registry with paths of another operating system, as after a checkout of a
+// project that was committed there.
 func (r *Registry) checkForeignPaths(entry registryEntry, found Registration) error {
 	var keys []string
 	var family string

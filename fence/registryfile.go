@@ -12,20 +12,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// registryEntry is one Goal as the registry spells it.
+// registryEntry is one Goal's entry as written in the registry, with its paths unresolved.
 type registryEntry struct {
 	id, repo, stateFile, source string
 	remote                      bool
 	text                        json.RawMessage
 }
 
-// read is stricter than package registry, because it has to refuse what LoopX refuses.
+// read loads the registry file. It is stricter than package registry, because it must refuse what LoopX
+// refuses.
 func (r *Registry) read() error {
 	text, err := system.ReadFile(r.path)
 	if err != nil {
 		return &RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read: " + errorWithoutPath(err), Err: err}
 	}
-	if filepath.Base(r.path) == globalRegistry { // the only one in which LoopX allows the mark
+	if filepath.Base(r.path) == globalRegistry { // LoopX allows a byte order mark only in this file
 		text = bytes.TrimPrefix(text, []byte(byteOrderMark))
 	}
 	parsed, err := registry.Parse(text)
@@ -45,8 +46,9 @@ func (r *Registry) read() error {
 
 const byteOrderMark = "\ufeff"
 
-// malformedError names why a text is no registry. Newer releases of LoopX can wrap one in an envelope,
-// an array, whose Goals are bound to more than this tool knows.
+// malformedError returns an error that explains why text is not a valid registry. Newer LoopX releases can
+// wrap a registry in a JSON array; that form is refused, because it ties Goals to data that this program
+// does not know.
 func (r *Registry) malformedError(text []byte) error {
 	var envelope [1]struct {
 		Schema string `json:"schema_version"`

@@ -14,13 +14,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Schemas of the two documents that can stand at the selector's place.
+// The two schemas that a selector file can have.
 const (
 	SelectorSchema = "loopx_local_authority_provider_v0"
 	FrozenSchema   = "loopx_migrate_frozen_selector_v1"
 )
 
-// SelectorState is what stands at the selector's place.
+// SelectorState classifies the content of the selector file.
 type SelectorState string
 
 // The states of a selector.
@@ -31,7 +31,7 @@ const (
 	SelectorUnreadable SelectorState = "unreadable"
 )
 
-// Selection is LoopX's own document: which store is the authority.
+// Selection is the selector in LoopX's own schema. It names the store that is the authority.
 type Selection struct {
 	SchemaVersion string             `json:"schema_version"`
 	Provider      authority.Kind     `json:"provider"`
@@ -40,14 +40,15 @@ type Selection struct {
 	TenantID      string             `json:"tenant_id,omitempty"`
 }
 
-// Frozen is this tool's document: nobody may write, and what stood here before.
+// Frozen is the selector in this program's schema. It names no store, so that nobody can write, and keeps a
+// copy of the selector that it replaced.
 type Frozen struct {
 	SchemaVersion string            `json:"schema_version"`
 	GoalID        string            `json:"goal_id"`
 	MigrationID   string            `json:"migration_id"`
 	FenceID       string            `json:"fence_id"`
 	Original      manifest.Selector `json:"original_selector"`
-	// From is the kind of store that took writes before, for whoever has to do without the record.
+	// From is the kind of store that took writes before the freeze, for recovery without the manifest.
 	// Selectors of earlier builds lack it.
 	From authority.Kind `json:"from_kind,omitempty"`
 }
@@ -58,10 +59,10 @@ type SelectorView struct {
 	Selection *Selection
 	Frozen    *Frozen
 	Text      []byte
-	Problem   string // why it is unreadable
+	Problem   string // why the selector is unreadable
 }
 
-// Original is what has to stand here again when a migration is undone.
+// Original returns the selector to restore when a migration is undone.
 func (v SelectorView) Original() manifest.Selector {
 	if v.Frozen != nil {
 		return v.Frozen.Original
@@ -69,8 +70,8 @@ func (v SelectorView) Original() manifest.Selector {
 	return manifest.Selector{Present: v.State != SelectorAbsent, Text: string(v.Text)}
 }
 
-// ReadSelector reads what stands at the selector's place. Only absence is absence:
-// whatever cannot be read or understood is SelectorUnreadable.
+// ReadSelector reads the selector file. Only a missing file is SelectorAbsent; one that cannot be read or
+// parsed is SelectorUnreadable.
 func ReadSelector(place authority.Place) SelectorView {
 	text, err := readSelectorText(place)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -115,12 +116,12 @@ func parseSelector(goal string, text []byte) SelectorView {
 	return unreadable(fmt.Sprintf("its schema %q is unknown", peek.SchemaVersion))
 }
 
-// needsTenant are the stores that LoopX's selector takes, and whether it names a tenant with them. A Goal
-// that was promoted to any other could be opened by nobody. NoKV is missing: LoopX 2.1.1 has the store
-// and no selection of it. Its line here opens the way for it.
+// needsTenant lists the kinds of store that LoopX's selector can name, and whether each needs a tenant.
+// LoopX could not open a Goal that was promoted to any other kind. NoKV is missing because LoopX 2.1.1
+// implements that store but cannot select it; adding it here would enable migrations to NoKV.
 var needsTenant = map[authority.Kind]bool{authority.KindFile: false, authority.KindSQLite: false, authority.KindPostgreSQL: true}
 
-// Selects reports whether LoopX's selector takes such a store.
+// Selects reports whether LoopX's selector can name this kind of store.
 func Selects(kind authority.Kind) bool {
 	_, selects := needsTenant[kind]
 	return selects
@@ -130,8 +131,8 @@ func isValidSelection(s Selection) bool {
 	return Selects(s.Provider) && needsTenant[s.Provider] == (s.TenantID != "")
 }
 
-// SelectionText spells a selection as LoopX does: one-space indented JSON in the
-// order schema_version, provider, goal_id, store_identity, and a newline.
+// SelectionText encodes a selection as LoopX does: JSON indented by one space, with the keys in the order
+// schema_version, provider, goal_id, store_identity, and a final newline.
 func SelectionText(s Selection) ([]byte, error) {
 	s.SchemaVersion = SelectorSchema
 	return marshalIndented(s, " ")
@@ -182,8 +183,8 @@ func verifySelectorText(place authority.Place, text []byte) error {
 	return nil
 }
 
-// Restore puts back what stood at the selector's place before a migration, absence
-// included, and reads it back.
+// Restore restores the selector from before a migration, or removes the file if there was none. It reads
+// the result back.
 func Restore(place authority.Place, original manifest.Selector) error {
 	if original.Present {
 		return publishSelector(place, []byte(original.Text))
@@ -207,7 +208,8 @@ func errorWithoutPath(err error) string {
 	return err.Error()
 }
 
-// Looks reads the selector of a Goal, ten times a second at most.
+// Looks returns a function that reports whether a Goal's selector is frozen, and its text. That function
+// reads the file at most ten times a second.
 func Looks(place authority.Place) func() (frozen bool, selects string) {
 	var last time.Time
 	var seen SelectorView

@@ -15,11 +15,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// maxReaderWait ends before LoopX's shortest request timeout of 10 s, after which it could not tell an agent
-// whether the request had an effect.
+// maxReaderWait limits how long readers of the selector are blocked. It is below LoopX's shortest request
+// timeout of 10 s, after which LoopX could not tell an agent whether its request had an effect.
 var maxReaderWait = 8 * time.Second
 
-// FrozenBy is the frozen selector of a migration: that of its rollback once the promotion is settled.
+// FrozenBy returns the frozen selector that a migration publishes. Once the promotion has finished, that is
+// the frozen selector of its rollback.
 func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 	f := Frozen{SchemaVersion: FrozenSchema, GoalID: m.GoalID, MigrationID: m.MigrationID, FenceID: "loopx-migrate:" + m.MigrationID,
 		Original: m.Selector, From: m.Source.Kind}
@@ -39,12 +40,13 @@ func frozenSelectorText(m *manifest.Manifest) ([]byte, error) {
 	return marshalIndented(f, " ")
 }
 
-// Suspend publishes the frozen selector of a saved manifest, and makes programs that open it wait, where the
-// system can. [ReadSelector] never waits.
+// Suspend publishes the frozen selector of a saved manifest and, if the operating system supports it,
+// blocks programs that open the selector. [ReadSelector] is never blocked.
 //
-// The caller must call resume, also after an error. Once the frozen selector is durably replaced or removed, it
-// passes the selector that the waiting programs are to read. With nil they read the frozen one and are refused, as
-// they are after 8 seconds or when this process dies. Only the first call counts.
+// The caller must call resume, even after an error. Once the frozen selector is durably replaced or
+// removed, the caller passes the selector that the blocked programs should read. With nil they read the
+// frozen selector and are refused; the same happens after 8 seconds or if this process dies. Only the first
+// call of resume has an effect.
 func Suspend(place authority.Place, m *manifest.Manifest) (resume func(selector []byte), err error) {
 	text, err := frozenSelectorText(m)
 	if err != nil {
@@ -69,10 +71,10 @@ func Suspend(place authority.Place, m *manifest.Manifest) (resume func(selector 
 	return resume, verifySelectorText(place, text)
 }
 
-// readSelectorText reads the selector. One that is suspended cannot be opened, so its text is derived from the
-// manifest, as Suspend derived it.
+// readSelectorText reads the selector file. A selector that Suspend is blocking cannot be opened, so its
+// text is derived from the manifest in the same way as in Suspend.
 func readSelectorText(place authority.Place) (text []byte, err error) {
-	for range 3 { // the migration may end between the steps of an attempt
+	for range 3 { // retry, because the migration may finish between these reads
 		if text, err = system.ReadAtMost(place.Selector(), system.MaxMarker); !system.Leased(err) {
 			return text, err
 		}

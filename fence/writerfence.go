@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// WriterFenceState is what the legacy writer fence says.
+// WriterFenceState is the state of the writer fence, LoopX's file that stops writes to the Markdown files.
 type WriterFenceState string
 
 // The states of a writer fence.
@@ -38,8 +38,8 @@ type WriterFence struct {
 	Problem string
 }
 
-// ReadWriterFence reads the Goal's writer fence. Anything LoopX would not accept is
-// WriterFenceUnreadable, and so is a schema that is unknown here.
+// ReadWriterFence reads the Goal's writer fence. A fence that LoopX would not accept, or whose schema this
+// program does not know, is WriterFenceUnreadable.
 func ReadWriterFence(place authority.Place) WriterFence {
 	text, err := system.ReadAtMost(place.WriterFence(), system.MaxMarker)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -90,14 +90,14 @@ var writerFenceKeys = map[string][]string{
 		"creation_operation_id", "creation_identity_sha256"},
 }
 
-// ColdImport is the writer fence of an import from the legacy files, in LoopX's form
-// for that (docs/formats.md, "Writer fence", second row).
+// ColdImport is the writer fence for an import of Markdown files, in the form that LoopX uses for its own
+// import (docs/formats.md, "Writer fence", second row).
 type ColdImport struct {
 	OperationID string
 	Plan        authority.Digest
 }
 
-// FenceID is the id that LoopX's answers to a fenced writer name.
+// FenceID returns the id that LoopX reports when this fence refuses a writer.
 func (c ColdImport) FenceID() string { return "cold-import:" + c.OperationID }
 
 func (c ColdImport) encode(goal string) ([]byte, error) {
@@ -111,18 +111,19 @@ func (c ColdImport) encode(goal string) ([]byte, error) {
 	}{ColdImportFenceSchema, "engaged", goal, c.FenceID(), c.OperationID, c.Plan}, "  ")
 }
 
-// encodeInOldestSchema is the same fence in the schema that LoopX has read since 1.0.0. That schema
-// allows further keys. LoopX compares its source members only during its own promotion.
+// encodeInOldestSchema encodes the same fence in the schema that LoopX has read since 1.0.0, which allows
+// extra keys. LoopX checks that schema's fields about the source only during its own promotion.
 func (c ColdImport) encodeInOldestSchema(goal string) ([]byte, error) {
 	return marshalIndented(map[string]string{"schema_version": WriterFenceSchema, "state": "engaged", "goal_id": goal, "fence_id": c.FenceID(),
 		"import_operation_id": c.OperationID, "import_plan_sha256": c.Plan.String(),
 		"source_version": c.FenceID(), "source_projection_sha256": c.Plan.String(), "expected_shadow_provider_revision": "none"}, "  ")
 }
 
-// ErrForeignFence: a writer fence stands there that this migration did not engage.
+// ErrForeignFence reports a writer fence that this migration did not engage.
 var ErrForeignFence = errors.New("there is another writer fence")
 
-// Standing reports whether exactly this fence stands, in either schema; any other one is ErrForeignFence.
+// Standing reports whether exactly this fence is engaged, in either schema. It returns ErrForeignFence for
+// any other fence.
 func (c ColdImport) Standing(place authority.Place) (bool, error) {
 	want, err := c.encode(place.GoalID())
 	if err != nil {
@@ -144,7 +145,7 @@ func (c ColdImport) Standing(place authority.Place) (bool, error) {
 	return true, nil
 }
 
-// StandingImport is the writer fence that stands there, if it is one of an import.
+// StandingImport returns the engaged writer fence, if it is that of an import.
 func StandingImport(place authority.Place) (ColdImport, bool) {
 	text, err := system.ReadAtMost(place.WriterFence(), system.MaxMarker)
 	if err != nil {
@@ -162,7 +163,7 @@ func StandingImport(place authority.Place) (ColdImport, bool) {
 	return c, err == nil && standing
 }
 
-// Engage puts the fence up, durably, and reads it back. Writing the same one again changes nothing.
+// Engage writes the fence durably and reads it back. Engaging the same fence again changes nothing.
 func (c ColdImport) Engage(place authority.Place) error { return c.engage(place, c.encode) }
 
 // EngageOldest is Engage in the schema that LoopX releases before 1.4.0 can read too.
@@ -187,7 +188,7 @@ func (c ColdImport) engage(place authority.Place, spell func(goal string) ([]byt
 	return nil
 }
 
-// Lift takes the fence away, durably, if it is exactly this one. Absent is done.
+// Lift removes the fence durably, if it is exactly this one. A missing fence is not an error.
 func (c ColdImport) Lift(place authority.Place) error {
 	standing, err := c.Standing(place)
 	if err != nil || !standing {

@@ -9,8 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// adoptingPath is an empty file that exists while adopt switches stores. The manifest cannot say so: there may be
-// none, and a half-finished switch can look like a step of the migration that it describes.
+// adoptingPath returns the path of an empty file that exists while adopt switches stores. The manifest
+// cannot record that state: there may be no manifest, and a half-finished switch can look like a step of
+// the migration that it describes.
 func (f *Folder) adoptingPath() string { return filepath.Join(f.dir, "adopting") }
 
 func (f *Folder) isAdopting() (bool, error) {
@@ -24,7 +25,7 @@ func (f *Folder) isAdopting() (bool, error) {
 // BeginAdoption sets Known.Adopting, durably.
 func (f *Folder) BeginAdoption() error { return atomicfile.Replace(f.adoptingPath(), 0o600, nil) }
 
-// EndAdoption clears it, if it is set.
+// EndAdoption clears Known.Adopting, if it is set.
 func (f *Folder) EndAdoption() error {
 	if is, err := f.isAdopting(); !is {
 		return err

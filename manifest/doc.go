@@ -1,18 +1,18 @@
-// Package manifest is the record of one migration of one Goal: what was bound,
-// done and proved, step by step, and what each executed command answered.
+// Package manifest reads and writes the files in a Goal's migration folder: the manifest, which records a
+// migration's stores and finished steps, and the outcomes of commands, the grants and this host's settings.
 //
-// Everything lies in one folder below the runtime root (see [authority.Place]):
+// The migration folder is in the runtime root (see [authority.Place]). It contains:
 //
 //	manifest.json            the current migration, or the last one
-//	closed/<id>.json         migrations before it
+//	closed/<id>.json         earlier migrations
 //	host.json                absolute paths of this host; never shared
-//	outcomes/<key>.json      what executed commands answered
+//	outcomes/<key>.json      the outcomes of executed commands
 //	staging/<id>/            the candidate while it is built
-//	retired/<id>/            the journal that a promotion took out of LoopX's place
-//	quarantine/<id>/         what an abort or a rollback took out of use
-//	translation/<id>.jsonl   old provider revision of every cursor
+//	retired/<id>/            the source store after a promotion
+//	quarantine/<id>/         stores that an abort or a rollback took out of use
+//	translation/<id>.jsonl   the source's provider revision for every cursor
 //
-// Each document is a sealed envelope {"body": ..., "sha256": ...} in canonical
-// form, replaced only by write, sync, rename and sync of the folder. A byte that
-// changed anywhere in it is a refusal that names the file.
+// Each document is wrapped with its checksum, as {"body": ..., "sha256": ...} in canonical JSON. It is only
+// ever replaced atomically: write, sync, rename, and sync of the folder. If any byte has changed, reading
+// fails with an error that names the file.
 package manifest

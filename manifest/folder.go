@@ -13,58 +13,59 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// ErrStale refuses to replace a manifest that changed since it was read.
+// ErrStale reports that a manifest was not replaced, because it changed after it was read.
 var ErrStale = errors.New("the manifest changed since it was read")
 
-// Folder is the tool's own folder for one Goal.
+// Folder is one Goal's migration folder.
 type Folder struct {
 	dir  string
 	goal string
 }
 
-// Open names the folder of a Goal; nothing is made before the first write.
+// Open returns the migration folder of a Goal. Nothing is created before the first write.
 func Open(place authority.Place) *Folder {
 	return &Folder{dir: place.Migration(), goal: place.GoalID()}
 }
 
-// Dir is the folder itself.
+// Dir returns the folder's path.
 func (f *Folder) Dir() string { return f.dir }
 
-// OperatorLock is the lock target of commands of this tool.
+// OperatorLock returns the path of the lock that loopx-migrate commands take to exclude each other.
 func (f *Folder) OperatorLock() string { return filepath.Join(f.dir, "operator") }
 
-// Staging is where the candidate of a migration is built.
+// Staging returns the folder in which a migration's candidate is built.
 func (f *Folder) Staging(migration string) string { return filepath.Join(f.dir, "staging", migration) }
 
-// Retired is where a promotion puts the journal it takes out of LoopX's place.
+// Retired returns the folder to which a promotion moves the source store.
 func (f *Folder) Retired(migration string) string { return filepath.Join(f.dir, "retired", migration) }
 
-// Frozen is where the legacy files of a migration are kept as they were at the freeze.
+// Frozen returns the folder that keeps a copy of the Markdown files as they were at the freeze.
 func (f *Folder) Frozen(migration string) string { return filepath.Join(f.dir, "frozen", migration) }
 
-// Retained is the archive of a history that went back, up to a cursor, to legacy files.
+// Retained returns the path of the archive that keeps the history, up to a cursor, after a rollback to
+// Markdown files.
 func (f *Folder) Retained(migration string, through authority.Cursor) string {
 	return filepath.Join(f.dir, "retained", migration, through.String()+".archive.jsonl")
 }
 
-// Quarantine is where stores taken out of use are kept.
+// Quarantine returns the folder for stores that an abort or a rollback took out of use.
 func (f *Folder) Quarantine(migration string) string {
 	return filepath.Join(f.dir, "quarantine", migration)
 }
 
-// TranslationFile lists the old provider revision of every cursor.
+// TranslationFile returns the path of the file that lists the source's provider revision for every cursor.
 func (f *Folder) TranslationFile(migration string) string {
 	return filepath.Join(f.dir, "translation", migration+".jsonl")
 }
 
-// Snapshot is a manifest as it was read, with what is needed to replace it.
-// A Goal that was never migrated has a nil Manifest.
+// Snapshot is a manifest as it was read, with the digest that Save needs to detect concurrent changes.
+// Manifest is nil for a Goal that was never migrated.
 type Snapshot struct {
 	Manifest *Manifest
 	Digest   authority.Digest
 }
 
-// Phase is the phase of the manifest, PhaseNone without one.
+// Phase returns the manifest's phase, or PhaseNone if there is no manifest.
 func (s Snapshot) Phase() Phase {
 	if s.Manifest == nil {
 		return PhaseNone
@@ -72,7 +73,7 @@ func (s Snapshot) Phase() Phase {
 	return s.Manifest.Phase
 }
 
-// Lead is what the manifest knows of a server, nil without one.
+// Lead returns the manifest's Lead, or nil if there is none.
 func (s Snapshot) Lead() *Lead {
 	if s.Manifest == nil {
 		return nil
@@ -80,8 +81,8 @@ func (s Snapshot) Lead() *Lead {
 	return s.Manifest.Lead
 }
 
-// Bound is what a plan binds of the manifest. How far a candidate has come that follows a live source is no part
-// of it: that changes all the time.
+// Bound returns the part of the snapshot that a plan digest covers. It omits the progress of a candidate
+// that follows a live source, because that changes constantly.
 func (s Snapshot) Bound() Snapshot {
 	if s.Manifest == nil || s.Manifest.Following == nil || s.Manifest.Phase != PhasePlanned {
 		return s
@@ -96,12 +97,12 @@ func (s Snapshot) Bound() Snapshot {
 	return Snapshot{Manifest: &m, Digest: digest}
 }
 
-// Load reads and proves the current manifest.
+// Load reads and verifies the current manifest.
 func (f *Folder) Load() (Snapshot, error) {
 	return f.load(filepath.Join(f.dir, "manifest.json"))
 }
 
-// LoadClosed reads and proves the manifest of an earlier migration.
+// LoadClosed reads and verifies the manifest of an earlier migration.
 func (f *Folder) LoadClosed(migration string) (Snapshot, error) {
 	return f.load(filepath.Join(f.dir, "closed", migration+".json"))
 }
@@ -115,8 +116,8 @@ func (f *Folder) Closed() ([]string, error) {
 	return names, err
 }
 
-// listDocuments are the names of the documents in a folder of the folder, sorted. One that is
-// not there holds none; one that cannot be read is an error, and not an empty one.
+// listDocuments returns the sorted names of the documents in a subfolder. A missing subfolder counts as
+// empty; an unreadable one is an error.
 func (f *Folder) listDocuments(sub string) ([]string, error) {
 	entries, err := os.ReadDir(filepath.Join(f.dir, sub))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -146,8 +147,8 @@ func (f *Folder) load(path string) (Snapshot, error) {
 	return Snapshot{Manifest: &m, Digest: digest}, m.VerifySteps()
 }
 
-// Save replaces the manifest that was read as old by m, durably, and returns it as
-// read back. The caller holds the operator lock; the digest catches a stranger.
+// Save durably replaces the manifest old with m, and returns m as it was read back. The caller must hold
+// the operator lock. If another program has changed the file anyway, Save returns ErrStale.
 func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 	now, err := f.Load()
 	if err != nil {
@@ -172,32 +173,32 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 	before := m.Lead
 	m.Lead = before.nextForManifest()
 	if err := manifestFormat.write(filepath.Join(f.dir, "manifest.json"), m); err != nil {
-		m.Lead = before // a step that is not on record must reach no server
+		m.Lead = before // a step id that was not saved must never be sent to a server
 		return now, err
 	}
 	return f.Load()
 }
 
-// Host holds what must not leave this host.
+// Host is host.json: the paths and addresses that must not be shared outside this host.
 type Host struct {
 	SchemaVersion string            `json:"schema_version"` // loopx_migrate_host_v1
 	RuntimeRoot   string            `json:"runtime_root"`
 	Registry      string            `json:"registry,omitempty"`
-	StateFile     string            `json:"state_file,omitempty"` // of a migration of legacy files
-	Targets       map[string]string `json:"targets,omitempty"`    // migration id to a store elsewhere
+	StateFile     string            `json:"state_file,omitempty"` // set for a migration of Markdown files
+	Targets       map[string]string `json:"targets,omitempty"`    // paths of non-default targets, by migration id
 	Postgres      string            `json:"postgres,omitempty"`   // URL of the server, without a password
-	Place         *Place            `json:"place,omitempty"`      // of a Goal that lies in such a server, too
-	Left          *Left             `json:"left,omitempty"`       // of a host that worked in it and does no more
+	Place         *Place            `json:"place,omitempty"`      // set for a Goal in such a server
+	Left          *Left             `json:"left,omitempty"`       // set if another host moved the Goal out of the server
 }
 
-// Left is a Goal in a server that another host took out of there.
+// Left records that another host moved the Goal out of a server in which this host used it.
 type Left struct {
-	Name   string `json:"name"` // of the root that leads it, for people
+	Name   string `json:"name"` // the display name of the runtime root that owns the Goal
 	Server string `json:"server"`
 	Tenant string `json:"tenant_id"`
 }
 
-// LoadHost reads host.json; a Goal that was never migrated has an empty one.
+// LoadHost reads host.json. It returns an empty Host for a Goal that was never migrated.
 func (f *Folder) LoadHost() (Host, error) {
 	var h Host
 	err := hostFormat.read(filepath.Join(f.dir, "host.json"), &h)
@@ -207,13 +208,14 @@ func (f *Folder) LoadHost() (Host, error) {
 	return h, err
 }
 
-// SaveHost replaces host.json when it changes.
+// SaveHost durably replaces host.json.
 func (f *Folder) SaveHost(h Host) error {
 	h.SchemaVersion = hostSchema
 	return hostFormat.write(filepath.Join(f.dir, "host.json"), h)
 }
 
-// WriteTranslation stores the list of old revisions; writing the same list again changes nothing.
+// WriteTranslation stores the list of the source's provider revisions. Writing the same list again changes
+// nothing.
 func (f *Folder) WriteTranslation(migration string, list []byte) error {
 	path := f.TranslationFile(migration)
 	if old, err := system.ReadFile(path); err == nil && string(old) == string(list) {
@@ -225,9 +227,9 @@ func (f *Folder) WriteTranslation(migration string, list []byte) error {
 	return atomicfile.Replace(path, 0o600, list)
 }
 
-// Verify reads every document of the folder, not only those a command needs: earlier
-// manifests, outcomes, grants.json, host.json. It returns how many there are, and every
-// one that is not as it was written.
+// Verify checks the documents that a command does not normally read in full: earlier manifests, outcomes,
+// grants.json, host.json and seen.json. It returns their number, and an error for each one that is damaged
+// or was edited.
 func (f *Folder) Verify() (documents int, err error) {
 	readers := map[string]func(path string) error{
 		"host.json":   func(path string) error { return hostFormat.read(path, new(Host)) },
@@ -246,7 +248,7 @@ func (f *Folder) Verify() (documents int, err error) {
 				read = readers[name]
 			}
 			if read == nil {
-				continue // the manifest of the open migration, which every command reads
+				continue // skip the current manifest, which every command reads anyway
 			}
 			documents++
 			errs = append(errs, read(filepath.Join(f.dir, sub, name)))
@@ -255,15 +257,15 @@ func (f *Folder) Verify() (documents int, err error) {
 	return documents, errors.Join(errs...)
 }
 
-// Reinstate makes the promoted migration current again that was so before one that was given up: only
-// the current one can be rolled back. Any other record stays as it is.
+// Reinstate makes the previous, promoted migration current again after m was aborted, because only the
+// current migration can be rolled back. It does nothing if m is not aborted or has no previous migration.
 func (f *Folder) Reinstate(m *Manifest) error {
 	if m.Phase != PhaseAborted || m.Previous == "" {
 		return nil
 	}
 	current, err := f.Load()
 	if err != nil || current.Manifest == nil || current.Manifest.MigrationID != m.MigrationID {
-		return err // it was reinstated before this command was asked again
+		return err // an earlier run of this command has already reinstated it
 	}
 	previous, err := f.LoadClosed(m.Previous)
 	if err != nil || previous.Manifest == nil {
@@ -274,8 +276,8 @@ func (f *Folder) Reinstate(m *Manifest) error {
 	return err
 }
 
-// Close ends the migration of the manifest that was read as old, as one that was given up. It is kept as the
-// others before it, and the Goal has no open record. Writing the same again changes nothing.
+// Close marks the migration in old as aborted and moves its manifest to the closed ones, so that the Goal
+// has no current manifest. Repeating it changes nothing.
 func (f *Folder) Close(old Snapshot) error {
 	now, err := f.Load()
 	if err != nil || now.Manifest == nil {

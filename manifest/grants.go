@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// GrantsSchema of grants.json.
+// GrantsSchema is the schema_version of grants.json.
 const GrantsSchema = "loopx_migrate_grants_v1"
 
-// ErrGrantsStale refuses to replace grants that changed since they were read.
+// ErrGrantsStale reports that the grants were not replaced, because they changed after they were read.
 var ErrGrantsStale = errors.New("the grants changed since they were read")
 
-// Grants says who may run mutating commands on a Goal, beside the owner of the runtime
-// root, whose grant stands in no document. It is the list of every grant given and
-// withdrawn, in order, so that it also says who did it; nothing is taken out of it.
+// Grants says who may run commands that change a Goal, in addition to the user who owns the runtime root
+// and needs no grant. It is an append-only list of every grant that was given or withdrawn, so it also
+// records who made each change.
 type Grants struct {
 	SchemaVersion string        `json:"schema_version"` // GrantsSchema
 	GoalID        string        `json:"goal_id"`
@@ -33,19 +33,19 @@ const (
 	Withdrawn = "withdrawn"
 )
 
-// GrantChange is one grant that was given or withdrawn, and by which operation.
+// GrantChange records that an operation gave or withdrew one grant.
 type GrantChange struct {
 	Seq         int              `json:"seq"` // from 1, without a gap
 	Change      string           `json:"change"`
-	Principal   string           `json:"principal"` // whose grant
-	By          string           `json:"by"`        // the principal that changed it
+	Principal   string           `json:"principal"` // the user or role that the grant is for
+	By          string           `json:"by"`        // the principal who made the change
 	Actor       string           `json:"actor,omitempty"`
 	OperationID string           `json:"operation_id"`
 	Fingerprint authority.Digest `json:"fingerprint"`
 	At          time.Time        `json:"at"`
 }
 
-// Standing returns the change that gave a principal the grant it holds, nil if it holds none.
+// Standing returns the change that gave a principal its current grant, or nil if it has none.
 func (g Grants) Standing(principal string) *GrantChange {
 	for i := len(g.Changes) - 1; i >= 0; i-- {
 		if c := &g.Changes[i]; c.Principal == principal {
@@ -58,7 +58,7 @@ func (g Grants) Standing(principal string) *GrantChange {
 	return nil
 }
 
-// Of returns the change that an operation of a principal made, or nil.
+// Of returns the change that was made by a principal's operation, or nil.
 func (g Grants) Of(by, operationID string) *GrantChange {
 	for i := range g.Changes {
 		if c := &g.Changes[i]; c.By == by && c.OperationID == operationID {
@@ -68,7 +68,7 @@ func (g Grants) Of(by, operationID string) *GrantChange {
 	return nil
 }
 
-// Holders lists the changes whose grants stand, by principal.
+// Holders returns the changes that gave the current grants, sorted by principal.
 func (g Grants) Holders() []GrantChange {
 	var holders []GrantChange
 	for _, c := range g.Changes {
@@ -80,14 +80,14 @@ func (g Grants) Holders() []GrantChange {
 	return holders
 }
 
-// With returns the grants with one change more. The change gets its number.
+// With returns a copy of the grants with c appended. It sets the sequence number of c.
 func (g Grants) With(c GrantChange) Grants {
 	c.Seq = len(g.Changes) + 1
 	g.Changes = append(slices.Clone(g.Changes), c)
 	return g
 }
 
-// validate refuses a list that no sequence of commands has left.
+// validate returns an error for a list that no sequence of commands could have produced.
 func (g Grants) validate() error {
 	holds := map[string]bool{}
 	for i, c := range g.Changes {
@@ -106,9 +106,9 @@ func (g Grants) validate() error {
 	return nil
 }
 
-// LoadGrants reads and proves grants.json. A Goal on which nobody was given a grant has
-// none; a document that is malformed, of another Goal or of an unknown schema grants
-// nobody anything and is refused (*TamperedError).
+// LoadGrants reads and verifies grants.json. A missing file means that there are no grants. A file that is
+// malformed, belongs to another Goal or has an unknown schema grants nothing, and is refused with a
+// *TamperedError.
 func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 	var g Grants
 	err := grantsFormat.read(f.grantsPath(), &g)
@@ -131,9 +131,9 @@ func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 	return g, digest, err
 }
 
-// SaveGrants replaces the grants that were read with digest old, durably, and returns the
-// digest of what was read back. The caller holds the operator lock; the digest catches a
-// stranger (ErrGrantsStale).
+// SaveGrants durably replaces the grants that were read with the digest old, and returns the digest that
+// was read back. The caller must hold the operator lock. If another program has changed the file anyway,
+// SaveGrants returns ErrGrantsStale.
 func (f *Folder) SaveGrants(old authority.Digest, g Grants) (authority.Digest, error) {
 	_, now, err := f.LoadGrants()
 	if err != nil {

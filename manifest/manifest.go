@@ -7,10 +7,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// SchemaVersion of the manifest document.
+// SchemaVersion is the first schema_version of the manifest; see [Schemas] for all of them.
 const SchemaVersion = "loopx_migration_manifest_v1"
 
-// Phase is how far a migration has come. The legal moves are in package cutover.
+// Phase is how far a migration has come. Package cutover defines the allowed transitions.
 type Phase string
 
 // The phases of a migration, in the order they happen.
@@ -27,7 +27,7 @@ const (
 	PhaseAborted      Phase = "aborted"
 )
 
-// phaseDescriptions say where a migration is, for people.
+// phaseDescriptions explains each phase for people.
 var phaseDescriptions = map[Phase]string{
 	PhaseNone:         "no migration of this goal is open",
 	PhasePlanned:      "nothing is frozen yet",
@@ -41,12 +41,12 @@ var phaseDescriptions = map[Phase]string{
 	PhaseAborted:      "the last migration was aborted",
 }
 
-// Means says in words where a migration in this phase is.
+// Means returns a description of the phase for people.
 func (p Phase) Means() string { return phaseDescriptions[p] }
 
-// Closed reports whether a migration in this phase is over, so that another may
-// begin. A promoted one is over too, as far as a new migration is concerned; it
-// stays the current one until then, since only it can be rolled back.
+// Closed reports whether there is no migration, or it was rolled back or aborted. A new migration may also
+// begin after a promoted one, but that is not closed: it stays current until then, because only the current
+// migration can be rolled back.
 func (p Phase) Closed() bool {
 	return p == PhaseNone || p == PhaseRolledBack || p == PhaseAborted
 }
@@ -57,19 +57,19 @@ type Manifest struct {
 	MigrationID   string `json:"migration_id"`
 	GoalID        string `json:"goal_id"`
 	Phase         Phase  `json:"phase"`
-	// Previous is the promoted migration that was current when this one began: it is
-	// current again if this one is given up.
+	// Previous is the id of the promoted migration that was current when this one began. It becomes
+	// current again if this one is aborted.
 	Previous    string        `json:"previous,omitempty"`
 	Intent      *Intent       `json:"intent,omitempty"`
 	Source      Binding       `json:"source"`
 	Target      Binding       `json:"target"`
 	Selector    Selector      `json:"original_selector"`
-	Lead        *Lead         `json:"lead,omitempty"` // of a Goal that lies in a database server, too
+	Lead        *Lead         `json:"lead,omitempty"` // set if the source or the target is in a database server
 	Mode        *Mode         `json:"handoff_mode,omitempty"`
 	Kept        *Kept         `json:"kept_files,omitempty"`
 	Retained    *Archive      `json:"retained_history,omitempty"`
 	Copied      *Copied       `json:"copied_through,omitempty"`
-	Following   *Following    `json:"following,omitempty"` // of a live source, nil where nothing followed it
+	Following   *Following    `json:"following,omitempty"` // nil unless import --follow was used
 	Verdicts    []Verdict     `json:"verdicts,omitempty"`
 	Fence       *Fence        `json:"fence,omitempty"`
 	Authority   *Declared     `json:"authority_binding,omitempty"`
@@ -84,13 +84,14 @@ type Manifest struct {
 	Quarantine  []Quarantined `json:"quarantine,omitempty"`
 }
 
-// Binding is one side of a migration, as it stood when it was bound.
+// Binding describes the source or the target of a migration: the store, and its history when it was
+// recorded.
 type Binding struct {
 	Kind          authority.Kind     `json:"kind"`
 	Format        authority.Format   `json:"format,omitempty"`
 	Identity      authority.Identity `json:"store_identity"`
 	Tenant        string             `json:"tenant_id,omitempty"`
-	Elsewhere     bool               `json:"elsewhere,omitempty"` // not LoopX's own place; the path is in host.json
+	Elsewhere     bool               `json:"elsewhere,omitempty"` // not at the default location; the path is in host.json
 	Revision      authority.Revision `json:"revision,omitempty"`
 	Cursor        authority.Cursor   `json:"cursor"`
 	LogicalDigest authority.Digest   `json:"logical_digest"`
@@ -103,63 +104,64 @@ type Binding struct {
 	End           authority.Bookmark `json:"end"`
 }
 
-// Selector is the state of LoopX's selector before a migration touched it.
+// Selector is LoopX's selector as it was before the migration.
 type Selector struct {
 	Present bool   `json:"present"`
 	Text    string `json:"text,omitempty"` // byte for byte
 }
 
-// Intent is a step that was begun. It stands in the manifest from before the
-// step's first effect until its result is recorded.
+// Intent describes a command that has begun and not finished. It is saved in the manifest before the
+// command's first change, and removed when its result is recorded.
 type Intent struct {
 	Command     string           `json:"command"`
 	OperationID string           `json:"operation_id"`
 	Fingerprint authority.Digest `json:"fingerprint"`
 	Principal   string           `json:"principal"`
 	PlanDigest  authority.Digest `json:"plan_digest"`
-	// MaxStallMillis is the stall budget of a cutover, for whoever resumes it.
+	// MaxStallMillis is the limit on a cutover's downtime, kept for resume.
 	MaxStallMillis int64 `json:"max_stall_ms,omitempty"`
-	// Through is the place in a live history that the plan bound: whatever is found
-	// behind the fence must pass through it.
+	// Through is the source's last commit at the time of the plan. The history that is read behind the
+	// fence must contain this commit.
 	Through authority.Bookmark `json:"through,omitzero"`
 	Parity  Parity             `json:"parity,omitzero"`
-	// UpgradeJournal is a rollback that writes a journal of format v0 in format v1.
+	// UpgradeJournal is set for a rollback that converts a journal from format v0 to v1.
 	UpgradeJournal bool `json:"upgrade_journal,omitempty"`
-	// OldestFormats is a command that writes for an earlier LoopX: out of the legacy files the
-	// oldest writer fence and field list, and in a rollback a journal of format v1 in format v0.
+	// OldestFormats is set for a command that writes formats for an earlier LoopX release. An import of
+	// Markdown files then uses the oldest writer fence and field list, and a rollback converts a journal
+	// from format v1 to v0.
 	OldestFormats bool      `json:"oldest_formats,omitempty"`
 	At            time.Time `json:"at"`
 }
 
-// Parity is what was asked of a comparison.
+// Parity holds the options that were given for the comparison of source and target.
 type Parity struct {
 	MinimumOperations uint64   `json:"minimum_operations,omitempty"`
 	RequireEventKinds []string `json:"require_event_kinds,omitempty"`
 	PageSizes         []int    `json:"page_sizes,omitempty"`
 }
 
-// IsZero reports whether nothing beyond the usual was asked.
+// IsZero reports whether all options have their defaults.
 func (p Parity) IsZero() bool {
 	return p.MinimumOperations == 0 && len(p.RequireEventKinds) == 0 && len(p.PageSizes) == 0
 }
 
-// Copied says how far a candidate follows a source that is still live.
+// Copied records how far a source that is still live has been copied to the candidate.
 type Copied struct {
-	Bookmark     authority.Bookmark `json:"bookmark"`      // in the source
-	TargetDigest authority.Digest   `json:"target_digest"` // logical digest of the candidate through it
+	Bookmark     authority.Bookmark `json:"bookmark"`      // the last copied commit of the source
+	TargetDigest authority.Digest   `json:"target_digest"` // the candidate's logical digest up to that commit
 }
 
-// Following is since when a candidate follows its live source.
+// Following records when import --follow began to keep the candidate up to date.
 type Following struct {
-	Since    authority.Cursor   `json:"since"`    // the last commit that was copied before it began
+	Since    authority.Cursor   `json:"since"`    // the last commit that was copied before following began
 	Revision authority.Revision `json:"revision"` // of that commit in the source
 	At       time.Time          `json:"at"`
-	// Candidate is the size and the time of the last change of the candidate's file, or the versions of its rows in a
-	// server, when it was proved last.
+	// Candidate is a fingerprint of the candidate when it was last verified: the size and modification
+	// time of its file, or the versions of its rows in a server.
 	Candidate string `json:"candidate,omitempty"`
 }
 
-// Verdict is the result of a comparison that was recorded.
+// Verdict is the recorded result of a comparison of source and target.
 type Verdict struct {
 	Cursor   authority.Cursor   `json:"cursor"`
 	Revision authority.Revision `json:"revision"`
@@ -169,65 +171,67 @@ type Verdict struct {
 	At       time.Time          `json:"at"`
 }
 
-// Fence is what keeps writers out, and how that was proved.
+// Fence records the freeze of the source, and the test writes that verified it.
 type Fence struct {
 	ID       string    `json:"fence_id"`
 	FrozenAt time.Time `json:"frozen_at"`
-	// Import is what the legacy writer fence names, of a migration that engaged one.
+	// Import identifies the writer fence, if the migration engaged one for Markdown files.
 	Import *Import `json:"cold_import,omitempty"`
 	Probes []Probe `json:"probes,omitempty"`
-	// Consumers are how far they had come at the freeze.
+	// Consumers records how far each consumer had read at the freeze.
 	Consumers []Consumer `json:"consumers,omitempty"`
 }
 
-// Consumer follows what is committed, and goes on after the last commit that it has taken.
+// Consumer is a program that follows the Goal's commits. Cursor is the last commit that it has processed,
+// after which it continues.
 type Consumer struct {
 	Name   string           `json:"name"`
 	Cursor authority.Cursor `json:"cursor"`
 }
 
-// Import is the operation that brings the legacy files into a store, and its plan.
+// Import identifies the operation that imports Markdown files into a store, and its plan.
 type Import struct {
 	OperationID string           `json:"operation_id"`
 	PlanDigest  authority.Digest `json:"plan_digest"`
 }
 
-// Kept is where the legacy files are kept as they were at the freeze.
+// Kept describes the saved copy of the Markdown files as they were at the freeze.
 type Kept struct {
 	Where  string           `json:"where"` // relative to the runtime root
 	SHA256 authority.Digest `json:"sha256"`
-	// Files is the digest of what writers keep in the files, State that of the state file.
+	// Files is the digest of the data that writers keep in the files. State is the digest of the state
+	// file.
 	Files  authority.Digest `json:"files_digest"`
 	State  authority.Digest `json:"state_digest"`
 	Leases int              `json:"lease_files"`
 }
 
-// Mode is how agents hand work over before a Goal leaves its files, and from then on. The files keep
-// theirs, so that a rollback gives it back.
+// Mode is the Goal's handoff mode in its Markdown files (From) and in the store (To). The files keep their
+// own mode, so a rollback restores it.
 type Mode struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 }
 
-// Archive is a history that went back to files which cannot hold it: the beginning of
-// the history of a later migration.
+// Archive describes the archive that keeps a Goal's history after a rollback to Markdown files, which
+// cannot store a history. A later migration starts with that history.
 type Archive struct {
 	Where   string           `json:"where"`  // relative to the runtime root
-	SHA256  authority.Digest `json:"sha256"` // of its seal, and thereby of every line
+	SHA256  authority.Digest `json:"sha256"` // the digest of the seal, which covers every line
 	Cursor  authority.Cursor `json:"cursor"`
 	Logical authority.Digest `json:"logical_digest"`
 }
 
-// Probe is a try to write that had to be refused. By is "loopx" or "model".
+// Probe is a test write that the fence had to refuse. By is "loopx" or "model".
 type Probe struct {
 	By      string    `json:"by"`
 	Arm     string    `json:"arm"`
 	Refused bool      `json:"refused"`
-	Answer  string    `json:"answer"` // the reason code it got
+	Answer  string    `json:"answer"` // the reason code of the refusal
 	At      time.Time `json:"at"`
 }
 
-// Declared is the authority that a promotion declares.
+// Declared identifies the store that a promotion made the authority.
 type Declared struct {
 	Profile      string             `json:"provider_profile"` // as in LoopX's labels: sqlite_v0
 	Identity     authority.Identity `json:"store_identity"`
@@ -244,18 +248,18 @@ type Revisions struct {
 	Digest authority.Digest `json:"digest"` // SHA-256 of the list in translation/<id>.jsonl
 }
 
-// Accepted is a hold that was accepted by name.
+// Accepted records that a named person accepted a hold, and why.
 type Accepted struct {
 	Hold   string `json:"hold"`
 	Record string `json:"record"`
 	Owner  string `json:"owner"`
 	Reason string `json:"reason"`
-	Detail string `json:"detail,omitempty"` // what the hold said
-	// OperationID is the command it was accepted for; it holds for no other.
+	Detail string `json:"detail,omitempty"` // the hold's description
+	// OperationID is the one command to which the acceptance applies.
 	OperationID string `json:"operation_id,omitempty"`
 }
 
-// Tripwire is where a retired store stood, so that a later write on it is seen.
+// Tripwire records the last commit of a retired store, so that a later write to it can be detected.
 type Tripwire struct {
 	Kind     authority.Kind     `json:"kind"`
 	Identity authority.Identity `json:"store_identity"`
@@ -265,20 +269,19 @@ type Tripwire struct {
 	Where    string             `json:"where"` // relative to the runtime root
 }
 
-// Promotion is the moment the target became the authority.
+// Promotion records when the target became the authority.
 type Promotion struct {
 	OperationID string    `json:"operation_id"`
 	PublishedAt time.Time `json:"published_at"`
-	// StallMillis runs from the frozen selector to the published one.
+	// StallMillis is the downtime, from freezing the selector to publishing the new one.
 	StallMillis int64 `json:"stall_ms"`
-	// FullReread is whether the re-read of both whole histories that follows
-	// publication has been done and agreed.
+	// FullReread is set once both histories have been read in full after the publication, and they agree.
 	FullReread bool `json:"full_reread"`
-	// Consumers are how far they have come in the target.
+	// Consumers records how far each consumer has read in the target.
 	Consumers []Consumer `json:"consumers,omitempty"`
 }
 
-// Rollback is the way back after a promotion.
+// Rollback records the return to the source after a promotion.
 type Rollback struct {
 	OperationID    string           `json:"operation_id"`
 	FenceID        string           `json:"fence_id"`
@@ -286,12 +289,12 @@ type Rollback struct {
 	RolledBackFrom Binding          `json:"rolled_back_from"`
 	Exported       uint64           `json:"exported_transactions"`
 	Report         authority.Digest `json:"report_digest"`
-	Archive        *Archive         `json:"archive,omitempty"` // of a history that the source cannot hold
+	Archive        *Archive         `json:"archive,omitempty"` // set if the source cannot store the history
 	RestoredAt     time.Time        `json:"restored_at,omitzero"`
 	StallMillis    int64            `json:"stall_ms,omitempty"`
 }
 
-// Incident is something that must not happen and did.
+// Incident records a violation of a migration's guarantees that was detected.
 type Incident struct {
 	Code   string           `json:"code"`
 	Cursor authority.Cursor `json:"cursor,omitempty"`
@@ -303,11 +306,11 @@ type Incident struct {
 type Quarantined struct {
 	Kind     authority.Kind     `json:"kind"`
 	Identity authority.Identity `json:"store_identity"`
-	// Where is relative to the runtime root; a store in a database server has no path, and
+	// Where is the store's path, relative to the runtime root. For a store in a database server it is the
 	// kind:id under which the database keeps it.
 	Where string `json:"where"`
-	// SHA256 and Bytes are those of the file. In a database, where rows stand, SHA256 is the
-	// last seal of their chain, zero when there is no row, and Cursor the row it seals.
+	// SHA256 and Bytes describe the store's file. For a store in a database server, SHA256 is the last
+	// checksum in the chain over its rows (zero without rows), and Cursor is the row of that checksum.
 	SHA256 authority.Digest `json:"sha256"`
 	Bytes  int64            `json:"bytes"`
 	Cursor authority.Cursor `json:"cursor,omitempty"`
@@ -315,28 +318,29 @@ type Quarantined struct {
 	At     time.Time        `json:"at"`
 }
 
-// Step is one finished command. Digest covers all other fields and the step before.
+// Step is one finished command. Digest covers all other fields, and through Previous all earlier steps.
 type Step struct {
 	Seq         int               `json:"seq"`
 	Command     string            `json:"command"`
 	OperationID string            `json:"operation_id"`
 	Fingerprint authority.Digest  `json:"fingerprint"`
-	Principal   string            `json:"principal"`             // whose operation it is
-	FinishedBy  string            `json:"finished_by,omitempty"` // another principal, who resumed it
+	Principal   string            `json:"principal"`             // who started the command
+	FinishedBy  string            `json:"finished_by,omitempty"` // who resumed it, if that was another principal
 	Actor       string            `json:"actor,omitempty"`
-	Phase       Phase             `json:"phase"` // after it
+	Phase       Phase             `json:"phase"` // the phase after the command
 	StartedAt   time.Time         `json:"started_at"`
 	FinishedAt  time.Time         `json:"finished_at"`
-	ResumedAt   time.Time         `json:"resumed_at,omitzero"`    // when it was taken up again, after it had died
-	MaxStall    int64             `json:"max_stall_ms,omitempty"` // how long it might keep writers waiting; 0 for no limit
+	ResumedAt   time.Time         `json:"resumed_at,omitzero"`    // when it was resumed after an interruption
+	MaxStall    int64             `json:"max_stall_ms,omitempty"` // the limit on downtime; 0 for none
 	Facts       map[string]string `json:"facts,omitempty"`
-	Evidence    map[string]string `json:"evidence,omitempty"` // name to digest
+	Evidence    map[string]string `json:"evidence,omitempty"` // digests, by name
 	Previous    authority.Digest  `json:"previous"`
 	Digest      authority.Digest  `json:"digest"`
 }
 
-// BroughtBack is the history that the next migration of the legacy files begins with, nil for none: that which the
-// last rollback could not write into them, also where a migration since was given up.
+// BroughtBack returns the archive of the history with which the next migration of the Markdown files
+// starts, or nil. That is the history which the last rollback could not write to the files, even if a
+// migration has been aborted since.
 func (m *Manifest) BroughtBack() *Archive {
 	switch {
 	case m == nil:
@@ -347,7 +351,7 @@ func (m *Manifest) BroughtBack() *Archive {
 	return m.Retained
 }
 
-// AddStep chains a step onto the record.
+// AddStep appends a step, and links it to the previous one by its digest.
 func (m *Manifest) AddStep(s Step) error {
 	s.Seq = len(m.Steps) + 1
 	if s.Seq > 1 {
@@ -363,7 +367,7 @@ func (m *Manifest) AddStep(s Step) error {
 	return nil
 }
 
-// VerifySteps proves the chain of steps.
+// VerifySteps verifies the numbers and the chain of digests of the steps.
 func (m *Manifest) VerifySteps() error {
 	var previous authority.Digest
 	for i, s := range m.Steps {

@@ -13,21 +13,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// OutcomeSchema of an outcome document.
+// OutcomeSchema is the schema_version of an outcome document.
 const OutcomeSchema = "loopx_migrate_outcome_v1"
 
-// Command identifies one executed command. The same id under another principal or
-// Goal is another operation.
+// Command identifies one executed command. The same operation id with another principal or Goal is a
+// different operation.
 type Command struct {
 	Kind        string
 	OperationID string
 	Principal   string
 	GoalID      string
-	// Arguments are what the command is to do; not time, retries or output options.
+	// Arguments say what the command does. They exclude options for timing, retries and output.
 	Arguments map[string]string
 }
 
-// Fingerprint is SHA-256 over the canonical form of kind, principal, Goal and arguments.
+// Fingerprint returns the SHA-256 of the canonical form of the kind, principal, Goal and arguments.
 func (c Command) Fingerprint() (authority.Digest, error) {
 	return DigestOf(struct {
 		Kind      string            `json:"kind"`
@@ -45,7 +45,7 @@ func (c Command) fileKey() string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// Outcome is what an executed command answered: success, or a decided refusal.
+// Outcome is the stored result of an executed command: success, or a refusal that is final.
 type Outcome struct {
 	SchemaVersion string            `json:"schema_version"`
 	Command       string            `json:"command"`
@@ -54,23 +54,24 @@ type Outcome struct {
 	GoalID        string            `json:"goal_id"`
 	Fingerprint   authority.Digest  `json:"fingerprint"`
 	MigrationID   string            `json:"migration_id,omitempty"`
-	Phase         Phase             `json:"phase,omitempty"` // when it was decided
+	Phase         Phase             `json:"phase,omitempty"` // the phase when the command ended
 	Exit          int               `json:"exit"`            // 0, 3, 4 or 5
 	ReasonCode    string            `json:"reason_code"`     // "done" with exit 0
 	Sentence      string            `json:"sentence"`
 	Holds         []Hold            `json:"holds,omitempty"` // of a refusal
 	Facts         map[string]string `json:"facts,omitempty"`
 	At            time.Time         `json:"at"`
-	// Tenant is where a server keeps this outcome, too; empty for nowhere.
+	// Tenant is set if a database server also stores this outcome, under that tenant.
 	Tenant string `json:"tenant,omitempty"`
-	// Host is the machine that the command ran on if the outcome was found in a server, and never stored.
+	// Host is the machine on which the command ran. It is set only for an outcome that was read from a
+	// server, and is never stored.
 	Host string `json:"-"`
 }
 
-// Hold is a named reason why a step may not run now.
+// Hold is a named condition that blocks a command.
 type Hold struct {
 	Code       string           `json:"code"`
-	Record     string           `json:"record,omitempty"` // the Todo, lease, operation or file it speaks of
+	Record     string           `json:"record,omitempty"` // the Todo, lease, operation or file concerned
 	Cursor     authority.Cursor `json:"cursor,omitempty"`
 	Detail     string           `json:"detail"`
 	Acceptable bool             `json:"acceptable,omitempty"` // by --accept CODE:RECORD
@@ -79,8 +80,7 @@ type Hold struct {
 	Local string `json:"-"`
 }
 
-// validate refuses an outcome that contradicts itself: only success and decided refusals
-// are ever stored.
+// validate returns an error for an inconsistent outcome. Only successes and final refusals are ever stored.
 func (o *Outcome) validate() error {
 	switch {
 	case o.Exit != 0 && (o.Exit < 3 || o.Exit > 5):
@@ -98,9 +98,8 @@ func (o *Outcome) validate() error {
 // Done is the reason code of success.
 const Done = "done"
 
-// Outcome returns the stored outcome of a command, or nil. One that is malformed, of an
-// unknown schema, of something else or in contradiction to itself is refused
-// (*TamperedError); no other place is looked at.
+// Outcome returns the stored outcome of a command, or nil. It looks only in this folder. A file that is
+// malformed, inconsistent, of an unknown schema or for another command is refused with a *TamperedError.
 func (f *Folder) Outcome(c Command) (*Outcome, error) {
 	o, err := f.readOutcome(f.outcomePath(c))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -109,7 +108,7 @@ func (f *Folder) Outcome(c Command) (*Outcome, error) {
 	return o, err
 }
 
-// readOutcome reads and proves the outcome that stands in a file.
+// readOutcome reads and verifies an outcome file.
 func (f *Folder) readOutcome(path string) (*Outcome, error) {
 	var o Outcome
 	if err := outcomeFormat.read(path, &o); err != nil {
@@ -118,7 +117,7 @@ func (f *Folder) readOutcome(path string) (*Outcome, error) {
 	tampered := func(format string, args ...any) (*Outcome, error) {
 		return nil, &TamperedError{File: filepath.Base(path), Detail: fmt.Sprintf(format, args...)}
 	}
-	// The name of the file follows from whose outcome it is.
+	// The file's name is derived from the principal, Goal and operation id, which must therefore match.
 	owner := Command{OperationID: o.OperationID, Principal: o.Principal, GoalID: o.GoalID}
 	if o.GoalID != f.goal || f.outcomePath(owner) != path {
 		return tampered("it is the outcome of something else")
@@ -129,8 +128,7 @@ func (f *Folder) readOutcome(path string) (*Outcome, error) {
 	return &o, nil
 }
 
-// StoreOutcome stores what a command answered, once. An outcome that stands there is
-// never replaced.
+// StoreOutcome stores a command's outcome. An existing outcome is never replaced.
 func (f *Folder) StoreOutcome(c Command, o Outcome) error {
 	there, err := f.Outcome(c)
 	if err != nil || there != nil {
@@ -146,7 +144,7 @@ func (f *Folder) outcomePath(c Command) string {
 	return filepath.Join(f.dir, "outcomes", c.fileKey()+".json")
 }
 
-// Outcomes reads every stored outcome, in the order they were given.
+// Outcomes returns all stored outcomes, oldest first.
 func (f *Folder) Outcomes() ([]Outcome, error) {
 	names, err := f.listDocuments("outcomes")
 	if err != nil {

@@ -17,23 +17,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Place says which runtime root a record belongs to. A database server knows a root by the ID, and
-// changes who may write to a Goal only for the one that leads it there. A copy of the folder has the
-// same text and another file beside it: it is not that root.
+// Place identifies the runtime root that a migration folder belongs to. A database server knows a root by
+// its ID, and lets only the Goal's owner change who may write to the Goal. A copy of the folder has the
+// same ID, but its marker file has another inode, so the copy does not count as that root.
 type Place struct {
 	ID    string    `json:"id"`   // 32 hexadecimal digits
-	Name  string    `json:"name"` // for people: host and beginning of the ID, and no path, since other hosts see it
+	Name  string    `json:"name"` // for people: the host name and a prefix of ID; no path, because other hosts see it
 	Inode uint64    `json:"inode,string"`
-	Born  int64     `json:"born,string"` // of that inode, in nanoseconds since 1970; 0 for unknown
+	Born  int64     `json:"born,string"` // the inode's creation time in nanoseconds since 1970; 0 if unknown
 	Host  string    `json:"host,omitempty"`
 	At    time.Time `json:"at"`
 }
 
-// markerPath is the file that a place is known by. It is empty, and written once.
+// markerPath returns the path of the empty file whose inode identifies the runtime root. It is created
+// once.
 func (f *Folder) markerPath() string { return filepath.Join(f.dir, "place") }
 
-// Here reports whether the folder is where it was bound, and not a copy. One that was never bound is
-// where it is.
+// Here reports whether the folder is the original that Bind identified, and not a copy. It returns true for
+// a folder that was never bound.
 func (f *Folder) Here(h Host) (bool, error) {
 	if h.Place == nil {
 		return true, nil
@@ -45,8 +46,8 @@ func (f *Folder) Here(h Host) (bool, error) {
 	return err == nil && inode == h.Place.Inode && born == h.Place.Born && sameHost(h.Place.Host, hostID()), err
 }
 
-// Root is the runtime root as a server knows it, and whether this folder is in a copy of it. It is the
-// zero value for a Goal that never touched a server.
+// Root returns the runtime root's identity as a server knows it, and whether this folder is in a copy of
+// that root. The identity is zero for a Goal that has never used a server.
 func (f *Folder) Root() (root Place, copied bool, err error) {
 	host, err := f.LoadHost()
 	if err != nil || host.Place == nil {
@@ -56,7 +57,7 @@ func (f *Folder) Root() (root Place, copied bool, err error) {
 	return *host.Place, !here, err
 }
 
-// Bind gives the folder a place of its own, unless it has one. Whoever calls it saves the host.
+// Bind gives the folder its own identity in h.Place, unless it already has one. The caller must save h.
 func (f *Folder) Bind(h *Host, at time.Time) error {
 	if here, err := f.Here(*h); err != nil || here && h.Place != nil {
 		return err
@@ -83,7 +84,7 @@ func randomID() string {
 	return hex.EncodeToString(digits[:])
 }
 
-// hostID is a hash of what names this machine, empty where nothing does.
+// hostID returns a hash of this machine's id, or "" if the system has none.
 func hostID() string {
 	text := system.Host()
 	if text == "" {
@@ -99,27 +100,27 @@ func hostID() string {
 // hostV2 marks a host id that was made from a Mac's hardware UUID.
 const hostV2 = "v2:"
 
-// sameHost compares host ids. Earlier releases recorded the kernel build on macOS, which says
-// nothing about the machine: for such a record, inode and birth time decide alone.
+// sameHost compares host ids. Earlier releases recorded the kernel build on macOS, which does not identify
+// a machine. Such an id always matches, so that inode and creation time alone decide.
 func sameHost(recorded, now string) bool {
 	outdated := strings.HasPrefix(now, hostV2) && !strings.HasPrefix(recorded, hostV2)
 	return recorded == now || recorded == "" || now == "" || outdated
 }
 
-// Lead is how far a record knows what a database server knows of the Goal: the last change there that
-// is on record, and the id of the one that comes next. It is on record before that change is made, so
-// that a run which died is told from a record that was restored.
+// Lead keeps a manifest in step with a database server. Epoch is the last change of the Goal in the server
+// that the manifest records, and Step is the id of the next change. That id is saved before the change is
+// made, so that an interrupted run can be told apart from a manifest that was restored from a backup.
 type Lead struct {
 	Epoch uint64 `json:"epoch,string"`
 	Step  string `json:"step"`
 
-	unsavedEpoch uint64 // a change that was made and is not on record yet
+	unsavedEpoch uint64 // the epoch of a change that was made, but is not in the manifest yet
 }
 
-// Served reports whether a migration touches a database server, which other hosts may use, too.
+// Served reports whether the source or the target is in a database server, which other hosts may also use.
 func (m *Manifest) Served() bool { return m != nil && m.Source.Tenant+m.Target.Tenant != "" }
 
-// Knows reports whether a record has an operation, finished or not. There may be no record.
+// Knows reports whether the manifest records an operation, finished or not. m may be nil.
 func (m *Manifest) Knows(principal, operation string) bool {
 	if m == nil {
 		return false
@@ -128,7 +129,7 @@ func (m *Manifest) Knows(principal, operation string) bool {
 	return begun || m.StepOf(principal, operation) != nil
 }
 
-// Leads gives a record that touches a server its lead, and reports whether it had none.
+// Leads gives the manifest a Lead if it uses a server and has none yet. It reports whether it added one.
 func (m *Manifest) Leads() bool {
 	if m.Lead != nil || !m.Served() {
 		return false
@@ -137,8 +138,8 @@ func (m *Manifest) Leads() bool {
 	return true
 }
 
-// Renamed is the record after a database was given another identity: wherever the old one stands, in
-// revisions too, but for the steps that were done under it.
+// Renamed returns a copy of the manifest for a database whose store identity has changed. The old identity
+// is replaced everywhere, also inside revisions, except in the finished steps.
 func (m *Manifest) Renamed(old, now authority.Identity) (*Manifest, error) {
 	steps, renamed := m.Steps, *m
 	renamed.Steps = nil
@@ -152,19 +153,20 @@ func (m *Manifest) Renamed(old, now authority.Identity) (*Manifest, error) {
 	return &renamed, err
 }
 
-// NewLead begins to lead.
+// NewLead returns a Lead with no recorded change and a random id for the first one.
 func NewLead() *Lead { return &Lead{Step: randomID()} }
 
-// Knows reports whether a record is not behind the last change in a server, as the functions there
-// judge it: it knows that change, or had written down its step. A claim leaves no step.
+// Knows reports whether the manifest is up to date with the server's last change, by the same rule as the
+// server's SQL functions: it has either that change's epoch or its step id. A claim of ownership has no
+// step id, and always counts as known.
 func (l *Lead) Knows(epoch uint64, step string) bool {
 	return step == "" || l != nil && (l.Epoch == epoch || l.Step == step)
 }
 
-// Done takes the epoch of a change that was made.
+// Done notes the epoch of a change that was made in the server. The next Save records it.
 func (l *Lead) Done(epoch uint64) { l.unsavedEpoch = epoch }
 
-// nextForManifest is the lead as the next record has it.
+// nextForManifest returns the Lead to save. After a change, it has that change's epoch and a new step id.
 func (l *Lead) nextForManifest() *Lead {
 	if l == nil || l.unsavedEpoch == 0 {
 		return l

@@ -5,10 +5,12 @@ import (
 	"strings"
 )
 
-// A prune of the current migration's files is a step like any other, so the format needs no key for it.
+// A prune of the current migration's files is recorded as an ordinary step, so the manifest needs no extra
+// key for it.
 const commandPrune = "prune"
 
-// Pruned is the last step that removed this migration's files from a folder such as "quarantine", or nil.
+// Pruned returns the last step that removed this migration's files from a folder such as "quarantine", or
+// nil.
 func (m *Manifest) Pruned(folder string) *Step {
 	for i, s := range slices.Backward(m.Steps) {
 		if s.Command == commandPrune && slices.Contains(strings.Fields(s.Facts["removed"]), folder+"/"+m.MigrationID) {
@@ -18,12 +20,12 @@ func (m *Manifest) Pruned(folder string) *Step {
 	return nil
 }
 
-// Final reports whether prune has given up the rollback of this migration. m may be nil.
+// Final reports whether prune has removed the files that a rollback of this migration needs. m may be nil.
 func (m *Manifest) Final() bool {
 	return m != nil && m.Phase == PhasePromoted && (m.Pruned("retired") != nil || m.Pruned("frozen") != nil)
 }
 
-// LastMove is the last step other than a prune, or the zero value.
+// LastMove returns the last step other than a prune, or the zero value.
 func (m *Manifest) LastMove() Step {
 	for _, s := range slices.Backward(m.Steps) {
 		if s.Command != commandPrune {

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
-// TamperedError refuses a document of ours that is not as it was written.
+// TamperedError reports that a document in the migration folder is damaged or was edited.
 type TamperedError struct {
 	File   string // base name
 	Detail string
@@ -21,10 +21,10 @@ type TamperedError struct {
 // Error names the file.
 func (e *TamperedError) Error() string { return e.Unwrap().Error() }
 
-// Unwrap returns the error that all stored records share.
+// Unwrap returns the corresponding error of package versioned, which all stored documents use.
 func (e *TamperedError) Unwrap() error { return (*versioned.TamperedError)(e) }
 
-// NewerError refuses an intact document whose format is newer than this release reads.
+// NewerError reports an intact document whose format is too new for this release.
 type NewerError struct {
 	File   string // base name
 	Schema string // its schema_version
@@ -33,10 +33,10 @@ type NewerError struct {
 // Error names the file and its format.
 func (e *NewerError) Error() string { return e.Unwrap().Error() }
 
-// Unwrap returns the error that all stored records share.
+// Unwrap returns the corresponding error of package versioned, which all stored documents use.
 func (e *NewerError) Unwrap() error { return (*versioned.NewerError)(e) }
 
-// exportError gives an error the type that this package's callers can name.
+// exportError converts an error of the internal package versioned to this package's exported type.
 func exportError(err error) error {
 	if tampered, is := errors.AsType[*versioned.TamperedError](err); is {
 		return (*TamperedError)(tampered)
@@ -47,7 +47,7 @@ func exportError(err error) error {
 	return err
 }
 
-// format is that of a document in a Goal's folder. All of them are sealed.
+// format is the format of a document in the migration folder. All of them have a checksum.
 type format struct{ versioned.Format }
 
 func sealedFormat(schema string, older ...string) format {
@@ -63,10 +63,10 @@ func CheckFormat(file string, text []byte, known string) error {
 	return exportError(versioned.CheckVersion(file, text, known))
 }
 
-// Encode returns the canonical form of a plain value.
+// Encode returns the canonical JSON of a value.
 func Encode(v any) ([]byte, error) { return versioned.CanonicalJSON(v) }
 
-// DigestOf is the SHA-256 of the canonical form of a plain value.
+// DigestOf returns the SHA-256 of the canonical JSON of a value.
 func DigestOf(v any) (authority.Digest, error) {
 	text, err := Encode(v)
 	if err != nil {
@@ -75,14 +75,15 @@ func DigestOf(v any) (authority.Digest, error) {
 	return authority.DigestOf(text), nil
 }
 
-// lastManifest has passed all checks. A command reads the same text many times, also in the write stall.
+// lastManifest caches the last manifest that passed all checks. A command reads the same file many times,
+// also during the downtime.
 var lastManifest atomic.Pointer[checkedManifest]
 
 type checkedManifest struct {
 	text, body []byte
 }
 
-// readManifest returns the digest of the manifest's body.
+// readManifest reads a manifest into m, and returns the digest of its body.
 func readManifest(path string, m *Manifest) (authority.Digest, error) {
 	text, err := system.ReadFile(path)
 	if err != nil {

@@ -11,35 +11,36 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// Seen is the newest commit that this host has seen in a database. A standby that took over, a backup that
-// was put back, or a copy's database may lack it, and says nothing of that.
+// Seen is the newest commit that this host has seen in a database. It is kept to detect lost commits: after
+// a failover or a restore, or in a copy, the database may lack that commit without any sign.
 type Seen struct {
 	Identity authority.Identity `json:"store_identity"`
 	Cursor   authority.Cursor   `json:"cursor"`
 	Mark     string             `json:"mark,omitempty"` // digest of the commit, where the store keeps one
-	// Operations are the ids of the last commits in a server, the newest first.
+	// Operations are the operation ids of the last commits in a server, newest first.
 	Operations []string `json:"operations,omitempty"`
-	// Epochs are those of the last lease of each Todo: a store that goes on without them would give them out again.
+	// Epochs has the epoch of each Todo's last lease. A store that continued without them would issue them
+	// again.
 	Epochs map[string]int64 `json:"lease_epochs,omitempty"`
 }
 
-// Covers reports whether a commit is no newer than this one.
+// Covers reports whether other is the same commit as s, or an earlier one in the same store.
 func (s Seen) Covers(other Seen) bool {
 	same := s.Cursor == other.Cursor && (other.Mark == "" || other.Mark == s.Mark)
 	return s.Identity == other.Identity && (same || s.Cursor > other.Cursor)
 }
 
-// Known is what a folder knows of the server that its Goal is in.
+// Known is what the migration folder records about this host and the Goal's database server.
 type Known struct {
-	Root        Place // this runtime root as the server knows it, the zero value where it never touched one
+	Root        Place // this runtime root's identity in the server; zero if it never used one
 	Copied      bool  // the folder is in a copy of that root
 	Seen        Seen
-	SeenDamaged bool // Seen is the zero value then
+	SeenDamaged bool // seen.json is damaged, and Seen is zero
 	Adopting    bool // adopt has begun to switch stores
-	Left        Left // the zero value for a host that left nothing
+	Left        Left // zero unless another host moved the Goal out of the server
 }
 
-// Known reads it.
+// Known reads what the folder records about this host and the Goal's server.
 func (f *Folder) Known() (k Known, err error) {
 	if k.Root, k.Copied, err = f.Root(); err != nil {
 		return k, err
@@ -71,7 +72,7 @@ type seenDocument struct {
 	Seen
 }
 
-// Seen reads what was remembered last, the zero value for nothing.
+// Seen returns the commit that was last remembered, or the zero value if there is none.
 func (f *Folder) Seen() (Seen, error) {
 	var d seenDocument
 	err := seenFormat.read(f.seenPath(), &d)
@@ -84,7 +85,8 @@ func (f *Folder) Seen() (Seen, error) {
 	return d.Seen, nil
 }
 
-// Remember keeps a commit that is newer than the last one. Without a folder there is nothing to keep it in.
+// Remember stores s unless the remembered commit already covers it. It fails if the migration folder does
+// not exist.
 func (f *Folder) Remember(s Seen) error {
 	before, err := f.Seen()
 	if err == nil && before.Covers(s) {
@@ -101,8 +103,8 @@ func (f *Folder) Forget(s Seen) error {
 	return seenFormat.write(f.seenPath(), seenDocument{seenSchema, s})
 }
 
-// clearSeenCommit drops what was seen in a store that a new migration is about to fill again. That happens where the Goal
-// was in legacy files meanwhile, of which nothing is remembered.
+// clearSeenCommit forgets the commit that was seen in a store which a new migration is about to fill again.
+// That happens if the Goal was in Markdown files in between, for which no commit is remembered.
 func (f *Folder) clearSeenCommit(target authority.Identity) error {
 	if seen, err := f.Seen(); err == nil && seen.Cursor != 0 && seen.Identity == target {
 		return atomicfile.Remove(f.seenPath())
@@ -110,11 +112,12 @@ func (f *Folder) clearSeenCommit(target authority.Identity) error {
 	return nil
 }
 
-// FactPreviousOwner names, in the outcome of an adoption, the runtime root that it took ownership from.
+// FactPreviousOwner is the key, in the facts of an adopt command's outcome, of the runtime root that owned
+// the Goal before.
 const FactPreviousOwner = "previous_owner"
 
-// Supersedes reports whether root took ownership from the runtime root with the id other. A server that
-// names that one as the owner again may have been restored.
+// Supersedes reports whether root took ownership from the runtime root with the id other. If a server names
+// other as the owner again, it may have been restored from a backup.
 func (f *Folder) Supersedes(root Place, other string) bool {
 	if root.ID == "" || other == "" {
 		return false

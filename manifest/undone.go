@@ -2,20 +2,21 @@ package manifest
 
 import "time"
 
-// Undone is a command that did not finish and was taken back: the store that had the Goal before has it
-// again. A refusal stands among the outcomes, too; a command that was interrupted or killed only here.
+// Undone records a command that did not finish and was undone, so that the previous store is the authority
+// again. A refused command also has an outcome; one that was interrupted or killed is recorded only here.
 type Undone struct {
 	Command     string    `json:"command"`
 	OperationID string    `json:"operation_id"`
 	Why         string    `json:"why"`                // a reason code
-	FrozenAt    time.Time `json:"frozen_at,omitzero"` // zero where agents could write all the time
-	At          time.Time `json:"at"`                 // from when on they can write again
+	FrozenAt    time.Time `json:"frozen_at,omitzero"` // zero if there was no downtime
+	At          time.Time `json:"at"`                 // when agents could write again
 }
 
-// GivenUp is why a command is undone that died and was then given up by another one.
+// GivenUp is the value of Undone.Why for an interrupted command that a later command replaced.
 const GivenUp = "given_up"
 
-// Begin writes down which command is begun. One that died before it is given up.
+// Begin records the intent of a new command. If an interrupted command has left an intent, that command is
+// recorded as undone.
 func (m *Manifest) Begin(next Intent) {
 	if died := m.Intent; died != nil {
 		m.Undone = append(m.Undone, Undone{Command: died.Command, OperationID: died.OperationID, Why: GivenUp, At: next.At})
@@ -23,8 +24,8 @@ func (m *Manifest) Begin(next Intent) {
 	m.Intent = &next
 }
 
-// TurnBack takes from the record what the way to the target had put there, or with back the way back from
-// it, and keeps since when nobody could write.
+// TurnBack resets the manifest after an undo: to the phase before the freeze or, with back, to the phase
+// before the rollback. It records the command in Undone, with the start of its downtime.
 func (m *Manifest) TurnBack(back bool, undone Undone) {
 	switch {
 	case back:
@@ -38,7 +39,8 @@ func (m *Manifest) TurnBack(back bool, undone Undone) {
 		}
 		m.Phase, m.Fence, m.Selector = PhasePlanned, nil, Selector{}
 	}
-	if last := len(m.Undone) - 1; last >= 0 && m.Intent != nil && m.Undone[last].At.Equal(m.Intent.At) { // what died and is given up now
+	// Update the entry that Begin added.
+	if last := len(m.Undone) - 1; last >= 0 && m.Intent != nil && m.Undone[last].At.Equal(m.Intent.At) {
 		m.Undone[last].FrozenAt, m.Undone[last].At = undone.FrozenAt, undone.At
 		return
 	}

@@ -26,9 +26,9 @@ func fileOwner(_ string, info fs.FileInfo) (string, error) {
 	return uidPrincipal(strconv.Itoa(file.UID)), nil
 }
 
-// uidPrincipal is the principal of a user id. A user without a name is known by number. The
-// names are those of /etc/passwd, and not os/user's: without cgo that package takes $USER
-// for the name of a process whose user id has none there, so that anybody could be the owner.
+// uidPrincipal returns the principal of a user id: its name, or its number if it has no name. Names come
+// from /etc/passwd and not from os/user. Without cgo, that package falls back to $USER for a user id with
+// no entry, which would let anybody pose as the owner.
 func uidPrincipal(uid string) string {
 	number, err := strconv.Atoi(uid)
 	if err != nil {
@@ -41,8 +41,8 @@ func uidPrincipal(uid string) string {
 	return principalUser + u.Name
 }
 
-// findUser finds the first user that fits, or user.ErrNoPasswdEntries. A system without the file has no
-// names: its users are known by number.
+// findUser returns the first matching user in /etc/passwd, or user.ErrNoPasswdEntries. On a system without
+// that file, users have only numbers.
 func findUser(fits func(user.User) bool) (user.User, error) {
 	found, err := user.ParsePasswdFileFilter("/etc/passwd", fits)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(found) == 0 {

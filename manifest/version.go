@@ -5,13 +5,14 @@ const (
 	seenSchema = "loopx_migrate_seen_v1"
 )
 
-// schemaV2 adds intent.oldest_formats. Release b1effc32 wrote that key under version 1, which is still read.
+// schemaV2 adds intent.oldest_formats. One earlier release wrote that key under version 1, which is still read.
 const schemaV2 = "loopx_migration_manifest_v2"
 
 // Schemas lists the versions of the manifest that this release reads, oldest first.
 func Schemas() []string { return []string{SchemaVersion, schemaV2} }
 
-// oldestSchema is the first version that has all keys of a manifest, so that earlier releases read what they can.
+// oldestSchema returns the oldest version that has all the keys this manifest uses, so that earlier
+// releases can read it whenever possible.
 func (m *Manifest) oldestSchema() string {
 	if m.Intent != nil && m.Intent.OldestFormats {
 		return schemaV2

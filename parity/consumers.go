@@ -15,16 +15,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
-// listEntry is one line of a consumer's list: a Todo id and the fields the consumer reads.
+// listEntry is one item of a consumer's list: a Todo id and the fields that the consumer reads.
 type listEntry struct {
 	id     string
-	fields []byte // a canonical object
+	fields []byte // a JSON object in canonical form
 }
 
-// consumerLists are what the consumers of a head see, by name of the list.
+// consumerLists are the lists that LoopX's readers derive from a head, by name.
 type consumerLists map[string][]listEntry
 
-// Fields that a consumer reads.
+// The fields that consumers read, for each kind of list.
 var (
 	todoFields    = []string{"archive_state", "blocks_agent", "bound_agent", "done", "excluded_agents", "goal_bound", "priority", "resume_ready", "resume_when", "role", "status", "task_class", "title", "unblocks_todo_id"}
 	claimFields   = []string{"bound_agent", "claimed_by", "excluded_agents"}
@@ -58,7 +58,7 @@ func (c *comparison) compareConsumers(context.Context) {
 		for name := range seen[i] {
 			names[name] = true
 		}
-		if !s.readModelMatches { // LoopX's stores never judge it, so alone it is not a difference
+		if !s.readModelMatches { // LoopX's stores never check the read model, so this alone is no difference
 			c.addNote(CheckConsumers, fmt.Sprintf("%s: the read model of arm %s does not describe its records", authority.FindingReadModel, s.Name))
 		}
 	}
@@ -91,7 +91,8 @@ func (c *comparison) compareList(name string, seen []consumerLists) {
 	c.recordDifference(CheckConsumers, d)
 }
 
-// locateListDifference names the first difference of two lists at an index.
+// locateListDifference returns the JSON path and Todo id of the first difference between two lists at index
+// i.
 func locateListDifference(name string, i int, a, b []listEntry) (field, todo string) {
 	switch {
 	case i >= len(a):
@@ -112,7 +113,7 @@ func encodeList(list []listEntry) []byte {
 	return append(out, ']')
 }
 
-// buildConsumerLists reads the lists out of a projection; nil when it has no list of Todos.
+// buildConsumerLists derives the lists from a head. It returns nil if the head has no list of Todos.
 func buildConsumerLists(head []byte) consumerLists {
 	m := canonical.MapOf(head)
 	if canonical.Kind(m["todos"]) != canonical.Array {
@@ -135,7 +136,7 @@ func (l consumerLists) add(name string, record canonical.Map, fields []string) {
 	l[name] = append(l[name], listEntry{record.Text("todo_id"), record.Pick(fields...).Spell()})
 }
 
-// addTodo files one Todo under every list it belongs to.
+// addTodo adds a Todo to every list that it belongs to.
 func (l consumerLists) addTodo(todo canonical.Map) {
 	if todo.Text("archive_state") == "archive" {
 		l.add("archive", todo, archiveFields)
@@ -154,8 +155,8 @@ func (l consumerLists) addTodo(todo canonical.Map) {
 	}
 }
 
-// sortTodos sorts Todos as a list shows them: by priority, then by index, then by
-// id in code points.
+// sortTodos returns the Todos in display order: by priority, then by index, then by the code points of the
+// id.
 func sortTodos(todos []byte) []canonical.Map {
 	var all []canonical.Map
 	for todo := range canonical.Elements(todos) {
@@ -170,8 +171,8 @@ func sortTodos(todos []byte) []canonical.Map {
 	return all
 }
 
-// priorityRank orders priorities as LoopX does: P0 to P4 by their digit, also when more
-// text follows, and everything else behind.
+// priorityRank orders priorities as LoopX does: P0 to P4 by their digit, even if more text follows, and
+// everything else last.
 func priorityRank(priority string) int {
 	if len(priority) >= 2 && priority[0] == 'P' && priority[1] >= '0' && priority[1] <= '4' {
 		return int(priority[1] - '0')

@@ -8,12 +8,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
-// eventKindLimit bounds the kinds a report lists.
+// eventKindLimit is the maximum number of event kinds in a report.
 const eventKindLimit = 256
 
-// countCoverage counts an operation that all arms hold alike, and the kinds of its
-// events. An event has the kinds it names in schema_version, kind, event_kind
-// and mutation_kinds, each counted once.
+// countCoverage adds an operation that is equal on all arms, and the kinds of its events, to the coverage.
+// An event's kinds are the distinct values of schema_version, kind, event_kind and mutation_kinds.
 func (c *comparison) countCoverage(row *authority.Transaction) {
 	if row.Cursor <= c.options.Since {
 		return
@@ -38,7 +37,7 @@ func (c *comparison) countEventKind(kind string) {
 	if kind == "" {
 		return
 	}
-	if _, met := c.coverage.EventKinds[kind]; !met || kind[0] == '#' { // a kind that is counted by its name is plain
+	if _, met := c.coverage.EventKinds[kind]; !met || kind[0] == '#' { // a kind already counted under its name needs no escaping
 		kind = jsondiff.Segment(kind)
 	}
 	if _, known := c.coverage.EventKinds[kind]; known || len(c.coverage.EventKinds) < eventKindLimit {
@@ -46,7 +45,7 @@ func (c *comparison) countEventKind(kind string) {
 	}
 }
 
-// coverageResult says which of the kinds asked for were not met.
+// coverageResult returns the coverage, with the required event kinds that did not occur.
 func (c *comparison) coverageResult() CoverageFacts {
 	facts := c.coverage
 	for _, kind := range c.options.RequireEventKinds {

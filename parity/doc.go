@@ -1,18 +1,16 @@
-// Package parity answers whether two or three arms say the same thing.
+// Package parity compares two or three stores of a Goal and reports where they differ.
 //
-// An arm is one side of a comparison: a verified snapshot of a store
-// (authority.View), or, for the legacy files, a head alone. Compare reads the
-// arms through the store contract and never writes. It gives one verdict a check
-// (see CheckName) and, through the coverage gate, one over all: qualified,
+// An arm is one store in a comparison: a verified snapshot (authority.View) or, for Markdown files, only a
+// head. [Compare] reads the arms through the store interface and never writes. It gives an outcome for each
+// check (see [CheckName]) and an overall verdict, which also depends on the required coverage: qualified,
 // insufficient_evidence or drifted.
 //
-// The whole history is walked once, all arms in step, bytes against bytes. Views that
-// are authority.Outliner tell their states by the digests that their audits proved, and
-// only states that differ are read. The other page sizes are tried in windows at the
-// start, the middle and the end.
-// What is held in memory is a page an arm, whatever the length.
+// The histories are scanned once, in lockstep, and compared byte for byte. If all views implement
+// authority.Outliner, states are compared by the digests that their audits verified, and only those that
+// differ are read. Other page sizes are tested at the start, the middle and the end of the history. Memory
+// use is about one page for each arm, however long the history is.
 //
-// A Report carries ids, counts, cursors, digests and JSON paths, and no value of
-// any record, so that it may be shared. The fields named Readable are the exception,
-// for the terminal, and do not enter its JSON.
+// A [Report] contains ids, counts, cursors, digests and JSON paths, but no value of any record, so that it
+// can be shared. The exceptions are the fields named Readable, which are for the terminal and are omitted
+// from its JSON.
 package parity

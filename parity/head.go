@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
-// compareHeads compares the newest states. Where they differ it lists Todo by
-// Todo and lease by lease which fields do.
+// compareHeads compares the newest states. If they differ, it lists the differing fields of each Todo and
+// lease.
 func (c *comparison) compareHeads(context.Context) {
 	if c.incomplete {
 		c.skip(CheckHead, "not every arm has a head that can be read")
@@ -58,7 +58,7 @@ func (h headPair) compare(left, right []byte) {
 	}
 }
 
-// reportFirstDifference reports the first difference below a key.
+// reportFirstDifference reports the first difference in the value of a top-level key.
 func (h headPair) reportFirstDifference(key string, left, right []byte) {
 	if left == nil || right == nil {
 		h.addDifference("field_differs", "", jsondiff.Segment(key), left, right)
@@ -112,8 +112,7 @@ func (h headPair) reportOrderDifference(key string, left, right []string) {
 	}
 }
 
-// indexByTodoID indexes a list of records by Todo id; nil when an element has none or
-// an id stands twice.
+// indexByTodoID indexes a list of records by Todo id. It returns nil if an id is missing or repeated.
 func indexByTodoID(list []byte) (records map[string][]byte, order []string) {
 	if canonical.Kind(list) != canonical.Array {
 		return nil, nil
@@ -130,7 +129,7 @@ func indexByTodoID(list []byte) (records map[string][]byte, order []string) {
 	return records, order
 }
 
-// differingKeys are the keys under which two objects have different values, or one has none.
+// differingKeys returns the keys whose values differ between two objects, or that only one of them has.
 func differingKeys(left, right canonical.Map) []string {
 	both := maps.Clone(left)
 	maps.Copy(both, right)

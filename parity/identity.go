@@ -11,10 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// checkReusedIDs offers the first, the middle and the last operation id again
-// with other content. Each store must call it a conflict. CheckCommit decides as
-// a commit would and writes nothing; that nothing was written is proved by the
-// digests of check source_untouched where the arm has one.
+// checkReusedIDs checks that each store reports a conflict when its first, middle and last operation ids
+// are reused with other content. It uses CheckCommit, which decides as a commit would but writes nothing.
+// For arms with a Digest, the check source_untouched verifies that nothing was written.
 func (c *comparison) checkReusedIDs(ctx context.Context) {
 	asked := 0
 	for _, s := range c.withHistory {
@@ -47,7 +46,7 @@ func (c *comparison) checkReusedID(ctx context.Context, s *armState, after autho
 		return
 	}
 	if err != nil && !errors.Is(err, authority.ErrConflict) {
-		// A store that answers neither yes nor conflict, such as one opened for reading, has proved nothing.
+		// Any other error, as from a store that is open read-only, leaves the check undecided.
 		c.recordFailure(CheckIdentity, s, Difference{Code: "known_id_not_judged", Cursor: after + 1, OperationID: id}, err)
 		return
 	}
@@ -55,8 +54,8 @@ func (c *comparison) checkReusedID(ctx context.Context, s *armState, after autho
 		Values: map[string]string{s.Name: errorCode(err)}})
 }
 
-// operationAfter is the id of the row after a cursor, empty for none. A view that remembers the last one saves a
-// round trip.
+// operationAfter returns the operation id of the row after a cursor, or "" if there is none. It saves a
+// round trip if the view has cached its last operation id.
 func (s *armState) operationAfter(ctx context.Context, after authority.Cursor) (string, error) {
 	if view, ok := s.View.(interface{ LastOperation() string }); ok && after+1 == s.end {
 		return view.LastOperation(), nil
@@ -68,8 +67,8 @@ func (s *armState) operationAfter(ctx context.Context, after authority.Cursor) (
 	return page.Transactions[0].OperationID, nil
 }
 
-// refusesKnown: the conflict is of the operation id, or of the revision on a
-// store that has gone on since the view was made.
+// isExpectedConflict reports whether err is a correct refusal of a reused operation id: a conflict on that
+// id, or on the revision if the store has taken commits since the view was opened.
 func (s *armState) isExpectedConflict(err error) bool {
 	var refusal *authority.Error
 	if !errors.As(err, &refusal) || refusal.Class != authority.ClassConflict {
@@ -79,8 +78,8 @@ func (s *armState) isExpectedConflict(err error) bool {
 		refusal.Reason == authority.ReasonRevisionMismatch && refusal.Current.Cursor > s.end
 }
 
-// hashBefore and hashAfter prove that the comparison changed nothing on the arms
-// that gave a Digest.
+// hashBefore hashes the arms that have a Digest, so that hashAfter can verify that the comparison did not
+// change them.
 
 func (c *comparison) hashBefore(ctx context.Context) {
 	for s, digest := range c.hashArms(ctx, func(s *armState) bool { return s.digestBefore.IsZero() }) {
@@ -102,8 +101,8 @@ func (c *comparison) hashAfter(ctx context.Context) {
 	}
 }
 
-// hashArms takes the digests of the arms that are wanted, side by side, and yields
-// those that could be read, in the order of the arms.
+// hashArms computes the digests of the wanted arms concurrently. It yields those that could be read, in the
+// order of the arms.
 func (c *comparison) hashArms(ctx context.Context, wanted func(*armState) bool) iter.Seq2[*armState, authority.Digest] {
 	digests, errs := make([]authority.Digest, len(c.sides)), make([]error, len(c.sides))
 	var hashing sync.WaitGroup

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// compareLineages holds what each view proved against what it answers, and the
-// histories against each other.
+// compareLineages checks each view's answers against the lineage from its audit, and then compares the
+// lineages with each other.
 func (c *comparison) compareLineages(ctx context.Context) {
 	if c.incomplete {
 		c.skip(CheckLineage, "an arm could not be read to its end")
@@ -37,7 +37,7 @@ func (c *comparison) compareLineages(ctx context.Context) {
 	}
 }
 
-// lineageFacts are what a whole history is counted by.
+// lineageFacts are the totals by which whole histories are compared.
 var lineageFacts = []struct {
 	field string
 	of    func(*armState) string
@@ -49,12 +49,13 @@ var lineageFacts = []struct {
 	{"logical_sha256", func(s *armState) string { return s.lineage.Logical.String() }},
 }
 
-// comparedWholeHistories says whether the walk went from the first row to the head of every arm.
+// comparedWholeHistories reports whether the scan covered every arm from its first row to its head.
 func (c *comparison) comparedWholeHistories() bool {
 	return c.options.Through == 0 || !slices.ContainsFunc(c.withHistory, func(s *armState) bool { return s.end != c.options.Through })
 }
 
-// ownLineage: one incarnation, and a head that is the end of what was proved.
+// verifyLineage checks that an arm still has the audited store identity, and that its head is the last
+// audited commit.
 func (c *comparison) verifyLineage(ctx context.Context, s *armState) {
 	c.checks[CheckLineage].Compared++
 	identity, err := s.View.Identity(ctx)
@@ -78,8 +79,8 @@ func (c *comparison) verifyLineage(ctx context.Context, s *armState) {
 	c.recordDifference(CheckLineage, Difference{Code: code, Arm: s.Name, Cursor: s.latest.Cursor, Field: field})
 }
 
-// ownOperations: the view's list of operations is that of its rows, and rows that were compared by the digests of
-// their states are those that its audit proved.
+// verifyOperationList checks that the view lists exactly the operations of its rows. If rows were compared
+// by their state digests, it also checks that they are the rows that the audit verified.
 func (c *comparison) verifyOperationList(ctx context.Context, s *armState) {
 	c.checks[CheckLineage].Compared++
 	ids, err := s.View.Operations(ctx)
@@ -99,8 +100,8 @@ func (c *comparison) verifyOperationList(ctx context.Context, s *armState) {
 	}
 }
 
-// compareAnswers compares one short answer over the arms that have one; d says what differs
-// where it does.
+// compareAnswers compares a short answer across the arms that have one. If the answers differ, it records d
+// with their values.
 func (c *comparison) compareAnswers(name CheckName, d Difference, sides []*armState, of func(i int) string) {
 	values := make([][]byte, len(sides))
 	for i := range sides {

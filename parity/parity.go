@@ -10,60 +10,59 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Arm is one side of a comparison: a View, or a Head alone.
+// Arm is one store in a comparison. It has either a View or only a Head.
 type Arm struct {
 	Name string
 	View authority.View
-	// CheckCommit asks the live store what a commit would be refused for, without
-	// writing. Nil where there is no store to ask; the report says so.
+	// CheckCommit returns the error that the live store would give for a commit, without writing. It is
+	// nil if there is no live store, which the report then notes.
 	CheckCommit func(context.Context, authority.CommitRequest) error
-	// Digest hashes what the arm keeps durably; it is taken before and after.
-	// Nil for an arm that need not stay untouched. Arms are hashed side by side.
+	// Digest hashes the arm's stored data. It is called before and after the comparison, concurrently for
+	// all arms. It is nil for an arm that is allowed to change.
 	Digest func(context.Context) (authority.Digest, error)
-	// Before is the digest before, where it was taken when the view was made; zero
-	// lets Compare take it.
+	// Before is the arm's digest from when the view was opened. If it is zero, Compare computes it.
 	Before authority.Digest
 
-	// Watch is told now and then how far the rows were compared. Nil where nobody waits.
+	// Watch, if set, is called periodically with the cursor that the comparison has reached.
 	Watch func(authority.Cursor)
 
-	// Head gives the head of an arm without a journal (View is nil): the legacy files.
+	// Head returns the head of an arm that has no history and therefore no View: the Markdown files.
 	Head func(context.Context) (authority.Canonical, error)
-	// Compatible makes of this arm's head what is compared, where an arm without a journal
-	// is one of the others; Projection is its name. Nil compares the head itself.
+	// Compatible reduces this arm's head to the fields that can be compared with an arm that has no
+	// history. Projection names that reduction in the report. If Compatible is nil, the whole head is
+	// compared.
 	Compatible func(authority.Canonical) authority.Canonical
 	Projection string
 }
 
-// Options bound and deepen a comparison. The zero value compares everything.
+// Options set the range and depth of a comparison. The zero value compares everything.
 type Options struct {
-	// Through restricts the rows to a beginning of the history: a verdict of a live source.
-	// Zero means no bound.
+	// Through is the last cursor to compare, for a source that is still taking commits. Zero means no
+	// limit.
 	Through authority.Cursor
-	// PageSizes are tried besides the large page of the walk; nil means 1, 2, 7 and 64.
-	// Sizes that would not fit in memory are left out, and the report notes it.
+	// PageSizes are tested in addition to the large pages of the full scan; nil means 1, 2, 7 and 64.
+	// Sizes that would not fit in memory are skipped, and the report notes it.
 	PageSizes []int
-	// Since restricts the coverage to what was committed after it. Everything is compared all the same.
+	// Since restricts the coverage to commits after this cursor. Earlier commits are still compared.
 	Since authority.Cursor
-	// MinimumOperations and RequireEventKinds are the coverage gate.
+	// MinimumOperations and RequireEventKinds are the coverage that the verdict Qualified requires.
 	MinimumOperations uint64
 	RequireEventKinds []string
 }
 
-// Gated reports whether a coverage is asked for.
+// Gated reports whether the options require a minimum coverage.
 func (o Options) Gated() bool { return o.MinimumOperations > 0 || len(o.RequireEventKinds) > 0 }
 
-// maxListedDifferences is how many differences of a check a report lists; all are counted.
+// maxListedDifferences is how many differences a report lists for each check. All are counted.
 const maxListedDifferences = 20
 
-// ErrArms: a comparison needs two or three arms, at least one with a View, with different names.
+// ErrArms reports invalid arms. A comparison needs two or three with different names, at least one with a
+// View.
 var ErrArms = errors.New("a comparison needs two or three arms with different names, each with a view or a head")
 
-// Compare proves that the arms say the same thing, check by check. Differences
-// are in the report and are no error, and neither is an arm that refuses as broken
-// (its check is Failed). The error tells that an arm could not be reached (the
-// report is Drifted then, too), that the context ended, or that the arms make no
-// comparison.
+// Compare runs every check on the arms. Differences are in the report and are not errors; neither is an arm
+// that reports damage, whose check is Failed. An error means that an arm was unreachable (the verdict is
+// then Drifted too), that ctx ended, or that the arms are invalid.
 func Compare(ctx context.Context, arms []Arm, options Options) (Report, error) {
 	c, err := newComparison(arms, options)
 	if err != nil {
@@ -82,19 +81,19 @@ func Compare(ctx context.Context, arms []Arm, options Options) (Report, error) {
 	return c.report(), errors.Join(ctx.Err(), errors.Join(c.unreadable...))
 }
 
-// armState is an arm and what was learnt of it.
+// armState is an arm with the data that the comparison has gathered about it.
 type armState struct {
 	Arm
-	latest           authority.Head // of its history, whatever the window
-	head             authority.Head // at the end of the window
-	readModelMatches bool           // its read model is that of its records
+	latest           authority.Head // the newest state, regardless of Options.Through
+	head             authority.Head // the state at Options.Through, or else the newest
+	readModelMatches bool           // the head's read model matches its records
 	lineage          authority.Lineage
-	end              authority.Cursor // the tip's
+	end              authority.Cursor // the cursor of latest
 	digestBefore     authority.Digest
-	operations       idListHash                   // ids as the walk met them
-	outlineHash      *authority.LogicalHash       // over its rows, nil where the walk read their projections
-	receipts         map[string]authority.Receipt // what the view said about the page at hand, by operation
-	reading          sync.WaitGroup               // a page is being read ahead; a view is asked one thing at a time
+	operations       idListHash                   // hash of the operation ids in scan order
+	outlineHash      *authority.LogicalHash       // hash of the scanned rows; nil if full states were read
+	receipts         map[string]authority.Receipt // prefetched for the current page, by operation id
+	reading          sync.WaitGroup               // a prefetch is running; a view takes one call at a time
 }
 
 func (s *armState) hasHistory() bool { return s.View != nil }
@@ -102,13 +101,13 @@ func (s *armState) hasHistory() bool { return s.View != nil }
 type comparison struct {
 	options      Options
 	sides        []*armState
-	withHistory  []*armState // those of them that have a history
+	withHistory  []*armState // the arms that have a history
 	checks       map[CheckName]*Check
 	coverage     CoverageFacts
 	readableDiff string
 	unreadable   []error
-	incomplete   bool // an arm cannot be walked; later checks would only repeat it
-	rowsEqual    bool // the walk met no difference, so that a row which differs in a small page is news
+	incomplete   bool // an arm cannot be read, so later checks are skipped
+	rowsEqual    bool // the full scan found no difference, so one in a small page is new
 }
 
 func newComparison(arms []Arm, options Options) (*comparison, error) {
@@ -134,8 +133,8 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 	return c, nil
 }
 
-// loadHeads takes the head of every arm. An arm without one is a failure: an empty
-// answer can stand for a tenant that was not set.
+// loadHeads loads the head of every arm. An empty arm fails the check, because a store can appear empty
+// when its tenant was not set.
 func (c *comparison) loadHeads(ctx context.Context) {
 	for _, s := range c.sides {
 		if !s.hasHistory() {
@@ -164,8 +163,8 @@ func (c *comparison) loadHeads(ctx context.Context) {
 	}
 }
 
-// normalizeHead brings a head into the form in which it is compared. Its read model is judged
-// before: what is compared through legacy files has fewer fields, and no read model.
+// normalizeHead converts the head to the form in which it is compared. It checks the read model first,
+// because the form for comparison with Markdown files has fewer fields and no read model.
 func (s *armState) normalizeHead() {
 	s.readModelMatches = head.Of(s.head.Projection).Described()
 	if s.Compatible != nil {
@@ -173,8 +172,7 @@ func (s *armState) normalizeHead() {
 	}
 }
 
-// headAt is the state at the end of the window, which stands in for the head of
-// a source that went on.
+// headAt returns the state at a cursor. It stands in for the head of a source that has taken later commits.
 func headAt(ctx context.Context, s *armState, cursor authority.Cursor) (authority.Head, error) {
 	s.reading.Wait()
 	page, err := s.View.Scan(ctx, cursor-1, 1)
@@ -189,7 +187,7 @@ func headAt(ctx context.Context, s *armState, cursor authority.Cursor) (authorit
 	return authority.Head{Cursor: row.Cursor, Revision: row.Revision, Projection: row.Projection}, nil
 }
 
-// recordReadError records that an arm refused to be read for a check. It says whether it did.
+// recordReadError records a failure to read an arm if err is not nil, and reports whether it did.
 func (c *comparison) recordReadError(name CheckName, s *armState, err error) bool {
 	if err == nil {
 		return false
@@ -199,7 +197,7 @@ func (c *comparison) recordReadError(name CheckName, s *armState, err error) boo
 	return true
 }
 
-// failed: a check got no answer from an arm.
+// recordFailure marks a check as failed because an arm returned an error.
 func (c *comparison) recordFailure(name CheckName, s *armState, d Difference, err error) {
 	d.Arm, d.Values = s.Name, map[string]string{s.Name: errorCode(err)}
 	c.checks[name].Outcome = Failed
@@ -217,7 +215,8 @@ func (c *comparison) recordDifference(name CheckName, d Difference) {
 	c.addDifferenceOnce(check, d)
 }
 
-// addDifferenceOnce counts a difference once: several small pages meet the same row.
+// addDifferenceOnce adds a difference unless it is already listed. Pages of several sizes can contain the
+// same row.
 func (c *comparison) addDifferenceOnce(check *Check, d Difference) {
 	for _, known := range check.Differences {
 		if known.Code == d.Code && known.Arm == d.Arm && known.Cursor == d.Cursor && known.Field == d.Field && known.OperationID == d.OperationID {
@@ -230,8 +229,8 @@ func (c *comparison) addDifferenceOnce(check *Check, d Difference) {
 	}
 }
 
-// listsMoreDifferences says whether another difference of the check would still be listed, so
-// that the costly parts of one are not worked out for nothing.
+// listsMoreDifferences reports whether the check would list another difference, so that callers can skip
+// computing its details otherwise.
 func (c *comparison) listsMoreDifferences(name CheckName) bool {
 	return len(c.checks[name].Differences) < maxListedDifferences
 }
@@ -241,7 +240,7 @@ func (c *comparison) addNote(name CheckName, text string) {
 	check.Notes = append(check.Notes, text)
 }
 
-// skip says that a check was not made, unless it found something already.
+// skip notes why a check was not made, and marks it NotCompared unless it has already found a problem.
 func (c *comparison) skip(name CheckName, why string) {
 	c.addNote(name, why)
 	if c.checks[name].Outcome == Equal {
@@ -249,7 +248,7 @@ func (c *comparison) skip(name CheckName, why string) {
 	}
 }
 
-// markInterrupted takes back every verdict that a comparison which did not end would give.
+// markInterrupted marks every check as skipped, so that an interrupted comparison reports none as equal.
 func (c *comparison) markInterrupted() {
 	for name := range c.checks {
 		c.skip(name, "the comparison was interrupted")
@@ -257,7 +256,7 @@ func (c *comparison) markInterrupted() {
 	c.incomplete = true
 }
 
-// errorCode names a refusal without its text, which may hold a path.
+// errorCode returns an error's class and reason without its message, which may contain a path.
 func errorCode(err error) string {
 	if err == nil {
 		return "ok"

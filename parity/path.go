@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// digestOrAbsent is what a report says of a value: its digest.
+// digestOrAbsent returns the form in which a report shows a value: its digest, or "absent" for nil.
 func digestOrAbsent(value []byte) string {
 	if value == nil {
 		return "absent"
@@ -19,7 +19,7 @@ func digestOrAbsent(value []byte) string {
 	return authority.DigestOf(value).String()
 }
 
-// lineDiff is a diff of two records by lines, for the terminal.
+// lineDiff returns a line-by-line diff of two records, for the terminal.
 func lineDiff(leftName, rightName string, left, right []byte) string {
 	engine := diffmatchpatch.New()
 	a, b, lines := engine.DiffLinesToChars(indentJSON(left), indentJSON(right))

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
-// compareReceipts asks every arm for what an operation got and compares it with the
-// row the walk met, and between the arms. It says whether all agree.
+// compareReceipts looks up an operation's receipt on every arm, and compares it with the arm's scanned row
+// and with the other arms. It reports whether all agree.
 func (c *comparison) compareReceipts(ctx context.Context, m rowSet, id string) bool {
 	c.checks[CheckReceipts].Compared++
 	here := rowSet{cursor: m.cursor, sides: m.sides, rows: make([]*authority.Transaction, len(m.rows))}
@@ -44,8 +44,7 @@ func (c *comparison) compareReceipts(ctx context.Context, m rowSet, id string) b
 	return c.checks[CheckReceipts].Total == before
 }
 
-// lookUpReceipt is what the arm answers for an operation. A view that answers for many at
-// once was asked when it gave the page.
+// lookUpReceipt returns the arm's receipt for an operation, from those prefetched for the page if possible.
 func (s *armState) lookUpReceipt(ctx context.Context, id string) (authority.Receipt, error) {
 	if receipt, asked := s.receipts[id]; asked {
 		return receipt, nil
@@ -54,8 +53,8 @@ func (s *armState) lookUpReceipt(ctx context.Context, id string) (authority.Rece
 	return s.View.Receipt(ctx, id)
 }
 
-// prefetchReceipts asks a view that can answer for many operations at once about those of
-// a page. What it does not answer, or fails at, is asked again one by one.
+// prefetchReceipts fetches the receipts of a page in one call, if the view supports that. Receipts that it
+// omits or fails to fetch are later looked up one by one.
 func (s *armState) prefetchReceipts(ctx context.Context, page []authority.Transaction) map[string]authority.Receipt {
 	view, can := s.View.(interface {
 		Receipts(context.Context, []string) (map[string]authority.Receipt, error)
@@ -73,8 +72,8 @@ func (s *armState) prefetchReceipts(ctx context.Context, page []authority.Transa
 	return nil
 }
 
-// checkReceiptAgainstRow holds the receipt of an operation against the row of the same arm:
-// a repeated id, or an index that points elsewhere, shows here.
+// checkReceiptAgainstRow compares an operation's receipt with its row in the same arm. This detects a
+// repeated operation id, or an index that points to the wrong row.
 func (c *comparison) checkReceiptAgainstRow(s *armState, row *authority.Transaction, receipt authority.Receipt) {
 	d := Difference{Code: "receipt_not_of_row", Arm: s.Name, Cursor: row.Cursor, OperationID: row.OperationID}
 	switch {
@@ -90,10 +89,10 @@ func (c *comparison) checkReceiptAgainstRow(s *armState, row *authority.Transact
 	c.recordDifference(CheckReceipts, d)
 }
 
-// unknownIDCount is how many ids that nobody can have used are asked for.
+// unknownIDCount is how many random operation ids checkUnknownIDs looks up.
 const unknownIDCount = 3
 
-// askAbsent: an id that was never committed is missing on every arm.
+// checkUnknownIDs checks that no arm has a receipt for an operation id that was never committed.
 func (c *comparison) checkUnknownIDs(ctx context.Context) {
 	if c.incomplete || len(c.withHistory) < 2 {
 		return

@@ -2,19 +2,19 @@ package parity
 
 import "github.com/loopx-project/loopx-migrate/authority"
 
-// ReportSchema names the shape of a Report.
+// ReportSchema is the schema_version of a Report.
 const ReportSchema = "loopx_migrate_parity_v1"
 
-// Verdict is the answer over all checks.
+// Verdict is the overall result of a comparison.
 type Verdict string
 
 // The verdicts. Only Qualified is a success.
 const (
-	// Qualified: every check is equal and the coverage asked for was met.
+	// Qualified means that every check found the arms equal, and the required coverage was reached.
 	Qualified Verdict = "qualified"
-	// InsufficientEvidence: every check is equal, but too little was compared.
+	// InsufficientEvidence means that no check found a difference, but too little was compared.
 	InsufficientEvidence Verdict = "insufficient_evidence"
-	// Drifted: something differs, or could not be read.
+	// Drifted means that something differs or could not be read.
 	Drifted Verdict = "drifted"
 )
 
@@ -34,7 +34,7 @@ const (
 
 var checkOrder = []CheckName{CheckHead, CheckReceipts, CheckIdentity, CheckScans, CheckLineage, CheckConsumers, CheckSourceUntouched}
 
-// Outcome is the answer of one check.
+// Outcome is the result of one check.
 type Outcome string
 
 // The outcomes. A check that could not read an arm is Failed, never Equal.
@@ -45,41 +45,41 @@ const (
 	NotCompared Outcome = "not_compared"
 )
 
-// Difference is one place where arms differ, or where one breaks a rule.
+// Difference is one location where arms differ, or where one arm violates a rule of the store interface.
 type Difference struct {
-	// Code is stable: row_missing, row_differs, receipt_differs and so on.
+	// Code is a stable identifier, such as row_missing, row_differs or receipt_differs.
 	Code string `json:"code"`
-	// Arm is the arm at fault: the odd one of three, or the one that breaks a rule
-	// by itself. Empty when two arms differ and nothing says which is right.
+	// Arm is the arm at fault: the one of three that differs from the other two, or the one that violates
+	// a rule. It is empty if two arms differ and nothing shows which is right.
 	Arm         string           `json:"arm,omitempty"`
 	Cursor      authority.Cursor `json:"cursor,omitempty"`
 	OperationID string           `json:"operation_id,omitempty"`
 	TodoID      string           `json:"todo_id,omitempty"`
-	// Field is the JSON path of the first field that differs. Records are named by
-	// their Todo id, keys that are no plain names by the start of their SHA-256.
+	// Field is the JSON path of the first field that differs. Records are identified by their Todo id. A
+	// key that is not a simple name is replaced by a prefix of its SHA-256.
 	Field string `json:"field,omitempty"`
-	// Values holds for each arm the SHA-256 of what it has there, "absent", or a
-	// short answer such as a count, a cursor or a class and reason.
+	// Values has, for each arm, the SHA-256 of its value, "absent", or a short answer such as a count, a
+	// cursor or an error code.
 	Values map[string]string `json:"values,omitempty"`
-	// Readable holds, under keys of Values, the beginning of the value itself. It may be the text of
-	// a Todo, and is for the terminal only.
+	// Readable has the beginning of each value itself, under the same keys as Values. It may contain Todo
+	// text, and is for the terminal only.
 	Readable map[string]string `json:"-"`
 }
 
-// Check is the verdict of one check.
+// Check is the result of one check, with its differences.
 type Check struct {
 	Name    CheckName `json:"check"`
 	Outcome Outcome   `json:"outcome"`
 	// Compared counts what was compared: rows, receipts, pages, lists and so on.
 	Compared uint64 `json:"compared"`
-	// Total counts all differences; Differences lists the first of them.
+	// Total counts all differences; Differences lists only the first few.
 	Total       uint64       `json:"differences_total"`
 	Differences []Difference `json:"differences,omitempty"`
-	// Notes are remarks that do not change the outcome: what was left out and why.
+	// Notes do not change the outcome. They say what was skipped and why.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// ArmFacts is what a report says of one arm.
+// ArmFacts describes one arm in a report.
 type ArmFacts struct {
 	Name         string             `json:"arm"`
 	Kind         authority.Kind     `json:"kind"`
@@ -90,15 +90,15 @@ type ArmFacts struct {
 	Transactions uint64             `json:"transactions"`
 	Logical      *authority.Digest  `json:"logical_sha256,omitempty"`
 	Head         *authority.Digest  `json:"head_sha256,omitempty"`
-	// Projection names the compatibility projection a head-only arm went through.
+	// Projection names the reduction that was applied to the head; see Arm.Compatible.
 	Projection string `json:"compatibility_projection,omitempty"`
 }
 
-// CoverageFacts is what was lived by both sides.
+// CoverageFacts counts the operations and kinds of event that were compared and found equal.
 type CoverageFacts struct {
 	// Since is the cursor after which operations and events are counted, 0 for all of them.
 	Since authority.Cursor `json:"since,omitempty"`
-	// Operations counts distinct committed operations that all arms hold alike.
+	// Operations counts the distinct committed operations that are equal on all arms.
 	Operations        uint64            `json:"operations"`
 	MinimumOperations uint64            `json:"minimum_operations"`
 	EventKinds        map[string]uint64 `json:"event_kinds"`
@@ -110,7 +110,7 @@ type Report struct {
 	SchemaVersion string     `json:"schema_version"`
 	Verdict       Verdict    `json:"verdict"`
 	Arms          []ArmFacts `json:"arms"`
-	// Through bounds the rows compared; 0 means up to the heads.
+	// Through is the last cursor that was compared; 0 means up to the heads.
 	Through  authority.Cursor `json:"through,omitempty"`
 	Checks   []Check          `json:"checks"`
 	Coverage CoverageFacts    `json:"coverage"`
@@ -120,7 +120,7 @@ type Report struct {
 	Readable string `json:"-"`
 }
 
-// Check returns the verdict of one check.
+// Check returns the result of the named check.
 func (r Report) Check(name CheckName) Check {
 	for _, check := range r.Checks {
 		if check.Name == name {

@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
-// rowSet is one cursor of the walk: the row of every journal there, nil where it has none.
+// rowSet holds each arm's row at one cursor, or nil for an arm that has no row there.
 type rowSet struct {
 	cursor authority.Cursor
 	sides  []*armState
 	rows   []*authority.Transaction
-	states []authority.Digest // of the projections that were left out, zero for those that were read
+	states []authority.Digest // digests of states that were not read; zero for those that were
 }
 
-// compareAllRows goes through the histories once, all arms in step.
+// compareAllRows scans all histories once, in lockstep, and compares the rows at each cursor.
 func (c *comparison) compareAllRows(ctx context.Context) {
 	if c.incomplete || len(c.withHistory) < 2 {
 		for _, name := range []CheckName{CheckReceipts, CheckScans} {
@@ -52,7 +52,7 @@ func (c *comparison) compareAllRows(ctx context.Context) {
 	}
 }
 
-// reportProgress gives a sign of life every few rows.
+// reportProgress calls each arm's Watch at every 256th cursor.
 func (m rowSet) reportProgress() {
 	const everyRows = 256
 	for _, s := range m.sides {
@@ -62,7 +62,7 @@ func (m rowSet) reportProgress() {
 	}
 }
 
-// recordStreamErrors records what ended a stream before its time.
+// recordStreamErrors records what ended a stream early, and reports whether a read error stops the scan.
 func (c *comparison) recordStreamErrors(streams []*rowStream) bool {
 	for _, s := range streams {
 		if s.violation != "" {
@@ -86,7 +86,8 @@ func takeRows(streams []*rowStream, cursor authority.Cursor) rowSet {
 	return m
 }
 
-// checkRowContinuity holds each row against the one before it in its own arm.
+// checkRowContinuity checks that each row follows the previous row of its arm, with the next cursor and a
+// new revision.
 func (c *comparison) checkRowContinuity(m rowSet, previous []authority.Transaction) {
 	for i, row := range m.rows {
 		if row == nil {
@@ -108,7 +109,7 @@ func (c *comparison) checkRowContinuity(m rowSet, previous []authority.Transacti
 	c.checks[CheckLineage].Compared++
 }
 
-// compareRow compares one cursor over all arms and asks for its receipts.
+// compareRow compares the rows at one cursor across all arms, and then their receipts.
 func (c *comparison) compareRow(ctx context.Context, m rowSet) {
 	c.checks[CheckScans].Compared++
 	if !c.readDifferingStates(ctx, m) {
@@ -131,8 +132,9 @@ func (c *comparison) compareRow(ctx context.Context, m rowSet) {
 	}
 }
 
-// readDifferingStates reads the projections that were left out and differ. Once no more differences are listed the digests
-// stand for them: that they differ is all that is counted then. It says whether the arms could be read.
+// readDifferingStates reads the full states of rows whose state digests differ. Once the report lists no
+// more differences, the digests are compared instead, which is enough to count them. It reports whether the
+// arms could be read.
 func (c *comparison) readDifferingStates(ctx context.Context, m rowSet) bool {
 	digests := make([][]byte, len(m.rows))
 	for i, row := range m.rows {
@@ -159,8 +161,8 @@ func (c *comparison) readDifferingStates(ctx context.Context, m rowSet) bool {
 	return true
 }
 
-// rowFields are the fields of a row that every store must hold alike; provider
-// revisions belong to one store and are not among them.
+// rowFields are the fields of a row that must be equal in every store. Provider revisions are specific to a
+// store, and are not compared.
 var rowFields = []struct {
 	name  string
 	check CheckName
@@ -194,8 +196,8 @@ func (c *comparison) compareRowFields(m rowSet) bool {
 	return alike
 }
 
-// compareValues compares the arms that have a value and reports the first field
-// that differs between the odd arm and another one.
+// compareValues compares a value across the arms that have it, and reports whether they agree. If not, it
+// records the first field that differs.
 func (c *comparison) compareValues(m rowSet, name string, check CheckName, code string, values [][]byte) bool {
 	left, right := findDifferingPair(values)
 	if left < 0 {
@@ -213,7 +215,7 @@ func (c *comparison) compareValues(m rowSet, name string, check CheckName, code 
 	return false
 }
 
-// keepFirstDiff keeps the first readable diff.
+// keepFirstDiff stores a readable diff for the report, unless it already has one.
 func (c *comparison) keepFirstDiff(left, right string, where jsondiff.Place) {
 	if c.readableDiff == "" {
 		c.readableDiff = lineDiff(left, right, where.RecordLeft, where.RecordRight)
@@ -227,8 +229,8 @@ func joinPath(name, path string) string {
 	return name + "." + path
 }
 
-// findDifferingPair finds two arms that have different values, -1 when there are none. With
-// three arms the second is the odd one.
+// findDifferingPair returns the indexes of two values that differ, or -1 and -1 if there are none. Nil
+// values are ignored. If one of three values differs from the other two, right is its index.
 func findDifferingPair(values [][]byte) (left, right int) {
 	var there []int
 	for i, value := range values {
@@ -248,7 +250,7 @@ func findDifferingPair(values [][]byte) (left, right int) {
 	return -1, -1
 }
 
-// findOutlier names the one arm of three that has another value than the two others.
+// findOutlier returns the name of the one arm of three whose value differs from the other two, or "".
 func findOutlier(sides []*armState, values [][]byte) string {
 	if len(values) != 3 {
 		return ""
@@ -265,8 +267,8 @@ func findOutlier(sides []*armState, values [][]byte) string {
 	return ""
 }
 
-// missingArms lists the arms without a row here, and names the one at fault: the
-// only one that lacks it, or of three the only one that has it.
+// missingArms lists the arms that have no row at this cursor, and names the arm at fault: the only one
+// without the row or, of three, the only one with it.
 func (m rowSet) missingArms() (lacking []string, odd string) {
 	var having []string
 	for i, row := range m.rows {
@@ -305,8 +307,8 @@ func (m rowSet) operationID() string {
 	return ""
 }
 
-// idListHash hashes operation ids in order, so that a list of them can be
-// compared without being held.
+// idListHash hashes operation ids in order, so that two lists can be compared without keeping them in
+// memory.
 type idListHash struct {
 	sum   hash.Hash
 	count uint64
@@ -320,7 +322,7 @@ func (ids *idListHash) add(id string) {
 	ids.count++
 }
 
-// String is the number of ids and a digest over them in order.
+// String returns the number of ids and a prefix of their digest.
 func (ids *idListHash) String() string {
 	return strconv.FormatUint(ids.count, 10) + " ids, chained " + authority.Digest(ids.sum.Sum(nil)).String()[:16]
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// checkPageSizes asks for pages of several sizes from the start, the middle and the
-// end. Each page must keep the rules by itself and hold the same rows on all arms.
+// checkPageSizes requests pages of several sizes from the start, the middle and the end of the history.
+// Each page must be valid and have the same rows on all arms.
 func (c *comparison) checkPageSizes(ctx context.Context) {
 	if c.incomplete || len(c.withHistory) < 2 {
 		return
@@ -39,10 +39,9 @@ func (c *comparison) checkPageSizes(ctx context.Context) {
 	}
 }
 
-// pageStarts gives the places that a page of a size is asked from: start, middle
-// and the last full page; for small pages also one row before the end, and the
-// end. The middle of large pages stands behind a checkpoint, so that a store of
-// deltas does not replay twice what is read at all sizes anyway.
+// pageStarts returns the cursors after which pages of a size are requested: the start, the middle and the
+// last full page, and for small pages also the last two cursors. For large pages the middle is aligned to a
+// checkpoint, so that a store of deltas does not replay the same rows twice.
 func pageStarts(n authority.Cursor, size int) []authority.Cursor {
 	last := authority.Cursor(0)
 	if authority.Cursor(size) < n {
@@ -88,8 +87,8 @@ func (c *comparison) comparePage(ctx context.Context, after authority.Cursor, li
 	}
 }
 
-// missingBeyondEnd: an arm whose history is shorter lacks the row by right here;
-// that it is shorter was said by the walk.
+// missingBeyondEnd reports whether an arm lacks this row because its history ends earlier. The full scan
+// has already reported that.
 func (m rowSet) missingBeyondEnd() bool {
 	for i, row := range m.rows {
 		if row == nil && m.sides[i].end < m.cursor {
@@ -99,8 +98,7 @@ func (m rowSet) missingBeyondEnd() bool {
 	return false
 }
 
-// validatePage holds a page against the rules of scanCommitted, with the head that
-// the arm itself has.
+// validatePage checks a page against the rules of LoopX's scanCommitted, given the arm's own last cursor.
 func (c *comparison) validatePage(s *armState, page authority.Page, after authority.Cursor, limit int) {
 	want := min(uint64(limit), uint64(s.end-min(after, s.end)))
 	next := after + authority.Cursor(want)
@@ -125,8 +123,8 @@ func (c *comparison) validatePage(s *armState, page authority.Page, after author
 	}
 }
 
-// checkInvalidScans asks for scans that every store must refuse, and for the empty
-// page at the head.
+// checkInvalidScans checks that every store refuses invalid scans, and accepts a scan that starts at its
+// head.
 func (c *comparison) checkInvalidScans(ctx context.Context) {
 	if c.incomplete || len(c.withHistory) < 2 {
 		return

@@ -7,18 +7,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// How much of one arm a page holds: of the walk, which is over all rows, and of the
-// other sizes, which are larger so that few have to be left out.
+// Limits on the size of one arm's page: in the full scan, and in the tests of other page sizes. The second
+// is larger, so that few sizes have to be skipped.
 const (
 	scanPageBytes    = 4 << 20
 	maxTestPageBytes = 8 << 20
 )
 
-// checkpointRows is the distance of checkpoints in LoopX's delta formats; a page
-// of whole runs makes a store replay nothing twice.
+// checkpointRows is the number of rows between checkpoints in LoopX's delta formats. With pages that are a
+// multiple of it, a store replays no delta twice.
 const checkpointRows = 64
 
-// rowsPerPage is how many rows of a size make a page of so many bytes.
+// rowsPerPage returns how many rows of rowBytes each fit into a page of the given size.
 func rowsPerPage(rowBytes, bytes int) int {
 	rows := min(max(bytes/(rowBytes+1), 1), 1024)
 	if rows > checkpointRows {
@@ -29,20 +29,21 @@ func rowsPerPage(rowBytes, bytes int) int {
 
 type rowStream struct {
 	*armState
-	outline   authority.Outliner // nil where the rows are read with their projections
-	states    []authority.Digest // of the projections that the page leaves out
+	outline   authority.Outliner // nil if rows are read with their full states
+	states    []authority.Digest // digests of the states that the page omits
 	after     authority.Cursor
-	through   authority.Cursor // 0 without bound
+	through   authority.Cursor // the last cursor to read; 0 for no limit
 	limit     int
 	page      []authority.Transaction
 	next      int
 	ended     bool
-	violation string // the rule of a scan that the last page broke
+	violation string // the code of the scan rule that the last page violated
 	err       error
-	prefetch  chan fetchedPage // the next page, which is read while this one is compared
+	prefetch  chan fetchedPage // delivers the next page, which is read while this one is compared
 }
 
-// openStreams are those of all arms. Projections are left out where every arm can name them by their digests.
+// openStreams returns a stream for each arm with a history. If every view can supply state digests, the
+// streams omit the states themselves.
 func (c *comparison) openStreams() []*rowStream {
 	all := make([]*rowStream, len(c.withHistory))
 	outlined := true
@@ -67,7 +68,7 @@ func (s *rowStream) peek() *authority.Transaction {
 	return nil
 }
 
-// takeRow goes past the row at a cursor, if there is one.
+// takeRow consumes and returns the next row if it has the given cursor. Otherwise it returns nil.
 func (s *rowStream) takeRow(cursor authority.Cursor) (row *authority.Transaction, state authority.Digest) {
 	if row = s.peek(); row == nil || row.Cursor != cursor {
 		return nil, state
@@ -81,10 +82,10 @@ func (s *rowStream) takeRow(cursor authority.Cursor) (row *authority.Transaction
 	return row, state
 }
 
-// needsPage says whether the last page is used up and another follows.
+// needsPage reports whether the current page is used up and another follows.
 func (s *rowStream) needsPage() bool { return s.next == len(s.page) && !s.ended }
 
-// fetchedPage is a page with what the view says about its operations.
+// fetchedPage is a page with its state digests and prefetched receipts.
 type fetchedPage struct {
 	authority.Page
 	limit    int
@@ -93,7 +94,7 @@ type fetchedPage struct {
 	err      error
 }
 
-// requestPage starts reading the next page, unless that is under way.
+// requestPage starts reading the next page in the background, unless that has already started.
 func (s *rowStream) requestPage(ctx context.Context) {
 	if s.prefetch != nil {
 		return
@@ -116,7 +117,7 @@ func (s *rowStream) requestPage(ctx context.Context) {
 	})
 }
 
-// receivePage takes the page that was requested.
+// receivePage waits for the requested page and makes it the current one.
 func (s *rowStream) receivePage(ctx context.Context) {
 	f := <-s.prefetch
 	s.page, s.next, s.prefetch = nil, 0, nil
@@ -128,12 +129,12 @@ func (s *rowStream) receivePage(ctx context.Context) {
 	s.ended = !f.HasMore || s.violation != "" || f.Next == s.through
 	s.page, s.after, s.states, s.receipts = f.Transactions, f.Next, f.states, f.receipts
 	s.limit = rowsPerPage(largestRowSize(f.Transactions), scanPageBytes)
-	if !s.ended && s.outline != nil { // a second page with projections would take too much memory
+	if !s.ended && s.outline != nil { // prefetching a page with full states would take too much memory
 		s.requestPage(ctx)
 	}
 }
 
-// pageViolation names the rule that a page breaks by itself, or nothing.
+// pageViolation returns the code of the scan rule that a page violates, or "".
 func pageViolation(page authority.Page, after authority.Cursor, limit int) string {
 	rows := page.Transactions
 	switch {
@@ -155,8 +156,8 @@ func largestRowSize(rows []authority.Transaction) int {
 	return most
 }
 
-// fetchNextPages fetches the pages that are due side by side: replaying one arm's
-// deltas takes as long as reading the other.
+// fetchNextPages fetches a page for every stream that needs one. It does so concurrently, because replaying
+// one arm's deltas takes as long as reading the other arm.
 func fetchNextPages(ctx context.Context, streams []*rowStream) {
 	for _, s := range streams {
 		if s.needsPage() {
@@ -170,7 +171,7 @@ func fetchNextPages(ctx context.Context, streams []*rowStream) {
 	}
 }
 
-// lowestCursor is the cursor of the next row of any stream; false when all have ended.
+// lowestCursor returns the lowest cursor among the streams' next rows, and false if all streams have ended.
 func lowestCursor(streams []*rowStream) (authority.Cursor, bool) {
 	var cursor authority.Cursor
 	found := false

@@ -23,37 +23,38 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// role is what becomes of an arm.
+// role says how the rehearsal treats an arm.
 type role int
 
 const (
-	control  role = iota // of the source's kind, never migrated
-	migrated             // promoted, worked on, rolled back
-	copyOnly             // a copy in a store that LoopX's selector does not take
+	control  role = iota // has the source's kind, and is never migrated
+	migrated             // is promoted, runs the workload, and is rolled back
+	copyOnly             // gets a copy of the history, in a store that LoopX's selector cannot name
 )
 
-// arm is one side of the rehearsal.
+// arm is one disposable copy of the Goal, with its store and its results.
 type arm struct {
 	name     string
 	kind     authority.Kind
 	role     role
 	goalCopy goalCopy
 	flow     *cutover.Flow
-	base     authority.Cursor // of its store before the work
+	base     authority.Cursor // the store's last cursor before the workload
 	work     workloadResult
 	failed   bool
-	view     *side.Arm // after the work, while arms are compared
+	view     *side.Arm // open while the arms are compared, after the workload
 	facts    evidence.RehearsedArm
 	copyRate rateSampler
-	// previousFiles are the legacy files before the last operation that changed them.
+	// previousFiles are the Markdown files as they were before the last operation that changed them.
 	previousFiles *witness.Files
-	// beforeWorkload and worked are LoopX's copies from before and after the workload, nil if it cannot read the arm.
+	// beforeWorkload and afterWorkload are copies of the arm for LoopX to run on; nil if LoopX cannot read
+	// the arm.
 	beforeWorkload, afterWorkload *trial
-	// retryAnswer is how LoopX's store code answered a repeated commit, "" if that is not known.
+	// retryAnswer is how LoopX's store code answered a repeated commit; "" if unknown.
 	retryAnswer string
 }
 
-// createArms copies the source's copy for each arm. Leases are released before, where asked for.
+// createArms prepares the base copy, and then copies it once for each arm.
 func (r *run) createArms(ctx context.Context) error {
 	if err := r.prepareMarkdownCopy(ctx); err != nil {
 		return err
@@ -115,7 +116,8 @@ func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 	a.flow.LoopX = cmp.Or(a.flow.LoopX, r.installed)
 	a.flow.Tenant = cmp.Or(a.goalCopy.tenant, a.flow.Tenant)
 	if a.kind != authority.KindPostgreSQL && a.goalCopy.tenant == "" {
-		a.flow.Server, a.flow.Tenant = "", "" // or it would take the PostgreSQL arm for another root's copy of its Goal
+		// Otherwise it would mistake the PostgreSQL arm for another runtime root's copy of its Goal.
+		a.flow.Server, a.flow.Tenant = "", ""
 	}
 	if err := closePlannedMigration(a.flow.Folder); err != nil {
 		return err
@@ -130,8 +132,8 @@ func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 	return nil
 }
 
-// closePlannedMigration closes a migration whose source is live, in a copy: what was copied into the new store did not come
-// with it, and may be in a server.
+// closePlannedMigration closes, in a copy of the Goal, a migration whose source is still live. Its
+// candidate was not copied along, and may be in a production server.
 func closePlannedMigration(folder *manifest.Folder) error {
 	now, err := folder.Load()
 	if err != nil || now.Phase() != manifest.PhasePlanned {
@@ -142,7 +144,7 @@ func closePlannedMigration(folder *manifest.Folder) error {
 
 func (r *run) migratedArms() []*arm { return migrated.filter(r.arms) }
 
-// healthyArms are the arms that nothing failed in.
+// healthyArms returns the arms in which no step has failed.
 func (r *run) healthyArms() (all []*arm) {
 	for _, a := range r.arms {
 		if !a.failed {
@@ -152,8 +154,8 @@ func (r *run) healthyArms() (all []*arm) {
 	return all
 }
 
-// advanceClockPastLeases lets the migrations of copies of legacy files go by a time at which the leases that run
-// have ended: a promotion waits for them, and no agent works on a copy.
+// advanceClockPastLeases sets the clock for migrating copies of Markdown files to a time when all active
+// leases have expired. A promotion waits for them, and no agent would release a lease on a copy.
 func (r *run) advanceClockPastLeases() error {
 	if r.kind != authority.KindLegacy {
 		return nil
@@ -174,8 +176,8 @@ func (r *run) advanceClockPastLeases() error {
 	return nil
 }
 
-// migrateArms brings the arms to where the work begins: those that are migrated through the real cutover, and
-// those that cannot be by a copy.
+// migrateArms moves each arm to its store before the workload: by a real cutover or, if LoopX cannot select
+// that store, by copying the history.
 func (r *run) migrateArms(ctx context.Context) error {
 	for _, a := range copyOnly.filter(r.arms) {
 		r.noteUnchecked("promotion and way back of arm "+a.name, "LoopX's selector does not take such a store: its history was copied there")
@@ -192,7 +194,7 @@ func (r *run) migrateArms(ctx context.Context) error {
 			a.flow.Server = r.Server.URL
 		}
 		request := cutover.Request{Command: cutover.CommandCutover, To: to, MaxStall: r.MaxStall, WritersStopped: r.kind == authority.KindLegacy}
-		if a.kind == authority.KindPostgreSQL { // this is the rehearsal that it is held for
+		if a.kind == authority.KindPostgreSQL { // this run is the rehearsal that the hold asks for
 			request.Accept = []manifest.Accepted{acceptedOnCopy(hold.RehearsalMissing, string(a.kind))}
 		}
 		if err := r.runPhase(ctx, a, "cutover", func() error { return r.cutOver(ctx, a, request) }); err != nil {
@@ -213,7 +215,7 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 		return err
 	}
 	m := snap.Manifest
-	predicted, _ := strconv.ParseInt(result.Facts["predicted_stall_ms"], 10, 64) // none without a prediction
+	predicted, _ := strconv.ParseInt(result.Facts["predicted_stall_ms"], 10, 64) // 0 if there is no prediction
 	stall := evidence.Stall{Arm: a.name, Phase: "cutover", StartMillis: (m.Fence.FrozenAt.Sub(r.report.StartedAt) - r.clockOffset).Milliseconds(),
 		DurationMillis: m.Promotion.StallMillis, PredictedMillis: predicted, BudgetMillis: r.MaxStall.Milliseconds()}
 	r.report.Stalls = append(r.report.Stalls, stall)
@@ -221,16 +223,17 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 	return nil
 }
 
-// previewAndExecute previews a step and does it, as an operator would. Holds that may be accepted
-// are, since a copy hurts nobody; each is named in the report.
+// previewAndExecute runs a command on an arm as an operator would. It accepts the acceptable holds, which
+// is harmless on a copy, and notes them for the report.
 func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Request) (cutover.Result, error) {
-	request.OperationID = r.ID + "-" + request.Command // the same in every arm, since an import writes it into its row
+	request.OperationID = r.ID + "-" + request.Command // the same in every arm, because an import stores it in its row
 	preview, err := a.flow.Run(ctx, request)
 	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 &&
 		!slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return !h.Acceptable || h.Code == loopx.TooOld || h.Code == loopx.HookMismatch }) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptedOnCopy(h.Code, h.Record))
-			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known() // the migration's own trial lifts it
+			// The real migration's own check of LoopX clears this hold.
+			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
 			if !tried && !strings.HasPrefix(h.Record, syntheticTodoPrefix) && !slices.Contains(r.leasedTodos, h.Record) {
 				r.acceptedHolds[h.Code+":"+h.Record] = true
 			}
@@ -249,7 +252,7 @@ func acceptedOnCopy(hold, record string) manifest.Accepted {
 	return manifest.Accepted{Hold: hold, Record: record, Owner: "rehearsal", Reason: "on a disposable copy"}
 }
 
-// runWorkloads drives the workload through every arm.
+// runWorkloads runs the workload on every healthy arm, and reports latencies and growth.
 func (r *run) runWorkloads(ctx context.Context) error {
 	for _, a := range r.healthyArms() {
 		if err := r.runPhase(ctx, a, "work", func() error { return r.runWorkload(ctx, a) }); err != nil {
@@ -295,26 +298,27 @@ func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 	return err
 }
 
-// sourceIdentityStore is a store that answers with the identity of the source, to which a coordination
-// head is bound: after a migration rebind binds it anew, by a transaction that no other arm has.
+// sourceIdentityStore is a store that reports the source's identity, to which a coordination head is bound.
+// After a real migration the rebind command changes that binding, but it would add a commit that the other
+// arms lack.
 type sourceIdentityStore struct {
 	authority.Store
 	source authority.Identity
 }
 
-// Identity is that of the source.
+// Identity returns the identity of the source.
 func (s sourceIdentityStore) Identity(context.Context) (authority.Identity, error) {
 	return s.source, nil
 }
 
-// rateSampler collects how fast rows were copied.
+// rateSampler records the rate at which rows are copied, over time.
 type rateSampler struct {
 	began, last time.Time
 	rows        uint64
 	points      [][2]float64
 }
 
-// addSample takes a sign of life; a point is a quarter of a second apart from the next.
+// addSample processes a progress report. It adds a point at most every quarter of a second.
 func (c *rateSampler) addSample(now time.Time, p side.Progress) {
 	if p.Act != "copy" {
 		return

@@ -9,18 +9,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Workbench is where an arm of NoKV works, under a tenant that is the rehearsal's own.
+// Workbench is the NoKV workbench for a NoKV arm, which uses a tenant of its own there.
 type Workbench struct {
 	Name   string
-	Config string // the file that says how NoKV is reached
+	Config string // the path of the NoKV connection settings
 }
 
-// ref is the arm's store, which no copy of a runtime root holds.
+// ref returns a reference to the arm's store, which is in NoKV and not in the copied runtime root.
 func (w *Workbench) ref(goal, tenant string, access side.Access) side.Ref {
 	return side.Ref{Kind: authority.KindNoKV, Goal: goal, Server: w.Config, Workbench: w.Name, Tenant: tenant, Access: access}
 }
 
-// checkCopyOnlyArm refuses an arm whose history could not be that of the source.
+// checkCopyOnlyArm refuses a copy-only arm if the source is Markdown files, which have no history to copy.
 func checkCopyOnlyArm(source, kind authority.Kind) error {
 	if source != authority.KindLegacy {
 		return nil
@@ -29,7 +29,8 @@ func checkCopyOnlyArm(source, kind authority.Kind) error {
 		"an arm of %s is a copy of a store's history, and this goal is in Markdown files", string(kind))
 }
 
-// checkCapacity refuses an arm whose store cannot hold the source's history, before anything is written there.
+// checkCapacity refuses an arm whose store is too small for the source's history, before anything is
+// written to it.
 func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 	goal := a.flow.Goal()
 	identity, err := goal.CopyIdentity(ctx, to, to.Tenant)
@@ -45,13 +46,13 @@ func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 	return refusal
 }
 
-// copyFrom gives an arm that cannot be the authority the source's history.
+// copyFrom copies the source's history to an arm whose store cannot be the authority.
 func (a *arm) copyFrom(ctx context.Context, source, to side.Ref) error {
 	_, err := a.flow.Goal().CopyInto(ctx, side.Rows{From: source}, to)
 	return err
 }
 
-// filter are the arms with a role.
+// filter returns the arms that have this role.
 func (as role) filter(arms []*arm) (all []*arm) {
 	for _, a := range arms {
 		if a.role == as {

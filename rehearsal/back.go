@@ -16,8 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// rollBackArms goes the way back in every migrated arm, and proves it: what came back is what the
-// control has, which was never migrated and did the same work.
+// rollBackArms rolls back every migrated arm, and verifies that the restored store equals the control,
+// which ran the same workload without being migrated.
 func (r *run) rollBackArms(ctx context.Context) error {
 	var returned []*arm
 	for _, a := range r.migratedArms() {
@@ -29,7 +29,7 @@ func (r *run) rollBackArms(ctx context.Context) error {
 		start := r.elapsedMillis()
 		err := r.runPhase(ctx, a, "rollback", func() error {
 			result, err := r.previewAndExecute(ctx, a, cutover.Request{Command: cutover.CommandRollback})
-			way.Exported, _ = strconv.ParseUint(result.Facts["exported_transactions"], 10, 64) // absent where it failed
+			way.Exported, _ = strconv.ParseUint(result.Facts["exported_transactions"], 10, 64) // absent if the rollback failed
 			return err
 		})
 		if err != nil {
@@ -57,7 +57,8 @@ func (r *run) rollBackArms(ctx context.Context) error {
 	})
 }
 
-// reportMigration takes probes, curve and stall from the record of an arm's migration.
+// reportMigration adds an arm's copy rate to the report, with the probes and the rollback's downtime from
+// its manifest.
 func (r *run) reportMigration(a *arm) error {
 	snap, err := a.flow.Folder.Load()
 	if err != nil {
@@ -84,7 +85,7 @@ func (r *run) reportMigration(a *arm) error {
 	return nil
 }
 
-// verifyRollback compares what a rollback restored with the control.
+// verifyRollback compares the store that a rollback restored with the control.
 func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
 	control := r.arms[0]
 	if control.failed {
@@ -111,8 +112,8 @@ func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
 	return r.addParityReport(report, names, checkRollback+"_") && report.Verdict == parity.Qualified, nil
 }
 
-// verifyMarkdownRollback compares the files that came back with those of the control: what the
-// head of each is, through what Markdown carries.
+// verifyMarkdownRollback compares the head of the restored Markdown files with that of the control, in the
+// fields that Markdown can store.
 func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, error) {
 	v := evidence.CheckVerdict{By: byRehearsal, Check: checkRollback, Arms: names, Outcome: parity.Equal, Notes: []string{"through " + legacy.CompatibleName}}
 	var heads [2][]byte

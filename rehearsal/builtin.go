@@ -13,23 +13,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// DefaultOperations is how long the built-in workload is where nobody says.
+// DefaultOperations is the default length of the built-in workload.
 const DefaultOperations = 200
 
-// syntheticTodoPrefix begins the id of each Todo that a rehearsal makes up.
+// syntheticTodoPrefix begins the id of each Todo that a rehearsal creates.
 const syntheticTodoPrefix = "todo_rehearsal_"
 
-// The agents of the built-in workload. The owner may transfer the claims of the others.
+// The agents of the built-in workload. agentOwner may transfer the claims of the others.
 const (
 	agentSouth = "agent-south"
 	agentNorth = "agent-north"
 	agentOwner = "agent-owner"
 )
 
-// BuiltIn is the workload of this program for a head: cycles in which Todos are created, leased,
-// taken over, transferred, completed, superseded and archived, a Todo that was there before is
-// worked on, and callers repeat and contradict themselves. At its end a projection head has no
-// lease that is active.
+// BuiltIn generates the built-in workload for a head. In each cycle, Todos are created, leased, taken over,
+// transferred, completed, superseded and archived; an existing Todo is updated; and operations are retried
+// with the same and with conflicting content. On a projection head, the workload leaves no active lease.
 func BuiltIn(projection authority.Canonical, operations int, begins time.Time) Workload {
 	b := workloadBuilder{w: Workload{Name: "turnover", Origin: "built_in", Begins: begins.UTC().Truncate(time.Second), Delegates: []string{agentOwner}}}
 	h := head.Of(projection)
@@ -50,7 +49,7 @@ func BuiltIn(projection authority.Canonical, operations int, begins time.Time) W
 type workloadBuilder struct {
 	w                Workload
 	existing         []string
-	coordinationHead bool // the head is a coordination head, whose Todos have other members
+	coordinationHead bool // a coordination head's Todos have different fields
 }
 
 func (b *workloadBuilder) addOperation(o Operation) string {
@@ -59,7 +58,8 @@ func (b *workloadBuilder) addOperation(o Operation) string {
 	return o.ID
 }
 
-// addCommand adds a command of an agent. with are its members beside the Todo.
+// addCommand adds an agent's command and returns its operation id. with is the JSON of the command's other
+// fields, without braces.
 func (b *workloadBuilder) addCommand(agent string, verb coordination.Verb, todo, with string) string {
 	o := Operation{Verb: verb, Agent: agent, TodoID: todo}
 	if with != "" {
@@ -82,8 +82,8 @@ func (b *workloadBuilder) addCreate(todo, members string) {
 	b.addCommand(agentOwner, coordination.CreateTodo, todo, `"set":{`+set+`}`)
 }
 
-// addTransfer gives a claim to another agent. In a coordination head, which knows no claim without a
-// lease, it only takes it from the one who had it.
+// addTransfer adds a command that gives a claim to another agent. A coordination head has no claims without
+// a lease, so there the command only removes the current claim.
 func (b *workloadBuilder) addTransfer(todo, to string) {
 	with := `"reason_code":"agent_absent"`
 	if !b.coordinationHead {
@@ -96,18 +96,18 @@ func (b *workloadBuilder) addNote(agent, todo, text string) {
 	b.addCommand(agent, coordination.UpdateTodo, todo, `"set":{"note":"`+text+`"}`)
 }
 
-// addCycle is the life of a Todo and its successor. Each operation is a minute after the one before.
+// addCycle adds the operations for the whole life of a Todo and its successor. They are one minute apart.
 func (b *workloadBuilder) addCycle(id string, n int) {
 	next, gate, watch := id+"_next", id+"_gate", id+"_watch"
 	const work = `"role":"agent","task_class":"advancement_task"`
 	b.addCreate(id, work+`,"required_write_scopes":["rehearsal/`+id+`/**"]`)
 	claimed := b.addClaim(agentSouth, id)
-	b.addClaim(agentNorth, id) // another agent has it
+	b.addClaim(agentNorth, id) // refused: another agent has claimed it
 	b.addNote(agentSouth, id, fmt.Sprintf("turn %d began", n))
 	b.addCommand(agentSouth, coordination.RenewWork, id, `"lease_ttl_seconds":90`)
 	b.addOperation(Operation{Verb: Replay, Of: claimed})
-	b.addCommand(agentNorth, coordination.ReclaimWork, id, `"lease_ttl_seconds":3600`) // it ended
-	b.addCommand(agentSouth, coordination.RenewWork, id, `"lease_ttl_seconds":600`)    // the old holder
+	b.addCommand(agentNorth, coordination.ReclaimWork, id, `"lease_ttl_seconds":3600`) // the lease has expired
+	b.addCommand(agentSouth, coordination.RenewWork, id, `"lease_ttl_seconds":600`)    // refused: this is the previous holder
 	b.addTransfer(id, agentSouth)
 	b.addClaim(agentSouth, id)
 	b.addOperation(Operation{Verb: ContentConflict, Of: claimed})
@@ -115,7 +115,7 @@ func (b *workloadBuilder) addCycle(id string, n int) {
 	b.addCommand(agentSouth, coordination.CompleteWork, id, `"successor_todo_ids":["`+next+`"]`)
 	b.addCreate(gate, `"role":"user","task_class":"user_gate","unblocks_todo_id":"`+next+`"`)
 	b.addCreate(watch, `"role":"agent","task_class":"continuous_monitor","target_key":"crane","cadence":"2h","resume_when":"todo_done:`+gate+`"`)
-	b.addClaim(agentNorth, watch) // it waits for the gate
+	b.addClaim(agentNorth, watch) // the Todo is waiting for the gate
 	b.addCommand(agentOwner, coordination.CompleteWork, gate, `"no_followup":true`)
 	b.addClaim(agentNorth, next)
 	b.addCommand(agentNorth, coordination.SupersedeTodo, next, `"superseded_by":"`+watch+`"`)
@@ -130,8 +130,8 @@ func (b *workloadBuilder) addCycle(id string, n int) {
 	b.addCommand(agentNorth, coordination.ReleaseWork, old, "")
 }
 
-// Recorded is the end of a history as a workload: what its last transactions held is committed
-// again, in their order. Afterwards the head says what it said before.
+// Recorded returns a workload that commits the content of a history's last transactions again, in order. It
+// leaves the head's content as it was.
 func Recorded(ctx context.Context, from authority.Reader, transactions int, begins time.Time) (Workload, error) {
 	w := Workload{Name: "recorded", Origin: "recorded", Begins: begins.UTC().Truncate(time.Second)}
 	now, err := from.Load(ctx)

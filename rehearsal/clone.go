@@ -19,11 +19,11 @@ type goalCopy struct {
 	dir          string
 	place        authority.Place
 	registration fence.Registration
-	tenant       string // in the disposable server, if the copy has one of its own
+	tenant       string // its tenant in the disposable server, if it has its own
 }
 
-// copyGoal copies a Goal's files into a folder that does not exist yet. Only bytes and
-// permissions travel: links are refused, so that no copy leads back to its source.
+// copyGoal copies a Goal's files into a new folder. It copies only content and permissions. Links are
+// refused, because they could lead back to the source.
 func copyGoal(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (goalCopy, error) {
 	c := goalCopy{dir: dir}
 	var err error
@@ -68,11 +68,11 @@ func copyFile(from, to string) error {
 	return atomicfile.CopyScratch(from, to, info.Mode().Perm())
 }
 
-// maxCopyAttempts is how often a source that is being written is copied again.
+// maxCopyAttempts is how often cloneSource tries to copy a source that is being written to.
 const maxCopyAttempts = 5
 
-// cloneSource copies the source and proves the copy by its digest, again while somebody
-// writes. It returns the source's digest before.
+// cloneSource copies the source and verifies the copy by its digest, retrying if the source changes
+// meanwhile. It returns the digest that the source had before the copy.
 func cloneSource(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (c goalCopy, before authority.Digest, bytes int64, err error) {
 	for range maxCopyAttempts {
 		if before, bytes, err = Tree(place, registration); err != nil {
@@ -96,7 +96,7 @@ func cloneSource(ctx context.Context, place authority.Place, registration fence.
 		Sentence: "the source was written to during every copy, so no copy is consistent"}
 }
 
-// wrapCopyError words what keeps a source from being copied.
+// wrapCopyError converts a linkError to a refusal, and returns other errors unchanged.
 func wrapCopyError(err error) error {
 	var link *linkError
 	if errors.As(err, &link) {

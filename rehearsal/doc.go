@@ -1,16 +1,16 @@
-// Package rehearsal runs a whole migration on disposable copies of a Goal: promotion,
-// work and the way back, on several arms side by side, and says whether they agree.
+// Package rehearsal runs a trial migration on disposable copies of a Goal. It promotes each copy to another
+// kind of store, runs a workload, rolls back, and reports whether all copies agree.
 //
-// The source is only read. It is copied once, the copy is held against it byte by byte,
-// and what it holds is hashed before and after ([Tree]): only agents may have changed it. A copy that would be the source
-// itself, or anything else in production, under another name is refused ([Guard]). Each
-// arm then works on a copy of that copy:
+// The source is only read. It is copied once, and the copy is verified byte for byte. The source is also
+// hashed before and after the rehearsal ([Tree]); only agents' commits may have changed it. [Guard] refuses
+// any location for a copy that is the source, or other production data, under another name. Each arm then
+// gets its own copy of the first copy:
 //
-//   - the control is of the source's own kind. It is never migrated; it only gets the work;
-//   - a migrated arm goes through the real flow (package cutover): cutover, the same
-//     work on the target, rollback.
+//   - The control has the source's kind of store. It runs the workload and is never migrated.
+//   - A migrated arm goes through the real engine (package cutover): a cutover, the same workload on the
+//     target, and a rollback.
 //
-// The work is a [Workload]: the same operations for every arm, decided by each from its own
-// head. Provider arms are compared exactly, a legacy arm through legacy.Compatible. What
-// comes out is an evidence.Rehearsal.
+// A [Workload] has the same operations for every arm, and each arm decides their results from its own head.
+// Stores are compared exactly, and Markdown files through legacy.Compatible. The result is an
+// evidence.Rehearsal.
 package rehearsal

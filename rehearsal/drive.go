@@ -12,34 +12,34 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 )
 
-// workloadResult is what the operations of a workload came to in one arm.
+// workloadResult holds the answers and measurements of a workload on one arm.
 type workloadResult struct {
-	answers   []string // one an operation
+	answers   []string // one for each operation
 	durations map[coordination.Verb][]time.Duration
-	growth    [][2]float64 // transactions, bytes
+	growth    [][2]float64 // pairs of cursor and store size in bytes
 }
 
-// workloadRunner drives a workload through one store, by package coordination.
+// workloadRunner runs a workload on one store, using package coordination.
 type workloadRunner struct {
 	store authority.Store
 	watch func(done int)
-	size  func() (int64, error) // of what the store keeps; nil where nobody can tell
-	clock func() time.Time      // how long operations take
+	size  func() (int64, error) // the store's size in bytes; nil if it cannot be measured
+	clock func() time.Time      // the real clock, for measuring latencies
 
 	authority *coordination.Authority
-	now       time.Time                        // of the operation
-	base      authority.Cursor                 // where the store stood before
+	now       time.Time                        // the simulated time of the current operation
+	base      authority.Cursor                 // the store's last cursor before the workload
 	requests  map[string]coordination.Envelope // by operation id
-	receipts  map[string]authority.Canonical   // receipts by operation id
+	receipts  map[string]authority.Canonical   // by operation id
 	leases    map[[2]string]coordination.Receipt
 	workloadResult
 }
 
-// notAsked is the answer of an arm that keeps nothing of what it would be asked for.
+// notAsked is the answer of an arm that cannot perform an operation, because it stores no history.
 const notAsked = "not_asked"
 
-// runAll drives the whole workload. An error is trouble with the store; whatever a store
-// answers to an operation is an answer.
+// runAll runs the whole workload. A refused operation is recorded as an answer; an error means that the
+// store itself failed.
 func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult, error) {
 	before, err := h.store.Load(ctx)
 	if err != nil {
@@ -68,7 +68,7 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 	return h.workloadResult, nil
 }
 
-// sampleStoreSize takes the size of the store now and then.
+// sampleStoreSize records the store's size after operation i, at about 20 points of the workload.
 func (h *workloadRunner) sampleStoreSize(ctx context.Context, i, of int) error {
 	const points = 20
 	if every := max(1, of/points); h.size == nil || (i+1)%every != 0 {
@@ -119,7 +119,7 @@ func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string,
 
 func refusalAnswer(r *coordination.Refusal) string { return string(r.Outcome) + " " + string(r.Reason) }
 
-// apply asks for a command. One that was applied before has to get the same receipt.
+// apply runs a command and returns its answer. A command that was applied before must get the same receipt.
 func (h *workloadRunner) apply(ctx context.Context, e coordination.Envelope) (string, error) {
 	result := h.authority.Apply(ctx, e)
 	if result.Refusal != nil {
@@ -140,8 +140,8 @@ func (h *workloadRunner) apply(ctx context.Context, e coordination.Envelope) (st
 	return string(result.Outcome), nil
 }
 
-// commitDirectly offers a commit that no command makes: one on the state before the last, which has to
-// be refused, or what an earlier transaction held.
+// commitDirectly commits to the store without a coordination command. The commit either expects an outdated
+// revision, which must be refused, or repeats the content of an earlier transaction.
 func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (string, error) {
 	head, err := h.store.Load(ctx)
 	if err != nil {
@@ -169,8 +169,8 @@ func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (strin
 	return string(coordination.Applied), nil
 }
 
-// storeErrorAnswer is a store's answer as arms are compared by it. A store that could not be reached
-// gave none.
+// storeErrorAnswer converts a store's error to an answer that can be compared between arms. It returns the
+// error instead if the store was unreachable or the outcome is unknown.
 func storeErrorAnswer(err error) (string, error) {
 	class, reason := authority.ReasonOf(err)
 	if class == "" || class == authority.ClassUnavailable || class == authority.ClassAmbiguous {
@@ -179,9 +179,9 @@ func storeErrorAnswer(err error) (string, error) {
 	return string(class) + " " + string(reason), nil
 }
 
-// scanRecentRows reads what came since, page by page, as a reader that was away does. Only rows of
-// the workload are looked at: those before belong to each arm's own beginning. Files hold no
-// rows, and what this process remembers of them shows nothing.
+// scanRecentRows reads the latest rows page by page, as a reader that has fallen behind would. It reads
+// only rows of the workload, because earlier rows can differ between arms. Markdown files are skipped: they
+// store no rows, and reading this process's copy of them would test nothing.
 func (h *workloadRunner) scanRecentRows(ctx context.Context, o Operation) (string, error) {
 	if h.store.Kind() == authority.KindLegacy {
 		return notAsked, nil
@@ -211,7 +211,7 @@ func (h *workloadRunner) scanRecentRows(ctx context.Context, o Operation) (strin
 	}
 }
 
-// latencies are how long each kind of operation took.
+// latencies returns the latency of each kind of operation.
 func (w workloadResult) latencies(arm string) []evidence.Latency {
 	var verbs []coordination.Verb
 	for verb := range w.durations {

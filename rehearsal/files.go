@@ -16,15 +16,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// farFuture is a time at which every lease has ended, so that files with an active one can
-// be written: the copy has no other writer whom that would harm.
+// farFuture is a time at which every lease has expired. It allows writing Markdown files that have an
+// active lease, which is safe because a copy has no other writer.
 var farFuture = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func (c goalCopy) loadFiles() (legacy.Files, error) {
 	return legacy.Load(c.place, c.registration.StateFile, c.registration.EventLogs)
 }
 
-// headFromFiles is the head that the legacy files of a copy make.
+// headFromFiles builds a head from the copy's Markdown files.
 func (c goalCopy) headFromFiles() (authority.Canonical, error) {
 	files, err := c.loadFiles()
 	if err != nil {
@@ -33,7 +33,7 @@ func (c goalCopy) headFromFiles() (authority.Canonical, error) {
 	return legacy.Inspect(files, farFuture).Projection()
 }
 
-// writeHead makes the legacy files of a copy say what a head says.
+// writeHead rewrites the copy's Markdown files so that they represent the given head.
 func (c goalCopy) writeHead(projection authority.Canonical) error {
 	files, err := c.loadFiles()
 	if err != nil {
@@ -46,13 +46,13 @@ func (c goalCopy) writeHead(projection authority.Canonical) error {
 	return c.writeFiles(returned)
 }
 
-// filesStore lets the legacy files of a copy take commits. The files hold the head; the
-// transactions are only in this process.
+// filesStore presents a copy's Markdown files as a store that takes commits. The files hold the head; the
+// transactions exist only in memory.
 type filesStore struct {
 	authority.Named
 	at            goalCopy
 	rows          []authority.Transaction
-	previousFiles *witness.Files // before the last commit
+	previousFiles *witness.Files // the files before the last commit
 }
 
 func openFilesStore(at goalCopy) (*filesStore, error) {
@@ -65,10 +65,10 @@ func (s *filesStore) wrapError(verb string, err error) error {
 	return authority.Speaker{Kind: s.Kind(), Goal: s.GoalID()}.Answer(verb, err, authority.Error{Class: authority.ClassFailed})
 }
 
-// Identity is that of no store.
+// Identity returns an empty identity, because Markdown files have none.
 func (s *filesStore) Identity(context.Context) (authority.Identity, error) { return "", nil }
 
-// Load reads the files.
+// Load builds the head from the files.
 func (s *filesStore) Load(ctx context.Context) (authority.Head, error) {
 	projection, err := s.at.headFromFiles()
 	last := s.rows[len(s.rows)-1]
@@ -83,7 +83,7 @@ func (s *filesStore) findOperation(operation string) (authority.Transaction, boo
 	return s.rows[i], true
 }
 
-// Receipt is what an operation got.
+// Receipt returns the stored result of an operation.
 func (s *filesStore) Receipt(_ context.Context, operation string) (authority.Receipt, error) {
 	row, found := s.findOperation(operation)
 	if !found {
@@ -101,7 +101,7 @@ func (s *filesStore) Scan(_ context.Context, after authority.Cursor, limit int) 
 	return b.Page(s.rows[b.First-1 : b.Last]), nil
 }
 
-// CheckCommit says what Commit would refuse.
+// CheckCommit returns the error that Commit would return, without writing.
 func (s *filesStore) CheckCommit(_ context.Context, r authority.CommitRequest) error {
 	offer, err := authority.OfferOf(r, nil)
 	if err != nil {
@@ -112,7 +112,7 @@ func (s *filesStore) CheckCommit(_ context.Context, r authority.CommitRequest) e
 	return s.wrapError("commit", offer.Meets(authority.Applied{Cursor: last.Cursor, Revision: last.Revision}, known.Cursor))
 }
 
-// Commit writes the files.
+// Commit writes the new head to the files, and keeps the transaction in memory.
 func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (authority.Applied, error) {
 	if err := s.CheckCommit(ctx, r); err != nil {
 		return authority.Applied{}, err
@@ -132,11 +132,11 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 	return authority.Applied{Cursor: next, Revision: row.Revision}, nil
 }
 
-// Close has nothing to close.
+// Close does nothing.
 func (s *filesStore) Close() error { return nil }
 
-// prepareMarkdownCopy gives copies of legacy files a handoff mode that a store takes, and their leases the epochs that they have there,
-// so that all arms work by the same rules and count alike.
+// prepareMarkdownCopy gives a base copy of Markdown files a handoff mode that stores support, and the lease
+// epochs that it would have in a store. All arms then follow the same rules and issue the same epochs.
 func (r *run) prepareMarkdownCopy(ctx context.Context) error {
 	if r.kind != authority.KindLegacy {
 		return nil
@@ -154,7 +154,8 @@ func (r *run) prepareMarkdownCopy(ctx context.Context) error {
 	return r.continueLeaseEpochs(ctx)
 }
 
-// continueLeaseEpochs lays down what a migration would begin with behind the history that an earlier one brought back.
+// continueLeaseEpochs applies if an earlier rollback archived the Goal's history. It rewrites the files
+// with the head that a new migration would start from, whose lease epochs continue that history.
 func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	snap, err := manifest.Open(r.base.place).Load()
 	archive := snap.Manifest.BroughtBack()
@@ -170,7 +171,8 @@ func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	return r.base.writeHead(first.Projection)
 }
 
-// writeFiles lays the files down. A copy needs no order in which a crash would be safe.
+// writeFiles writes the lease files and the state file. In a disposable copy, their order need not be
+// crash-safe.
 func (c goalCopy) writeFiles(r legacy.Returned) error {
 	for _, lease := range r.Leases {
 		path := filepath.Join(c.place.LeaseDir(), lease.Name)

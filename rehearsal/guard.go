@@ -13,33 +13,33 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Whereabouts is which database a connection ends in, whatever name it was reached by.
+// Whereabouts identifies a PostgreSQL database, independently of the address that was used to reach it.
 type Whereabouts struct {
-	System   string // PostgreSQL's system identifier, of the cluster and all its copies
-	Database string // name and oid within it
+	System   string // the cluster's system identifier, which its physical copies share
+	Database string // the database's name and OID
 }
 
-// Guard knows what must never be worked on: the source and everything that is
-// production, by path, by inode and by the identity of a database.
+// Guard keeps a rehearsal away from the source and other production data. It recognizes them by path, by
+// inode and by database identity.
 type Guard struct {
-	// Paths are files and folders of production, the source's among them.
+	// Paths are the production files and folders, including the source's.
 	Paths []string
-	// Servers are databases of production.
+	// Servers are the production databases.
 	Servers []Whereabouts
 
-	resolvedPaths []string // resolved paths; nil until they were looked at
+	resolvedPaths []string // nil until scanProduction has run
 	inodes        map[inode]string
 }
 
 type inode struct{ device, number uint64 }
 
-// GuardError refuses a rehearsal that would work on production.
+// GuardError reports that a rehearsal would work on production data.
 type GuardError struct {
-	Way    string // path, nested_path, inode, ancestor_inode, overlay, database
+	Way    string // how it was detected: path, nested_path, inode, ancestor_inode, overlay or database
 	Detail string
 }
 
-// Error says which way.
+// Error returns the detail.
 func (e *GuardError) Error() string { return e.Detail }
 
 func (e *GuardError) refusal() error {
@@ -47,8 +47,8 @@ func (e *GuardError) refusal() error {
 		Sentence: "a copy would be production itself (" + e.Way + "): " + e.Detail}
 }
 
-// scanProduction resolves every path and takes the inodes of what is there, files below folders
-// included. What does not exist yet keeps its path.
+// scanProduction resolves the production paths, and records the inodes of all files and folders under them.
+// A path that does not exist yet is guarded by its name only.
 func (g *Guard) scanProduction() error {
 	if g.inodes != nil {
 		return nil
@@ -68,8 +68,8 @@ func (g *Guard) scanProduction() error {
 	return nil
 }
 
-// recordInodes takes the inode of what a walk meets, a link's own target included. What comes
-// and goes while production works, and a link to nowhere, name nothing.
+// recordInodes returns a WalkDirFunc that records the inode of each entry, following symbolic links. It
+// skips dangling links, and files that disappear during the walk.
 func recordInodes(inodes map[inode]string) fs.WalkDirFunc {
 	return func(at string, _ fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -94,7 +94,8 @@ func inodeOf(path string, info fs.FileInfo) inode {
 	return inode{file.Device, file.Inode}
 }
 
-// resolveSymlinks follows every link of a path, as far as it exists.
+// resolveSymlinks returns the absolute path with all symbolic links resolved. The end of the path need not
+// exist.
 func resolveSymlinks(path string) (string, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
@@ -116,9 +117,8 @@ func resolveSymlinks(path string) (string, error) {
 	}
 }
 
-// Folder refuses a folder to work in that is production, lies in it, or has it among the
-// folders above under another name, as a bind mount has, or that an overlay writes through
-// to it.
+// Folder refuses a working folder that is a production folder or inside one. It also detects a production
+// folder under another name, as with a bind mount, and an overlay mount that writes into production.
 func (g *Guard) Folder(path string) error {
 	if err := g.scanProduction(); err != nil {
 		return err
@@ -140,7 +140,8 @@ func (g *Guard) Folder(path string) error {
 	return nil
 }
 
-// checkResolvedPath refuses a resolved path.
+// checkResolvedPath refuses a resolved path that is in production, by its name or by the inode of an
+// ancestor.
 func (g *Guard) checkResolvedPath(real string) error {
 	for _, production := range g.resolvedPaths {
 		switch {
@@ -162,8 +163,8 @@ func (g *Guard) checkResolvedPath(real string) error {
 	}
 }
 
-// checkInode refuses what is a file or folder of production under another name. Writers replace files, so that the
-// number of an inode may have been freed and used again since it was seen: then production is looked at anew.
+// checkInode refuses a file or folder that has the inode of one in production. Writers replace files, so an
+// inode number may have been reused since the scan; a match is therefore confirmed by a new scan.
 func (g *Guard) checkInode(path string, info fs.FileInfo, way, what string) error {
 	if _, seen := g.inodes[inodeOf(path, info)]; !seen {
 		return nil
@@ -179,8 +180,8 @@ func (g *Guard) checkInode(path string, info fs.FileInfo, way, what string) erro
 	return (&GuardError{way, fmt.Sprintf("%s is %s of production under another name", what, name)}).refusal()
 }
 
-// Copy refuses a copy that shares a path or a file with production. It looks at every
-// file of the copy, and at every folder above it.
+// Copy refuses a copy that shares a path or a file with production. It checks every file in the copy, and
+// every ancestor folder.
 func (g *Guard) Copy(dir string) error {
 	if err := g.Folder(dir); err != nil {
 		return err
@@ -197,7 +198,7 @@ func (g *Guard) Copy(dir string) error {
 	})
 }
 
-// Output refuses a file to be written inside production.
+// Output refuses an output file that would be written into production.
 func (g *Guard) Output(path string) error {
 	if path == "" {
 		return nil
@@ -213,8 +214,8 @@ func (g *Guard) Output(path string) error {
 	return g.Folder(filepath.Dir(path))
 }
 
-// Server refuses a database that production is in. Its tenants share tables, roles and
-// functions, and one of them may not be named: the whole database is production.
+// Server refuses a database that contains production data. Another tenant in it is not safe either: tenants
+// share tables, roles and functions, and a production tenant may not have been named.
 func (g *Guard) Server(at Whereabouts) error {
 	for _, production := range g.Servers {
 		if production.System == at.System && production.Database == at.Database {
@@ -228,12 +229,12 @@ func isInside(path, folder string) bool {
 	return strings.HasPrefix(filepath.ToSlash(path), strings.TrimSuffix(filepath.ToSlash(folder), "/")+"/")
 }
 
-// mountTable is where Linux says what is mounted where (proc(5), mountinfo).
+// mountTable is Linux's list of mounts; see mountinfo in proc(5).
 const mountTable = "/proc/self/mountinfo"
 
-// overlayUpperPath is where writes to a path end when an overlay lies over it: the path in the
-// overlay's upper folder, which has another device there, so that no inode tells. It is
-// empty for a path on no overlay, and without a mount table.
+// overlayUpperPath returns the path in an overlay's upper directory to which writes to a path go. Inodes do
+// not reveal this, because the overlay has another device number. It returns "" if the path is not on an
+// overlay, or if there is no mount table.
 func overlayUpperPath(real string) (string, error) {
 	text, err := system.ReadFile(mountTable)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -245,8 +246,8 @@ func overlayUpperPath(real string) (string, error) {
 	return findOverlayUpperPath(string(text), real), nil
 }
 
-// findOverlayUpperPath reads a mount table: of the mounts above a path the innermost counts, and of
-// those at one place the last.
+// findOverlayUpperPath is overlayUpperPath for a given mount table. The innermost mount above the path
+// applies, and of several at the same mount point, the last.
 func findOverlayUpperPath(table, real string) string {
 	innermost, found := "", ""
 	for line := range strings.Lines(table) {
@@ -269,7 +270,7 @@ func findOverlayUpperPath(table, real string) string {
 	return found
 }
 
-// unescapeMountPath undoes the octal escapes of a mount table.
+// unescapeMountPath decodes the octal escapes of a mount table.
 func unescapeMountPath(s string) string {
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(s)
 }

@@ -23,18 +23,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// byLoopX says that LoopX's own program found it.
+// byLoopX marks a check that was made by the installed LoopX.
 const byLoopX = "loopx"
 
-// Names of the checks that LoopX's own program makes, besides those of its readers.
+// Names of the checks that use the installed LoopX, other than those of its readers.
 const (
-	checkHook  = "loopx_hook"  // whether exec would take it
-	checkReads = "loopx_reads" // what it lists, against the head of the arm
-	checkWorks = "loopx_works" // what it writes, against the control and against package coordination
+	checkHook  = "loopx_hook"  // whether the exec command would accept this LoopX
+	checkReads = "loopx_reads" // compares LoopX's list of Todos with the arm's head
+	checkWorks = "loopx_works" // compares LoopX's writes with the control and with package coordination
 )
 
-// checkLoopXReadsSource has LoopX read the source's copy, before anything is made of it. A program that cannot
-// is refused, unless the cause is a wrong answer of its store code.
+// checkLoopXReadsSource has LoopX list the base copy before any arm is created. It refuses a LoopX that
+// cannot, unless the cause is a wrong answer from its store code.
 func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installation) (err error) {
 	if r.LoopX == nil {
 		return nil
@@ -66,7 +66,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 		return t.compareTodoList(ctx, checkReads, list)
 	}
 	if run, is := errors.AsType[*loopx.RunError](err); (err == nil || is && run.Unreadable) && t.storeMisreads(ctx) {
-		return nil // the check of the source's arm reports that
+		return nil // the store check of the control arm reports this
 	}
 	if err != nil {
 		return wrapLoopXError(err)
@@ -74,7 +74,8 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	return notUsableError("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+t.Refusal(list), nil)
 }
 
-// checkHookFits fails a rehearsal of PostgreSQL with a LoopX that exec would refuse.
+// checkHookFits fails a rehearsal with PostgreSQL if the hook does not fit the installed LoopX, which exec
+// would then refuse.
 func (r *run) checkHookFits() {
 	if r.Server == nil {
 		return
@@ -87,8 +88,8 @@ func (r *run) checkHookFits() {
 	}
 }
 
-// loopxCanRead reports whether this release can be asked about a copy. A format that it no longer reads is
-// a reason to migrate, so that is noted and fails nothing.
+// loopxCanRead reports whether the installed LoopX can read a copy. If not, that is only noted and fails
+// nothing, because a format that LoopX no longer reads is a reason to migrate.
 func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind, arm string) (bool, error) {
 	why := ""
 	switch {
@@ -112,7 +113,8 @@ func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind
 	return why == "", nil
 }
 
-// checkLoopXCommands has LoopX's commands read a copy of each arm and work there, as they will after the migration.
+// checkLoopXCommands runs LoopX's read and write commands on a copy of each arm, as agents will after the
+// migration.
 func (r *run) checkLoopXCommands(ctx context.Context) error {
 	if !r.runCommands {
 		return nil
@@ -136,7 +138,7 @@ func (r *run) checkLoopXCommands(ctx context.Context) error {
 		reference := onControl
 		switch {
 		case arms[i].role == control:
-			onControl, reference = &tried.work, &tried.work // what the source refuses is the Goal's own policy
+			onControl, reference = &tried.work, &tried.work // a refusal on the source's kind is the Goal's own policy
 		case reference == nil && r.kind != authority.KindLegacy && tried.work.Refused() != nil: // this release cannot open the source
 			goal := &side.Goal{Place: arms[i].goalCopy.place, Registration: r.Registration, Stores: r.Stores}
 			goal.Registration.Path, goal.Registration.StateFile = r.LoopX.Registry, arms[i].goalCopy.registration.StateFile
@@ -147,18 +149,19 @@ func (r *run) checkLoopXCommands(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// commandRun is the work of LoopX's commands on a copy, with the heads before and after it.
+// commandRun is the result of LoopX's commands on a copy, with the heads before and after them.
 type commandRun struct {
 	*trial
 	work          check.Work
 	before, after authority.Canonical
 }
 
-// runCommandsOnArm returns nil where LoopX's commands cannot work on the arm.
+// runCommandsOnArm runs LoopX's commands on a copy of an arm. It returns nil for Markdown files, where only
+// reads are checked.
 func (r *run) runCommandsOnArm(ctx context.Context, a *arm) (*commandRun, error) {
 	t := *a.afterWorkload
 	t.run = r
-	typed := t // one command on each arm starts exactly as an agent's does
+	typed := t // one command on each arm is started exactly as an agent would start it
 	typed.Session = t.Session.AsTyped()
 	if err := typed.checkTodoList(ctx, checkReads); err != nil {
 		return nil, err
@@ -182,7 +185,7 @@ func (r *run) runCommandsOnArm(ctx context.Context, a *arm) (*commandRun, error)
 	return &commandRun{&t, work, before.Projection, after.Projection}, nil
 }
 
-// checkListAfterRollback has LoopX read what came back.
+// checkListAfterRollback has LoopX list a copy of the store that a rollback restored.
 func (r *run) checkListAfterRollback(ctx context.Context, a *arm) error {
 	if reads, err := r.loopxCanRead(ctx, a.goalCopy, r.kind, a.name); !reads {
 		return err
@@ -191,7 +194,7 @@ func (r *run) checkListAfterRollback(ctx context.Context, a *arm) error {
 	if err != nil {
 		return err
 	}
-	if a.kind == authority.KindPostgreSQL { // it reads the store that came back, not the server
+	if a.kind == authority.KindPostgreSQL { // LoopX reads the restored store, not the server
 		return t.checkTodoList(ctx, checkReads+"_after_rollback")
 	}
 	return t.checkTodoList(ctx, checkReads)
@@ -205,8 +208,8 @@ func (t *trial) checkTodoList(ctx context.Context, name string) error {
 	return t.compareTodoList(ctx, name, list)
 }
 
-// compareTodoList holds what LoopX lists against the head: cursor, digest of the records, and each Todo that
-// is not archived.
+// compareTodoList compares the output of LoopX's todo list with the head: the cursor, the digest of the
+// records, and each Todo that is not archived.
 func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Reply) error {
 	now, err := t.loadHead(ctx)
 	if err != nil {
@@ -231,10 +234,12 @@ func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Rep
 	return nil
 }
 
-// modelTodo is the Todo on which package coordination does what LoopX does on its own.
+// modelTodo is the Todo on which package coordination repeats the commands that LoopX runs on a Todo of its
+// own.
 const modelTodo = syntheticTodoPrefix + "model"
 
-// runModelCommands does the work of check.Driver by package coordination.
+// runModelCommands runs the commands of check.Driver through package coordination, as a reference for
+// LoopX's results.
 func (t *trial) runModelCommands(ctx context.Context) (err error) {
 	if t.kind == authority.KindLegacy {
 		return nil
@@ -247,17 +252,18 @@ func (t *trial) runModelCommands(ctx context.Context) (err error) {
 	b := workloadBuilder{w: Workload{Begins: t.run.now()}}
 	b.addCreate(modelTodo, `"role":"agent","task_class":"`+check.Advancement+`"`)
 	lease := `"lease_ttl_seconds":` + strconv.Itoa(check.LeaseSeconds)
-	b.addCommand(check.Agent, coordination.ClaimWork, modelTodo, lease) // a soft claim ignores the length
-	b.addCommand(check.Agent, coordination.RenewWork, modelTodo, lease) // and is refused here, without effect
+	b.addCommand(check.Agent, coordination.ClaimWork, modelTodo, lease) // a soft claim ignores the lease duration
+	b.addCommand(check.Agent, coordination.RenewWork, modelTodo, lease) // with soft claims this is refused, without effect
 	b.addCommand(check.Agent, coordination.CompleteWork, modelTodo, `"no_followup":true`)
-	for i := range b.w.Operations { // the ids of the workload are taken
+	for i := range b.w.Operations { // the workload has already used the default ids
 		b.w.Operations[i].ID = "model-" + strconv.Itoa(i+1)
 	}
 	_, err = (&workloadRunner{store: store, clock: t.run.Clock}).runAll(ctx, b.w)
 	return err
 }
 
-// compareCommandResults compares LoopX's answers with those on the control, and what it wrote with what the model wrote.
+// compareCommandResults compares LoopX's answers with those on the control, and the records that it wrote
+// with those that package coordination wrote.
 func (r *run) compareCommandResults(tried *commandRun, onControl *check.Work) {
 	v, work := newVerdict(checkWorks, tried.arm), tried.work
 	v.Compared = uint64(len(work.Steps))
@@ -289,7 +295,7 @@ func newVerdict(name string, arms ...string) *verdict {
 	return &verdict{evidence.CheckVerdict{By: byLoopX, Check: name, Arms: arms, Outcome: parity.Equal}}
 }
 
-// compareValue compares two values, which must be no text of a Todo.
+// compareValue compares two values. They appear in the report, so they must not contain Todo text.
 func (v *verdict) compareValue(field, want, got string) {
 	v.Compared++
 	if want != got {
@@ -297,7 +303,8 @@ func (v *verdict) compareValue(field, want, got string) {
 	}
 }
 
-// compareFields compares fields of two records and names those that differ, each after the prefix.
+// compareFields compares the given fields of two records. It reports each one that differs as prefix plus
+// its name.
 func (v *verdict) compareFields(todo, prefix string, want, got canonical.Map, fields ...string) {
 	v.Compared++
 	for _, field := range fields {
@@ -309,7 +316,7 @@ func (v *verdict) compareFields(todo, prefix string, want, got canonical.Map, fi
 	}
 }
 
-// addArmDifference adds a difference that is the fault of the verdict's only arm.
+// addArmDifference adds a difference and attributes it to the verdict's only arm.
 func (v *verdict) addArmDifference(d parity.Difference) {
 	d.Arm = v.Arms[0]
 	v.addDifference(d)

@@ -18,14 +18,14 @@ import (
 const (
 	checkStoreReads   = failures.StoreChecks + "reads"
 	checkStoreWrites  = failures.StoreChecks + "writes"
-	checkStoreRetries = failures.StoreChecks + "retries" // the journal against SQLite
+	checkStoreRetries = failures.StoreChecks + "retries" // compares the journal with SQLite
 )
 
-// byGateway says that the gateway stood in for LoopX's PostgreSQL adapter.
+// byGateway marks a check that ran on the gateway instead of LoopX's PostgreSQL adapter.
 const byGateway = "gateway"
 
-// checkStores runs LoopX's store code on every arm. All its commands go through that code, so after a
-// wrong answer they could only repeat it.
+// checkStores runs LoopX's store code on every arm. After a wrong answer LoopX's commands are skipped,
+// because they all use that code and would only repeat the error.
 func (r *run) checkStores(ctx context.Context) error {
 	if r.LoopX == nil {
 		return nil
@@ -42,8 +42,8 @@ func (r *run) checkStores(ctx context.Context) error {
 	return err
 }
 
-// checkStore has LoopX's store code read a copy of an arm that has the workload, and write the workload
-// to the copy that lacks it.
+// checkStore has LoopX's store code read a copy of the arm from after the workload, and write the workload
+// to a copy from before it.
 func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
 	if reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name); !reads {
 		return err
@@ -74,7 +74,8 @@ func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
 	return err
 }
 
-// runStoreCheck runs a check on a copy and reports it. Where LoopX's PostgreSQL adapter cannot run, the gateway does.
+// runStoreCheck runs a check on a copy and reports its result. If LoopX's PostgreSQL adapter cannot run,
+// the gateway is checked instead.
 func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) (storecheck.Result, error)) (result storecheck.Result, err error) {
 	what, by := "LoopX's store code on arm "+t.arm, byLoopX
 	store := t.describeStore()
@@ -140,7 +141,7 @@ func (t *trial) withDatabase(store storecheck.Store, check func(storecheck.Store
 	return check(store)
 }
 
-// describeStore describes the copy's store for a check.
+// describeStore describes the copy's store for package storecheck.
 func (t *trial) describeStore() storecheck.Store {
 	refOf := func(goal string) side.Ref {
 		at := t.at
@@ -155,7 +156,7 @@ func (t *trial) describeStore() storecheck.Store {
 		}}
 }
 
-// withView lends a verified view of a store.
+// withView opens a verified view of a store, passes it to use, and closes it.
 func (r *run) withView(ctx context.Context, ref side.Ref, use func(authority.View) error) error {
 	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) (err error) {
 		view, err := store.View(ctx)
@@ -178,8 +179,9 @@ func (t *trial) storeMisreads(ctx context.Context) bool {
 	return err == nil && result.Difference != nil
 }
 
-// compareRetries requires the journal and SQLite of one release to answer a repeated commit alike. The
-// PostgreSQL adapter of sound releases answers with a conflict where those two return the original result.
+// compareRetries checks that LoopX's journal and SQLite code give the same answer to a repeated commit.
+// PostgreSQL is excluded: even in correct releases, its adapter reports a conflict where the other two
+// return the original result.
 func (r *run) compareRetries() {
 	var arms []string
 	answers := map[string]string{}

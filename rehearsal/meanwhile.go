@@ -12,12 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// errSourceChanged is a source that changed by more than the work of agents.
+// errSourceChanged reports that something other than agents' commits changed the source.
 var errSourceChanged = errors.New("the source changed by more than commits of agents")
 
-// explainSourceChange looks what changed the source since it was copied: how many commits agents made, or that only its files are others
-// now, as those of a database are when somebody closes it. Both are nothing where anything else changed. Legacy files have no
-// history that could tell.
+// explainSourceChange determines why the source's files have changed since they were copied. It returns the
+// number of commits that agents made, or same if the history is unchanged, as when a database file is
+// rewritten on closing. Both results are zero if anything else changed, and always for Markdown files,
+// which have no history to check.
 func (r *run) explainSourceChange(ctx context.Context) (commits uint64, same bool, err error) {
 	if r.kind == authority.KindLegacy {
 		return 0, false, nil
@@ -36,7 +37,8 @@ func (r *run) explainSourceChange(ctx context.Context) (commits uint64, same boo
 	return commits, err == nil && commits == 0, err
 }
 
-// countAgentCommits counts the commits of agents behind the history that was copied. All of it is read: a commit excuses no other change.
+// countAgentCommits counts the commits that agents made after the source was copied. It verifies the whole
+// history, so that new commits cannot hide another change.
 func (r *run) countAgentCommits(ctx context.Context, source side.Ref) (commits uint64, err error) {
 	own := map[string]bool{}
 	for _, o := range r.workload.Operations {
@@ -69,9 +71,9 @@ func (r *run) countAgentCommits(ctx context.Context, source side.Ref) (commits u
 	return commits, err
 }
 
-// checkOtherFilesUnchanged refuses a Goal of which a file beside its store is not as it was copied. Where agents committed, LoopX
-// wrote its event log, its display in the state file and their locks as well. How far a copy has come that follows the
-// source is not compared, as no plan binds it.
+// checkOtherFilesUnchanged returns errSourceChanged if a file of the Goal other than its store differs from
+// the copy. If agents committed, it ignores the event log, the state file and their locks, which LoopX also
+// writes. It also ignores the progress of import --follow in the manifest, as plans do.
 func checkOtherFilesUnchanged(r *run, store string, committed bool) error {
 	goal, leases := path.Join(runtimeRel, "goals", r.Place.GoalID())+"/", path.Join(runtimeRel, r.Place.Rel(r.Place.LeaseDir()))+"/"
 	record := path.Join(runtimeRel, r.Place.Rel(r.Place.Migration()), "manifest.json")

@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// Vacant refuses a place for the result that is taken, or in no folder, before the
-// work: at its end the result would be lost, or an older one with it.
+// Vacant returns an error if the result file out already exists, or its folder does not. Call it before the
+// rehearsal, so that neither the new result nor an older one is lost at the end.
 func Vacant(out string) error {
 	if out == "" {
 		return nil
@@ -36,7 +36,7 @@ func outputExistsError() error {
 		"the file that --out names already exists; no file is ever replaced")
 }
 
-// Save writes the result to a file that is not there yet.
+// Save writes the result to a new file. It never replaces an existing one.
 func Save(r *evidence.Rehearsal, out string) error {
 	text, err := r.Encode()
 	if err != nil {

@@ -45,7 +45,8 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 	return err
 }
 
-// cloneCopy copies a copy whose authority is of the given kind.
+// cloneCopy duplicates a copy of the Goal whose authority has the given kind, including its rows in
+// PostgreSQL.
 func (r *run) cloneCopy(ctx context.Context, from goalCopy, kind authority.Kind, dir string) (goalCopy, error) {
 	to, err := copyGoal(ctx, from.place, from.registration, dir)
 	if err == nil && kind == authority.KindPostgreSQL {
@@ -54,11 +55,11 @@ func (r *run) cloneCopy(ctx context.Context, from goalCopy, kind authority.Kind,
 	return to, err
 }
 
-// copyRows gives a copy of a Goal's files a tenant of its own in the disposable server, with the
-// history of another store. The copy owns the Goal there and can migrate it.
+// copyRows gives a copy of a Goal's files its own tenant in the disposable server, and fills that tenant
+// with another store's history. The copy owns the Goal there, so it can migrate it.
 func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineage authority.Lineage, err error) {
 	to.tenant = r.Server.Tenant + "-" + filepath.Base(to.dir)
-	if err := system.RemoveAll(to.place.Migration()); err != nil { // it describes another tenant
+	if err := system.RemoveAll(to.place.Migration()); err != nil { // the copied migration folder describes another tenant
 		return lineage, err
 	}
 	g := side.Goal{Place: to.place, Folder: manifest.Open(to.place), Stores: r.Stores, Watch: r.Watch}

@@ -14,25 +14,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Program is LoopX's own command line. It works on copies of the arms.
+// Program describes the installed LoopX that a rehearsal runs on copies of the arms.
 type Program struct {
-	// Path is a path or a name on Search. A shim starts the release that it chooses in the source's project.
+	// Path is the program's path, or a name to look up in Search. A version manager's shim starts the
+	// release that it would choose in the source's project.
 	Path string
-	// Registry is the source's: the Goal's entry in it is what the copy is registered by.
+	// Registry is the source's registry. Each copy is registered with the Goal's entry from it.
 	Registry string
-	// Search is the PATH on which LoopX and Node.js are looked for; empty means that of this process.
-	// Of the rest of the environment, LoopX gets only what Python needs to find its packages.
+	// Search is the PATH in which LoopX and Node.js are looked up; empty means that of this process. From
+	// the rest of the environment, LoopX gets only what Python needs to find its packages.
 	Search string
-	// Patience is how long one command may take, a minute where it is zero.
+	// Patience is the timeout for one command. Zero means one minute.
 	Patience time.Duration
 }
 
-// installation has the migrations of the arms go by the table of releases alone: the rehearsal has its own checks.
+// installation returns the LoopX installation for the arms' migrations. They consult only the table of
+// releases and never run LoopX, because the rehearsal has its own checks.
 func (p Program) installation(project string) *loopx.Installation {
 	return (&loopx.Installation{Program: p.Path, Search: p.Search, Timeout: p.Patience, SkipCheck: true}).In(project)
 }
 
-// notUsableError refuses a program that cannot say what it makes of the Goal.
+// notUsableError returns the refusal for an installed LoopX that cannot be run on the Goal.
 func notUsableError(why string, err error) error {
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err, Sentence: "the installed LoopX cannot be used: " + why}
 }
@@ -44,7 +46,7 @@ func wrapLoopXError(err error) error {
 	return err
 }
 
-// trial is LoopX on a copy of an arm, so that nothing that LoopX does is in the arm.
+// trial is a LoopX session on a separate copy of an arm, so that LoopX cannot change the arm itself.
 type trial struct {
 	check.Driver
 	run  *run
@@ -53,7 +55,8 @@ type trial struct {
 	arm  string
 }
 
-// newTrial copies a copy and sets LoopX up for it. prepare may change the new copy first.
+// newTrial duplicates a copy of the Goal and sets up LoopX for it. prepare, if not nil, can change the
+// duplicate first.
 func (r *run) newTrial(ctx context.Context, from goalCopy, kind authority.Kind, arm, folder string, prepare func(*trial) error) (_ *trial, err error) {
 	t := &trial{run: r, kind: kind, arm: arm}
 	if t.at, err = r.cloneCopy(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
@@ -75,7 +78,7 @@ func (r *run) newTrial(ctx context.Context, from goalCopy, kind authority.Kind, 
 	return t, err
 }
 
-// register makes a copy known to LoopX by the Goal's entry in the source's registry.
+// register creates a LoopX registry for a copy, from the Goal's entry in the source's registry.
 func (c goalCopy) register(source []byte) (loopx.Goal, error) {
 	// LoopX binds this file to the path of the source's runtime root, and would refuse every write to the copy.
 	if err := system.RemoveAll(filepath.Join(c.place.ShadowManagement(), "state.json")); err != nil {

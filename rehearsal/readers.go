@@ -12,14 +12,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// readerCopies is the copies that LoopX's readers are asked about, and the pairs of them that have to agree.
+// readerCopies are the copies on which LoopX's read commands run, and the pairs of them whose answers must
+// agree.
 type readerCopies struct {
 	copies           []*trial
-	withoutStateFile []bool // for each copy, whether it lacks its state file
+	withoutStateFile []bool // for each copy, whether its state file was removed
 	pairs            []check.Pair
 }
 
-// copyForLoopX makes the copies that have to hold the source's revision, before the workload changes the arms.
+// copyForLoopX makes the copies for LoopX that must be at the source's revision. It runs before the
+// workload changes the arms.
 func (r *run) copyForLoopX(ctx context.Context) error {
 	if r.LoopX == nil {
 		return nil
@@ -28,13 +30,15 @@ func (r *run) copyForLoopX(ctx context.Context) error {
 	return r.makeReaderCopies(ctx, &r.readerCopies)
 }
 
-// startReaders asks LoopX's readers while its store code is checked, since either leaves the processors partly idle.
+// startReaders runs LoopX's read commands in the background while its store code is checked, because
+// neither task alone keeps the processors busy.
 func (r *run) startReaders(ctx context.Context) error {
 	r.readers = r.startInBackground(ctx, (*run).askReaders)
 	return nil
 }
 
-// awaitReaders reports what the readers answered. After a wrong answer of the store code they could only repeat it.
+// awaitReaders waits for LoopX's read commands and reports their results. If the store code gave a wrong
+// answer, it stops them instead, because they would only repeat it.
 func (r *run) awaitReaders(context.Context) error {
 	if !r.runCommands {
 		r.readers.stop()
@@ -43,7 +47,7 @@ func (r *run) awaitReaders(context.Context) error {
 	return r.await(r.readers)
 }
 
-// askReaders compares what LoopX's readers answer on the source and on each arm.
+// askReaders compares the output of LoopX's read commands on the source and on each arm.
 func (r *run) askReaders(ctx context.Context) error {
 	p, start := r.readerCopies, r.elapsedMillis()
 	if len(p.pairs) == 0 {
@@ -64,8 +68,9 @@ func (r *run) askReaders(ctx context.Context) error {
 	return nil
 }
 
-// makeReaderCopies makes the copies. Each store is compared with the first store, which is the source unless that
-// is in Markdown or in a format that this release cannot read. Then each is also compared with itself.
+// makeReaderCopies makes the copies and pairs. Each store is compared with the first store. That is the
+// source, unless the source is Markdown files or has a format that this LoopX cannot read. In that case
+// each store is also compared with a copy of itself that lacks the state file.
 func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	add := func(a *arm, bare bool) (int, error) {
 		folder, prepare := "readers-"+a.name, (func(*trial) error)(nil)
@@ -123,7 +128,8 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	return nil
 }
 
-// compareReaderAnswers puts the questions, and reports one verdict for each reader and pair.
+// compareReaderAnswers runs each read command on the copies, and reports one verdict for each reader and
+// pair.
 func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, questions []check.Question) error {
 	drivers := make([]check.Driver, len(p.copies))
 	for i, t := range p.copies {
@@ -163,15 +169,16 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 	return nil
 }
 
-// forQuestion returns the panel with the pairs that are compared for a question. Two stores without their state
-// file are not asked for filtered lists: their whole lists are compared, and so are the filters with the file.
+// forQuestion returns p with only the pairs that are compared for a question. Filtered lists are not
+// compared between two copies without a state file: their full lists are compared, and so are the filtered
+// lists of the copies that have the file.
 func (p readerCopies) forQuestion(q check.Question) readerCopies {
 	p.pairs = slices.DeleteFunc(slices.Clone(p.pairs), func(pair check.Pair) bool { return q.Filtered() && p.withoutStateFile[pair.Want] })
 	return p
 }
 
-// armAtFault names the arm at fault for a difference in one pair of copies. That takes a third arm, which
-// agrees with one of the two; without one it is "".
+// armAtFault returns the arm at fault for a difference in one pair of copies. That needs a third arm which
+// agrees with one of the two; without one, it returns "".
 func (p readerCopies) armAtFault(found []check.Comparison, pair int, d check.Difference) string {
 	want, got := p.pairs[pair].Want, p.pairs[pair].Got
 	if p.copies[want].arm == p.copies[got].arm {

@@ -26,66 +26,69 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// Config is a rehearsal to be run.
+// Config configures a rehearsal.
 type Config struct {
-	// Place and Registration are the source. It is only read.
+	// Place and Registration locate the source, which is only read.
 	Place        authority.Place
 	Registration fence.Registration
 	Stores       side.Stores
-	// SourceServer is the URL of a source in PostgreSQL. If empty, its migration names it.
+	// SourceServer is the URL of a source in PostgreSQL. If it is empty, the URL from the source's
+	// migration folder is used.
 	SourceServer string
-	// Flow makes a migration over a copy, for the principal who rehearses.
+	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal.
 	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
 	Clock func() time.Time
 	// ID names the rehearsal.
 	ID string
-	// Arms are the kinds to be rehearsed; the source's own kind is always one of them.
+	// Arms are the kinds of store to rehearse. The source's own kind is always included.
 	Arms []authority.Kind
-	// Server is where a PostgreSQL arm works, nil without one.
+	// Server is the disposable server for a PostgreSQL arm; nil if there is none.
 	Server *Server
-	// Database opens a pool of pgx connections to that server, on which LoopX's own adapter runs its
-	// statements. If it is nil, the gateway is checked in the adapter's place.
+	// Database opens a pool of pgx connections to that server, on which LoopX's own PostgreSQL adapter
+	// runs its statements. If it is nil, the gateway is checked instead of the adapter.
 	Database func(url string) (*sql.DB, error)
-	// NoKV is where an arm of NoKV works, nil without one.
+	// NoKV is the workbench for a NoKV arm; nil if there is none.
 	NoKV  *Workbench
 	Guard *Guard
-	// Workload is what is driven through every arm, for the head that the source has.
+	// Workload builds the operations that run on every arm, given the source.
 	Workload Source
-	// MaxStall is the budget for the write stall of the promotion.
+	// MaxStall is the limit on the downtime of each promotion.
 	MaxStall time.Duration
-	// Parent is the folder to make the copies in; Keep leaves them there.
+	// Parent is the folder in which the copies are made. With Keep, they are not removed afterwards.
 	Parent string
 	Keep   bool
-	// Output is where the result will be written, empty for nowhere; it may not be production.
+	// Output is the path of the result file, or empty. It must not be inside production.
 	Output string
 	Watch  func(side.Progress)
-	// LoopX reads copies of the arms and works there; nil for none.
+	// LoopX is run on copies of the arms; nil skips those checks.
 	LoopX *Program
-	// Witness proves the arms a second time; nil leaves the rehearsal incomplete.
+	// Witness verifies the arms a second time, with independent code. Without one, the rehearsal is
+	// incomplete.
 	Witness     Witness
 	Environment evidence.Environment
 }
 
-// Server is a disposable place in a database server.
+// Server is a disposable tenant in a database server.
 type Server struct {
 	URL    string // without a password
 	Tenant string
 	At     Whereabouts
 }
 
-// Witness reads the arms with code of its own, plants differences on copies and looks
-// for them.
+// Witness reads the arms with code that is independent of the stores' own. It also tests itself, by
+// planting differences in copies and checking that it finds them.
 type Witness interface {
 	Testify(ctx context.Context, arms []Standing) (Testimony, error)
 }
 
-// Standing is a store that stands where LoopX would find it, on a copy.
+// Standing is an arm for the witness to read: a store at its default location in a copy of the Goal.
 type Standing struct {
 	Name string
 	Ref  side.Ref
-	// View is of the same state, proved by the store's own reader; nil where none is open.
+	// View is a view of the same state, verified by the store's own code; nil if none is open.
 	View authority.View
-	// Earlier are legacy files before the last operation that changed them, nil for stores.
+	// Earlier are the Markdown files as they were before the last operation that changed them; nil for
+	// other stores.
 	Earlier *witness.Files
 }
 
@@ -94,7 +97,7 @@ type Testimony struct {
 	Verdicts   []evidence.CheckVerdict `json:"checks"`
 	Planted    []evidence.Planted      `json:"planted_differences"`
 	NotChecked []evidence.NotChecked   `json:"not_checked"`
-	// Logical are the logical digests of two stores that were compared.
+	// Logical has the logical digests of the two stores that were compared, by name.
 	Logical map[string]string `json:"logical_sha256,omitempty"`
 }
 
@@ -103,36 +106,37 @@ type run struct {
 	Config
 	dir    string
 	report *evidence.Rehearsal
-	source side.Ref // of the base copy
-	// copiedTo is where the source ended when it was copied.
+	source side.Ref // the store of the base copy
+	// copiedTo is the source's last commit when it was copied.
 	copiedTo      authority.Bookmark
 	kind          authority.Kind
 	files         goalCopy      // the source's files, unchanged
 	base          goalCopy      // what the arms are copied from
 	remote        *remoteSource // nil unless the source is in PostgreSQL
 	sessions      *sessions
-	private       evidence.Private // the source's texts
+	private       evidence.Private // the source's texts, which must not appear in the result
 	arms          []*arm
 	workload      Workload
-	acceptedHolds map[string]bool // accepted on copies, as CODE:RECORD
-	// leasedTodos are the Todos with active leases in legacy files, and ahead is how far the clock is put
-	// forward by which their copies are migrated.
+	acceptedHolds map[string]bool // as CODE:RECORD
+	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
+	// advanced for the migrations of their copies, so that those leases have expired.
 	leasedTodos []string
 	clockOffset time.Duration
-	// importCursor is the row in which an import of legacy files says what it was.
+	// importCursor is the cursor of the commit that imported the Markdown files.
 	importCursor  authority.Cursor
-	loopxRegistry []byte // the source's
+	loopxRegistry []byte // the content of the source's registry
 	installed     *loopx.Installation
 	program       loopx.Program
-	hookProblem   string // why exec would refuse that program
+	hookProblem   string // why exec would refuse this LoopX
 	readerCopies  readerCopies
-	readers       *backgroundStep // nil until they are started
-	// runCommands is set if LoopX's commands are to be tried: there is a LoopX, and its store code gave no wrong answer.
+	readers       *backgroundStep // nil until startReaders has run
+	// runCommands is set if LoopX's commands are to be checked: LoopX is installed, and its store code
+	// gave no wrong answer.
 	runCommands bool
 }
 
-// Run rehearses. Differences and failed steps are in the report; an error means that
-// there is none: the rehearsal was refused before it began, or interrupted.
+// Run runs a rehearsal. Differences and failed steps are in the report. An error means that there is no
+// report, because the rehearsal was refused or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
 	r := &run{Config: c, acceptedHolds: map[string]bool{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, RehearsalID: c.ID, GoalID: c.Place.GoalID(), StartedAt: r.now(),
@@ -165,10 +169,11 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 
 func (r *run) now() time.Time { return r.Clock().UTC().Truncate(time.Millisecond) }
 
-// elapsedMillis is the rehearsal's own clock, in milliseconds.
+// elapsedMillis returns the time since the rehearsal started.
 func (r *run) elapsedMillis() int64 { return r.now().Sub(r.report.StartedAt).Milliseconds() }
 
-// checkNotProduction refuses what could be production before anything is made.
+// checkNotProduction refuses a working folder, output file or server that could be production. It runs
+// before anything is created.
 func (r *run) checkNotProduction() error {
 	r.Guard.Paths = append(r.Guard.Paths, r.Place.Root())
 	if state := r.Registration.StateFile; state != "" {
@@ -186,8 +191,8 @@ func (r *run) checkNotProduction() error {
 	return r.Guard.Server(r.Server.At)
 }
 
-// runPhase does one step of an arm and puts it on the timeline. A step that fails ends its
-// arm and is no error of the rehearsal, unless that was interrupted.
+// runPhase runs one step of an arm and adds it to the report's timeline. A failure marks the arm as failed,
+// and is returned as an error only if the rehearsal was interrupted.
 func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error) error {
 	p := evidence.Phase{Arm: a.name, Name: name, StartMillis: r.elapsedMillis()}
 	err := do()
@@ -214,7 +219,8 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 	return nil
 }
 
-// shareable returns a message for the result, or the substitute if it holds a path, an address or a text of the Goal.
+// shareable returns a message for the result, or substitute if the message contains a path, an address or
+// text from the Goal.
 func (r *run) shareable(message, substitute string) string {
 	if message = strings.ReplaceAll(message, r.dir, "COPIES"); r.private.Scan("", []byte(message)) != nil {
 		return substitute
@@ -222,18 +228,18 @@ func (r *run) shareable(message, substitute string) string {
 	return message
 }
 
-// recordPhase puts a phase that concerns no single arm on the timeline.
+// recordPhase adds a finished phase that concerns no single arm to the report's timeline.
 func (r *run) recordPhase(arm, name string, start int64) {
 	r.report.Phases = append(r.report.Phases,
 		evidence.Phase{Arm: arm, Name: name, StartMillis: start, DurationMillis: r.elapsedMillis() - start})
 }
 
-// noteUnchecked names what is not checked.
+// noteUnchecked records in the report that something was not checked, and why.
 func (r *run) noteUnchecked(what, why string) {
 	r.report.NotChecked = append(r.report.NotChecked, evidence.NotChecked{What: what, Why: why})
 }
 
-// noteUncheckedOnce is leave for what several arms or phases come upon.
+// noteUncheckedOnce is noteUnchecked without duplicates, for notes that several arms or phases can add.
 func (r *run) noteUncheckedOnce(what, why string) {
 	if !slices.Contains(r.report.NotChecked, evidence.NotChecked{What: what, Why: why}) {
 		r.noteUnchecked(what, why)
@@ -255,7 +261,8 @@ func (r *run) copySource(ctx context.Context) (err error) {
 	return r.Guard.Copy(r.base.dir)
 }
 
-// inspectSource reads the copy: who is its authority, and what is rehearsed for.
+// inspectSource inspects the base copy to find its authority, records what is being rehearsed, and builds
+// the workload.
 func (r *run) inspectSource(ctx context.Context) error {
 	flow, err := r.Flow(r.base.place, r.base.registration)
 	if err != nil {
@@ -301,10 +308,11 @@ func (r *run) inspectSource(ctx context.Context) error {
 	return r.checkLoopXReadsSource(ctx, flow.LoopX)
 }
 
-// sourceLineage is what the inspection proved of the source; legacy files it only reads.
+// sourceLineage returns the source's lineage from the inspection. Markdown files have none there, so they
+// are audited here.
 func (r *run) sourceLineage(ctx context.Context, store side.History, seen cutover.Inspection) (authority.Lineage, error) {
 	if r.remote != nil {
-		return r.remote.lineage, nil // identity and revision are not those of the copy
+		return r.remote.lineage, nil // the copy has another identity and revision than the source
 	}
 	for _, s := range seen.Stores {
 		if s.Kind == r.kind {
@@ -314,7 +322,8 @@ func (r *run) sourceLineage(ctx context.Context, store side.History, seen cutove
 	return store.Audit(ctx, nil, nil)
 }
 
-// checkRehearsable refuses a Goal that cannot be copied whole or is in the middle of something.
+// checkRehearsable refuses a Goal that has no authority, or whose migration is frozen or has an unfinished
+// command.
 func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
 	refuse := func(reason, sentence string) error {
 		return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
@@ -332,7 +341,7 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 	return nil
 }
 
-// storeRef is LoopX's own place for a kind of store in a copy.
+// storeRef returns a reference to a copy's store of the given kind, at its default location.
 func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side.Ref {
 	if kind == authority.KindNoKV {
 		return r.NoKV.ref(c.place.GoalID(), r.ID, access)
@@ -347,7 +356,7 @@ func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side
 	return ref
 }
 
-// finish closes the report: the source once more, and the answer over all.
+// finish checks that only agents changed the source, and completes the report with the overall result.
 func (r *run) finish(ctx context.Context) error {
 	after, _, err := Tree(r.Place, r.Registration)
 	if err != nil {
@@ -359,7 +368,7 @@ func (r *run) finish(ctx context.Context) error {
 		}
 	}
 	for _, a := range r.arms {
-		if a.facts.Name != "" { // one that ended before the work has nothing to say
+		if a.facts.Name != "" { // an arm that failed before the workload has no facts
 			r.report.Arms = append(r.report.Arms, a.facts)
 		}
 		if a.role == migrated {

@@ -10,7 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Read reads the result of a rehearsal, for the promotion that asks for one; nil for no path.
+// Read reads a rehearsal's result file, for a promotion that requires one. It returns nil for an empty
+// path.
 func Read(path string) (*hold.Rehearsed, error) {
 	if path == "" {
 		return nil, nil

@@ -6,16 +6,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Servers tells servers apart, and starts private ones.
+// Servers identifies PostgreSQL servers, and starts private ones.
 type Servers struct {
-	// Locate asks a server who it is.
+	// Locate returns the identity of the database at a URL.
 	Locate func(ctx context.Context, url string) (Whereabouts, error)
-	// Start starts a private server with LoopX's schema in it, which remove removes.
+	// Start starts a private server with LoopX's schema. Calling remove stops and deletes it.
 	Start func(context.Context) (url string, remove func() error, err error)
 }
 
-// Forbid makes each server production. One that cannot be asked who it is cannot be told from a
-// server for copies, and neither could any.
+// Forbid adds each server to the guard's production databases. It fails if one cannot be identified,
+// because no server could then be verified as safe for the copies.
 func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) error {
 	for _, server := range servers {
 		if server == "" {
@@ -31,8 +31,8 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 	return nil
 }
 
-// Choose returns the server for the copies: the one at a URL, or without one a private server
-// that stop removes.
+// Choose returns the server for the copies: the one at url or, if url is empty, a private server that stop
+// removes.
 func (s Servers) Choose(ctx context.Context, url, tenant string) (server *Server, stop func() error, err error) {
 	stop = func() error { return nil }
 	if url == "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
-// sessions are those in which LoopX works on the copies. As on a real host, one background process serves
+// sessions are the LoopX sessions that run on the copies. As on a real host, one background process serves
 // all local stores. PostgreSQL needs a second one, which has the hook.
 type sessions struct {
 	mu      sync.Mutex

@@ -12,8 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// runInParallel does the same on several arms at once. Each gets a run with a report of its own, and those are
-// joined in the order of the arms. Steps whose times are reported as measurements must not use it.
+// runInParallel calls do for several arms concurrently. Each call gets a run with its own report, and the
+// reports are merged in the order of the arms. Steps whose durations are reported as measurements must not
+// use it.
 func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) error) error {
 	branches, errs := make([]*run, len(arms)), make([]error, len(arms))
 	slots := make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
@@ -43,7 +44,7 @@ func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) er
 	return cmp.Or(errs...)
 }
 
-// branch returns a copy of the run for another goroutine, with an empty report and no progress.
+// branch returns a copy of the run for another goroutine, with an empty report and no progress callback.
 func (r *run) branch() *run {
 	b := *r
 	b.Watch = nil
@@ -59,7 +60,7 @@ func (r *run) merge(b *run) {
 	}
 }
 
-// backgroundStep is a step that runs beside the later ones.
+// backgroundStep is a step that runs concurrently with later steps.
 type backgroundStep struct {
 	branch   *run
 	cancel   context.CancelFunc
@@ -67,7 +68,7 @@ type backgroundStep struct {
 	err      error
 }
 
-// startInBackground begins a step. It reports nothing unless it is awaited.
+// startInBackground starts a step in a goroutine. Its progress and results are reported only by await.
 func (r *run) startInBackground(ctx context.Context, step func(*run, context.Context) error) *backgroundStep {
 	b := &backgroundStep{branch: r.branch(), progress: make(chan side.Progress, 1)}
 	ctx, b.cancel = context.WithCancel(ctx)
@@ -96,7 +97,7 @@ func (r *run) await(b *backgroundStep) error {
 	return b.err
 }
 
-// stop ends the step and waits for it. The step may be nil, or have ended.
+// stop cancels the step and waits for it. b may be nil, or may have ended already.
 func (b *backgroundStep) stop() {
 	if b == nil {
 		return
@@ -107,7 +108,8 @@ func (b *backgroundStep) stop() {
 	}
 }
 
-// reportActivity reports a step that has no count of its own. view.Progress has the words for each.
+// reportActivity reports the start of a step that has no progress counter. view.Progress has the text for
+// each activity.
 func (r *run) reportActivity(activity string, arms ...*arm) {
 	if r.Watch == nil || len(arms) == 0 {
 		return

@@ -15,19 +15,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Names of the checks that are made here.
+// Names of the checks that this package makes itself.
 const (
-	checkAnswers  = "answers"  // what each operation of the work came to
-	checkRollback = "way_back" // what a rollback brought back, against the control
+	checkAnswers  = "answers"  // compares the answer to each operation of the workload
+	checkRollback = "way_back" // compares the store that a rollback restored with the control
 )
 
-// by says who checked.
+// Values of evidence.CheckVerdict.By, which says what made a check.
 const (
 	byParity    = "parity"
 	byRehearsal = "rehearsal"
 )
 
-// storeSizeFunc tells how many bytes a store keeps, where it is files.
+// storeSizeFunc returns a function that measures a store's files in bytes, or nil for a store in a server.
 func storeSizeFunc(ref side.Ref) func() (int64, error) {
 	if ref.Path == "" {
 		return nil
@@ -47,15 +47,15 @@ func storeSizeFunc(ref side.Ref) func() (int64, error) {
 	}
 }
 
-// closeAll closes what was only read.
+// closeAll closes the views. It ignores errors, because they were only read.
 func closeAll(all []*side.Arm) {
 	for _, o := range all {
 		_ = o.Close()
 	}
 }
 
-// openViews views the stores of arms side by side, since each is proved for it. What was
-// opened is the caller's to close, also where another failed.
+// openViews opens a view of each arm's store, concurrently because each view verifies its store. The caller
+// must close all of them, even if some failed to open.
 func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref) ([]*side.Arm, []error) {
 	all, errs := make([]*side.Arm, len(arms)), make([]error, len(arms))
 	var views sync.WaitGroup
@@ -67,8 +67,8 @@ func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref
 	return all, errs
 }
 
-// ensureViews views what each arm has after its work. A view is proved once and stays open for all
-// who compare, until unsee. It returns the arms that could not be viewed, and why.
+// ensureViews opens a view of each arm that has none yet. A view is verified once, and stays open for all
+// comparisons until closeViews. It returns the error for each arm that could not be opened.
 func (r *run) ensureViews(ctx context.Context, arms []*arm) map[*arm]error {
 	due := slices.DeleteFunc(slices.Clone(arms), func(a *arm) bool { return a.view != nil })
 	all, errs := r.openViews(ctx, due, func(a *arm) side.Ref { return r.storeRef(a.goalCopy, a.kind, side.AccessUntouched) })
@@ -93,8 +93,8 @@ func (r *run) closeViews() {
 	}
 }
 
-// compareAllArms holds the arms against each other after the work: the stores exactly, the
-// legacy files through what Markdown carries, and what each operation came to.
+// compareAllArms compares the arms after the workload: the answer to each operation, the stores exactly,
+// and Markdown files in the fields that Markdown can store.
 func (r *run) compareAllArms(ctx context.Context) error {
 	start := r.elapsedMillis()
 	r.reportActivity("compare_arms", r.healthyArms()...)
@@ -132,7 +132,8 @@ func (r *run) compareAllArms(ctx context.Context) error {
 	return nil
 }
 
-// compareArms compares two or three arms, through files where one of them is.
+// compareArms compares two or three arms. throughFiles is set if one of them is Markdown files, and limits
+// the comparison to the fields that Markdown can store.
 func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (err error) {
 	var compared []parity.Arm
 	var names []string
@@ -160,13 +161,13 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 	return nil
 }
 
-// addVerdict puts a check into the report, without what each import of legacy files writes
-// of itself into its own row: the digest of the plan that it was made by, which names its
-// target. Nothing else of that row is let pass, its projection least of all.
+// addVerdict adds a check to the report and returns its outcome. It drops one expected difference: each
+// import of Markdown files stores the digest of its own plan, which depends on the target. Everything else
+// in that commit must still be equal, above all its state.
 func (r *run) addVerdict(v evidence.CheckVerdict) parity.Outcome {
 	own := []string{"events[0].import_plan_sha256", "receipts[0].import_plan_sha256"}
 	rest := slices.DeleteFunc(slices.Clone(v.Differences), func(d parity.Difference) bool {
-		whole := d.Code == "lineage_differs" && d.Field == "logical_sha256" // which that row enters
+		whole := d.Code == "lineage_differs" && d.Field == "logical_sha256" // the logical digest covers that commit
 		return r.kind == authority.KindLegacy && (whole || d.Cursor == r.importCursor && slices.Contains(own, d.Field))
 	})
 	if let := uint64(len(v.Differences) - len(rest)); let > 0 {
@@ -180,7 +181,7 @@ func (r *run) addVerdict(v evidence.CheckVerdict) parity.Outcome {
 	return v.Outcome
 }
 
-// reportUnreadableArm records an arm that could not be looked at.
+// reportUnreadableArm marks an arm as failed because it could not be read, and adds that to the report.
 func (r *run) reportUnreadableArm(ctx context.Context, a *arm, err error) error {
 	if ctx.Err() != nil {
 		return err
@@ -193,7 +194,8 @@ func (r *run) reportUnreadableArm(ctx context.Context, a *arm, err error) error 
 	return nil
 }
 
-// addParityReport puts a comparison's checks into the report.
+// addParityReport adds a comparison's checks to the report, and reports whether none of them found a
+// problem.
 func (r *run) addParityReport(report parity.Report, names []string, prefix string) (equal bool) {
 	equal = true
 	for _, c := range report.Checks {
@@ -204,11 +206,12 @@ func (r *run) addParityReport(report parity.Report, names []string, prefix strin
 	return equal
 }
 
-// updateArmFacts takes what a comparison learnt of each arm.
+// updateArmFacts copies what a comparison found out about each arm to the arm's facts.
 func (r *run) updateArmFacts(report parity.Report, throughFiles bool) {
 	for _, facts := range report.Arms {
 		i := slices.IndexFunc(r.arms, func(a *arm) bool { return a.name == facts.Name })
-		if i < 0 || throughFiles && !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy { // the stores' own comparison says more
+		// Keep the fuller facts from the exact comparison.
+		if i < 0 || throughFiles && !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy {
 			continue
 		}
 		f := &r.arms[i].facts
@@ -223,8 +226,8 @@ func (r *run) updateArmFacts(report parity.Report, throughFiles bool) {
 	}
 }
 
-// compareAnswers holds what each operation came to in each arm against the others. The
-// files give no cursors and cannot be asked everything.
+// compareAnswers compares the arms' answers to each operation. Markdown files have no cursors, so they are
+// left out for the operations that they cannot perform.
 func (r *run) compareAnswers() {
 	v := evidence.CheckVerdict{By: byRehearsal, Check: checkAnswers, Outcome: parity.Equal}
 	for _, a := range r.healthyArms() {
@@ -250,8 +253,8 @@ func (r *run) compareAnswers() {
 	r.report.Verdicts = append(r.report.Verdicts, v)
 }
 
-// findOutlier is the one arm whose value differs from that of all others, of which there are at
-// least two.
+// findOutlier reports whether all values are the same. If exactly one arm differs from two or more that
+// agree, it also returns that arm.
 func findOutlier(values map[string]string) (odd string, same bool) {
 	voices := map[string][]string{}
 	for arm, value := range values {
@@ -268,7 +271,7 @@ func findOutlier(values map[string]string) (odd string, same bool) {
 	return odd, false
 }
 
-// runWitness lets the witness read what the arms hold now.
+// runWitness has the witness read the arms in their current state.
 func (r *run) runWitness(ctx context.Context) error {
 	defer r.closeViews()
 	if r.Witness == nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Source gives the workload for what a rehearsal has read of its source.
+// Source builds a workload, given the rehearsal's copy of the source store.
 type Source func(ctx context.Context, source authority.Reader) (Workload, error)
 
-// FromHead makes up n operations for the head that the source has.
+// FromHead returns a Source that generates about n built-in operations for the source's head.
 func FromHead(n int, now func() time.Time) Source {
 	return func(ctx context.Context, source authority.Reader) (Workload, error) {
 		head, err := source.Load(ctx)
@@ -22,7 +22,7 @@ func FromHead(n int, now func() time.Time) Source {
 	}
 }
 
-// FromHistory takes the last n operations of the source.
+// FromHistory returns a Source that repeats the source's last n commits.
 func FromHistory(n int, now func() time.Time) Source {
 	return func(ctx context.Context, source authority.Reader) (Workload, error) {
 		if source.Kind() == authority.KindLegacy {
@@ -32,7 +32,8 @@ func FromHistory(n int, now func() time.Time) Source {
 	}
 }
 
-// FromFile takes those of a file. It is read at once, so that a bad one is refused first.
+// FromFile returns a Source for a workload file. It reads the file at once, so that an invalid one is
+// refused before the rehearsal starts.
 func FromFile(path string) (Source, error) {
 	file, err := system.Open(path)
 	if err != nil {

@@ -16,13 +16,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// goalFile is a file of a Goal and where it stands in a copy.
+// goalFile is one file of a Goal, with its path in the source and in a copy.
 type goalFile struct {
-	from string // in the source
-	rel  string // in a copy, with slashes
+	from string // the path in the source
+	rel  string // the slash-separated path relative to a copy's folder
 }
 
-// linkError refuses a source with a link in it: a copy of a link would lead back.
+// linkError reports a link or special file in the source. A copied link would still point to the source.
 type linkError struct{ rel string }
 
 // Error names the link, relative to the folder that was copied.
@@ -30,18 +30,18 @@ func (e *linkError) Error() string {
 	return "the goal's files contain a link, or something that is not a regular file: " + e.rel
 }
 
-// stateRel is where a copy keeps the state file, and logsRel the event logs.
+// The paths of the runtime root, the state file and the event logs, relative to a copy's folder.
 const (
 	runtimeRel = "runtime"
 	stateRel   = "project/ACTIVE_GOAL_STATE.md"
 	logsRel    = "project/event-logs"
 )
 
-// isExcludedFromCopy are files that a copy must not have: locks of living processes, memory of open
-// databases, and what this tool remembers of the host (paths, servers, grants, outcomes, commits that were seen).
+// isExcludedFromCopy reports whether a file must not be copied: locks of running processes, SQLite's shared
+// memory, and this program's host-specific data (paths, servers, grants, outcomes and seen commits).
 func isExcludedFromCopy(rel string) bool {
 	base := filepath.Base(rel)
-	unreadable := runtime.GOOS == "windows" && strings.HasSuffix(base, ".lock") // while it is locked
+	unreadable := runtime.GOOS == "windows" && strings.HasSuffix(base, ".lock") // Windows cannot read a locked file
 	if unreadable || strings.Contains(base, ".ts-effect.lock") || strings.HasSuffix(base, "-shm") {
 		return true
 	}
@@ -56,7 +56,7 @@ func isExcludedFromCopy(rel string) bool {
 	return false
 }
 
-// listGoalFiles lists every file that belongs to the Goal, in order of its place in a copy.
+// listGoalFiles lists every file that belongs to the Goal, sorted by its path in a copy.
 func listGoalFiles(place authority.Place, registration fence.Registration) ([]goalFile, error) {
 	var all []goalFile
 	add := func(path, rel string) error {
@@ -87,7 +87,7 @@ func listGoalFiles(place authority.Place, registration fence.Registration) ([]go
 	return slices.CompactFunc(all, func(a, b goalFile) bool { return a.rel == b.rel }), nil
 }
 
-// listFilesUnder lists the plain files at or below a path that may not be there.
+// listFilesUnder lists the regular files at or under a path. The path need not exist.
 func listFilesUnder(path, rel string) ([]goalFile, error) {
 	var found []goalFile
 	err := filepath.WalkDir(path, func(at string, entry fs.DirEntry, err error) error {
@@ -117,9 +117,9 @@ func listFilesUnder(path, rel string) ([]goalFile, error) {
 	return found, err
 }
 
-// Tree is a digest over names, modes and bytes of everything that belongs to a Goal, and
-// how many bytes that is. Locks of living processes and what this tool remembers of its
-// host do not enter. Two equal digests are the same files.
+// Tree returns a digest of the names, modes and content of all files that belong to a Goal, and their total
+// size. Equal digests mean equal files. Locks of running processes and this program's host-specific data
+// are excluded.
 func Tree(place authority.Place, registration fence.Registration) (authority.Digest, int64, error) {
 	all, err := listGoalFiles(place, registration)
 	if err != nil {
@@ -134,7 +134,7 @@ func hashFiles(all []goalFile) (authority.Digest, int64, error) {
 	for _, p := range all {
 		digest, mode, size, err := hashFile(p.from)
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // the log of a database goes when its last writer does
+			continue // SQLite removes its write-ahead log when the last writer closes
 		}
 		if err != nil {
 			return authority.Digest{}, 0, err

@@ -15,16 +15,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// Readers let the naive readers look at stores that nobody writes to, and prove themselves on
-// spoilt copies of each.
+// Readers is the Witness that uses the independent readers of package witness. They read stores that are
+// not being written to, and are tested on deliberately corrupted copies of each.
 type Readers struct {
 	Stores side.Stores
-	// History names a store for the witness. release gives up what was opened for it.
+	// History opens a store for the witness. Calling release closes it.
 	History func(name string, ref side.Ref) (history *witness.History, release func() error, err error)
 }
 
-// Testify reads the stores side by side, and then the legacy files. A store that the
-// readers refuse is a failed check.
+// Testify reads the stores concurrently, and then the Markdown files. It returns a refusal if the witness
+// finds a defect in one of them.
 func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony, err error) {
 	var arms []Standing
 	var files *Standing
@@ -89,8 +89,8 @@ func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t Testimony
 	return t, nil
 }
 
-// readStore reads one side, asks its store's own reader, and proves the witness on spoilt
-// copies. Without a view it opens one.
+// readStore reads one store with the witness, compares the result with the store's own reader, and tests
+// the witness on corrupted copies. If view is nil, it opens one.
 func (w Readers) readStore(ctx context.Context, ref side.Ref, view authority.View, history *witness.History, said *Testimony) (*witness.Reading, error) {
 	r, err := witness.Read(ctx, history)
 	if defect, is := errors.AsType[*witness.Defect](err); is {
@@ -129,7 +129,7 @@ func (w Readers) checkStoreReader(ctx context.Context, ref side.Ref, view author
 	return check, errors.Join(err, view.Close(), s.Close())
 }
 
-// Refusal is nil when every check is equal and every planted difference was found.
+// Refusal returns an error unless every check found the arms equal and every planted difference was found.
 func (t Testimony) Refusal() error {
 	for _, p := range t.Planted {
 		if !p.Found {
@@ -146,7 +146,7 @@ func (t Testimony) Refusal() error {
 	return nil
 }
 
-// mergeTestimonies compares each store with the first one and joins what was said of all.
+// mergeTestimonies compares each store with the first one, and merges the results for all arms.
 func mergeTestimonies(ctx context.Context, readings []*witness.Reading, said []Testimony) (t Testimony, err error) {
 	for i, own := range said {
 		if i > 0 && i < len(readings) {
@@ -161,9 +161,8 @@ func mergeTestimonies(ctx context.Context, readings []*witness.Reading, said []T
 	return t, nil
 }
 
-// readMarkdownFiles reads the legacy files of an arm, holds them against the head of every
-// store and against the head that this program makes of them, and proves the reader on
-// spoilt copies.
+// readMarkdownFiles reads an arm's Markdown files with the witness. It compares them with the head of every
+// store and with the head that this program builds from them, and tests the witness on corrupted copies.
 func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*witness.Reading, said *Testimony) error {
 	goal := a.Ref.Goal
 	loaded, err := witness.LoadFiles(goal, a.Ref.Live.StateFile, filepath.Join(a.Ref.Live.Root, "goals", goal, "task-leases"))
@@ -206,7 +205,8 @@ func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*wi
 	return nil
 }
 
-// checkMarkdownHead holds the head that this program makes of legacy files against the reading.
+// checkMarkdownHead compares the head that this program builds from Markdown files with what the witness
+// read.
 func (w Readers) checkMarkdownHead(ctx context.Context, a Standing, r *witness.FilesReading, said *Testimony) error {
 	head, err := side.Ask(ctx, w.Stores, a.Ref, side.History.Load)
 	if err != nil {

@@ -18,18 +18,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// WorkloadSchema names the shape of a workload file: JSON lines, the first of them a
-// header, each other one an [Operation].
+// WorkloadSchema is the schema_version of a workload file. The file has JSON lines: a header, and then one
+// [Operation] on each line.
 const WorkloadSchema = "loopx_migrate_workload_v2"
 
-// Operations that are no command of package coordination. They ask a store what it makes of a
-// caller who repeats an operation, contradicts it, commits on an old state, or is behind.
+// Operations that are not commands of package coordination. They test how a store handles retries,
+// conflicting retries, commits on an outdated revision, and readers that have fallen behind.
 const (
-	Replay           coordination.Verb = "replay"            // of: the same operation again
-	ContentConflict  coordination.Verb = "content_conflict"  // of: its id for another request
-	RevisionConflict coordination.Verb = "revision_conflict" // a commit on the state before the last one
-	Lag              coordination.Verb = "lag"               // rows, page: a reader that is behind catches up
-	CommitAgain      coordination.Verb = "commit_again"      // cursor: what that transaction held, as a new one
+	Replay           coordination.Verb = "replay"            // repeats the operation Of
+	ContentConflict  coordination.Verb = "content_conflict"  // reuses the id of operation Of for another request
+	RevisionConflict coordination.Verb = "revision_conflict" // commits on the revision before the last
+	Lag              coordination.Verb = "lag"               // reads the last Rows commits in pages of size Page
+	CommitAgain      coordination.Verb = "commit_again"      // commits the content of the commit at Cursor again
 )
 
 // Operation is one line of a workload.
@@ -38,8 +38,8 @@ type Operation struct {
 	Verb   coordination.Verb `json:"op"`
 	Agent  string            `json:"agent,omitempty"`
 	TodoID string            `json:"todo_id,omitempty"`
-	// With are the other members of the command, as in loopx_command_v0. What its agent has read
-	// of the head can be left out: the Todo's revision, and the lease that the agent got last.
+	// With has the command's other fields, as in loopx_command_v0. Those that an agent would read from the
+	// head can be omitted: the Todo's revision, and the agent's latest lease.
 	With   json.RawMessage  `json:"with,omitempty"`
 	Of     string           `json:"of,omitempty"`
 	Rows   uint64           `json:"rows,omitempty"`
@@ -54,8 +54,8 @@ type Operation struct {
 	Record json.RawMessage `json:"record,omitempty"`
 }
 
-// envelope is the request of an operation whose agent has seen the Todo at a revision, and got
-// that lease for it last. The error is a *coordination.Refusal.
+// envelope builds the request for an operation, given the Todo's revision and the agent's latest lease on
+// it. The error is a *coordination.Refusal.
 func (o Operation) envelope(goal string, revision int64, lease coordination.Receipt) (coordination.Envelope, error) {
 	command := canonical.Map{}
 	if len(o.With) > 0 {
@@ -67,7 +67,7 @@ func (o Operation) envelope(goal string, revision int64, lease coordination.Rece
 	}
 	seen := canonical.Map{"expected_todo_revision": fmt.Append(nil, revision), "expected_preconditions": []byte("{}"),
 		"no_followup": []byte("false"), "successor_todo_ids": []byte("[]"), "set": []byte("{}"), "clear": []byte("[]")}
-	if lease.LeaseID == "" && o.Verb == coordination.RenewWork { // which is refused for that
+	if lease.LeaseID == "" && o.Verb == coordination.RenewWork { // a placeholder, so that the renewal is refused
 		lease = coordination.Receipt{LeaseID: "none", LeaseEpoch: 1}
 	}
 	if lease.LeaseID != "" && command["lease_id"] == nil {
@@ -93,7 +93,8 @@ func (o Operation) envelope(goal string, revision int64, lease coordination.Rece
 	return coordination.ParseEnvelope(envelope.Spell())
 }
 
-// Workload is what is driven through every arm. Operation i happens i minutes after Begins.
+// Workload is the list of operations that runs on every arm. Operation i takes place i minutes after
+// Begins.
 type Workload struct {
 	Name       string
 	Origin     string // built_in, recorded or file
@@ -102,7 +103,7 @@ type Workload struct {
 	Operations []Operation
 }
 
-// timeOf is when an operation happens; every arm is told the same time.
+// timeOf returns the simulated time of operation i, which is the same on every arm.
 func (w Workload) timeOf(i int) time.Time { return w.Begins.Add(time.Duration(i) * time.Minute) }
 
 type workloadHeader struct {
@@ -112,7 +113,7 @@ type workloadHeader struct {
 	Delegates []string  `json:"delegates,omitempty"`
 }
 
-// WorkloadError refuses a workload, with the line counted from 1.
+// WorkloadError reports an invalid line of a workload file. Line is counted from 1.
 type WorkloadError struct {
 	Line   int
 	Reason string
@@ -121,7 +122,7 @@ type WorkloadError struct {
 // Error names the line.
 func (e *WorkloadError) Error() string { return fmt.Sprintf("workload, line %d: %s", e.Line, e.Reason) }
 
-// Encode writes the workload as a file.
+// Encode returns the workload in its file format.
 func (w Workload) Encode() ([]byte, error) {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)
@@ -137,8 +138,8 @@ func (w Workload) Encode() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// ReadWorkload reads a file that Encode could have written. Unknown fields, commands that are
-// not valid, ids that occur twice and operations that refer to none before are a *WorkloadError.
+// ReadWorkload parses the format that Encode writes. It returns a *WorkloadError for an unknown field, an
+// invalid command, a repeated id, or a reference to an operation that does not come earlier.
 func ReadWorkload(in io.Reader) (Workload, error) {
 	lines := bufio.NewScanner(in)
 	const longest = 16 << 20
@@ -179,7 +180,8 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 	return w, nil
 }
 
-// problem says what is wrong with an operation, given those before it.
+// problem explains why an operation is invalid, or returns "". before has the ids of the earlier
+// operations.
 func (o Operation) problem(before map[string]bool) string {
 	if !canonical.ValidID(o.ID) || before[o.ID] {
 		return "operation_id is missing, or occurs twice"
@@ -212,7 +214,7 @@ func (o Operation) problem(before map[string]bool) string {
 	return ""
 }
 
-// summary is the workload as evidence names it.
+// summary describes the workload for the report.
 func (w Workload) summary() (evidence.Workload, error) {
 	text, err := w.Encode()
 	f := evidence.Workload{Name: w.Name, Origin: w.Origin, SHA256: authority.DigestOf(text), Operations: map[string]uint64{}}

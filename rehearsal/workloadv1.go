@@ -32,7 +32,7 @@ func (o Operation) isV1() bool {
 	return slices.Contains([]coordination.Verb{Add, Note, Claim, LeaseAcquire, LeaseRenew, LeaseRelease, Complete, Archive, PutTodo, PutLease}, o.Verb)
 }
 
-// schema keeps a v1 workload in its format when it is written again.
+// schema returns the format version in which to encode the workload. One with v1 operations stays in v1.
 func (w Workload) schema() string {
 	if slices.ContainsFunc(w.Operations, Operation.isV1) {
 		return workloadSchemaV1
@@ -52,7 +52,7 @@ func (o Operation) problemV1() string {
 	return ""
 }
 
-// runV1 runs a v1 operation as the command that has its effect on the current head.
+// runV1 translates a v1 operation to the command that has the same effect on the current head, and runs it.
 func (h *workloadRunner) runV1(ctx context.Context, o Operation) (string, error) {
 	now, err := h.store.Load(ctx)
 	if err != nil {
@@ -74,7 +74,7 @@ func (h *workloadRunner) runV1(ctx context.Context, o Operation) (string, error)
 	case Note:
 		command.Verb, with["set"] = coordination.UpdateTodo, map[string]string{"note": o.Text}
 	case Claim, LeaseAcquire:
-		// Today one command takes the claim and, where the mode has leases, the lease.
+		// One command takes both the claim and, if the handoff mode has leases, the lease.
 		if soft != (o.Verb == Claim) {
 			return "unchanged", nil
 		}
@@ -97,7 +97,7 @@ func (h *workloadRunner) runV1(ctx context.Context, o Operation) (string, error)
 	return h.runOperation(ctx, command)
 }
 
-// putRecord commits a whole Todo or lease, as recorded v1 workloads hold them.
+// putRecord commits a whole Todo or lease record, as found in recorded v1 workloads.
 func (h *workloadRunner) putRecord(ctx context.Context, o Operation, state head.Head, revision authority.Revision) (string, error) {
 	record, err := canonical.Append(nil, o.Record)
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package report gathers what is known of a Goal's migration, and writes it as evidence.
+// Package report collects the manifests, outcomes and current state of a Goal's migration, and writes them
+// as an evidence bundle.
 package report
 
 import (
@@ -16,18 +17,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
-// Bundle is what a report is made of.
+// Bundle holds the inputs of a report.
 type Bundle struct {
 	Flow        *cutover.Flow
 	Environment evidence.Environment
-	// Rehearsal is the file of a result that goes with it, "" for none.
+	// Rehearsal is the path of a rehearsal's result to include; "" for none.
 	Rehearsal string
-	// Page renders what people read of it.
+	// Page renders the bundle's page for people.
 	Page func(evidence.Contents) ([]byte, error)
 }
 
-// Write writes the bundle into a folder that is empty or not there, and nothing when any of it
-// would hold something private.
+// Write writes the bundle into a folder that is empty or does not exist. It writes nothing if any file
+// would contain private data.
 func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, err error) {
 	if err := checkOutsideRuntimeRoot(b.Flow.Place.Root(), dir); err != nil {
 		return index, err
@@ -64,8 +65,8 @@ func unreachableError(reason, sentence string, err error) error {
 	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: reason, Sentence: sentence, Err: err}
 }
 
-// checkOutsideRuntimeRoot refuses a bundle inside the runtime root: whoever shares it would share a
-// folder of LoopX, and what stands there is taken for the Goal's own.
+// checkOutsideRuntimeRoot refuses a bundle inside the runtime root. Sharing it would share one of LoopX's
+// folders, and files there are treated as the Goal's own.
 func checkOutsideRuntimeRoot(root, dir string) error {
 	guard := rehearsal.Guard{Paths: []string{root}}
 	var inside *rehearsal.GuardError
@@ -78,7 +79,8 @@ func checkOutsideRuntimeRoot(root, dir string) error {
 	return nil
 }
 
-// gatherContents reads the record of the Goal and the result of a rehearsal. One of them is needed.
+// gatherContents reads the Goal's manifests and outcomes, and the rehearsal's result. It fails if there is
+// neither a manifest nor a rehearsal.
 func (b Bundle) gatherContents() (evidence.Contents, error) {
 	c := evidence.Contents{GoalID: b.Flow.Place.GoalID(), MadeAt: b.Flow.Clock().UTC(), Environment: b.Environment}
 	snap, err := b.Flow.Folder.Load()
@@ -133,8 +135,9 @@ func loadRehearsal(c *evidence.Contents, path string) error {
 	return nil
 }
 
-// observeAuthority looks at who takes writes now, and reads the retired store in full. One that cannot be read
-// is named and stops no report: its server may be gone for good.
+// observeAuthority records which store takes writes now, and reads the retired store in full to detect
+// later writes. If that store is unreadable, the report says so and is still written, because its server
+// may be gone for good.
 func observeAuthority(ctx context.Context, flow *cutover.Flow, now fence.Verdict, c evidence.Contents) *evidence.Observed {
 	o := &evidence.Observed{At: c.MadeAt, Authority: now.Kind}
 	if now.Blocked {
@@ -151,7 +154,7 @@ func observeAuthority(ctx context.Context, flow *cutover.Flow, now fence.Verdict
 }
 
 func summarizeHealth(ctx context.Context, flow *cutover.Flow) *evidence.Health {
-	s, _ := flow.Status(ctx) // its Health has the error
+	s, _ := flow.Status(ctx) // s.Health includes any error
 	h := &evidence.Health{Answer: s.Health.Answer, Reason: s.Health.Reason}
 	for _, w := range s.Health.Warnings {
 		if w.Reason != "" && !slices.Contains(h.Warnings, w.Reason) {
@@ -168,8 +171,8 @@ func summarizeHealth(ctx context.Context, flow *cutover.Flow) *evidence.Health {
 	return h
 }
 
-// collectPrivateData are the texts of the Goal's states and the paths of this host. Without
-// any state there would be nothing to look for, and not looking proves nothing.
+// collectPrivateData returns what a bundle must not contain: the texts in the Goal's heads, and this host's
+// paths. It fails if no texts can be read, because the privacy scan would then verify nothing.
 func collectPrivateData(flow *cutover.Flow, seen cutover.Inspection) (private evidence.Private, err error) {
 	read := 0
 	for _, s := range seen.Stores {
@@ -194,9 +197,9 @@ func collectPrivateData(flow *cutover.Flow, seen cutover.Inspection) (private ev
 	return private, nil
 }
 
-// collectMarkdownTexts are the texts of the legacy files, of a Goal without a store: also behind a
-// writer fence, when nobody is the authority. A state file in which no Todo can be read
-// is no proof.
+// collectMarkdownTexts returns the texts in the Markdown files of a Goal without a readable store, even if
+// a writer fence has left it with no authority. It fails if no list of Todos can be read from the state
+// file.
 func collectMarkdownTexts(flow *cutover.Flow, goal *legacy.Goal) ([]string, error) {
 	if known := flow.Registration.StateFile; goal == nil && known != "" {
 		files, err := legacy.LoadUnlimited(flow.Place, known, flow.Registration.EventLogs)
@@ -212,7 +215,7 @@ func collectMarkdownTexts(flow *cutover.Flow, goal *legacy.Goal) ([]string, erro
 	var texts []string
 	for _, row := range goal.Listing.Rows {
 		texts = append(texts, evidence.TextsOf(row.Record())...)
-		for _, value := range row.Fields { // those that stay on their host as well
+		for _, value := range row.Fields { // also the fields that are not migrated
 			texts = append(texts, evidence.TextsOf(value)...)
 		}
 	}

@@ -12,21 +12,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Size is how large a head is kept.
+// Size is the size at which a workload keeps the head.
 type Size struct {
 	Bytes   int // of the projection
-	Active  int // Todos that are not archived; 0 is as many as fit, at most 1,000
-	Payload int // the longest note of an update, in bytes; 0 is 4,096
+	Active  int // Todos that are not archived; 0 means as many as fit, at most 1,000
+	Payload int // the longest note of an update, in bytes; 0 means 4,096
 }
 
-// Sizes of a projection, in bytes.
+// Estimated sizes of the parts of a projection, in bytes.
 const (
-	headOverheadBytes = 2400 // what a head has beside its records, its field list above all
-	recordBytes       = 420  // a Todo with a short text and the lease that it had
+	headOverheadBytes = 2400 // everything but the records, mainly the field list
+	recordBytes       = 420  // a Todo with a short text, and its last lease
 	emptyTodoBytes    = 240  // a Todo without a text
 )
 
-// Room is the size with its defaults filled in.
+// Room returns the size with its defaults filled in.
 func (s Size) Room() Size {
 	if s.Active <= 0 {
 		s.Active = min(max((s.Bytes-headOverheadBytes)/recordBytes, 4), 1000)
@@ -39,9 +39,9 @@ func (s Size) Room() Size {
 
 const beginOperationID = "workload-begin"
 
-// Begin makes the Goal in an empty store, by one commit: Todos that nobody has taken, in a
-// projection of size.Bytes. A store that has this commit stays as it is. Too many Todos for
-// the size are an error.
+// Begin creates the Goal in an empty store, with one commit of unclaimed Todos in a projection of
+// size.Bytes. It does nothing if the store already has that commit. It fails if the Todos do not fit into
+// that size.
 func Begin(ctx context.Context, store authority.Store, goal string, size Size) error {
 	_, err := store.Receipt(ctx, beginOperationID)
 	if !errors.Is(err, authority.ErrMissing) {
@@ -55,7 +55,7 @@ func Begin(ctx context.Context, store authority.Store, goal string, size Size) e
 	return err
 }
 
-// Projection is the head that Begin commits.
+// Projection returns the head that Begin commits.
 func Projection(goal string, size Size) (authority.Canonical, error) {
 	size = size.Room()
 	text := (size.Bytes-headOverheadBytes)/size.Active - emptyTodoBytes
@@ -79,7 +79,7 @@ func Projection(goal string, size Size) (authority.Canonical, error) {
 
 var vocabulary = strings.Fields("crane trolley rail torque beam winch report measure replace oil inspect cable hook été спуск ☃")
 
-// randomWords makes words of n bytes or a few less.
+// randomWords returns a random sentence of n bytes or slightly fewer.
 func randomWords(random *rand.Rand, n int) string {
 	var b strings.Builder
 	for {

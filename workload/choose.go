@@ -11,35 +11,36 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// Act is something that an agent does of its own choice. It renews, and it claims and releases
-// to keep the number of leases, without being told.
+// Act is an action that an agent chooses at random. Renewals, and the claims and releases that keep the
+// number of leases constant, are not acts: they happen whenever they are due.
 type Act string
 
 // The acts.
 const (
 	Update    Act = "update"     // writes a note
-	Release   Act = "release"    // gives a Todo back
-	Complete  Act = "complete"   // with a successor or without
-	Supersede Act = "supersede"  // by another Todo
-	Transfer  Act = "transfer"   // gives another agent's Todo to a third; only agents in Authority.Delegates
-	Create    Act = "create"     // a Todo, a monitor, or a user gate in front of a Todo
+	Release   Act = "release"    // releases a leased Todo
+	Complete  Act = "complete"   // completes a Todo, with or without a successor
+	Supersede Act = "supersede"  // replaces a Todo by another
+	Transfer  Act = "transfer"   // reassigns another agent's Todo; only for Authority.Delegates
+	Create    Act = "create"     // creates a Todo, a monitor, or a user gate that blocks a Todo
 	Approve   Act = "approve"    // completes a user gate
-	Archive   Act = "archive"    // what is done
-	Repeat    Act = "repeat"     // the same operation again: it gets the same receipt
-	Reuse     Act = "reuse"      // the id of an operation for another one: refused
-	Stale     Act = "stale"      // with an outdated revision: refused
-	LateRenew Act = "late-renew" // with the lease of an earlier epoch: refused
+	Archive   Act = "archive"    // archives a finished Todo
+	Repeat    Act = "repeat"     // repeats the last operation, which gets the same receipt
+	Reuse     Act = "reuse"      // reuses an operation id for another request; refused
+	Stale     Act = "stale"      // updates with a wrong Todo revision; refused
+	LateRenew Act = "late-renew" // renews with a wrong lease epoch; refused
 )
 
-// Mix is how often agents do what, as weights. What a head has no occasion for is left out.
+// Mix gives the relative frequency of each act. Acts that are not possible in the current head are skipped.
 type Mix map[Act]int
 
-// Usual is a mix in which every act occurs, and most are updates.
+// Usual returns a mix in which every act occurs, and updates are the most frequent.
 func Usual() Mix {
 	return Mix{Update: 44, Release: 8, Complete: 12, Supersede: 3, Transfer: 3, Create: 8, Approve: 4, Archive: 10, Repeat: 3, Reuse: 1, Stale: 2, LateRenew: 2}
 }
 
-// choices are the acts in the order in which the dice knows them.
+// choices lists each act with its precondition and its command. The order is fixed, so that a seed always
+// gives the same choices.
 var choices = []struct {
 	act    Act
 	able   func(*agentView) bool
@@ -59,7 +60,7 @@ var choices = []struct {
 	{LateRenew, func(s *agentView) bool { return len(s.mine) > 0 }, (*agentView).lateRenewCommand},
 }
 
-// chooseOperation makes the next operation. Leases come first.
+// chooseOperation returns the agent's next operation. Required lease commands come before random acts.
 func (s *agentView) chooseOperation(ctx context.Context) (coordination.Envelope, error) {
 	e := coordination.Envelope{OperationID: s.operation, GoalID: s.Goal, Actor: coordination.Actor{AgentID: s.agent, DeviceID: "workload"}}
 	command, due := s.requiredCommand()
@@ -81,7 +82,7 @@ func (s *agentView) chooseOperation(ctx context.Context) (coordination.Envelope,
 	return e, s.setExpectedRevision(ctx, &e.Command)
 }
 
-// pickRandomAct picks an act that the head has an occasion for; with none, the agent creates a Todo.
+// pickRandomAct picks one of the possible acts by its weight. If none is possible, it returns Create.
 func (s *agentView) pickRandomAct() Act {
 	mix := s.Mix
 	if mix == nil {
@@ -106,7 +107,8 @@ func (s *agentView) pickRandomAct() Act {
 	return Create
 }
 
-// requiredCommand is what an agent must do: renew a lease, and keep the number of leases.
+// requiredCommand returns the command that the agent must send next, if there is one: a renewal, or a claim
+// or release that keeps the number of leases at Crew.Leased.
 func (s *agentView) requiredCommand() (coordination.Command, bool) {
 	for _, l := range s.mine {
 		if given := l.ends.Add(-s.TTL); !s.now.Before(given.Add(s.Renew)) {
@@ -135,7 +137,7 @@ func (s *agentView) ttlSeconds() int64 { return int64(s.TTL / time.Second) }
 
 func pickRandom[T any](s *agentView, from []T) T { return from[s.random.IntN(len(from))] }
 
-// setExpectedRevision fills in the revision that the agent saw, where the command needs one.
+// setExpectedRevision adds the Todo's current revision to a command that needs one.
 func (s *agentView) setExpectedRevision(ctx context.Context, c *coordination.Command) error {
 	switch c.Type {
 	case coordination.ClaimWork, coordination.UpdateTodo, coordination.SupersedeTodo, coordination.ArchiveTodo, coordination.OverrideClaim:
@@ -165,7 +167,8 @@ func (s *agentView) releaseCommand() coordination.Command {
 	return s.leaseCommand(coordination.ReleaseWork)
 }
 
-// completeCommand names a successor where the Goal would run out of work.
+// completeCommand completes one of the agent's Todos. It names a successor if the Goal would otherwise run
+// out of work.
 func (s *agentView) completeCommand() coordination.Command {
 	c := s.leaseCommand(coordination.CompleteWork)
 	c.Successors = []string{}
@@ -215,7 +218,7 @@ func (s *agentView) archiveCommand() coordination.Command {
 	return coordination.Command{Type: coordination.ArchiveTodo, TodoID: pickRandom(s, s.done)}
 }
 
-// updateCommand writes a note as long as there is room for.
+// updateCommand writes a note of random length, limited by the space that is left in the head.
 func (s *agentView) updateCommand() coordination.Command {
 	size := s.Size.Room()
 	longest := min(size.Payload, max(size.Bytes-s.bytes, 32))
@@ -226,7 +229,7 @@ func (s *agentView) updateCommand() coordination.Command {
 
 func (s *agentView) staleUpdateCommand() coordination.Command {
 	c, ahead := s.updateCommand(), int64(1)
-	c.ExpectedRevision = &ahead // added to the revision that stands
+	c.ExpectedRevision = &ahead // setExpectedRevision adds the current revision to this
 	return c
 }
 

@@ -13,38 +13,38 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// Crew is a number of agents that work on one Goal. What an agent asks for follows from the
-// seed, the head, the clock and how many operations of it were applied; so the same seed gives
-// the same history where agents take turns. Different agents may work at the same time.
+// Crew is a group of agents that work on one Goal. An agent's next operation depends only on the seed, the
+// head, the clock and how many of its operations were applied. The same seed therefore gives the same
+// history if agents take turns. Different agents may also work concurrently.
 type Crew struct {
 	Authority *coordination.Authority
 	Goal      string
-	Run       string // begins every operation id: Run-agent-number
+	Run       string // the prefix of every operation id: Run-agent-number
 	Seed      uint64
 	Agents    []string
 	Size      Size
-	Leased    int           // Todos that stay leased
+	Leased    int           // how many Todos are kept leased
 	TTL       time.Duration // of a lease, in whole seconds
 	Renew     time.Duration // a lease is renewed this long after it was given or renewed
-	Lapse     int           // percent of the leases that their agents forget, so that others reclaim them
-	Mix       Mix           // nil is Usual
+	Lapse     int           // the percentage of leases that are left to expire, so that others reclaim them
+	Mix       Mix           // nil means Usual()
 
 	mu     sync.Mutex
 	states map[string]*agentState
 }
 
-// agentState is where one agent stands.
+// agentState is the progress of one agent.
 type agentState struct {
 	applied int                    // operations that were applied
-	refused int                    // since then
-	pending *coordination.Envelope // handed out, and not answered yet
-	last    *coordination.Envelope // applied last
+	refused int                    // operations refused since the last applied one
+	pending *coordination.Envelope // returned by Next, and not answered yet
+	last    *coordination.Envelope // the last applied operation
 }
 
-// Next decides what an agent asks for next. Until Do had an answer, that is the same
-// operation. An agent that starts again asks the store how far it had come.
+// Next returns an agent's next operation. It returns the same operation until Do has received an answer to
+// it. After a restart, it finds the agent's progress from the receipts in the store.
 //
-// Next also removes archived Todos from the head when there are many, by a commit of its own.
+// If the head has many archived Todos, Next also removes them, in a separate commit.
 func (c *Crew) Next(ctx context.Context, agent string) (coordination.Envelope, error) {
 	t, err := c.stateOf(ctx, agent)
 	if err != nil {
@@ -67,8 +67,8 @@ func (c *Crew) Next(ctx context.Context, agent string) (coordination.Envelope, e
 	return e, nil
 }
 
-// Do asks for one operation. A refusal is an answer. An error means that the outcome is not
-// known: ask for the same operation again.
+// Do runs one operation. A refusal is a result, not an error. An error means that the outcome is unknown,
+// and the caller should run the same operation again.
 func (c *Crew) Do(ctx context.Context, e coordination.Envelope) (coordination.Result, error) {
 	result := c.Authority.Apply(ctx, e)
 	if result.Outcome == coordination.Failed {
@@ -76,7 +76,7 @@ func (c *Crew) Do(ctx context.Context, e coordination.Envelope) (coordination.Re
 	}
 	t, err := c.stateOf(ctx, e.Actor.AgentID)
 	if err != nil {
-		return result, nil // the operation has its answer; Next says what is wrong with the store
+		return result, nil // the operation was answered; Next will report the store's error
 	}
 	t.pending = nil
 	switch {
@@ -85,20 +85,20 @@ func (c *Crew) Do(ctx context.Context, e coordination.Envelope) (coordination.Re
 	case e.OperationID == c.operationID(e.Actor.AgentID, t.applied+1):
 		t.applied, t.refused, t.last = t.applied+1, 0, &e
 	default:
-		t.refused++ // an operation that was repeated: choose something else next
+		t.refused++ // a repeated operation: make the next random choice differ
 	}
 	return result, nil
 }
 
-// operationID is the id of the n-th operation of an agent that is applied. One that was refused
-// leaves its id free.
+// operationID returns the id of an agent's n-th applied operation. The id of a refused operation is used
+// again.
 func (c *Crew) operationID(agent string, n int) string {
 	return fmt.Sprintf("%s-%s-%d", c.Run, agent, n)
 }
 
 func (c *Crew) newRandom(agent string, t *agentState) *rand.Rand {
 	name := fnv.New64a()
-	_, _ = fmt.Fprintf(name, "%s/%d/%d", agent, t.applied, t.refused) // a hash takes everything
+	_, _ = fmt.Fprintf(name, "%s/%d/%d", agent, t.applied, t.refused) // writing to a hash cannot fail
 	return rand.New(rand.NewPCG(c.Seed, name.Sum64()))
 }
 
@@ -122,10 +122,10 @@ func (c *Crew) stateOf(ctx context.Context, agent string) (*agentState, error) {
 	return c.states[agent], nil
 }
 
-// countAppliedOperations counts the operations of an agent that were applied. Their numbers have no gap, so
-// a few receipts tell.
+// countAppliedOperations returns how many of an agent's operations were applied. Their numbers have no
+// gaps, so a binary search over the receipts finds the last one.
 func (c *Crew) countAppliedOperations(ctx context.Context, agent string) (int, error) {
-	known := 0 // is there, and beyond is not
+	known := 0 // the highest number that is known to have a receipt
 	beyond := 1
 	for {
 		there, err := c.hasReceipt(ctx, c.operationID(agent, beyond))

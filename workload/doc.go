@@ -1,11 +1,11 @@
-// Package workload makes up what agents do on a Goal, from a seed.
+// Package workload generates simulated agent activity on a Goal, reproducibly from a seed.
 //
-// A [Crew] of agents claims, renews, releases and completes Todos, hands them over, creates and
-// archives them, and repeats operations. Package coordination gives each command its meaning;
-// this package only chooses. [Begin] gives an empty store the Goal that a crew works on.
+// A [Crew] of agents claims, renews, releases, completes, transfers, creates and archives Todos, and
+// repeats operations. This package only chooses the commands; package coordination applies them. [Begin]
+// creates the Goal for a crew in an empty store.
 //
-//	e, err := crew.Next(ctx, "agent-a") // what the agent asks for next
-//	result, err := crew.Do(ctx, e)      // a refusal is a result; after an error, ask again
+//	e, err := crew.Next(ctx, "agent-a") // the agent's next operation
+//	result, err := crew.Do(ctx, e)      // a refusal is a result; after an error, retry
 //
-// A crew can work for weeks: it removes archived Todos from the head, which keeps its size.
+// A crew can run for weeks, because it removes archived Todos to keep the head at a constant size.
 package workload

@@ -9,14 +9,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// PastOperation is the operation id of a transaction of Past, from 2 on.
+// PastOperation returns the operation id of transaction n of [Past], for n of at least 2.
 func PastOperation(n authority.Cursor) string { return "past-" + n.String() }
 
 const longestPastNote = 48
 
-// Past makes a long history quickly, for a bulk load: the commit of Begin, then one new note in
-// each transaction, for one Todo after another. A crew can go on behind it. The notes are short,
-// so that the projection keeps its size.
+// Past quickly generates a long history for a bulk load: the commit of Begin, and then one new note in each
+// transaction, for one Todo after another. A crew can continue from it. The notes are short, so that the
+// projection keeps its size.
 func Past(goal string, size Size, transactions int) (iter.Seq[authority.Row], error) {
 	first, err := Projection(goal, size)
 	if err != nil {
@@ -36,8 +36,8 @@ func Past(goal string, size Size, transactions int) (iter.Seq[authority.Row], er
 	}, nil
 }
 
-// Note is a commit that gives the first Todo a new note of so many bytes, for measuring a store
-// without the rules of coordination.
+// Note returns a commit that gives the first Todo a new note of the given size. It is for measuring a store
+// without the rules of package coordination.
 func Note(from authority.Head, operation string, bytes int) authority.CommitRequest {
 	h := head.Of(from.Projection)
 	r := setNote(h, operation, h.Todos[0].TodoID, randomWords(rand.New(rand.NewPCG(uint64(from.Cursor), uint64(bytes))), bytes))
@@ -45,7 +45,7 @@ func Note(from authority.Head, operation string, bytes int) authority.CommitRequ
 	return r
 }
 
-// setNote changes the head.
+// setNote sets a Todo's note in h, and returns the commit for that change.
 func setNote(h head.Head, operation, todo, text string) authority.CommitRequest {
 	record := h.Todos.Of(todo)
 	record.SetText("note", text)

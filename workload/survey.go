@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// agentView is the head as one agent sees it, sorted by what can be done.
+// agentView is the head as one agent sees it, with Todos and leases grouped by what can be done with them.
 type agentView struct {
 	*Crew
 	agent     string
@@ -23,15 +23,15 @@ type agentView struct {
 	last      *coordination.Envelope
 
 	bytes    int
-	leased   int      // leases in force
+	leased   int      // the number of valid leases
 	active   int      // Todos that are not archived
-	mine     []lease  // in force, of this agent, and not forgotten
-	others   []lease  // in force, of others
-	expired  []lease  // nobody released them, and their time is over
-	claimed  []string // this agent has them without a lease
-	free     []string // nobody has them
+	mine     []lease  // this agent's valid leases, except those that it lets expire
+	others   []lease  // valid leases of other agents
+	expired  []lease  // leases that expired without being released
+	claimed  []string // Todos that this agent has claimed without a lease
+	free     []string // unclaimed Todos
 	gates    []string // open user gates
-	done     []string // not archived yet
+	done     []string // finished Todos that are not archived yet
 	archived []string
 }
 
@@ -41,7 +41,8 @@ type lease struct {
 	ends            time.Time
 }
 
-// loadAgentView reads the head, and removes archived Todos first when there are many.
+// loadAgentView reads the head and classifies it for an agent. If there are many archived Todos, it removes
+// them first.
 func (c *Crew) loadAgentView(ctx context.Context, agent string) (*agentView, error) {
 	for {
 		h, err := c.Authority.Store.Load(ctx)
@@ -60,8 +61,8 @@ func (c *Crew) loadAgentView(ctx context.Context, agent string) (*agentView, err
 	}
 }
 
-// removeArchived commits a head without some archived Todos and their leases. LoopX keeps them for
-// ever; a Goal that is worked on for weeks by machines would grow without end.
+// removeArchived commits a head without the given archived Todos and their leases. LoopX keeps them
+// forever, so the head would otherwise grow without limit in a long run.
 func (c *Crew) removeArchived(ctx context.Context, from authority.Head, h head.Head, archived []string) error {
 	gone := func(r head.Record) bool { return slices.Contains(archived, r.TodoID) }
 	h.Todos, h.Leases = slices.DeleteFunc(h.Todos, gone), slices.DeleteFunc(h.Leases, gone)
@@ -123,13 +124,13 @@ func (s *agentView) classifyLease(l lease) {
 	s.leased++
 }
 
-// letsLeaseExpire reports whether the agent does nothing more with a lease.
+// letsLeaseExpire reports whether a lease is among the Crew.Lapse percent that their agents abandon.
 func (s *agentView) letsLeaseExpire(l lease) bool {
 	digest := authority.DigestOf([]byte(l.id))
 	return int(digest[0])*100/256 < s.Lapse
 }
 
-// parseLease reads a lease that was not released.
+// parseLease parses a lease record, and reports whether its status is active.
 func parseLease(r head.Record) (l lease, standing bool) {
 	o := canonical.MapOf(r.Text)
 	l = lease{todo: r.TodoID, id: o.Text("idempotency_key"), owner: o.Text("owner")}

@@ -1,6 +1,6 @@
-// Package writer is the model of a LoopX writer: it finds the authority as LoopX does and
-// commits there. Behind a fence its try must fail, and where nothing stops it, it does write:
-// that is the only way to know.
+// Package writer simulates a LoopX writer, to test that a fence refuses writes. It finds the authority as
+// LoopX does and commits there. If no fence stops it, it really writes, because nothing else shows whether
+// the fence works.
 package writer
 
 import (
@@ -21,25 +21,25 @@ import (
 type Writer struct {
 	Place  authority.Place
 	Stores side.Stores
-	// LockWait is how long it waits for LoopX's maintenance lock.
+	// LockWait is how long to wait for LoopX's maintenance lock.
 	LockWait time.Duration
-	// Ready gets a blank when the writer has started, and it writes when a byte comes from Asked. Both are nil
-	// for one that writes at once.
+	// Write sends a newline to Ready once it has started, and then waits for a byte from Asked before it
+	// writes. If both are nil, it writes at once.
 	Ready io.Writer
 	Asked io.Reader
 }
 
-// Write resolves the authority under the maintenance lock and commits one transaction that
-// changes no Todo. A refusal says why no writer may write.
+// Write resolves the authority under the maintenance lock, and commits one transaction that changes no
+// Todo. If writes are not allowed, the refusal says why.
 func (w Writer) Write(ctx context.Context, operation string) (authority.Applied, error) {
 	if w.Asked != nil {
 		_, blank := io.WriteString(w.Ready, "\n")
 		_, asked := io.ReadFull(w.Asked, make([]byte, 1))
 		if err := errors.Join(blank, asked); err != nil {
-			return authority.Applied{}, err // whoever began this is gone, and nobody would look at what it writes
+			return authority.Applied{}, err // the parent process is gone, so nobody would check the write
 		}
 	}
-	// A first look without the lock: a writer that is stopped leaves nothing behind.
+	// Check without the lock first, so that a refused writer leaves no files behind.
 	if _, err := w.resolveAuthority(ctx); err != nil {
 		return authority.Applied{}, err
 	}
@@ -60,7 +60,8 @@ func (w Writer) commitProbe(ctx context.Context, operation string) (authority.Ap
 	return Mark(ctx, w.Stores, ref, operation, "loopx_migrate_probe_event_v1")
 }
 
-// resolveAuthority resolves who takes writes, as a LoopX writer does, or says why nobody does.
+// resolveAuthority finds the store that takes writes, as a LoopX writer does. If there is none, the error
+// says why.
 func (w Writer) resolveAuthority(ctx context.Context) (fence.Verdict, error) {
 	o, err := fence.Observe(ctx, w.Place, func(ctx context.Context, selected fence.Selection) (authority.Identity, error) {
 		ref := (&side.Goal{Place: w.Place}).Ref(selected.Provider, side.AccessUntouched)

@@ -12,20 +12,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Errand is what an agent's process reads from its standard input: no password and
-// no path stands on its command line.
+// Errand is the instructions that an agent's process reads from its standard input, so that no password or
+// path appears on its command line.
 type Errand struct {
 	Ref side.Ref
 	canary.Errand
 }
 
-// Program is how an agent's process is started.
+// Program is the command and environment that start an agent's process.
 type Program struct {
 	Command     []string
 	Environment []string
 }
 
-// Run does an errand in a process of its own.
+// Run runs one agent in a separate process.
 func (p Program) Run(ctx context.Context, errand Errand) error {
 	text, err := json.Marshal(errand)
 	if err != nil {
@@ -40,7 +40,7 @@ func (p Program) Run(ctx context.Context, errand Errand) error {
 		return ctx.Err()
 	}
 	if agent.ProcessState != nil && agent.ProcessState.ExitCode() == int(hold.KindInterrupted) {
-		return context.Canceled // a Ctrl-C reaches the agents too, and one may end first
+		return context.Canceled // Ctrl-C also reaches the agents, and one may exit before ctx ends
 	}
 	if err != nil {
 		return fmt.Errorf("an agent ended: %w\n%s%s", err, &out, &said)

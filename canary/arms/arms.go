@@ -1,5 +1,5 @@
-// Package arms makes Goals ready for the canary: the one that somebody marked for it, or disposable
-// copies of a real Goal, each promoted to a kind of store.
+// Package arms prepares Goals for the canary: either an existing Goal that is marked disposable, or
+// temporary copies of the demo's Goal, each promoted to one kind of store.
 package arms
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Arm is a Goal whose store is known, and how to be rid of it.
+// Arm is a Goal that is ready for the canary, with its store and a function that cleans up.
 type Arm struct {
 	canary.Arm
 	Kind  authority.Kind
@@ -25,7 +25,7 @@ type Arm struct {
 	Close func() error
 }
 
-// Marked is the Goal that somebody named. Without its mark nothing is opened.
+// Marked returns the arm for an existing Goal. It opens no store unless the Goal is marked disposable.
 func Marked(ctx context.Context, flow *cutover.Flow) (Arm, error) {
 	goal := flow.Place.GoalID()
 	if err := flow.Permitted(ctx, cutover.Request{}); err != nil {
@@ -54,11 +54,11 @@ func Marked(ctx context.Context, flow *cutover.Flow) (Arm, error) {
 	return Arm{Arm: canary.Arm{Goal: goal, Dir: dir}, Kind: verdict.Kind, Ref: ref, Close: cleanupFunc(dir, nil)}, err
 }
 
-// Telling gives the story of the copy that was unpacked in a folder.
+// Telling returns the demo's story for the copy of its Goal that was unpacked in dir.
 type Telling func(dir string) (*demo.Story, error)
 
-// Disposable promotes a copy of the demo's Goal to a kind of store. As a file journal
-// it is promoted already.
+// Disposable returns an arm with a copy of the demo's Goal, promoted to the given kind of store. That Goal
+// starts in a journal, so the kind file needs no promotion.
 func Disposable(ctx context.Context, kind authority.Kind, telling Telling) (arm Arm, err error) {
 	arm = Arm{Arm: canary.Arm{Goal: demo.Goal}, Kind: kind}
 	var cluster *pgserver.Cluster
@@ -79,7 +79,7 @@ func Disposable(ctx context.Context, kind authority.Kind, telling Telling) (arm 
 	return arm, err
 }
 
-// promote takes the copy through the whole flow and returns its store.
+// promote marks the copy as disposable, migrates it to the given kind of store, and returns that store.
 func promote(ctx context.Context, dir string, kind authority.Kind, cluster *pgserver.Cluster, telling Telling) (side.Ref, error) {
 	s, err := telling(dir)
 	if err != nil {
@@ -98,7 +98,7 @@ func promote(ctx context.Context, dir string, kind authority.Kind, cluster *pgse
 	return s.Store(), s.Promote(ctx)
 }
 
-// cleanupFunc removes a disposable folder, and the server beside it when there is one.
+// cleanupFunc returns a function that removes a temporary folder, and the server if there is one.
 func cleanupFunc(dir string, cluster *pgserver.Cluster) func() error {
 	return func() error {
 		err := faultio.RemoveAll(dir)
