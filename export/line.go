@@ -140,7 +140,7 @@ func (l *line) checkEncoding(want []byte) error {
 	for same < len(want) && same < len(l.source) && l.source[same] == want[same] {
 		same++
 	}
-	return formatViolation("", fmt.Sprintf("spelled otherwise than LoopX spells it, from byte %d on", same))
+	return formatViolation("", fmt.Sprintf("the line is not encoded as LoopX writes it, starting at byte %d", same))
 }
 
 // stateBelongsToGoal reports whether a state has the given goal_id. LoopX archives no other states.

@@ -267,7 +267,7 @@ func (w *verifier) visitRow(row authority.Row) error {
 }
 
 func (w *verifier) rewrittenError() error {
-	d := formatViolation("", "the remembered row does not stand here")
+	d := formatViolation("", "the archive does not contain the commit that was verified earlier")
 	d.Reason = authority.ReasonRewritten
 	return d.toLineError(w.verb, w.header.Goal, w.last.number, w.from.Cursor, "")
 }

@@ -99,7 +99,7 @@ func (g Grants) validate() error {
 		case c.Principal == "" || c.By == "" || c.OperationID == "":
 			return fmt.Errorf("change %d does not say whose grant, by whom and by which operation", c.Seq)
 		case holds[c.Principal] == (c.Change == Given):
-			return fmt.Errorf("change %d contradicts what stood before it", c.Seq)
+			return fmt.Errorf("change %d contradicts the earlier changes", c.Seq)
 		}
 		holds[c.Principal] = c.Change == Given
 	}

@@ -88,7 +88,7 @@ func (o *Outcome) validate() error {
 	case (o.Exit == 0) != (o.ReasonCode == Done):
 		return fmt.Errorf("exit status %d and reason %q contradict each other", o.Exit, o.ReasonCode)
 	case o.Exit == 0 && len(o.Holds) > 0:
-		return errors.New("it was done and holds stood against it")
+		return errors.New("it reports both success and holds")
 	case o.Command == "" || o.Fingerprint.IsZero():
 		return errors.New("it does not say what was done")
 	}
